@@ -25,6 +25,7 @@
 
 #define MAP_TIMEOUT_MS   4000
 #define STATS_TIMEOUT_MS 3000
+#define ELECTION_MS      3000
 
 /* Exit statuses, as --help tells them. */
 enum {
@@ -64,8 +65,8 @@ static int show_status(struct rpc_client *rpc,
                        bool json)
 {
     struct cluster_status status;
-    int rc =
-        status_collect(rpc, map, clock_mono_ms() + STATS_TIMEOUT_MS, &status);
+    int rc = status_collect_settled(rpc, map, STATS_TIMEOUT_MS, ELECTION_MS,
+                                    &status);
     int exit_status;
 
     if (rc != 0) {

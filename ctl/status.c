@@ -5,13 +5,15 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/clock.h"
 #include "common/policy.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 
-#define MEMBERS_MAX 15u /* of a group */
+#define MEMBERS_MAX 15u       /* of a group */
+#define AGAIN_NS    100000000 /* between two looks at a shard that elects */
 
 /* One question and where its answer goes. */
 struct question {
@@ -396,6 +398,39 @@ int status_collect(struct rpc_client *rpc,
 fail:
     status_clear(&status);
     return rc;
+}
+
+static bool has_election(const struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+
+        if (shard->leader == NULL && shard->n_up > shard->n_replicas / 2) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int status_collect_settled(struct rpc_client *rpc,
+                           struct cluster_map *map,
+                           int64_t timeout_ms,
+                           int64_t patience_ms,
+                           struct cluster_status *ret_status)
+{
+    int64_t until_ms = clock_mono_ms() + patience_ms;
+
+    for (;;) {
+        int rc =
+            status_collect(rpc, map, clock_mono_ms() + timeout_ms, ret_status);
+
+        if (rc != 0 || !has_election(ret_status) ||
+            clock_mono_ms() >= until_ms) {
+            return rc;
+        }
+        status_clear(ret_status);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = AGAIN_NS }, NULL);
+    }
 }
 
 void status_clear(struct cluster_status *status)

@@ -108,6 +108,16 @@ MUST_CHECK int status_collect(struct rpc_client *rpc,
                               int64_t deadline_ms,
                               struct cluster_status *ret_status);
 
+/* The same for a verdict that may wake somebody up. A shard whose majority is
+ * there has a leader again in a moment, as when one hands over to another: all
+ * are asked anew until it has, for `patience_ms` at most. Each time they have
+ * `timeout_ms` to answer. Errors: as status_collect() */
+MUST_CHECK int status_collect_settled(struct rpc_client *rpc,
+                                      struct cluster_map *map,
+                                      int64_t timeout_ms,
+                                      int64_t patience_ms,
+                                      struct cluster_status *ret_status);
+
 void status_clear(struct cluster_status *status);
 
 /* Sum up what the leaders say of blocks; nodes and shards have been judged

@@ -27,6 +27,7 @@ struct fake {
     const char *detail; /* likewise */
     bool no_shard;      /* its replica is not at work */
     bool leads;
+    unsigned n_unelected; /* answers before it says that it does */
     uint64_t term;
     uint64_t applied;
     bool is_looking;   /* for blocks: what it knows is of an older map */
@@ -85,7 +86,8 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.n_leases = 55;
     reply.applied = fake->applied;
     reply.term = fake->term;
-    reply.leads = fake->leads;
+    reply.leads = fake->leads && fake->n_unelected == 0;
+    fake->n_unelected -= fake->n_unelected > 0;
     reply.committed = fake->leads ? 5000 : 0;
     reply.layout = fake->is_looking ? 1 : cluster_map_layout(map);
     reply.n_repair = fake->n_repair;
@@ -200,6 +202,22 @@ static void check_prints(const struct cluster_status *status,
     ck_assert_msg(strstr(text, expected) != NULL, "%s", text);
     free(text);
 }
+
+START_TEST(an_election_is_no_alarm_unless_it_lasts)
+{
+    struct cluster_status status;
+
+    fakes[1].n_unelected = 2;
+    ck_assert_int_eq(status_collect_settled(rpc, map, 5000, 60000, &status), 0);
+    ck_assert_int_eq(status.health, HEALTH_GOOD);
+    status_clear(&status);
+
+    fakes[1].leads = false;
+    ck_assert_int_eq(status_collect_settled(rpc, map, 5000, 200, &status), 0);
+    ck_assert_int_eq(status.health, HEALTH_AT_RISK);
+    status_clear(&status);
+}
+END_TEST
 
 START_TEST(a_healthy_cluster_is_told_in_full)
 {
@@ -581,6 +599,7 @@ int main(void)
     tcase_set_timeout(tcase, 30);
     tcase_add_checked_fixture(tcase, start_all, stop_all);
     tcase_add_test(tcase, a_healthy_cluster_is_told_in_full);
+    tcase_add_test(tcase, an_election_is_no_alarm_unless_it_lasts);
     tcase_add_test(tcase, a_dead_node_is_told_and_the_others_answer);
     tcase_add_loop_test(tcase, health_is_what_may_still_be_lost, 0,
                         (int)(sizeof troubles / sizeof *troubles));
