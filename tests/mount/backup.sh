@@ -28,15 +28,10 @@ restore() {
         fail "not restored: $(cat "$work/restored")"
 }
 
-# All replicas are there again, and all blocks at their places.
-replicas_are_back() {
-    gabion status >"$work/status" 2>&1
-}
-
 check_all() {
     [ "$(fingerprint "$mnt/kept")" = "$kept" ] || fail "$1: files are not what they were"
     python3 "$here/backup_steps.py" check "$mnt" >"$work/step" 2>&1 || fail "$1: not one moment: $(tail -1 "$work/step")"
-    wait_until 120 replicas_are_back || fail "$1: not healthy: $(cat "$work/status")"
+    wait_healthy "$1"
     gabion fsck >"$work/fsck" || fail "$1: fsck: $(cat "$work/fsck")"
 }
 
@@ -66,7 +61,7 @@ expect_error "has metadata" "$build/ctl/gabion" restore --config "$work/cluster/
 echo "nodes without metadata do not begin anew"
 lose_metadata
 cluster up >/dev/null
-! wait_until 10 replicas_are_back || fail "an empty cluster has come into being: $(cat "$work/status")"
+! wait_until 10 is_healthy || fail "an empty cluster has come into being: $(cat "$work/status")"
 cluster down
 
 echo "files by the backup, without a cluster"

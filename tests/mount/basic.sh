@@ -30,7 +30,8 @@ cmp "$work/big" "$mnt/big"
 restart_all
 cmp "$work/big" "$mnt/big"
 [ "$(cat "$mnt/a")" = hello ] || fail "content after restart"
-cluster status >"$work/status" || fail "status is not 0 on a healthy cluster"
+wait_healthy "after a restart"
+cluster status >"$work/status" || fail "status is not 0 on a healthy cluster: $(cat "$work/status")"
 [ "$(grep -c '^node .* pid [0-9]' "$work/status")" -eq 6 ] || fail "status: $(cat "$work/status")"
 rm -r "${mnt:?}"/*
 [ -z "$(ls -A "$mnt")" ] || fail "rm left something"

@@ -152,6 +152,16 @@ remove_drained() {
     wait_until 10 is_unknown "$1" || fail "node $1 is still there"
 }
 
+is_healthy() {
+    gabion status >"$work/status" 2>&1
+}
+
+# wait_healthy WHEN: a mount works before all shards have leaders that know where
+# their blocks are.
+wait_healthy() {
+    wait_until 120 is_healthy || fail "$1: not healthy: $(cat "$work/status")"
+}
+
 # Every block is at home, and any two nodes may be lost.
 is_whole() {
     gabion status --json |

@@ -54,6 +54,7 @@ cluster mount "$mnt" >/dev/null || fail "mounting what is mounted already is no 
 cluster mount "$other" >/dev/null
 kill -9 "$(cat "$work"/cluster/mounts/*other)"
 wait_until 10 bash -c "! ls '$other' 2>/dev/null" || fail "a mount outlives its program"
+wait_healthy "with a dead mount"
 cluster status >"$work/said"
 grep -qF "mount $other (its program has died)" "$work/said" || fail "status does not show a dead mount"
 cluster mount "$other" >/dev/null || fail "a dead mount is in the way"
