@@ -14,6 +14,7 @@ class Node:
     def __init__(self, names=None, data=None, target=None):
         self.names, self.data, self.target = names, data, target
         self.nlink, self.mode = 1, None
+        self.movers = set()  # mounts that have given it another parent
 
     def is_dir(self):
         return self.names is not None
@@ -155,6 +156,12 @@ class Model:
             return
         if victim is not None and (victim.is_dir() or node.is_dir() or (path + "/").startswith(to + "/")):
             return
+        if node.is_dir() and to_directory is not directory:
+            # Within such a rename Linux cannot follow a move that it has not seen:
+            # README, "What a local disk can do, and a mount cannot".
+            if node.movers - {self.base}:
+                self.call(0, os.lstat, self.base + path)
+            node.movers.add(self.base)
         self.call(0, os.rename, self.base + path, self.base + to)
         if victim is not node:
             del directory.names[name]
