@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
-#include "storaged/meta/acl.h"
+#include "common/acl.h"
 #include "storaged/meta/apply_internal.h"
 
 /* Of one inode: with names of the greatest length, and a NUL each, they fill

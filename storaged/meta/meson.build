@@ -3,7 +3,7 @@ foreach f : ['apply', 'apply_namespace', 'apply_file', 'apply_session', 'apply_x
              'txn_coordinator', 'txn_carry', 'txn_run', 'txn_serve', 'txn_runner', 'meta_submit', 'meta_crossings',
              'meta_sql', 'meta_schema', 'meta_inode', 'meta_dentry', 'meta_extent',
              'meta_object', 'meta_db', 'meta_create', 'meta_copy', 'meta_replace', 'meta_check',
-             'meta_read', 'meta_read_find', 'meta_read_file_lock', 'meta_read_map', 'meta_read_repair', 'meta_read_rewrite', 'meta_read_shard', 'reader_pool', 'wal_vfs', 'acl', 'copy_source', 'copy_taker',
+             'meta_read', 'meta_read_find', 'meta_read_file_lock', 'meta_read_map', 'meta_read_repair', 'meta_read_rewrite', 'meta_read_shard', 'reader_pool', 'wal_vfs', 'copy_source', 'copy_taker',
              'meta_pause', 'meta_restore',
              'shard', 'shard_request', 'shard_apply', 'shard_store', 'task_pool',
              'meta_service', 'meta_router', 'meta_reads', 'meta_reply', 'meta_room',

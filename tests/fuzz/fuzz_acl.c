@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storaged/meta/acl.h"
+#include "common/acl.h"
 #include "tests/fuzz/fuzz.h"
 
 #define HEADER    4u

@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-#include "storaged/meta/acl.h"
+#include "common/acl.h"
 #include "tests/run_suite.h"
 
 #define ENTRIES_MAX 8

@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "storaged/meta/acl.h"
+#include "common/acl.h"
 #include "tests/unit/apply_world.h"
 #include "tests/unit/meta_commit.h"
 

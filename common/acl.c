@@ -1,4 +1,4 @@
-#include "storaged/meta/acl.h"
+#include "common/acl.h"
 
 #include <assert.h>
 #include <errno.h>
