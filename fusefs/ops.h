@@ -166,6 +166,9 @@ void ops_setattr(fuse_req_t req,
                  int to_set,
                  struct fuse_file_info *fi);
 
+/* chmod(2), here or at the shard as ops_setattr() would. */
+MUST_CHECK int ops_chmod(fuse_req_t req, struct inode *inode, mode_t mode);
+
 /* ops_lookup.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 

@@ -204,6 +204,14 @@ static int set_plain(fuse_req_t req,
     return rc;
 }
 
+int ops_chmod(fuse_req_t req, struct inode *inode, mode_t mode)
+{
+    const struct stat stat = { .st_mode = mode };
+    struct ops_attr attr;
+
+    return set_plain(req, inode, &stat, FUSE_SET_ATTR_MODE, &attr);
+}
+
 static int set_attr(fuse_req_t req,
                     struct inode *inode,
                     const struct stat *stat,

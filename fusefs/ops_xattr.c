@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "common/acl.h"
 #include "fusefs/ops.h"
 #include "fusefs/wire.h"
 #include "proto/root_only.h"
@@ -17,12 +18,12 @@ static bool has_prefix(const char *name, const char *prefix)
 
 static bool is_access_acl(const char *name)
 {
-    return strcmp(name, "system.posix_acl_access") == 0;
+    return strcmp(name, ACL_XATTR_ACCESS) == 0;
 }
 
 static bool is_acl(const char *name)
 {
-    return is_access_acl(name) || strcmp(name, "system.posix_acl_default") == 0;
+    return is_access_acl(name) || strcmp(name, ACL_XATTR_DEFAULT) == 0;
 }
 
 /* Errors: -ERANGE, -EINVAL, -EOPNOTSUPP as local filesystems answer. */
@@ -56,6 +57,37 @@ static int drop_sgid_for_acl(fuse_req_t req, struct inode *inode)
     return ops_clear_mode(client, inode, S_ISGID);
 }
 
+/* cp(1) sets modes by ACLs that say no more than a mode, and removes those that
+ * are not there. Of an inode of this mount's own that has no attributes, its
+ * shard need not hear that. Errors: -EREMOTE it must; as ops_chmod() */
+static int change_own(fuse_req_t req,
+                      struct inode *inode,
+                      const char *name,
+                      const Gabion__Op *op)
+{
+    const ProtobufCBinaryData *acl;
+    struct ops_attr attr;
+    struct stat stat;
+
+    if (!inode_is_own(inode) ||
+        !inode_attr(inode, &attr.attr, &attr.fresh_ms) ||
+        attr.attr.has_xattrs) {
+        return -EREMOTE;
+    }
+    if (op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
+        return -ENODATA;
+    }
+    acl = &op->set_xattr->value;
+    if (!is_access_acl(name) || S_ISLNK(attr.attr.mode) ||
+        acl_check(acl->data, acl->len) != 0 ||
+        !acl_is_minimal(acl->data, acl->len)) {
+        return -EREMOTE;
+    }
+    ops_fill_stat(inode, &attr.attr, &stat);
+    return ops_chmod(req, inode,
+                     (stat.st_mode & 07000u) | acl_mode(acl->data, acl->len));
+}
+
 /* Run `op`, which concerns the attribute `name`, on the inode. */
 static int change(fuse_req_t req,
                   struct inode *inode,
@@ -63,8 +95,11 @@ static int change(fuse_req_t req,
                   Gabion__Op *op)
 {
     struct ops_attr attr;
-    int rc = ops_change(ops_context(req)->client, inode, op, &attr);
+    int rc = change_own(req, inode, name, op);
 
+    if (rc == -EREMOTE) {
+        rc = ops_change(ops_context(req)->client, inode, op, &attr);
+    }
     if (op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
         /* To take an ACL away where there is none is no error. */
         return rc == -ENODATA && is_acl(name) ? 0 : rc;
