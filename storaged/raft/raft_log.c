@@ -25,12 +25,14 @@
  * transaction that is the length the file has anyway. */
 #define WAL_PAGES_MAX ((int)(WAL_VFS_SIZE / 4120u) * 9 / 10)
 
-/* Term and vote are one row: never seen one without the other. */
+/* Term and vote are one row: never seen one without the other. Entries have
+ * rowids: in a table without, SQLite reads a whole row, which may be megabytes,
+ * to compare its key. The statements work with either kind. */
 static const char schema[] =
     "CREATE TABLE meta(key TEXT PRIMARY KEY, value) WITHOUT ROWID;"
     "CREATE TABLE replica(grp INTEGER PRIMARY KEY, id, term, vote, checksum);"
     "CREATE TABLE entry(grp INTEGER, idx INTEGER, term, kind, checksum,"
-    " data BLOB, PRIMARY KEY (grp, idx)) WITHOUT ROWID;"
+    " data BLOB, PRIMARY KEY (grp, idx));"
     "CREATE TABLE snapshot(grp INTEGER PRIMARY KEY, idx, term, members_idx,"
     " checksum, members BLOB);";
 
