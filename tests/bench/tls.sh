@@ -4,6 +4,7 @@
 # for one read; how long a program waits for a file's attributes; then the medians.
 #
 #   tls.sh BUILD-FOLDER [ROUNDS]
+#   on_disk=1     the nodes keep their data on the disk, not in memory
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 
@@ -15,7 +16,7 @@ ticks() {
     done | awk '{ sum += $12 + $13 } END { print sum }'
 }
 
-mib=256 # that are written and read
+mib=1024 # that are written and read
 
 # cost COMMAND...: processor seconds for a GiB, on the side of Gabion
 cost() {
@@ -40,12 +41,15 @@ print(round(sorted(times)[1000] * 1e6))' "$1"
 measure() {
     local write read wait
     up_and_mount --set-node metrics=no ${tls[$1]}
+    [ "$1" = plain ] || be_admin
+    wait_healthy "$1" # elections are not what is measured
     write=$(cost dd if=/dev/zero of="$mnt/file" bs=1M count=$mib conv=fsync)
     MOUNT_OPTIONS=attr_timeout=0 remount
     read=$(cost dd if="$mnt/file" of=/dev/null bs=1M)
     wait=$(latency "$mnt/file")
     echo "$1 $write $read $wait" | tee -a "$work/figures"
     cluster down --wipe
+    unset GABION_IDENTITY
 }
 
 declare -A tls=([plain]='' [tls]=--tls)
