@@ -438,3 +438,19 @@ uint64_t extent_map_end(const struct extent_map *map)
     leaf = map->leaves[map->n_leaves - 1].leaf;
     return map_extent_end(&leaf->extents[leaf->count - 1]);
 }
+
+uint64_t extent_map_inline_size(const struct extent_map *map)
+{
+    uint64_t size = 0;
+
+    for (size_t i = 0; i < map->n_leaves; i++) {
+        const struct extent_leaf *leaf = map->leaves[i].leaf;
+
+        for (size_t j = 0; j < leaf->count; j++) {
+            const struct map_extent *extent = &leaf->extents[j];
+
+            size += extent->source->data != NULL ? extent->length : 0;
+        }
+    }
+    return size;
+}

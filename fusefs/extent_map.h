@@ -80,3 +80,6 @@ MUST_CHECK int extent_map_overlay(struct extent_map *map,
 
 /* End of the last extent; 0 for an empty map. */
 uint64_t extent_map_end(const struct extent_map *map);
+
+/* Bytes of the extents whose sources are inline. O(n) */
+uint64_t extent_map_inline_size(const struct extent_map *map);

@@ -198,6 +198,7 @@ void file_created(struct file *file, const struct file_attr *attr)
         file->attr = *attr;
         file->attr_known = true;
         file->layout_valid = true;
+        file->layout_sure = true;
         file->layout_version = attr->data_version;
         file->is_new = true;
     }

@@ -10,7 +10,8 @@
  * commits its extents to the metadata shard. An overwrite is just a newer
  * extent. What is written to a file of at most FILE_INLINE_MAX bytes gathers in
  * memory and is committed as inline extents instead, no byte more than that:
- * another mount may write next to it. */
+ * another mount may write next to it. So are a few pages of any file that are
+ * synced, until they are folded into an object (file_fold.c). */
 #pragma once
 
 #include <stdbool.h>
@@ -74,6 +75,7 @@ struct layout {
 struct file_basis {
     bool is_late; /* written before the session was lost: not to replace what
                      others have written since */
+    bool is_copy; /* of what it had at data_version: -ESTALE if that is over */
     uint64_t data_version; /* UINT64_MAX: nothing was known of the file */
     int64_t mtime_ns;
 };
@@ -283,6 +285,11 @@ MUST_CHECK int file_close(struct file *file);
  * over another file, too: what the name will expose must be as durable as the
  * rename. */
 MUST_CHECK int file_fsync(struct file *file);
+
+/* Move to an object what file_fsync() has committed inline, if it is much; or,
+ * when the file `is_closed` by all, more than a small file has. Nothing is lost
+ * if that fails, and nobody is told. */
+void file_fold(struct file *file, bool is_closed);
 
 /* truncate(2); `mtime_ns` is the new mtime. */
 MUST_CHECK int file_truncate(struct file *file,

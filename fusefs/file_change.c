@@ -54,6 +54,7 @@ static int changed_locked(struct file *file,
             (from == to || extent_map_cut(&file->layout, from, to - from) == 0);
         if (is_expected) {
             file->layout_version = attr->data_version;
+            file->layout_sure = false;
         } else {
             file_drop_layout_locked(file);
         }

@@ -315,8 +315,12 @@ int file_settle(struct file *file)
 
 int file_fsync(struct file *file)
 {
-    int rc = flush_and_tell(file, FLUSH_SYNC);
+    int rc = flush_and_tell(file, FLUSH_INLINE);
 
+    if (rc != 0) {
+        return rc;
+    }
+    file_fold(file, false);
     /* And the blocks that were committed without. */
-    return rc != 0 ? rc : unsynced_sync(file->store->unsynced, file->ino);
+    return unsynced_sync(file->store->unsynced, file->ino);
 }

@@ -39,6 +39,7 @@
 enum flush_how {
     FLUSH_COMMIT, /* other mounts see the bytes */
     FLUSH_SYNC,   /* and the blocks are durable, as the commit always is */
+    FLUSH_INLINE, /* the same, but a few bytes go inline: see file_fold.c */
 };
 
 struct file {
@@ -62,16 +63,20 @@ struct file {
     struct extent_map layout; /* committed extents, when layout_valid */
     struct file_attr attr;    /* latest of the shard, when attr_known */
     uint64_t layout_version;  /* data version of layout */
+    uint64_t inline_size;     /* bytes of it that are inline, or more */
+    int64_t fold_after_ms;    /* not earlier, clock_mono_ms() */
     bool layout_valid;        /* layout is whole */
-    bool attr_known;          /* attr says something */
-    bool is_new;              /* in the making: see file_hold() */
-    bool is_closed;           /* by file_close() */
-    bool is_flushing;         /* `flushing` may be non-empty */
-    bool is_loading;          /* somebody fetches the layout */
-    bool is_dirty;            /* in the store's list, which holds a reference */
-    int lost_error;           /* bytes were dropped: tell once; or 0 */
-    int put_error;            /* atomic: bytes could not be stored so far: tell
-                                 once; or 0 */
+    bool layout_sure;    /* it was loaded once, and no change guessed since */
+    bool is_synced_here; /* in small writes: this mount sees to its folding */
+    bool attr_known;     /* attr says something */
+    bool is_new;         /* in the making: see file_hold() */
+    bool is_closed;      /* by file_close() */
+    bool is_flushing;    /* `flushing` may be non-empty */
+    bool is_loading;     /* somebody fetches the layout */
+    bool is_dirty;       /* in the store's list, which holds a reference */
+    int lost_error;      /* bytes were dropped: tell once; or 0 */
+    int put_error;       /* atomic: bytes could not be stored so far: tell
+                            once; or 0 */
     struct readahead readahead;
 };
 
@@ -138,6 +143,13 @@ MUST_CHECK int file_load_layout_locked(struct file *file);
 
 void file_drop_layout_locked(struct file *file);
 
+/* The shard has committed the write, and answered `attr`. `sources`: borrowed,
+ * of each extent; NULL for inline ones. */
+void file_committed(struct file *file,
+                    const struct file_write *write,
+                    struct source *const *sources,
+                    const struct file_attr *attr);
+
 /* What is at a place of a file. */
 struct file_piece {
     uint64_t length;        /* bytes that are of this kind */
@@ -169,6 +181,12 @@ MUST_CHECK int file_flush_many(struct file_store *store,
 
 /* Flush one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
+
+/* file_fold.c ---------------------------------------------------------------
+ */
+
+/* Whether a small synced write may be committed inline. */
+bool file_may_inline_locked(const struct file *file);
 
 /* file_store.c --------------------------------------------------------------
  */

@@ -155,6 +155,8 @@ static bool install_locked(struct file *file, struct fetch *fetch, bool anyway)
     file->layout = fetch->map;
     file->layout_version = fetch->attr.data_version;
     file->layout_valid = true;
+    file->layout_sure = true;
+    file->inline_size = extent_map_inline_size(&file->layout);
     return true;
 }
 
@@ -193,6 +195,55 @@ int file_look_up(struct file *file, bool *ret_asked, uint64_t *ret_version)
     *ret_version = file->layout_version;
     (void)pthread_mutex_unlock(&file->lock);
     return rc;
+}
+
+/* Lay the extents over the layout. */
+static int apply_write_locked(struct file *file,
+                              const struct file_write *write,
+                              struct source *const *sources)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < write->n_extents; i++) {
+        const struct extent *extent = &write->extents[i];
+        struct map_extent new = { .offset = extent->offset,
+                                  .length = extent->length,
+                                  .source_offset = extent->object_offset };
+
+        new.source = sources[i] != NULL
+                         ? source_ref(sources[i])
+                         : source_new_inline(extent->data, extent->length);
+        if (new.source == NULL) {
+            return -ENOMEM;
+        }
+        rc = extent_map_put(&file->layout, &new);
+        source_unref(new.source);
+    }
+    return rc;
+}
+
+void file_committed(struct file *file,
+                    const struct file_write *write,
+                    struct source *const *sources,
+                    const struct file_attr *attr)
+{
+    (void)pthread_mutex_lock(&file->lock);
+    for (size_t i = 0; i < write->n_extents; i++) {
+        file->inline_size += sources[i] == NULL ? write->extents[i].length : 0;
+    }
+    if (file->layout_valid && file->layout_version != attr->data_version) {
+        /* Another version than the next, or one that the write need not have
+         * made: somebody else may have changed the file. */
+        if (file->layout_version + 1 == attr->data_version &&
+            write->n_extents > 0 &&
+            apply_write_locked(file, write, sources) == 0) {
+            file->layout_version = attr->data_version;
+        } else {
+            file_drop_layout_locked(file);
+        }
+    }
+    file_set_attr_locked(file, attr);
+    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* Look at one generation. False: it does not have the byte; `*end` is where it

@@ -310,6 +310,7 @@ static void fill_files(struct commit *commit,
         to->mtime_ns = writes[i].mtime_ns;
         to->ctime_ns = writes[i].set.ctime_ns;
         to->is_late = writes[i].basis.is_late;
+        to->is_copy = writes[i].basis.is_copy;
         to->known_version = writes[i].basis.data_version;
         to->known_mtime_ns = writes[i].basis.mtime_ns;
         to->extent = &commit->extent_list[next];

@@ -13,6 +13,9 @@
 #define PACK_OBJECT_MAX (256u << 10)
 #define PACK_TOTAL_MAX  (8u << 20)
 
+/* What is synced of a file goes inline if it is no more than this. */
+#define INLINE_WRITE_MAX (64u << 10)
+
 #define NO_INDEX UINT32_MAX
 
 /* An object that a file of the batch wrote to, or the pack. */
@@ -104,6 +107,22 @@ static bool replaces_locked(const struct file *file)
             (file->attr.allocated > 0 && first.offset < file->attr.size));
 }
 
+/* The bytes of the only object that is being flushed, if they are to go inline;
+ * else NULL. */
+static const uint8_t *choose_inline_locked(struct file *file)
+{
+    const uint8_t *data;
+    size_t length;
+
+    if (file->flushing.n_objects != 1 ||
+        !log_object_is_short(file->flushing.objects[0], &data, &length) ||
+        length > INLINE_WRITE_MAX) {
+        return NULL;
+    }
+    file->is_synced_here = true;
+    return file_may_inline_locked(file) ? data : NULL;
+}
+
 /* Move the file's pending bytes to `flushing` and look at them. */
 static void take(struct flush *flush, size_t index)
 {
@@ -123,9 +142,11 @@ static void take(struct flush *flush, size_t index)
         file->is_new = false;
         file_restart_age_locked(file);
         flush->replaces = flush->replaces || replaces_locked(file);
+        item->inline_data =
+            flush->how == FLUSH_INLINE ? choose_inline_locked(file) : NULL;
     }
     (void)pthread_mutex_unlock(&file->lock);
-    if (!item->is_taken) {
+    if (!item->is_taken || item->inline_data != NULL) {
         return;
     }
     /* Only the holder of flush_lock changes `flushing`. */
@@ -308,6 +329,27 @@ static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
     return emit(flush, &extent, log_object_source(object->log));
 }
 
+/* The same inline; `data` is what its object has. */
+static int emit_inline(struct flush *flush,
+                       const struct map_extent *mapped,
+                       const uint8_t *data)
+{
+    int rc = 0;
+
+    for (uint64_t at = 0; rc == 0 && at < mapped->length;
+         at += FILE_INLINE_MAX) {
+        uint64_t left = mapped->length - at;
+        struct extent extent = {
+            .offset = mapped->offset + at,
+            .length = left < FILE_INLINE_MAX ? left : FILE_INLINE_MAX,
+            .data = data + mapped->source_offset + at,
+        };
+
+        rc = emit(flush, &extent, NULL);
+    }
+    return rc;
+}
+
 /* Commit what the small buffer has of from..to-1. */
 static int emit_small(struct flush *flush,
                       const struct pending *pending,
@@ -333,8 +375,9 @@ static int emit_small(struct flush *flush,
 
 /* List the file's extents: those of the map, and between them those of the
  * small buffer. */
-static int emit_pending(struct flush *flush, const struct pending *pending)
+static int emit_pending(struct flush *flush, const struct flush_item *item)
 {
+    const struct pending *pending = &item->file->flushing;
     uint64_t small_done = 0;
     struct map_extent extent;
     uint64_t offset = 0;
@@ -351,7 +394,9 @@ static int emit_pending(struct flush *flush, const struct pending *pending)
         }
         small_done = offset;
         if (rc == 0) {
-            rc = emit_mapped(flush, &extent);
+            rc = item->inline_data != NULL
+                     ? emit_inline(flush, &extent, item->inline_data)
+                     : emit_mapped(flush, &extent);
         }
     }
     if (rc == 0 && small_done < pending->small_size) {
@@ -367,7 +412,7 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     bool grows;
 
     item->first_extent = flush->n_extents;
-    fail_item(item, emit_pending(flush, pending));
+    fail_item(item, emit_pending(flush, item));
     if (item->rc != 0) {
         flush->n_extents = item->first_extent;
         return false;
@@ -377,53 +422,6 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     grows = !item->file->attr_known || pending->end > item->file->attr.size;
     (void)pthread_mutex_unlock(&item->file->lock);
     return item->n_extents > 0 || grows || pending->set.valid != 0;
-}
-
-/* Lay the item's extents over the layout. */
-static int apply_extents(struct flush *flush, const struct flush_item *item)
-{
-    const struct extent *extents = flush->extents + item->first_extent;
-    struct source *const *sources = flush->sources + item->first_extent;
-    int rc = 0;
-
-    for (size_t i = 0; rc == 0 && i < item->n_extents; i++) {
-        const struct extent *extent = &extents[i];
-        struct source *source = sources[i];
-        struct map_extent new = { .offset = extent->offset,
-                                  .length = extent->length,
-                                  .source_offset = extent->object_offset };
-
-        new.source = source != NULL
-                         ? source_ref(source)
-                         : source_new_inline(extent->data, extent->length);
-        if (new.source == NULL) {
-            return -ENOMEM;
-        }
-        rc = extent_map_put(&item->file->layout, &new);
-        source_unref(new.source);
-    }
-    return rc;
-}
-
-/* The shard has the item's bytes. */
-static void item_committed(struct flush *flush,
-                           const struct flush_item *item,
-                           const struct file_attr *attr)
-{
-    struct file *file = item->file;
-
-    (void)pthread_mutex_lock(&file->lock);
-    if (file->layout_valid && file->layout_version != attr->data_version) {
-        /* Another version than the next: somebody else has changed the file. */
-        if (file->layout_version + 1 == attr->data_version &&
-            apply_extents(flush, item) == 0) {
-            file->layout_version = attr->data_version;
-        } else {
-            file_drop_layout_locked(file);
-        }
-    }
-    file_set_attr_locked(file, attr);
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 /* Remember that an object of the file is committed and not durable yet. Without
@@ -518,7 +516,9 @@ static int call_commit(struct flush *flush,
     if (rc == 0) {
         objects_committed(flush);
         for (size_t i = 0; i < n; i++) {
-            item_committed(flush, committing[i], &attrs[i]);
+            file_committed(committing[i]->file, &writes[i],
+                           flush->sources + committing[i]->first_extent,
+                           &attrs[i]);
         }
     }
     free(writes);

@@ -23,9 +23,10 @@ struct flush_item {
     bool is_taken;       /* the batch's own */
     size_t first_extent; /* the batch's own */
     size_t n_extents;    /* the batch's own */
-    int rc;              /* result: 0; -ENOENT, -ESTALE: the file is gone, its
-                            bytes have been dropped if it was alone, else they
-                            are pending; other errors: they are pending */
+    const uint8_t *inline_data; /* the batch's own */
+    int rc; /* result: 0; -ENOENT, -ESTALE: the file is gone, its
+               bytes have been dropped if it was alone, else they
+               are pending; other errors: they are pending */
 };
 
 /* Flush the files. Returns the first error of making blocks durable, which does

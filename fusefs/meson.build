@@ -1,7 +1,7 @@
 fusefs_sources = []
 foreach f : [
   # The bytes of files.
-  'file', 'file_store', 'file_read', 'file_write', 'file_flush', 'file_change', 'file_layout',
+  'file', 'file_store', 'file_read', 'file_write', 'file_flush', 'file_fold', 'file_change', 'file_layout',
   'extent_map', 'source', 'stripe_log', 'write_memory', 'unsynced', 'pending', 'fetch', 'flush_batch',
   'read_cache', 'readahead', 'io_pool',
   # Names, attributes, the session, and FUSE.

@@ -10,7 +10,7 @@
 . "$(dirname "$0")/lib.sh" "$1"
 
 # The release, a tag or commit, from which nodes can be upgraded to this one.
-previous=a5a537c
+previous=ed46b31
 
 # build_previous: only the programs
 build_previous() {

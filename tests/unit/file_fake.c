@@ -79,9 +79,6 @@ static void unref_object(struct file_fake *fake, uint32_t index, uint64_t bytes)
 {
     struct fake_object *object = &fake->objects[index];
 
-    if (index == 0) {
-        return;
-    }
     assert(object->live >= bytes);
     object->live -= bytes;
 }
@@ -210,8 +207,9 @@ static bool is_layout_right(const struct object_info *info)
 static bool is_overtaken(const struct file_fake *fake,
                          const struct file_write *write)
 {
-    return write->basis.is_late && fake->inodes[write->ino].attr.data_version >
-                                       write->basis.data_version;
+    return (write->basis.is_late || write->basis.is_copy) &&
+           fake->inodes[write->ino].attr.data_version >
+               write->basis.data_version;
 }
 
 /* An object may be committed again: when the answer to its first commit was
@@ -260,7 +258,7 @@ static void apply_write(struct file_fake *fake,
                                    .object_offset = e->object_offset };
 
         if (e->offset < last || e->length == 0 ||
-            e->offset + e->length > write->end) {
+            (e->offset + e->length > write->end && !write->basis.is_copy)) {
             fake->counts.n_errors++;
         }
         last = e->offset + e->length;
@@ -788,6 +786,7 @@ void file_fake_counts(struct file_fake *fake, struct file_fake_counts *ret)
 {
     (void)pthread_mutex_lock(&fake->meta_lock);
     *ret = fake->counts;
+    ret->inline_size = fake->objects[0].live;
     (void)pthread_mutex_unlock(&fake->meta_lock);
     file_nodes_count(fake->nodes, ret);
 }

@@ -84,6 +84,7 @@ struct file_fake_counts {
     uint64_t n_objects_committed;
     uint64_t n_layouts, n_set_sizes, n_clones;
     uint64_t n_puts, n_gets, n_block_syncs;
-    uint64_t n_errors; /* things that a good client does not do */
+    uint64_t inline_size; /* of all files, now */
+    uint64_t n_errors;    /* things that a good client does not do */
 };
 void file_fake_counts(struct file_fake *fake, struct file_fake_counts *ret);
