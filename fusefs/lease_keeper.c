@@ -14,7 +14,8 @@
 /* How often it is looked whether there are too many names. */
 #define TIDY_MS 250
 
-/* A second change this soon after the first: the directory is worth a lease. */
+/* A second change this soon after the first: the directory is worth a lease.
+ * For as long after that the next one is taken ahead. */
 #define CHANGES_MS 2000
 
 /* A directory that others want, or that made trouble, is left to its shard for
@@ -154,6 +155,7 @@ void lease_keeper_avoid(struct leases *leases, uint64_t ino)
     (void)pthread_mutex_lock(&leases->lock);
     seen->ino = ino;
     seen->not_until = clock_mono_ms() + AVOID_MS;
+    leases->ahead_until_ms = 0;
     (void)pthread_mutex_unlock(&leases->lock);
 }
 
@@ -445,18 +447,47 @@ static bool is_worth_it(struct leases *leases, uint64_t directory)
     return is_worth;
 }
 
-void leases_note_change(struct leases *leases, uint64_t directory)
+/* Returns whether it is leased now. */
+static bool take_or_avoid(struct leases *leases, uint64_t directory)
 {
-    int rc;
+    int rc = take(leases, directory);
 
-    if (leases == NULL || directory == leases->config.root ||
-        !is_worth_it(leases, directory)) {
-        return;
-    }
-    rc = take(leases, directory);
-    if (rc != 0 && rc != -EAGAIN) {
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&leases->lock);
+        leases->ahead_until_ms = clock_mono_ms() + CHANGES_MS;
+        (void)pthread_mutex_unlock(&leases->lock);
+    } else if (rc != -EAGAIN) {
         lease_keeper_avoid(leases, directory);
     }
+    return rc == 0;
+}
+
+void leases_note_change(struct leases *leases, uint64_t directory)
+{
+    if (leases != NULL && directory != leases->config.root &&
+        is_worth_it(leases, directory)) {
+        (void)take_or_avoid(leases, directory);
+    }
+}
+
+static bool is_next(struct leases *leases, uint64_t directory)
+{
+    const struct lease_seen *seen = seen_of(leases, directory);
+    int64_t now_ms = clock_mono_ms();
+    bool is;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    is = now_ms < leases->ahead_until_ms &&
+         (seen->ino != directory || now_ms >= seen->not_until);
+    (void)pthread_mutex_unlock(&leases->lock);
+    return is;
+}
+
+bool leases_take_ahead(struct leases *leases, uint64_t directory)
+{
+    return leases_can_act(leases) && directory != leases->config.root &&
+           !leases_has(leases, directory) && is_next(leases, directory) &&
+           take_or_avoid(leases, directory);
 }
 
 void leases_note_new(struct leases *leases, uint64_t directory)

@@ -173,6 +173,12 @@ MUST_CHECK int leases_expose(struct leases *leases,
  * happens often the directory is worth a lease, which is then taken. */
 void leases_note_change(struct leases *leases, uint64_t directory);
 
+/* A name is about to be removed from the directory by its shard. Who removes a
+ * tree empties one directory after the other: if a lease was worth its while a
+ * moment ago, and none has been wanted since, this one is taken beforehand.
+ * Returns whether it was. */
+bool leases_take_ahead(struct leases *leases, uint64_t directory);
+
 /* A shard has made the directory for this mount, which will most likely fill
  * it: it is leased at once. */
 void leases_note_new(struct leases *leases, uint64_t directory);

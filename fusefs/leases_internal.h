@@ -56,7 +56,8 @@ struct leases {
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t wake;  /* is_stopping */
     bool is_stopping;
-    uint64_t losses_told; /* up to this session_n_lost() somebody knows */
+    uint64_t losses_told;   /* up to this session_n_lost() somebody knows */
+    int64_t ahead_until_ms; /* see leases_take_ahead(); clock_mono_ms() */
     struct settling settling;
     struct lease_watch watches[SHARDS_MAX];
     struct lease_seen seen[LEASES_SEEN]; /* by hash of the inode */

@@ -322,6 +322,9 @@ int ops_remove(struct client *client,
     if (rc == 0) {
         rc = leases_remove(client->leases, parent, name, is_directory);
     }
+    if (rc == -EREMOTE && leases_take_ahead(client->leases, parent)) {
+        rc = leases_remove(client->leases, parent, name, is_directory);
+    }
     if (rc == 0) {
         note_name(client, parent, name, 0);
     }

@@ -266,6 +266,22 @@ START_TEST(a_directory_that_is_worked_in_is_leased)
 }
 END_TEST
 
+START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
+{
+    know(DIR);
+    ck_assert(!leases_take_ahead(leases, DIR + 1));
+    work_in(DIR);
+    ck_assert_msg(!leases_take_ahead(leases, DIR), "it is leased already");
+    ck_assert_msg(!leases_take_ahead(leases, 1), "the root of the mount");
+    ck_assert(leases_take_ahead(leases, DIR + 1));
+    ck_assert(leases_has(leases, DIR + 1));
+    fake.leased_size = OWN_NAMES_MAX;
+    ck_assert(!leases_take_ahead(leases, DIR + 2));
+    fake.leased_size = 0;
+    ck_assert(!leases_take_ahead(leases, DIR + 3));
+}
+END_TEST
+
 /* Each handle is told, and one that is opened later if nobody was. */
 START_TEST(fsync_tells_what_was_lost)
 {
@@ -661,6 +677,8 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_directory_that_is_worked_in_is_leased);
+    tcase_add_test(tcase,
+                   the_next_directory_is_leased_ahead_until_one_makes_trouble);
     tcase_add_test(tcase, fsync_tells_what_was_lost);
     tcase_add_test(tcase, a_lease_of_a_lost_session_is_none);
     tcase_add_test(tcase, what_is_given_back_is_not_taken_meanwhile);
