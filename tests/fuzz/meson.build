@@ -17,9 +17,12 @@ fuzz_targets = {
   'wire': ['wire_limits.c', 'wire_mutate.c', 'wire_sample.c'],
 }
 
+# Time is best spent where a wrong access shows.
+fuzz_seconds = get_option('b_sanitize') == 'none' ? '3' : '60'
+
 foreach t, more : fuzz_targets
   # Arguments: seed, seconds.
   test('fuzz_' + t, executable('fuzz_' + t, ['fuzz_' + t + '.c', more],
                                link_with: fuzz_shared, dependencies: everything),
-    args: ['1', '3'], suite: 'fuzz', timeout: 60)
+    args: ['1', fuzz_seconds], suite: 'fuzz', timeout: 180)
 endforeach
