@@ -80,6 +80,12 @@ count "read again" $((total + n_dirs + 5)) cold read tree 4096
 remount
 count "read larger ones" $((total * 3 / 2 + n_dirs + 5)) cold read larger 24576
 
+# What is changed goes to the shards in few messages, each of them a commit.
+remount
+questions=Submit count "cp -a" $((total / 4)) cp -a "$mnt/tree" "$mnt/tree2"
+remount
+[ "$(fingerprint "$mnt/tree")" = "$(fingerprint "$mnt/tree2")" ] || fail "cp -a has made something else"
+
 # take FILE: it is new.
 take() {
     python3 -c 'import os, sys; os.open(sys.argv[1], os.O_CREAT | os.O_EXCL)' "$1"

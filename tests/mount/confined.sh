@@ -1,5 +1,6 @@
 #!/bin/bash
 # Clients that are kept to a directory: all works there, and nothing elsewhere.
+# refusals.sh has those that try by other programs than ours.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 
@@ -7,14 +8,8 @@ ann=$work/mnt-ann
 web=$work/mnt-web
 mkdir "$ann" "$web"
 
-# trespass NAME WORD...: ask the cluster by numbers, as who has $work/NAME.pem
-trespass() {
-    GABION_IDENTITY=$work/$1.pem "$build/tests/cluster/trespass" "127.0.0.1:$((port + 1))" "${@:2}"
-}
-
 cluster up --nodes 6 --tls >/dev/null
 be_admin
-cp "$identities/admin.pem" "$work/admin.pem"
 cluster mount "$mnt" >/dev/null
 mkdir "$mnt/home" "$mnt/old"
 head -c 100000 /dev/urandom >"$mnt/secret"
@@ -60,21 +55,6 @@ if ln "$mnt/secret" "$mnt/home/ann/secret" 2>/dev/null; then
     fail "a file was linked into what is a client's"
 fi
 
-# Nor is there a way out for whoever does not use our programs: by a path, by the
-# number of an inode, or by that of an object.
-ino=$(trespass admin name 1 secret)
-[ "$ino" = "$(stat -c %i "$mnt/secret")" ] || fail "the name leads to $ino"
-object=$(trespass admin layout "$ino")
-[ "$(trespass admin block "$object")" -gt 0 ] || fail "the administrator does not get the block"
-must_refuse() {
-    expect_error "Permission denied" trespass ann "${@:2}"
-    is_logged "audit refused=/gabion.$1 who=client/ann/" # of some within a second only one is told
-}
-wait_until 10 must_refuse Meta/Lookup name 1 secret || fail "no audit line of a path"
-wait_until 10 must_refuse Meta/GetLayout layout "$ino" || fail "no audit line of an inode"
-wait_until 10 must_refuse Block/GetBlock block "$object" || fail "no audit line of a block"
-trespass ann layout "$(stat -c %i "$ann/a/copy")" >/dev/null
-
 # Encrypted files, by the key of the directory alone.
 mkdir "$ann/hidden"
 "$build/ctl/gabion" policy "$ann/hidden" default,encrypted
@@ -104,13 +84,6 @@ cat "$ann/notes/note" >/dev/null
 expect_error "Operation not permitted" mknod "$web/disk" b 8 0
 mknod "$web/whiteout" c 0 0
 expect_error "Operation not permitted" setfattr -n security.capability -v 0x0100000280000000000000000000000000000000 "$web/note"
-
-# A handle of what has left the directory leads to nothing outside.
-exec 7<"$ann/given/big"
-mv "$mnt/home/ann/given/big" "$mnt/taken"
-echo changed >"$mnt/taken"
-cmp <(head -c 3000000 "$work/file") - <&7 || fail "a handle shows what has been taken out"
-exec 7<&-
 
 # limited NAME: what the cluster says of its limits
 limited() {

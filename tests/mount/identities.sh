@@ -1,6 +1,6 @@
 #!/bin/bash
-# Who has no identity of the cluster, or has been removed, is kept out, and is
-# told so; the others notice nothing.
+# Clients and nodes are added, and clients removed; the others notice nothing.
+# refusals.sh has all who are kept out.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 
@@ -28,28 +28,6 @@ head -c 3000000 /dev/urandom >"$work/file"
 cp "$work/file" "$mnt/file"
 sync "$mnt/file"
 cmp "$work/file" "$pc/file"
-
-# Those who are let in do what they are for.
-GABION_IDENTITY=$work/laptop.pem expect_error "that is for administrators" gabion node drain 3
-must_log 'audit refused=/gabion.Cluster/ChangeNode who=client/laptop/'
-GABION_IDENTITY='' expect_error "may want an identity" gabion status
-"$build/ctl/gabion" cluster create "$work/other" 127.0.0.1 >/dev/null
-GABION_IDENTITY=$work/other/admin.pem expect_error "of another cluster than this identity" gabion status
-
-# Others than our own programs do not care whom they talk to: it is the node that
-# hangs up.
-python3 "$here/knock.py" $((port + 1)) TLSv1_3 "$work/other/admin.pem"
-must_log 'audit refused=connection reason=.*certificate verify failed'
-python3 "$here/knock.py" $((port + 2)) TLSv1_3
-must_log 'audit refused=connection reason=.*peer did not return a certificate'
-python3 "$here/knock.py" $((port + 3)) TLSv1_2 "$identities/admin.pem"
-
-# What has expired is told by our programs, and refused by the nodes.
-"$build/tests/cluster/expire_identity" "$identities/authority.pem" "$work/pc.pem" -60 "$work/expired.pem"
-expect_error "the certificate has expired" mount_as expired / "$nowhere"
-python3 "$here/knock.py" $((port + 4)) TLSv1_3 "$work/expired.pem"
-wait_until 20 grep -q 'audit refused=connection reason=.*certificate verify failed' "$work/cluster/node4/log" ||
-    fail "node 4 has not logged who has expired"
 
 # A client that is removed is out within seconds; the name can be given again.
 gabion client remove laptop

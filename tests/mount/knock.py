@@ -1,13 +1,13 @@
-"""Tries to speak to a node at a port of this machine by a version of TLS, with the
-identity in a file or without one. Fails if the node listens.
+"""Tries to speak to a node by a version of TLS, with the identity in a file or without
+one. Fails if the node listens.
 
-    knock.py PORT TLSv1_2|TLSv1_3 [FILE]
+    knock.py HOST TLSv1_2|TLSv1_3 [FILE]
 """
 import socket
 import ssl
 import sys
 
-port, version, *identity = sys.argv[1:]
+host, version, *identity = sys.argv[1:]
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 context.check_hostname = False
 context.verify_mode = ssl.CERT_NONE
@@ -16,7 +16,7 @@ context.set_alpn_protocols(["h2"])
 if identity:
     context.load_cert_chain(identity[0])
 try:
-    with socket.create_connection(("127.0.0.1", int(port)), 10) as plain:
+    with socket.create_connection((host, 7700), 10) as plain:
         with context.wrap_socket(plain) as connection:
             # A node that listens sends its settings at once.
             heard = connection.recv(1)

@@ -1,0 +1,55 @@
+#!/bin/bash
+# Small synced writes, which go inline and are folded into objects: none is lost when
+# two mounts make them in one file, in turn or at once, and die at any moment.
+#
+#   pages.sh BUILD-FOLDER [ROUNDS]
+#   SEED=s
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+RANDOM=$seed
+rounds=${2:-4}
+
+n_synced() {
+    stat -c %s "$work/journal$1"
+}
+
+has_synced() {
+    check_loads "writer $1"
+    [ "$(n_synced "$1")" -ge "$2" ]
+}
+
+# write WRITER PAGES: begin, and wait for so many
+write() {
+    cluster mount "$work/mnt$1" >/dev/null
+    python3 "$here/pages.py" write "$work/mnt$1/file" "$1" "$work/journal$1" 2>"$work/load.$1" &
+    loads+=($!)
+    wait_until 120 has_synced "$1" $(($(n_synced "$1") + $2)) || fail "writer $1 does not get on"
+}
+
+kill_mounts() {
+    local i
+    for i in 0 1; do
+        kill -9 "$(cat "$work"/cluster/mounts/*"mnt$i")"
+    done
+    wait "${loads[@]}" || true # their calls fail with ENOTCONN
+    loads=()
+    for i in 0 1; do
+        cluster umount "$work/mnt$i"
+    done
+}
+
+up_and_mount --tls
+be_admin
+truncate -s 8M "$mnt/file"
+touch "$work"/journal{0,1}
+for round in $(seq "$rounds"); do
+    [ "$round" -ne $((rounds / 2 + 1)) ] || "$build/ctl/gabion" policy "$mnt/file" default,encrypted
+    write $((round % 2)) $((RANDOM % 400))
+    write $((1 - round % 2)) $((RANDOM % 400))
+    kill_mounts
+    for i in 0 1; do
+        python3 "$here/pages.py" check "$mnt/file" $i "$work/journal$i" || fail "round $round"
+    done
+done
+gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
+echo "$(n_synced 0) + $(n_synced 1) pages, $rounds rounds, seed $seed"
