@@ -287,7 +287,7 @@ MUST_CHECK int file_close(struct file *file);
 MUST_CHECK int file_fsync(struct file *file);
 
 /* Move to an object what file_fsync() has committed inline, if it is much; or,
- * when the file `is_closed` by all, more than a small file has. Nothing is lost
+ * when a handle `is_closed`, more than a small file has. Nothing is lost
  * if that fails, and nobody is told. */
 void file_fold(struct file *file, bool is_closed);
 

@@ -4,7 +4,7 @@
  * commit. So file_fsync() commits them inline instead, which takes one. But
  * shards are no place for many bytes, nor are layouts, which mounts keep in
  * memory: what a file has gathered is *folded* into one object, by the fsync
- * that reaches FOLD_SIZE and after the last close.
+ * that reaches FOLD_SIZE and after a close.
  *
  * The object is durable before it is committed, and the shard takes it only if
  * the file still has the version that the copy is of. So whoever dies,
@@ -33,6 +33,7 @@
 struct fold {
     struct log_object *object; /* counted, or NULL */
     uint64_t version;          /* of the file, that it is a copy of */
+    uint64_t moment;           /* see struct file_commit */
     size_t n_extents;          /* in use */
     struct extent extents[FOLD_EXTENTS_MAX];  /* where the copy belongs */
     struct source *sources[FOLD_EXTENTS_MAX]; /* borrowed: each the object's */
@@ -103,8 +104,7 @@ static int store(struct log_object *object)
     return rc != 0 ? rc : log_object_sync(object);
 }
 
-/* It takes no names along: these wait for what is pending. Errors: -ESTALE the
- * file has changed */
+/* Errors: -ESTALE the file has changed */
 static int commit(struct file *file, struct fold *fold)
 {
     struct file_meta *meta = file->store->config.meta;
@@ -116,7 +116,11 @@ static int commit(struct file *file, struct fold *fold)
         .basis = { .is_copy = true, .data_version = fold->version },
     };
     const struct file_commit what = {
-        .objects = &info, .n_objects = 1, .writes = &write, .n_writes = 1
+        .objects = &info,
+        .n_objects = 1,
+        .writes = &write,
+        .n_writes = 1,
+        .moment = fold->moment,
     };
     struct file_attr attr;
     int rc;
@@ -130,8 +134,47 @@ static int commit(struct file *file, struct fold *fold)
     return rc;
 }
 
-/* The file's lock is dropped meanwhile. */
-static int fold_locked(struct file *file)
+/* Fold, if more is inline than a small file has; flush_lock is held. Errors:
+ * -EAGAIN the layout is not known any more; as commit() */
+static int fold_held(struct file *file, struct fold *fold)
+{
+    int rc = -EAGAIN;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (file->layout_valid && file->layout_sure) {
+        file->inline_size = extent_map_inline_size(&file->layout);
+        rc = file->inline_size > FILE_INLINE_MAX ? copy_locked(file, fold) : 0;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (rc != 0 || fold->object == NULL) {
+        return rc;
+    }
+    rc = store(fold->object);
+    return rc != 0 ? rc : commit(file, fold);
+}
+
+/* Have the shard know what was done here, and know its layout for sure. Either
+ * may flush the file: no lock is held. */
+static int prepare(struct file *file, struct fold *fold)
+{
+    struct file_meta *meta = file->store->config.meta;
+    int rc;
+
+    fold->moment = meta->now(meta);
+    rc = meta->settle(meta);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    if (!file->layout_sure) {
+        file_drop_layout_locked(file);
+    }
+    rc = file_load_layout_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc;
+}
+
+static int run(struct file *file)
 {
     struct fold *fold = calloc(1, sizeof *fold);
     int rc;
@@ -139,50 +182,15 @@ static int fold_locked(struct file *file)
     if (fold == NULL) {
         return -ENOMEM;
     }
-    rc = copy_locked(file, fold);
-    (void)pthread_mutex_unlock(&file->lock);
+    rc = prepare(file, fold);
     if (rc == 0) {
-        rc = store(fold->object);
-    }
-    if (rc == 0) {
-        rc = commit(file, fold);
+        (void)pthread_mutex_lock(&file->flush_lock);
+        rc = fold_held(file, fold);
+        (void)pthread_mutex_unlock(&file->flush_lock);
     }
     log_object_unref(fold->object);
     free(fold);
-    (void)pthread_mutex_lock(&file->lock);
     return rc;
-}
-
-/* Know for sure what is inline. The file's lock is dropped meanwhile. */
-static int count_locked(struct file *file)
-{
-    int rc;
-
-    if (!file->layout_sure) {
-        file_drop_layout_locked(file);
-    }
-    rc = file_load_layout_locked(file);
-    if (rc == 0) {
-        file->inline_size = extent_map_inline_size(&file->layout);
-    }
-    return rc;
-}
-
-/* Leave no more inline than a small file has. */
-static void fold_all_locked(struct file *file)
-{
-    int rc = count_locked(file);
-
-    if (rc == 0 && file->inline_size > FILE_INLINE_MAX) {
-        rc = fold_locked(file);
-        rc = rc == 0 ? count_locked(file) : rc;
-    }
-    if (rc != 0) {
-        log_debug("bytes stay inline ino=%#" PRIx64 " error=\"%s\"", file->ino,
-                  err_text(rc));
-        file->layout_sure = false;
-        file->fold_after_ms = clock_mono_ms() + RETRY_MS;
-    }
 }
 
 static bool is_due(struct file *file, bool is_closed)
@@ -199,12 +207,20 @@ static bool is_due(struct file *file, bool is_closed)
 
 void file_fold(struct file *file, bool is_closed)
 {
+    int rc;
+
     if (!is_due(file, is_closed)) {
         return;
     }
-    (void)pthread_mutex_lock(&file->flush_lock);
+    rc = run(file);
     (void)pthread_mutex_lock(&file->lock);
-    fold_all_locked(file);
+    if (rc != 0) {
+        log_debug("bytes stay inline ino=%#" PRIx64 " error=\"%s\"", file->ino,
+                  err_text(rc));
+        file->layout_sure = false;
+        file->fold_after_ms = clock_mono_ms() + RETRY_MS;
+    } else if (file->layout_valid) {
+        file->inline_size = extent_map_inline_size(&file->layout);
+    }
     (void)pthread_mutex_unlock(&file->lock);
-    (void)pthread_mutex_unlock(&file->flush_lock);
 }

@@ -8,7 +8,8 @@
  * Locks, in their order: a file's flush_lock (one flush, truncation, clone...
  * at a time), a file's lock (all else of it), the store's lock, then those of
  * the lower modules. Nobody who holds a flush_lock waits for another one: the
- * second is only tried. No RPC is made under a file's lock. */
+ * second is only tried. No RPC is made under a file's lock, and no layout is
+ * asked for under a flush_lock: the question may wait for a flush. */
 #pragma once
 
 #include <pthread.h>

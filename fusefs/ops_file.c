@@ -418,6 +418,6 @@ void ops_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     file_locks_close(client->locks, ino, &handle->locks,
                      inode_n_open(handle->inode) == 1);
     ops_reply_error(req, 0);
-    file_fold(handle->file, inode_n_open(handle->inode) == 1);
+    file_fold(handle->file, true);
     free_handle(handle);
 }

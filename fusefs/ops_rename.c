@@ -197,6 +197,7 @@ static int sync_source(struct client *client, uint64_t ino)
     rc = inode_open(inode, true, &file);
     if (rc == 0) {
         rc = file_fsync(file);
+        file_fold(file, true);
         inode_close(inode);
     }
     inode_put(inode);

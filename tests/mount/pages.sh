@@ -40,6 +40,24 @@ kill_mounts() {
 
 up_and_mount --tls
 be_admin
+
+# To learn what is inline, the mount first brings to the shard what it has of the file.
+mkdir "$mnt/leased"
+python3 - "$mnt/leased/file" <<'END' &
+import os, sys
+for i in range(10):
+    with open(sys.argv[1], "wb", buffering=0) as file:
+        for _ in range(2):
+            file.write(bytes(32768))
+            os.fsync(file.fileno())
+        file.truncate(20000)
+        file.write(b"more")
+        os.rename(sys.argv[1], f"{sys.argv[1]}{i}")
+END
+loads+=($!)
+timeout 60 tail -s 0.1 --pid=$! -f /dev/null || fail "a mount hangs over a file that was closed"
+end_loads
+
 truncate -s 8M "$mnt/file"
 touch "$work"/journal{0,1}
 for round in $(seq "$rounds"); do
