@@ -48,6 +48,7 @@ n_calls() {
 
 # Both loads of the mount have told it.
 have_told() {
+    check_loads "period $period"
     [ -e "$control/$1.$2"1 ] && [ -e "$control/$1.$2"2 ]
 }
 

@@ -211,8 +211,10 @@ class Load:
         place = f"{period}.{mount}"
         if place != self.place:
             self.place = place
-            for directory in "ab":
-                os.makedirs(self.path(directory), exist_ok=True)
+            # Not by os.makedirs(), which says EEXIST if the mount dies while it looks.
+            for directory in ("", "a", "b"):
+                with contextlib.suppress(FileExistsError):
+                    os.mkdir(self.path(directory))
 
     def work(self, phase):
         self.go_to_place(*phase)
