@@ -190,7 +190,7 @@ static bool run_round(void)
 
     memcpy(bytes, sound, size);
     for (size_t n = fuzz_below(4); n > 0; n--) {
-        if (fuzz_one_in(4)) {
+        if (size == 0 || fuzz_one_in(4)) {
             size = fuzz_mutate(bytes, size, sizeof bytes, 200);
         } else { /* within a page: SQLite does not see all of that */
             bytes[fuzz_below(size)] = fuzz_byte();
