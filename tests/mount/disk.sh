@@ -29,7 +29,7 @@ make_disks() {
     for id in $(node_ids); do
         mkdir "$work/small$id"
         mount -t tmpfs -o size=300m gabion-test "$work/small$id"
-        rm -rf "$work/cluster/node$id/data"
+        rm -rf "$work/cluster/node$id"/{data,log} # leader_of would believe the old log
         mkdir "$work/small$id/data"
         ln -s "$work/small$id/data" "$work/cluster/node$id/data"
         echo "reserve = 32M" >>"$work/cluster/node$id/storaged.conf"
