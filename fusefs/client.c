@@ -22,9 +22,8 @@
  * they have at most. */
 #define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
 
-/* A listing fetched ahead answers for that part of the time for which names and
- * attributes are believed: what it answers is believed from then on. */
-#define AHEAD_LIFE_PART 4
+/* Listings of directories take that part of cache_size, on top of it. */
+#define LISTINGS_PART 4
 
 static bool is_open(void *context, uint64_t ino)
 {
@@ -48,11 +47,31 @@ static void lost(void *context, uint64_t number)
 
     (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
     session_mark_set(client->mark, number);
+    share_keeper_lose(client->shares);
     leases_lost(client->leases);
     if (client->locks != NULL) {
         file_store_lose(client->files);
         file_locks_lose(client->locks);
     }
+}
+
+/* session_config.attached */
+static void attached(void *context,
+                     uint32_t shard,
+                     uint64_t number,
+                     int64_t since_ms)
+{
+    struct client *client = context;
+
+    share_keeper_attach(client->shares, shard, number, since_ms);
+}
+
+/* session_config.unanswered */
+static void unanswered(void *context, uint32_t shard)
+{
+    struct client *client = context;
+
+    share_keeper_doubt(client->shares, shard);
 }
 
 /* session_config.settle */
@@ -118,6 +137,9 @@ static int open_metadata(struct client *client, bool (*is_interrupted)(void))
     };
     int rc = meta_client_new(&config, &client->meta);
 
+    if (rc == 0) {
+        rc = share_keeper_new(client->meta, client->inodes, &client->shares);
+    }
     if (rc == 0) {
         rc = statfs_cache_new(client->rpc, client->map, client->meta,
                               &client->statfs);
@@ -203,6 +225,8 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .settle = settle,
         .alive = alive,
         .lost = lost,
+        .attached = attached,
+        .unanswered = unanswered,
         .context = client,
         .ops_max = &client->ops_max,
     };
@@ -236,7 +260,8 @@ static int open_files(struct client *client)
     int rc;
 
     file_meta_rpc_init(&client->file_meta, client->meta, client->session,
-                       client->inodes, mount_keys_ring(client->keys));
+                       client->inodes, client->layouts,
+                       mount_keys_ring(client->keys));
     rc = file_store_new(&config, &client->files);
     if (rc == 0) {
         inode_table_set_store(client->inodes, client->files);
@@ -248,21 +273,19 @@ static int open_files(struct client *client)
  * session, whose keeper asks it. */
 static int make_tables(struct client *client)
 {
-    int64_t attr_ms = client->options->attr_ms;
-    int64_t entry_ms = client->options->entry_ms;
+    size_t cache_size = (size_t)client->options->cache_size;
     int rc = name_hints_new(&client->hints);
 
     if (rc == 0) {
-        rc = inode_table_new(
-            attr_ms,
-            (size_t)(client->options->cache_size / CACHE_PER_IDLE_FILE),
-            &client->inodes);
+        rc = inode_table_new(client->options->attr_ms,
+                             cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
     }
     if (rc == 0) {
-        rc = dir_ahead_new(client->inodes,
-                           (attr_ms < entry_ms ? attr_ms : entry_ms) /
-                               AHEAD_LIFE_PART,
+        rc = dir_ahead_new(client->inodes, cache_size / LISTINGS_PART,
                            &client->ahead);
+    }
+    if (rc == 0) {
+        rc = layout_ahead_new(client->inodes, client->ahead, &client->layouts);
     }
     return rc;
 }
@@ -298,7 +321,7 @@ static int find_root(struct client *client, struct errmsg *msg)
     }
     client->root = ino;
     free(path);
-    return rc;
+    return rc != 0 ? rc : inode_get(client->inodes, ino, &client->top);
 }
 
 static int open_locks(struct client *client)
@@ -494,6 +517,7 @@ int client_free(struct client *client)
         log_warn("the metadata service did not hear the session's end error=%s",
                  err_text(bye));
     }
+    share_keeper_free(client->shares);
     session_mark_free(client->mark, bye == 0);
     if (rc != 0) {
         return rc;
@@ -512,6 +536,7 @@ int client_free(struct client *client)
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
     name_hints_free(client->hints);
+    layout_ahead_free(client->layouts);
     dir_ahead_free(client->ahead);
     free(client);
     return 0;

@@ -24,6 +24,7 @@
 #include "fusefs/read_times.h"
 #include "fusefs/session.h"
 #include "fusefs/session_mark.h"
+#include "fusefs/share_keeper.h"
 #include "fusefs/statfs.h"
 #include "proto/block_client.h"
 #include "proto/cluster_map.h"
@@ -44,6 +45,8 @@ struct client {
     struct inode_table *inodes;
     struct name_hints *hints;
     struct dir_ahead *ahead;
+    struct layout_ahead *layouts;
+    struct share_keeper *shares;
     struct statfs_cache *statfs;
     struct mount_keys *keys;
     struct policies *policies;
@@ -51,12 +54,13 @@ struct client {
     struct read_times *reads; /* NULL: access times stay as they are */
     struct leases *leases;    /* NULL unless the option leases asks for it */
     uint64_t root;            /* inode of the directory that is mounted */
-    unsigned root_depth;      /* its depth in the filesystem */
-    bool is_read_only;        /* the cluster lets it change nothing */
-    bool is_squashed;         /* what proto/root_only.h names is refused */
-    uint32_t ops_max;         /* atomic: calls a second that the cluster lets
-                                 the client make; 0: any number */
-    uint64_t n_lost;          /* atomic: sessions that shards have forgotten */
+    struct inode *top;   /* counted: the same, which the kernel knows unasked */
+    unsigned root_depth; /* its depth in the filesystem */
+    bool is_read_only;   /* the cluster lets it change nothing */
+    bool is_squashed;    /* what proto/root_only.h names is refused */
+    uint32_t ops_max;    /* atomic: calls a second that the cluster lets
+                            the client make; 0: any number */
+    uint64_t n_lost;     /* atomic: sessions that shards have forgotten */
 };
 
 /* Find the cluster, register the mount, look up the directory. gRPC and threads

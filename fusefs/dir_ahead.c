@@ -4,16 +4,22 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/mix64.h"
 
-/* Directories that are watched at a time. */
-#define N_WATCHED 32u
+#define BUCKETS 4096u
 
-/* That many lookups within PERIOD_MS make a directory worth its while. */
+/* What an entry takes, with name and attributes: about. */
+#define ENTRY_SIZE 320u
+
+/* That many lookups within PERIOD_MS make a directory worth its while. One that
+ * keeps changing is not fetched again before REST_MS. */
 #define LOOKUPS_MIN 4u
 #define PERIOD_MS   1000
+#define REST_MS     250
 
 /* To fetch a directory with the first question about it takes one credit; one
  * that answers more than what it was fetched for earns CREDIT_EARNED. So it
@@ -22,220 +28,276 @@
 #define CREDIT_EARNED 2u
 
 struct watched {
-    uint64_t ino;     /* of the directory; 0: unused */
-    int64_t since_ms; /* of the period */
-    unsigned n_lookups;
-    bool is_fetching;      /* somebody does */
-    bool is_large;         /* it had more entries than are fetched */
-    unsigned n_unpaid;     /* uses until it earns a credit; 0: it has */
-    struct dir_page *page; /* counted, or NULL */
-    int64_t until_ms;      /* page may be used */
-    int32_t pid;           /* that may read it at once; 0: none, or it has */
-    int64_t put_ns;        /* when page came */
-    size_t next;           /* in page: where to look first */
+    LIST_ENTRY(watched) in_bucket;
+    TAILQ_ENTRY(watched) by_use;
+    uint64_t ino;       /* of the directory */
+    int64_t since_ms;   /* of the period */
+    unsigned n_lookups; /* in it, that nothing here could answer */
+    int64_t rest_ms;    /* it is not fetched before */
+    bool is_large;      /* it had more entries than are fetched */
+    bool is_unpaid;     /* its next use earns credits */
+    size_t n_pages;
+    struct dir_page *pages[DIR_AHEAD_PAGES]; /* counted; each goes on where the
+                                                one before ends */
 };
 
 struct dir_ahead {
     struct inode_table *inodes; /* borrowed */
-    int64_t life_ms;
-    pthread_mutex_t lock;              /* guards what follows */
-    unsigned credit;                   /* see CREDIT_MAX */
-    struct watched watched[N_WATCHED]; /* last used first */
+    size_t size_max;
+    pthread_mutex_t lock;                  /* guards what follows */
+    size_t size;                           /* of all that is watched */
+    unsigned credit;                       /* see CREDIT_MAX */
+    TAILQ_HEAD(, watched) by_use;          /* owned, last used last */
+    LIST_HEAD(, watched) buckets[BUCKETS]; /* the same, by inode */
 };
 
-int dir_ahead_new(struct inode_table *inodes,
-                  int64_t life_ms,
-                  struct dir_ahead **ret_ahead)
-{
-    struct dir_ahead *ahead = calloc(1, sizeof *ahead);
+/* ----------------------------------------------------------------- keeping */
 
-    if (ahead == NULL) {
-        return -ENOMEM;
-    }
-    ahead->inodes = inodes;
-    ahead->life_ms = life_ms;
-    ahead->credit = CREDIT_MAX;
-    (void)pthread_mutex_init(&ahead->lock, NULL);
-    *ret_ahead = ahead;
-    return 0;
+static size_t size_of(const struct dir_page *page)
+{
+    return (page->reply->n_entry + 1) * ENTRY_SIZE;
 }
 
-static void drop_page(struct watched *watched)
+/* Drop the first `n` pages. */
+static void drop_pages_locked(struct dir_ahead *ahead,
+                              struct watched *watched,
+                              size_t n)
 {
-    dir_page_unref(watched->page);
-    watched->page = NULL;
+    for (size_t i = 0; i < n; i++) {
+        ahead->size -= size_of(watched->pages[i]);
+        dir_page_unref(watched->pages[i]);
+    }
+    watched->n_pages -= n;
+    memmove(watched->pages, watched->pages + n,
+            watched->n_pages * sizeof(struct dir_page *));
 }
 
-void dir_ahead_free(struct dir_ahead *ahead)
+static void shrink_locked(struct dir_ahead *ahead, size_t size)
 {
-    if (ahead == NULL) {
-        return;
+    struct watched *next = TAILQ_FIRST(&ahead->by_use);
+
+    while (ahead->size > size) {
+        struct watched *oldest = next;
+
+        next = TAILQ_NEXT(oldest, by_use);
+        drop_pages_locked(ahead, oldest, oldest->n_pages);
+        TAILQ_REMOVE(&ahead->by_use, oldest, by_use);
+        LIST_REMOVE(oldest, in_bucket);
+        ahead->size -= sizeof *oldest;
+        free(oldest);
     }
-    for (unsigned i = 0; i < N_WATCHED; i++) {
-        drop_page(&ahead->watched[i]);
-    }
-    (void)pthread_mutex_destroy(&ahead->lock);
-    free(ahead);
 }
 
-void dir_ahead_clear(struct dir_ahead *ahead)
-{
-    (void)pthread_mutex_lock(&ahead->lock);
-    for (unsigned i = 0; i < N_WATCHED; i++) {
-        drop_page(&ahead->watched[i]);
-    }
-    (void)pthread_mutex_unlock(&ahead->lock);
-}
-
-/* The directory's place, brought to the front, or NULL. */
+/* The directory, which counts as used; or NULL. */
 static struct watched *find_locked(struct dir_ahead *ahead, uint64_t ino)
 {
-    for (unsigned i = 0; i < N_WATCHED; i++) {
-        if (ahead->watched[i].ino == ino) {
-            struct watched watched = ahead->watched[i];
+    struct watched *watched = LIST_FIRST(&ahead->buckets[mix64(ino) % BUCKETS]);
 
-            memmove(&ahead->watched[1], &ahead->watched[0], i * sizeof watched);
-            ahead->watched[0] = watched;
-            return &ahead->watched[0];
-        }
+    while (watched != NULL && watched->ino != ino) {
+        watched = LIST_NEXT(watched, in_bucket);
     }
-    return NULL;
-}
-
-/* Likewise: a new one takes the place of the directory not used for longest. */
-static struct watched *watch_locked(struct dir_ahead *ahead, uint64_t ino)
-{
-    struct watched *watched = find_locked(ahead, ino);
-
-    if (watched == NULL) {
-        struct watched *last = &ahead->watched[N_WATCHED - 1];
-
-        drop_page(last);
-        *last = (struct watched){ .ino = ino };
-        watched = find_locked(ahead, ino);
+    if (watched != NULL) {
+        TAILQ_REMOVE(&ahead->by_use, watched, by_use);
+        TAILQ_INSERT_TAIL(&ahead->by_use, watched, by_use);
     }
     return watched;
 }
 
-static bool is_alive(const struct watched *watched)
+/* Likewise, made on first use. NULL when out of memory. */
+static struct watched *watch_locked(struct dir_ahead *ahead, uint64_t ino)
 {
-    return watched != NULL && watched->page != NULL &&
-           clock_mono_ms() < watched->until_ms;
+    struct watched *watched = find_locked(ahead, ino);
+
+    if (watched != NULL) {
+        return watched;
+    }
+    watched = calloc(1, sizeof *watched);
+    if (watched != NULL) {
+        watched->ino = ino;
+        ahead->size += sizeof *watched;
+        LIST_INSERT_HEAD(&ahead->buckets[mix64(ino) % BUCKETS], watched,
+                         in_bucket);
+        TAILQ_INSERT_TAIL(&ahead->by_use, watched, by_use);
+    }
+    return watched;
 }
 
-/* Something has been answered from the page. */
-static void note_use_locked(struct dir_ahead *ahead, struct watched *watched)
+static bool goes_on_with(const struct watched *watched,
+                         const struct dir_page *page)
 {
-    if (watched->n_unpaid > 0 && --watched->n_unpaid == 0) {
+    const Gabion__ReadDirReply *last =
+        watched->n_pages > 0 ? watched->pages[watched->n_pages - 1]->reply
+                             : NULL;
+
+    return last != NULL && !last->end &&
+           last->entry[last->n_entry - 1]->cookie == page->after;
+}
+
+static void put_locked(struct dir_ahead *ahead,
+                       struct watched *watched,
+                       struct dir_page *page)
+{
+    watched->is_large = page->after != 0 || !page->reply->end;
+    if (!page->reply->is_shared) {
+        return;
+    }
+    if (!goes_on_with(watched, page)) {
+        drop_pages_locked(ahead, watched, watched->n_pages);
+    } else if (watched->n_pages == DIR_AHEAD_PAGES) {
+        drop_pages_locked(ahead, watched, 1);
+    }
+    watched->pages[watched->n_pages++] = dir_page_ref(page);
+    ahead->size += size_of(page);
+}
+
+void dir_ahead_put(struct dir_ahead *ahead,
+                   uint64_t directory,
+                   struct dir_page *page)
+{
+    struct watched *watched;
+
+    (void)pthread_mutex_lock(&ahead->lock);
+    watched = watch_locked(ahead, directory);
+    if (watched != NULL) {
+        put_locked(ahead, watched, page);
+    }
+    shrink_locked(ahead, ahead->size_max);
+    (void)pthread_mutex_unlock(&ahead->lock);
+}
+
+/* --------------------------------------------------------------- answering */
+
+static bool is_true(const struct dir_ahead *ahead,
+                    const struct watched *watched,
+                    size_t index)
+{
+    return inode_is_unchanged(ahead->inodes, watched->ino,
+                              watched->pages[index]->asked);
+}
+
+/* Whether there are no other names than those of its pages. */
+static bool is_whole(const struct dir_ahead *ahead,
+                     const struct watched *watched)
+{
+    size_t n = watched->n_pages;
+    bool is = n > 0 && watched->pages[0]->after == 0 &&
+              watched->pages[n - 1]->reply->end;
+
+    for (size_t i = 0; i < n && is; i++) {
+        is = is_true(ahead, watched, i);
+    }
+    return is;
+}
+
+/* The page, counted: something is answered from it. */
+static struct dir_page *use_locked(struct dir_ahead *ahead,
+                                   struct watched *watched,
+                                   size_t index)
+{
+    if (watched->is_unpaid && ahead->credit < CREDIT_MAX) {
         ahead->credit += CREDIT_EARNED;
-        if (ahead->credit > CREDIT_MAX) {
-            ahead->credit = CREDIT_MAX;
-        }
     }
-}
-
-/* ----------------------------------------------------------------- answering
- */
-
-/* The page's entry of that name, or NULL. Programs ask in the order of the
- * entries, more often than not. */
-static const Gabion__DirEntry *find_entry(struct watched *watched,
-                                          const char *name)
-{
-    const Gabion__ReadDirReply *reply = watched->page->reply;
-    size_t length = strlen(name);
-
-    for (size_t i = 0; i < reply->n_entry; i++) {
-        size_t at = (watched->next + i) % reply->n_entry;
-        const Gabion__DirEntry *entry = reply->entry[at];
-
-        if (entry->name.len == length &&
-            memcmp(entry->name.data, name, length) == 0) {
-            watched->next = at + 1;
-            return entry;
-        }
-    }
-    return NULL;
-}
-
-static void tell_entry(const struct dir_ahead *ahead,
-                       const struct dir_page *page,
-                       const Gabion__DirEntry *entry,
-                       struct dir_ahead_entry *ret_entry)
-{
-    *ret_entry = (struct dir_ahead_entry){
-        .ino = entry->ino,
-        .type = entry->mode & S_IFMT,
-        .asked = page->asked,
-    };
-    if (entry->attr != NULL &&
-        inode_is_untouched(ahead->inodes, entry->ino, page->asked)) {
-        ret_entry->has_attr = true;
-        ret_entry->attr = *entry->attr;
-        ret_entry->attr.base.n_unknown_fields = 0;
-        ret_entry->attr.base.unknown_fields = NULL;
-    }
+    watched->is_unpaid = false;
+    return dir_page_ref(watched->pages[index]);
 }
 
 int dir_ahead_find(struct dir_ahead *ahead,
                    uint64_t parent,
                    const char *name,
-                   bool is_leased,
-                   struct dir_ahead_entry *ret_entry)
+                   uint64_t ino,
+                   struct dir_page **ret_page)
 {
     struct watched *watched;
     int rc = -EREMOTE;
 
     (void)pthread_mutex_lock(&ahead->lock);
     watched = find_locked(ahead, parent);
-    if (is_alive(watched) &&
-        (is_leased ||
-         inode_is_untouched(ahead->inodes, parent, watched->page->asked))) {
-        const Gabion__DirEntry *entry = find_entry(watched, name);
+    for (size_t i = 0; watched != NULL && i < watched->n_pages && rc != 0;
+         i++) {
+        const Gabion__DirEntry *entry = dir_page_find(watched->pages[i], name);
 
-        if (entry != NULL) {
-            tell_entry(ahead, watched->page, entry, ret_entry);
-            note_use_locked(ahead, watched);
+        if (entry != NULL &&
+            (ino != 0 ? entry->ino == ino : is_true(ahead, watched, i))) {
+            *ret_page = use_locked(ahead, watched, i);
             rc = 0;
-        } else if (watched->page->reply->end) {
-            rc = -ENOENT;
+        } else if (entry != NULL) {
+            watched = NULL;
         }
+    }
+    if (rc != 0 && ino == 0 && watched != NULL && is_whole(ahead, watched)) {
+        rc = -ENOENT;
     }
     (void)pthread_mutex_unlock(&ahead->lock);
     return rc;
 }
 
-static bool may_read(const struct watched *watched, int32_t pid)
-{
-    return is_alive(watched) && pid != 0 && watched->pid == pid &&
-           inode_follows_lookup(watched->page->asked_ns, watched->put_ns);
-}
-
 struct dir_page *dir_ahead_read(struct dir_ahead *ahead,
                                 uint64_t directory,
-                                int32_t pid)
+                                uint64_t after)
 {
     struct dir_page *page = NULL;
     struct watched *watched;
 
     (void)pthread_mutex_lock(&ahead->lock);
     watched = find_locked(ahead, directory);
-    if (may_read(watched, pid) &&
-        inode_is_untouched(ahead->inodes, directory, watched->page->asked)) {
-        page = dir_page_ref(watched->page);
-        watched->pid = 0;
-        note_use_locked(ahead, watched);
-    } else if (ahead->credit == 0) {
+    for (size_t i = 0; watched != NULL && i < watched->n_pages; i++) {
+        if (watched->pages[i]->after == after && is_true(ahead, watched, i)) {
+            page = use_locked(ahead, watched, i);
+        }
+    }
+    if (page == NULL && ahead->credit == 0) {
         ahead->credit = 1; /* here it would have been of use */
     }
     (void)pthread_mutex_unlock(&ahead->lock);
     return page;
 }
 
-/* ------------------------------------------------------------------ fetching
- */
+static size_t list_neighbours(const Gabion__ReadDirReply *reply,
+                              uint64_t ino,
+                              size_t max,
+                              uint64_t *ret_inos)
+{
+    size_t at = 0;
+    size_t n = 0;
 
-static void count_lookup(struct watched *watched)
+    while (at < reply->n_entry && reply->entry[at]->ino != ino) {
+        at++;
+    }
+    for (size_t i = 1; at < reply->n_entry && i < reply->n_entry && n < max;
+         i++) {
+        const Gabion__Attr *attr =
+            reply->entry[(at + i) % reply->n_entry]->attr;
+
+        if (attr != NULL && S_ISREG(attr->mode) && attr->size > 0) {
+            ret_inos[n++] = attr->ino;
+        }
+    }
+    return n;
+}
+
+size_t dir_ahead_neighbours(struct dir_ahead *ahead,
+                            uint64_t directory,
+                            uint64_t ino,
+                            size_t max,
+                            uint64_t *ret_inos)
+{
+    const struct watched *watched;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&ahead->lock);
+    watched = find_locked(ahead, directory);
+    for (size_t i = 0; watched != NULL && i < watched->n_pages && n == 0; i++) {
+        n = list_neighbours(watched->pages[i]->reply, ino, max, ret_inos);
+    }
+    (void)pthread_mutex_unlock(&ahead->lock);
+    return n;
+}
+
+/* ---------------------------------------------------------------- fetching */
+
+static bool is_wanted_locked(struct dir_ahead *ahead,
+                             struct watched *watched,
+                             enum dir_ahead_question question)
 {
     int64_t now_ms = clock_mono_ms();
 
@@ -243,7 +305,16 @@ static void count_lookup(struct watched *watched)
         watched->since_ms = now_ms;
         watched->n_lookups = 0;
     }
-    watched->n_lookups++;
+    watched->n_lookups += question == DIR_AHEAD_NAME;
+    if (watched->is_large || now_ms < watched->rest_ms ||
+        (ahead->credit == 0 && watched->n_lookups < LOOKUPS_MIN)) {
+        return false;
+    }
+    ahead->credit -= watched->n_lookups < LOOKUPS_MIN ? 1 : 0;
+    watched->is_unpaid = true;
+    watched->rest_ms = now_ms + REST_MS;
+    watched->n_lookups = 0;
+    return true;
 }
 
 bool dir_ahead_is_wanted(struct dir_ahead *ahead,
@@ -253,55 +324,39 @@ bool dir_ahead_is_wanted(struct dir_ahead *ahead,
     struct watched *watched;
     bool is_wanted;
 
-    if (ahead->life_ms == 0) {
-        return false;
-    }
     (void)pthread_mutex_lock(&ahead->lock);
     watched = watch_locked(ahead, directory);
-    if (question == DIR_AHEAD_NAME) {
-        count_lookup(watched);
-    }
-    is_wanted = !watched->is_fetching && !watched->is_large &&
-                (question == DIR_AHEAD_ATTR || !is_alive(watched)) &&
-                (ahead->credit > 0 || watched->n_lookups >= LOOKUPS_MIN);
-    if (is_wanted) {
-        ahead->credit -= watched->n_lookups < LOOKUPS_MIN ? 1 : 0;
-        watched->n_unpaid = question == DIR_AHEAD_NAME ? 2 : 1;
-        watched->is_fetching = true;
-        watched->n_lookups = 0;
-    }
+    is_wanted = watched != NULL && is_wanted_locked(ahead, watched, question);
+    shrink_locked(ahead, ahead->size_max);
     (void)pthread_mutex_unlock(&ahead->lock);
     return is_wanted;
 }
 
-static void set_page(struct watched *watched, struct dir_page *page)
+/* -------------------------------------------------------------------- life */
+
+int dir_ahead_new(struct inode_table *inodes,
+                  size_t size_max,
+                  struct dir_ahead **ret_ahead)
 {
-    drop_page(watched);
-    watched->page = page != NULL ? dir_page_ref(page) : NULL;
-    watched->is_large = page != NULL && !page->reply->end;
-    watched->next = 0;
+    struct dir_ahead *ahead = calloc(1, sizeof *ahead);
+
+    if (ahead == NULL) {
+        return -ENOMEM;
+    }
+    ahead->inodes = inodes;
+    ahead->size_max = size_max;
+    ahead->credit = CREDIT_MAX;
+    TAILQ_INIT(&ahead->by_use);
+    (void)pthread_mutex_init(&ahead->lock, NULL);
+    *ret_ahead = ahead;
+    return 0;
 }
 
-void dir_ahead_put(struct dir_ahead *ahead,
-                   uint64_t directory,
-                   struct dir_page *page,
-                   int32_t pid)
+void dir_ahead_free(struct dir_ahead *ahead)
 {
-    struct watched *watched;
-
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = page != NULL && ahead->life_ms > 0
-                  ? watch_locked(ahead, directory)
-                  : find_locked(ahead, directory);
-    if (watched != NULL) {
-        watched->is_fetching = false;
+    if (ahead != NULL) {
+        shrink_locked(ahead, 0);
+        (void)pthread_mutex_destroy(&ahead->lock);
+        free(ahead);
     }
-    if (watched != NULL && (watched->page == NULL || page == NULL ||
-                            page->asked_ns >= watched->page->asked_ns)) {
-        set_page(watched, page);
-        watched->until_ms = clock_mono_ms() + ahead->life_ms;
-        watched->put_ns = clock_mono_ns();
-        watched->pid = pid;
-    }
-    (void)pthread_mutex_unlock(&ahead->lock);
 }

@@ -1,14 +1,11 @@
-/* Answers to lookups, fetched ahead.
+/* Directories as their shards have listed them, kept under shared leases.
  *
  * A program that looks at file after file of a directory (find, rsync, git
  * status, make) would ask for each by an RPC. Instead the directory's first
- * entries are fetched, with all attributes, and answer for a moment. They are
- * also what a program gets that reads the directory at once after it was looked
- * up. A directory is fetched when several names are looked up in it; or, as
- * long as that pays, with the first question about it.
- *
- * Nothing that this mount has changed since is answered from it; what another
- * mount changes is seen later by no more than that moment. Thread-safe. */
+ * entries are fetched, with all attributes: when several names are looked up in
+ * it; or, as long as that pays, with the first question about it. They, and the
+ * pages that programs have read, answer lookups and listings until any mount
+ * changes the directory. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,40 +14,45 @@
 #include "common/err.h"
 #include "fusefs/dir_page.h"
 #include "fusefs/inode.h"
-#include "proto/metadata.pb-c.h"
 
 /* Entries of a directory to fetch: what lies behind them is not worth it. */
 #define DIR_AHEAD_ENTRIES 512u
 
+/* Pages of one directory that are kept: the latest. */
+#define DIR_AHEAD_PAGES 16u
+
 struct dir_ahead;
 
-/* `inodes`: borrowed, what this mount has changed. `life_ms`: for how long a
- * page answers; 0: never. Errors: -ENOMEM */
+/* `inodes`: borrowed, knows what has changed. Beyond about `size_max` bytes the
+ * directories go that have not been used for longest. Errors: -ENOMEM */
 MUST_CHECK int dir_ahead_new(struct inode_table *inodes,
-                             int64_t life_ms,
+                             size_t size_max,
                              struct dir_ahead **ret_ahead);
 void dir_ahead_free(struct dir_ahead *ahead); /* NULL is allowed */
 
-/* Forget all pages: one has told of an inode that is gone. */
-void dir_ahead_clear(struct dir_ahead *ahead);
-
-/* What a name stands for. */
-struct dir_ahead_entry {
-    uint64_t ino;
-    uint32_t type;     /* S_IFMT bits */
-    bool has_attr;     /* else its own shard must be asked */
-    Gabion__Attr attr; /* when has_attr */
-    inode_stamp asked; /* when the shard was asked */
-};
-
-/* Look for the name. With `is_leased` changes of other names of the directory
- * do not matter. Errors: -ENOENT there was no such name when the directory was
- * fetched; -EREMOTE nothing is known */
+/* The page that has the name, counted. `ino`, unless 0: the name is known to
+ * stand for that, and changes of the directory do not matter. Whether the
+ * entry's attributes are still true says dir_page_has_attr().
+ * Errors: -ENOENT there is no such name; -EREMOTE nothing is known */
 MUST_CHECK int dir_ahead_find(struct dir_ahead *ahead,
                               uint64_t parent,
                               const char *name,
-                              bool is_leased,
-                              struct dir_ahead_entry *ret_entry);
+                              uint64_t ino,
+                              struct dir_page **ret_page);
+
+/* The page that begins behind the cookie, counted, if its names are still true;
+ * else NULL. */
+struct dir_page *dir_ahead_read(struct dir_ahead *ahead,
+                                uint64_t directory,
+                                uint64_t after);
+
+/* Regular files with bytes that were listed along with this one, those behind
+ * it first. Returns how many, at most `max`. */
+size_t dir_ahead_neighbours(struct dir_ahead *ahead,
+                            uint64_t directory,
+                            uint64_t ino,
+                            size_t max,
+                            uint64_t *ret_inos);
 
 /* What a shard is about to be asked. */
 enum dir_ahead_question {
@@ -59,22 +61,12 @@ enum dir_ahead_question {
 };
 
 /* Whether to fetch the directory instead: its first DIR_AHEAD_ENTRIES entries
- * with attributes, which are handed over by dir_ahead_put() in any case. */
+ * with attributes. */
 bool dir_ahead_is_wanted(struct dir_ahead *ahead,
                          uint64_t directory,
                          enum dir_ahead_question question);
 
-/* The directory's first entries, of which a reference is taken, unless newer
- * ones are there; NULL: they could not be had. `pid`, unless 0: the thread that
- * they were fetched for, when it looked up the directory itself. */
+/* Keep a reference of the page, if it has come with a shared lease. */
 void dir_ahead_put(struct dir_ahead *ahead,
                    uint64_t directory,
-                   struct dir_page *page,
-                   int32_t pid);
-
-/* The thread begins to read the directory: the page that has come with its
- * lookup, counted, if this follows it at once, see inode_follows_lookup(); else
- * NULL. */
-struct dir_page *dir_ahead_read(struct dir_ahead *ahead,
-                                uint64_t directory,
-                                int32_t pid);
+                   struct dir_page *page);

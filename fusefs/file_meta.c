@@ -141,6 +141,30 @@ static int decrypt_inline(struct key_ring *keys,
     return rc;
 }
 
+static int ask_layout(const struct file_meta_rpc *meta,
+                      uint64_t ino,
+                      uint64_t offset,
+                      Gabion__GetLayoutReply **ret_reply)
+{
+    Gabion__GetLayoutRequest query = GABION__GET_LAYOUT_REQUEST__INIT;
+    inode_stamp asked = inode_table_now(meta->inodes);
+    uint64_t also[LAYOUTS_ALSO_MAX];
+    int rc;
+
+    query.ino = ino;
+    query.offset = offset;
+    query.limit = LAYOUT_PAGE;
+    query.also = also;
+    query.n_also =
+        offset == 0 ? layout_ahead_choose(meta->ahead, ino, also) : 0;
+    rc = meta_client_get_layout(meta->meta, &query, ret_reply);
+    if (rc == 0) {
+        learn_attr(meta, asked, (*ret_reply)->attr);
+        layout_ahead_put(meta->ahead, *ret_reply);
+    }
+    return rc;
+}
+
 static int get_layout(struct file_meta *base,
                       uint64_t ino,
                       uint64_t offset,
@@ -148,14 +172,14 @@ static int get_layout(struct file_meta *base,
 {
     struct file_meta_rpc *meta = of(base);
     struct layout_memory *memory = calloc(1, sizeof *memory);
-    inode_stamp asked = inode_table_now(meta->inodes);
     Gabion__GetLayoutReply *reply;
     int rc;
 
     if (memory == NULL) {
         return -ENOMEM;
     }
-    rc = meta_client_get_layout(meta->meta, ino, offset, LAYOUT_PAGE, &reply);
+    reply = offset == 0 ? layout_ahead_take(meta->ahead, ino) : NULL;
+    rc = reply == NULL ? ask_layout(meta, ino, offset, &reply) : 0;
     if (rc != 0) {
         free(memory);
         return rc;
@@ -172,7 +196,6 @@ static int get_layout(struct file_meta *base,
     }
     fill_layout(reply, memory);
     to_file_attr(reply->attr, &ret_layout->attr);
-    learn_attr(meta, asked, reply->attr);
     ret_layout->extents = memory->extents;
     ret_layout->n_extents = reply->n_extent;
     ret_layout->objects = memory->objects;
@@ -541,6 +564,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
                         struct meta_client *client,
                         struct session *session,
                         struct inode_table *inodes,
+                        struct layout_ahead *ahead,
                         struct key_ring *keys)
 {
     meta->base.pool = pool_of;
@@ -556,5 +580,6 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->meta = client;
     meta->session = session;
     meta->inodes = inodes;
+    meta->ahead = ahead;
     meta->keys = keys;
 }

@@ -6,6 +6,7 @@
 #include "common/key_ring.h"
 #include "fusefs/file.h"
 #include "fusefs/inode.h"
+#include "fusefs/layout_ahead.h"
 #include "fusefs/meta_client.h"
 #include "fusefs/session.h"
 
@@ -14,7 +15,8 @@ struct file_meta_rpc {
     struct meta_client *meta;
     struct session *session;
     struct inode_table *inodes; /* NULL: nothing is cached */
-    struct key_ring *keys;      /* of inline bytes; NULL: none is encrypted */
+    struct layout_ahead *ahead;
+    struct key_ring *keys; /* of inline bytes; NULL: none is encrypted */
 };
 
 /* All borrowed, for as long as the file layer lives. */
@@ -22,4 +24,5 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
                         struct meta_client *client,
                         struct session *session,
                         struct inode_table *inodes,
+                        struct layout_ahead *ahead,
                         struct key_ring *keys);

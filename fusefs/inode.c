@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/clock.h"
+#include "common/mix64.h"
 #include "fusefs/inode_impl.h"
 
 #define BUCKETS_MIN 1024u
@@ -24,6 +24,11 @@ struct inode *inode_find_locked(struct inode_table *table, uint64_t ino)
         inode = inode->next;
     }
     return inode;
+}
+
+struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino)
+{
+    return &table->traces[mix64(ino) % INODE_TRACES];
 }
 
 /* More buckets for more inodes; without memory the chains just grow. */
@@ -62,7 +67,8 @@ static struct inode *add_locked(struct inode_table *table, uint64_t ino)
     inode->table = table;
     inode->ino = ino;
     /* It may have been known before, and changed then. */
-    inode->touched = table->forgotten_touched;
+    inode->touched = inode_trace_locked(table, ino)->touched;
+    inode->recalled = inode_trace_locked(table, ino)->recalled;
     if (table->n_inodes >= table->n_buckets) {
         grow_locked(table);
     }
@@ -106,6 +112,7 @@ int inode_table_new(int64_t attr_ms,
     table->idle_max = n_idle_files;
     table->clock = 1;
     table->own_epoch = 1;
+    (void)pthread_mutex_init(&table->kernel_lock, NULL);
     (void)pthread_mutex_init(&table->lock, NULL);
     (void)pthread_cond_init(&table->removed, NULL);
     *ret_table = table;
@@ -133,6 +140,7 @@ void inode_table_free(struct inode_table *table)
         }
     }
     (void)pthread_cond_destroy(&table->removed);
+    (void)pthread_mutex_destroy(&table->kernel_lock);
     (void)pthread_mutex_destroy(&table->lock);
     free(table->buckets);
     free(table);
@@ -178,11 +186,18 @@ struct inode *inode_find(struct inode_table *table, uint64_t ino)
     return inode;
 }
 
-static void note_forgotten_locked(struct inode_table *table, inode_stamp when)
+static inode_stamp later(inode_stamp a, inode_stamp b)
 {
-    if (when > table->forgotten_touched) {
-        table->forgotten_touched = when;
-    }
+    return a > b ? a : b;
+}
+
+static void leave_trace_locked(const struct inode *inode)
+{
+    struct inode_trace *trace = inode_trace_locked(inode->table, inode->ino);
+
+    trace->touched =
+        later(trace->touched, later(inode->touched, inode->arrived));
+    trace->recalled = later(trace->recalled, inode->recalled);
 }
 
 void inode_settle_and_unlock(struct inode *inode, struct file *file)
@@ -195,8 +210,7 @@ void inode_settle_and_unlock(struct inode *inode, struct file *file)
     if (is_free) {
         last = inode_take_file_locked(inode);
         unlink_locked(inode);
-        note_forgotten_locked(table, inode->touched);
-        note_forgotten_locked(table, inode->arrived);
+        leave_trace_locked(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
     inode_put_file(file);
@@ -227,21 +241,26 @@ void inode_lookup_add(struct inode *inode)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->lookups++;
-    inode->told_ms = clock_mono_ms();
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
-bool inode_is_told(struct inode_table *table, uint64_t ino, int64_t ms)
+void inode_set_found_in(struct inode *inode, uint64_t directory)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->found_in = directory;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+uint64_t inode_found_in(struct inode_table *table, uint64_t ino)
 {
     const struct inode *inode;
-    bool is_told;
+    uint64_t directory;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_told = inode != NULL && inode->lookups > 0 &&
-              clock_mono_ms() - inode->told_ms < ms;
+    directory = inode != NULL ? inode->found_in : 0;
     (void)pthread_mutex_unlock(&table->lock);
-    return is_told;
+    return directory;
 }
 
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
@@ -260,29 +279,24 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
 
 /* -------------------------------------------------------------- attributes */
 
-/* What is own ages only by changes. */
-bool inode_is_fresh_locked(const struct inode *inode, int64_t now_ms)
+/* Others may see a change of this mount before it is answered; what a commit
+ * brings is seen here before. */
+bool inode_is_fresh_locked(const struct inode *inode)
 {
-    return inode->has_attr && inode->fresh_until_ms != 0 &&
-           (now_ms < inode->fresh_until_ms || inode_is_own_locked(inode));
+    return inode->is_sure && (inode_is_own_locked(inode) ||
+                              (inode->attr.is_shared &&
+                               inode->n_changing == inode->n_committing &&
+                               inode_is_shared_locked(inode, inode->answered)));
 }
 
-bool inode_attr(struct inode *inode,
-                Gabion__Attr *ret_attr,
-                int64_t *ret_fresh_ms)
+bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
 {
-    int64_t now_ms = clock_mono_ms();
     bool is_fresh;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    is_fresh = inode_is_fresh_locked(inode, now_ms);
+    is_fresh = inode_is_fresh_locked(inode);
     if (is_fresh) {
-        int64_t left_ms = inode->fresh_until_ms - now_ms;
-
         *ret_attr = inode->attr;
-        *ret_fresh_ms = inode_is_own_locked(inode) ? inode->table->attr_ms
-                        : left_ms > 0              ? left_ms
-                                                   : 0;
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_fresh;
@@ -305,6 +319,16 @@ uint32_t inode_mode(struct inode *inode)
     mode = inode->has_attr ? inode->attr.mode : 0;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return mode;
+}
+
+uint32_t inode_n_links(struct inode *inode)
+{
+    uint32_t n_links;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    n_links = inode->attr.nlink;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return n_links;
 }
 
 uint64_t inode_parent(struct inode_table *table, uint64_t ino)
@@ -338,7 +362,7 @@ void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
     inode->attr.base.n_unknown_fields = 0;
     inode->attr.base.unknown_fields = NULL;
     inode->has_attr = true;
-    inode->fresh_until_ms = clock_mono_ms() + inode->table->attr_ms;
+    inode->is_sure = true;
 }
 
 bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked)
@@ -373,8 +397,9 @@ bool inode_is_untouched(struct inode_table *table,
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_untouched = inode != NULL ? inode_is_untouched_locked(inode, asked)
-                                 : table->forgotten_touched <= asked;
+    is_untouched = inode != NULL
+                       ? inode_is_untouched_locked(inode, asked)
+                       : inode_trace_locked(table, ino)->touched <= asked;
     (void)pthread_mutex_unlock(&table->lock);
     return is_untouched;
 }
@@ -413,8 +438,11 @@ void inode_change_begin_before(struct inode_table *table,
 {
     (void)pthread_mutex_lock(&table->lock);
     change_begin_locked(table, ino, ret_change);
-    ret_change->is_overtaken =
-        ret_change->inode != NULL && ret_change->inode->last_deferred > last;
+    if (ret_change->inode != NULL) {
+        ret_change->is_commit = true;
+        ret_change->is_overtaken = ret_change->inode->last_deferred > last;
+        ret_change->inode->n_committing++;
+    }
     (void)pthread_mutex_unlock(&table->lock);
 }
 
@@ -455,6 +483,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->n_changing > 0);
     inode->n_changing--;
+    inode->n_committing -= change->is_commit;
     if (change->is_removal) {
         inode->n_removing--;
         (void)pthread_cond_broadcast(&inode->table->removed);
@@ -465,43 +494,16 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     inode->n_xattrs = 0;
     if (attr != NULL) {
         inode_set_attr_locked(inode, attr);
+        inode->answered = change->began;
         follow_version_locked(inode, attr->data_version);
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
     }
     if (attr == NULL || !is_alone) {
-        inode->fresh_until_ms = 0;
+        inode->is_sure = false;
     }
     inode->refs--;
     inode_settle_and_unlock(inode, file);
     change->inode = NULL;
-}
-
-bool inode_follows_lookup(int64_t asked_ns, int64_t answered_ns)
-{
-    return clock_mono_ns() - answered_ns <= INODE_AT_ONCE_NS &&
-           answered_ns - asked_ns <= INODE_ANSWER_NS;
-}
-
-void inode_note_lookup(struct inode *inode, int32_t pid, int64_t asked_ns)
-{
-    (void)pthread_mutex_lock(&inode->table->lock);
-    inode->lookup_pid = pid;
-    inode->lookup_began_ns = asked_ns;
-    inode->lookup_ended_ns = clock_mono_ns();
-    (void)pthread_mutex_unlock(&inode->table->lock);
-}
-
-bool inode_take_lookup(struct inode *inode, int32_t pid)
-{
-    bool is_recent;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_recent =
-        pid != 0 && inode->lookup_pid == pid &&
-        inode_follows_lookup(inode->lookup_began_ns, inode->lookup_ended_ns);
-    inode->lookup_pid = 0;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_recent;
 }
 
 bool inode_has_pages(struct inode *inode)

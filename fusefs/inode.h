@@ -6,7 +6,10 @@
  * change begins or ends, and with each question, which remembers when that was
  * (a stamp). An answer is kept only if the inode was not touched since, and no
  * later question has been answered: answers may overtake each other, and some
- * are fetched long before they are of use (dir_ahead).
+ * are fetched long before they are of use (dir_ahead). What is kept is *fresh*,
+ * and answers in place of the shard, as long as a lease says that no other
+ * mount has changed it: a shared one, or that which makes the inode this
+ * mount's own.
  *
  * No function of fusefs/file.h is called with a lock of this module held, since
  * that layer calls back here when it commits. */
@@ -29,8 +32,8 @@ struct inode;
 /* When something happened, in ticks of the table's clock. */
 typedef uint64_t inode_stamp;
 
-/* `attr_ms`: how long attributes count as fresh. `n_idle_files`: how many files
- * that nobody has open keep their cached extents. Errors: -ENOMEM */
+/* `attr_ms`: the kernel is to keep nothing for longer. `n_idle_files`: how many
+ * files that nobody has open keep their cached extents. Errors: -ENOMEM */
 MUST_CHECK int inode_table_new(int64_t attr_ms,
                                size_t n_idle_files,
                                struct inode_table **ret_table);
@@ -60,17 +63,14 @@ uint64_t inode_number(const struct inode *inode);
 void inode_lookup_add(struct inode *inode);
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
 
-/* Whether it was told of the inode within the last `ms`, and has not forgotten
- * it. */
-bool inode_is_told(struct inode_table *table, uint64_t ino, int64_t ms);
+/* The directory in which it has last been looked up; 0: none. */
+void inode_set_found_in(struct inode *inode, uint64_t directory);
+uint64_t inode_found_in(struct inode_table *table, uint64_t ino);
 
 /* ------------------------------------------------------------- attributes */
 
-/* The attributes if they are fresh, with how long they stay so; false when the
- * shard must be asked. */
-bool inode_attr(struct inode *inode,
-                Gabion__Attr *ret_attr,
-                int64_t *ret_fresh_ms);
+/* The attributes if they are fresh; false when the shard must be asked. */
+bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr);
 
 /* Let `attr`, which a shard has told of the inode, be what it has told later,
  * if the bytes have changed in between. */
@@ -78,6 +78,7 @@ void inode_later_attr(struct inode *inode, Gabion__Attr *attr);
 
 /* Type and permissions as last heard, however long ago; 0 if never. */
 uint32_t inode_mode(struct inode *inode);
+uint32_t inode_n_links(struct inode *inode); /* likewise */
 
 /* The directory's parent as last heard; 0 if never. */
 uint64_t inode_parent(struct inode_table *table, uint64_t ino);
@@ -104,7 +105,8 @@ struct inode_change {
     struct inode *inode; /* counted while the change goes on */
     inode_stamp began;
     bool is_removal;   /* of a name */
-    bool is_overtaken; /* see inode_change_begin_before() */
+    bool is_commit;    /* by inode_change_begin_before() */
+    bool is_overtaken; /* see there */
 };
 
 /* Begin a change of the inode, known here or not: a question asked before must
@@ -125,27 +127,13 @@ void inode_removal_begin(struct inode_table *table,
  * it did not say. */
 void inode_change_end(struct inode_change *change, const Gabion__Attr *attr);
 
-/* As inode_change_begin(), for an op that its shard gets before what has been
- * deferred after `last` (session_last_deferred()): if there is such a change of
- * the inode, what the shard will say of it is out of date. */
+/* As inode_change_begin(), for a commit that its shard gets before what has
+ * been deferred after `last` (session_last_deferred()): if there is such a
+ * change of the inode, what the shard will say of it is out of date. */
 void inode_change_begin_before(struct inode_table *table,
                                uint64_t ino,
                                uint64_t last,
                                struct inode_change *ret_change);
-
-/* A call relies on the lookup before it if it comes at once: that soon after
- * the answer, and that was not held up. Even if the program did not look at the
- * name in the same call, nobody can have changed the file since, and told the
- * program so: a commit takes longer. */
-#define INODE_AT_ONCE_NS 1000000
-#define INODE_ANSWER_NS  10000000
-bool inode_follows_lookup(int64_t asked_ns, int64_t answered_ns);
-
-/* A lookup by thread `pid`, which began at `asked_ns` (clock_mono_ns()), has
- * just asked the shard: the open that follows at once from the same thread need
- * not ask again. */
-void inode_note_lookup(struct inode *inode, int32_t pid, int64_t asked_ns);
-bool inode_take_lookup(struct inode *inode, int32_t pid);
 
 /* Whether the kernel may have pages of the file. */
 bool inode_has_pages(struct inode *inode);
@@ -156,6 +144,55 @@ bool inode_has_pages(struct inode *inode);
 bool inode_pages_valid(struct inode *inode,
                        uint64_t data_version,
                        bool *ret_changed);
+
+/* ----------------------------------------------------------- shared leases */
+
+/* Which shard serves the slot; 0 unless told. Before the table is used. */
+void inode_table_set_shard(struct inode_table *table,
+                           unsigned slot,
+                           uint32_t shard);
+
+/* The shared leases from the shard count until then (clock_boot_ms()). */
+void inode_table_renew(struct inode_table *table,
+                       uint32_t shard,
+                       int64_t until_ms);
+
+/* Whether an answer asked at `asked` that came with a shared lease of the
+ * inode, which may be unknown here, is still true. */
+bool inode_is_unchanged(struct inode_table *table,
+                        uint64_t ino,
+                        inode_stamp asked);
+
+/* Has the kernel forget an inode's attributes, without waiting for any of its
+ * calls. Errors: -ENOENT it does not know the inode */
+typedef int inode_invalidate(void *context, uint64_t ino);
+
+/* NULL: there is no kernel any more; the last call has ended on return. */
+void inode_table_set_kernel(struct inode_table *table,
+                            inode_invalidate *invalidate,
+                            void *context);
+
+/* The kernel is about to be told `*attr`, which fresh ones replace. Returns for
+ * how many milliseconds it may keep them. */
+int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr);
+
+/* The same for a name in the directory, as it was found out after `asked`:
+ * under a shared lease if `is_shared`. */
+int64_t inode_tell_name(struct inode_table *table,
+                        uint64_t directory,
+                        inode_stamp asked,
+                        bool is_shared);
+
+/* The shared lease of the inode ends: nothing that has been asked so far is
+ * believed any more, by the kernel neither, but for names. */
+void inode_recall(struct inode_table *table, uint64_t ino);
+
+/* Wait until the kernel believes in no name that it has been told in the
+ * directory: a quarter of a second at most. */
+void inode_await_names(struct inode_table *table, uint64_t directory);
+
+/* Both, for all inodes of the shard. */
+void inode_recall_all(struct inode_table *table, uint32_t shard);
 
 /* ---------------------------------------------------- inodes of this mount */
 

@@ -153,8 +153,7 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
     inode = inode_find_locked(table, ino);
     is_open = inode != NULL && inode->n_open > 0;
     if (inode != NULL && !is_open) {
-        inode->fresh_until_ms = 0;
-        inode->lookup_pid = 0;
+        inode->is_sure = false;
     }
     (void)pthread_mutex_unlock(&table->lock);
     return is_open;

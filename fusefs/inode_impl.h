@@ -5,8 +5,24 @@
 #include <pthread.h>
 
 #include "fusefs/inode.h"
+#include "proto/validate.h"
+
+#define INODE_TRACES 16384u
 
 struct inode_xattr_entry;
+
+/* What is left of inodes that are not in the table, by hash of their numbers:
+ * the latest of their stamps. */
+struct inode_trace {
+    inode_stamp touched;
+    inode_stamp recalled;
+};
+
+/* The shared leases from one shard. */
+struct inode_term {
+    inode_stamp recalled; /* when all of them last were */
+    int64_t until_ms;     /* clock_boot_ms() */
+};
 
 /* Guarded by the table's lock, but for `table` and `ino`, which never change.
  */
@@ -19,23 +35,27 @@ struct inode {
     struct file *file;                /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs; /* owned, or NULL */
     uint64_t lookups;                 /* that the kernel will forget */
-    int64_t told_ms;                  /* when the last of them was */
+    uint64_t found_in;                /* see inode_found_in() */
     uint32_t refs;                    /* inode_get() less inode_put() */
     uint32_t n_open;                  /* handles */
     uint32_t n_pins;                  /* of file */
     uint32_t n_changing;              /* own changes under way */
     uint32_t n_removing;              /* of them: removals of a name */
+    uint32_t n_committing;            /* of them: commits of bytes */
     uint32_t n_deferred;              /* changes that no shard has yet */
     uint32_t n_xattrs;                /* entries in use */
-    int32_t lookup_pid;               /* whose lookup was last; 0: consumed */
-    int64_t lookup_began_ns;
-    int64_t lookup_ended_ns;
+    int64_t attr_told_ms; /* when the kernel last got attr to keep; 0: never */
+    int64_t names_until_ms;     /* it may believe in names in the directory */
+    int64_t contended_until_ms; /* it gets none to keep */
+    inode_stamp recalled;       /* when its shared lease last was */
+    inode_stamp swept;      /* latest inode_term.recalled that has come to it */
+    inode_stamp owned;      /* when it last became own */
     inode_stamp touched;    /* when an own change last began or ended */
     inode_stamp arrived;    /* when a deferred one last got to its shard */
-    inode_stamp answered;   /* when the question was asked that told attr */
+    inode_stamp answered;   /* before the question or change that told attr */
     uint64_t last_deferred; /* see inode_deferred() */
     uint64_t pages_version; /* of the pages that the kernel may cache */
-    int64_t fresh_until_ms; /* of attr; 0: not at all */
+    bool is_sure;           /* attr has all that this mount has done */
     bool has_attr;          /* attr has been set at all */
     bool has_pages;         /* pages_version has been set */
     uint64_t own_epoch;     /* the table's: see inode_own(); else not own */
@@ -47,10 +67,15 @@ struct inode {
 };
 
 struct inode_table {
+    pthread_mutex_t kernel_lock;  /* guards the next two; never with lock */
+    inode_invalidate *invalidate; /* NULL: there is no kernel */
+    void *kernel;                 /* borrowed, for invalidate */
+
     pthread_mutex_t lock;
-    pthread_cond_t removed;   /* some inode's n_removing has gone down */
+    uint8_t shards[METADATA_SLOTS]; /* by slot */
+    pthread_cond_t removed;         /* some inode's n_removing has gone down */
     struct file_store *store; /* borrowed; NULL until something is opened */
-    int64_t attr_ms;          /* how long attributes are fresh */
+    int64_t attr_ms;          /* the kernel keeps nothing for longer */
     size_t idle_max;          /* idle files to keep */
     /* The rest is guarded by lock. */
     struct inode **buckets; /* owned */
@@ -61,22 +86,24 @@ struct inode_table {
     size_t n_idle;
     size_t n_open; /* handles of all inodes */
     inode_stamp clock;
-    inode_stamp forgotten_touched; /* latest `touched` of the freed ones */
-    uint64_t own_epoch;            /* of inodes that are own, from 1 */
-    int64_t trusted_until_ms;      /* see inode_table_trust() */
+    struct inode_trace traces[INODE_TRACES];
+    struct inode_term terms[SHARDS_MAX]; /* by shard */
+    uint64_t own_epoch;                  /* of inodes that are own, from 1 */
+    int64_t trusted_until_ms;            /* see inode_table_trust() */
 };
 
 /* inode.c -------------------------------------------------------------------
  */
 
 struct inode *inode_find_locked(struct inode_table *table, uint64_t ino);
+struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino);
 
 /* Free the inode when nobody has it any more. Releases the lock; `file` is put
  * afterwards. */
 void inode_settle_and_unlock(struct inode *inode, struct file *file);
 
 /* Whether the attributes count. */
-bool inode_is_fresh_locked(const struct inode *inode, int64_t now_ms);
+bool inode_is_fresh_locked(const struct inode *inode);
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr);
 bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked);
 
@@ -84,6 +111,16 @@ bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked);
  */
 
 bool inode_is_own_locked(const struct inode *inode);
+
+/* inode_share.c -------------------------------------------------------------
+ */
+
+/* Whether a shared lease still counts that was asked for then. */
+bool inode_is_shared_locked(const struct inode *inode, inode_stamp asked);
+
+/* Have the kernel forget the attributes that inode_tell_attr() has let it keep.
+ */
+void inode_take_from_kernel(struct inode_table *table, uint64_t ino);
 
 /* inode_file.c --------------------------------------------------------------
  */

@@ -17,7 +17,9 @@ void inode_own(struct inode *inode, const Gabion__Attr *attr)
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->touched = ++inode->table->clock;
     inode->own_epoch = inode->table->own_epoch;
+    inode->owned = inode->touched;
     inode_set_attr_locked(inode, attr);
+    inode->attr.is_shared = false;
     (void)pthread_mutex_unlock(&inode->table->lock);
 }
 
@@ -32,9 +34,12 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
     if (was_own) {
         inode->own_epoch = 0;
         inode->listed_epoch = 0;
-        inode->fresh_until_ms = 0;
+        inode->is_sure = false;
     }
     (void)pthread_mutex_unlock(&table->lock);
+    if (was_own) {
+        inode_take_from_kernel(table, ino);
+    }
     return was_own;
 }
 
@@ -78,14 +83,13 @@ bool inode_edit_own(struct inode_table *table,
                     void (*change)(Gabion__Attr *attr, const void *context),
                     const void *context)
 {
-    int64_t now_ms = clock_mono_ms();
     struct inode *inode;
     bool is_known;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
     is_known = inode != NULL && inode_is_own_locked(inode) &&
-               inode_is_fresh_locked(inode, now_ms);
+               inode_is_fresh_locked(inode);
     if (is_known) {
         inode->touched = ++table->clock;
         change(&inode->attr, context);

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
 #include "fusefs/inode_impl.h"
 
 #define XATTRS_MAX      8u
@@ -36,7 +35,7 @@ int inode_xattr(struct inode *inode,
     int rc = -EAGAIN;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    if (!inode_is_fresh_locked(inode, clock_mono_ms())) {
+    if (!inode_is_fresh_locked(inode)) {
         goto out;
     }
     if (!inode->attr.has_xattrs) {
@@ -71,7 +70,8 @@ void inode_xattr_answer(struct inode *inode,
     if (inode->xattrs == NULL) {
         inode->xattrs = calloc(XATTRS_MAX, sizeof *inode->xattrs);
     }
-    if (inode->xattrs == NULL || !inode_is_untouched_locked(inode, asked)) {
+    if (inode->xattrs == NULL || !inode_is_untouched_locked(inode, asked) ||
+        inode->answered > asked) {
         goto out;
     }
     entry = find_xattr_locked(inode, name);

@@ -51,9 +51,8 @@ static int get_own_attr(const struct leases *leases,
                         Gabion__Attr *ret_attr)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
-    int64_t fresh_ms;
-    bool is_known = inode != NULL && inode_is_own(inode) &&
-                    inode_attr(inode, ret_attr, &fresh_ms);
+    bool is_known =
+        inode != NULL && inode_is_own(inode) && inode_attr(inode, ret_attr);
 
     inode_put(inode);
     return is_known && !ret_attr->has_xattrs ? 0 : -EREMOTE;
@@ -266,6 +265,17 @@ int leases_link(struct leases *leases,
 /* ----------------------------------------------------------------- removing
  */
 
+/* Whether other mounts may count its links by another name. */
+static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    bool is_seen =
+        inode != NULL && !inode_is_own(inode) && inode_n_links(inode) > 1;
+
+    inode_put(inode);
+    return is_seen;
+}
+
 /* Errors: as leases_remove() */
 static int check_victim(const struct leases *leases,
                         uint64_t parent,
@@ -276,7 +286,8 @@ static int check_victim(const struct leases *leases,
         return is_directory ? -ENOTDIR : -EISDIR;
     }
     if (!is_same_shard(leases, parent, victim->ino) ||
-        (is_directory && !own_dirs_has(leases->dirs, victim->ino))) {
+        (is_directory ? !own_dirs_has(leases->dirs, victim->ino)
+                      : is_seen_elsewhere(leases, victim->ino))) {
         return -EREMOTE;
     }
     return is_directory && own_dirs_count(leases->dirs, victim->ino) > 0
@@ -288,9 +299,8 @@ static int check_victim(const struct leases *leases,
 static void end_victim(struct inode_change *victim, int64_t now_ns)
 {
     Gabion__Attr attr;
-    int64_t fresh_ms;
 
-    if (victim->inode == NULL || !inode_attr(victim->inode, &attr, &fresh_ms)) {
+    if (victim->inode == NULL || !inode_attr(victim->inode, &attr)) {
         inode_change_end(victim, NULL);
         return;
     }

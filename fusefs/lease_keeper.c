@@ -72,6 +72,11 @@ static struct lease_seen *seen_of(struct leases *leases, uint64_t ino)
     return &leases->seen[(hash >> 32) % LEASES_SEEN];
 }
 
+static pthread_mutex_t *exchange_of(struct leases *leases, uint64_t ino)
+{
+    return &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
+}
+
 /* Leases of one shard. */
 static int submit_give(struct leases *leases, uint64_t *inos, size_t n)
 {
@@ -109,7 +114,7 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
 {
     int rc;
 
-    (void)pthread_mutex_lock(&leases->exchange);
+    (void)pthread_mutex_lock(exchange_of(leases, inos[0]));
     own_dirs_lock(leases->dirs);
     for (size_t i = 0; i < n; i++) {
         leases_forget_locked(leases, inos[i]);
@@ -120,10 +125,13 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
         rc = leases_show(leases,
                          meta_client_shard(leases->config.meta, inos[0]));
     }
+    for (size_t i = 0; i < n; i++) {
+        inode_await_names(leases->config.inodes, inos[i]);
+    }
     if (rc == 0) {
         rc = submit_give(leases, inos, n);
     }
-    (void)pthread_mutex_unlock(&leases->exchange);
+    (void)pthread_mutex_unlock(exchange_of(leases, inos[0]));
     return rc;
 }
 
@@ -420,11 +428,11 @@ static int take(struct leases *leases, uint64_t ino)
 {
     int rc;
 
-    if (pthread_mutex_trylock(&leases->exchange) != 0) {
+    if (pthread_mutex_trylock(exchange_of(leases, ino)) != 0) {
         return -EAGAIN;
     }
     rc = is_ready(leases, ino) ? 0 : take_locked(leases, ino);
-    (void)pthread_mutex_unlock(&leases->exchange);
+    (void)pthread_mutex_unlock(exchange_of(leases, ino));
     return rc;
 }
 
@@ -510,7 +518,7 @@ void leases_take_locks(struct leases *leases,
     int rc = -EAGAIN;
 
     if (!is_worth_it(leases, ino) ||
-        pthread_mutex_trylock(&leases->exchange) != 0) {
+        pthread_mutex_trylock(exchange_of(leases, ino)) != 0) {
         return;
     }
     if (watch_shard(leases, meta_client_shard(leases->config.meta, ino))) {
@@ -526,17 +534,17 @@ void leases_take_locks(struct leases *leases,
     } else {
         lease_keeper_avoid(leases, ino);
     }
-    (void)pthread_mutex_unlock(&leases->exchange);
+    (void)pthread_mutex_unlock(exchange_of(leases, ino));
 }
 
 void leases_give_locks(struct leases *leases, uint64_t ino)
 {
     int rc;
 
-    (void)pthread_mutex_lock(&leases->exchange);
+    (void)pthread_mutex_lock(exchange_of(leases, ino));
     rc = submit_give(leases, &ino, 1);
     (void)rc;
-    (void)pthread_mutex_unlock(&leases->exchange);
+    (void)pthread_mutex_unlock(exchange_of(leases, ino));
 }
 
 /* ------------------------------------------------------------------- tidying

@@ -308,7 +308,9 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
         return -ENOMEM;
     }
     leases->config = *config;
-    (void)pthread_mutex_init(&leases->exchange, NULL);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        (void)pthread_mutex_init(&leases->exchanges[i], NULL);
+    }
     (void)pthread_mutex_init(&leases->lock, NULL);
     rc = own_dirs_new(&leases->dirs);
     if (rc == 0) {
@@ -339,7 +341,9 @@ void leases_free(struct leases *leases)
     if (leases != NULL) {
         own_dirs_free(leases->dirs);
         (void)pthread_mutex_destroy(&leases->lock);
-        (void)pthread_mutex_destroy(&leases->exchange);
+        for (size_t i = 0; i < SHARDS_MAX; i++) {
+            (void)pthread_mutex_destroy(&leases->exchanges[i]);
+        }
         free(leases);
     }
 }

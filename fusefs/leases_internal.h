@@ -51,7 +51,7 @@ struct leases {
     /* Held while leases change hands, from the first question to the last
      * answer: a directory that is being given back must not be taken again
      * before its shard has it. The other locks are taken within. */
-    pthread_mutex_t exchange;
+    pthread_mutex_t exchanges[SHARDS_MAX]; /* by shard; one at a time */
 
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t wake;  /* is_stopping */

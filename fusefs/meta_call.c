@@ -43,6 +43,7 @@ ASSERT_REPLY_HEAD(Gabion__ReadLinkReply);
 ASSERT_REPLY_HEAD(Gabion__GetXattrReply);
 ASSERT_REPLY_HEAD(Gabion__GetLayoutReply);
 ASSERT_REPLY_HEAD(Gabion__FindLockReply);
+ASSERT_REPLY_HEAD(Gabion__RenewSharesReply);
 ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);
 
 /* What a call has been through so far. */

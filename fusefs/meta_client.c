@@ -152,7 +152,8 @@ static int call_for_attr(struct meta_client *client,
                          uint64_t ino,
                          struct meta_call *call,
                          uint64_t *session,
-                         Gabion__Attr *ret_attr)
+                         Gabion__Attr *ret_attr,
+                         bool *ret_shared)
 {
     ProtobufCMessage *message;
     const Gabion__AttrReply *reply;
@@ -168,18 +169,17 @@ static int call_for_attr(struct meta_client *client,
         rc = -EPROTO;
     } else {
         copy_attr(reply->attr, ret_attr);
+        *ret_shared = reply->is_shared;
     }
     protobuf_c_message_free_unpacked(message, NULL);
     return rc;
 }
 
-/* Ask the directory's shard, which knows no more than number and type of an
- * inode at another one, and of a directory that somebody has leased: see
- * is_hearsay(). */
-static int look_up_once(struct meta_client *client,
-                        uint64_t parent,
-                        const char *name,
-                        Gabion__Attr *ret_attr)
+int meta_client_find_name(struct meta_client *client,
+                          uint64_t parent,
+                          const char *name,
+                          Gabion__Attr *ret_attr,
+                          bool *ret_shared)
 {
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     struct meta_call call = { .method = "/gabion.Meta/Lookup",
@@ -189,13 +189,13 @@ static int look_up_once(struct meta_client *client,
     request.shard = meta_client_shard(client, parent);
     request.parent = parent;
     request.name = wire_text(name);
-    return call_for_attr(client, parent, &call, &request.session, ret_attr);
+    return call_for_attr(client, parent, &call, &request.session, ret_attr,
+                         ret_shared);
 }
 
-/* Whether the inode's attributes are still to be asked for. */
-static bool is_hearsay(const struct meta_client *client,
-                       uint64_t parent,
-                       const Gabion__Attr *attr)
+bool meta_client_is_hearsay(const struct meta_client *client,
+                            uint64_t parent,
+                            const Gabion__Attr *attr)
 {
     return attr->data_version == 0 || meta_client_shard(client, attr->ino) !=
                                           meta_client_shard(client, parent);
@@ -208,9 +208,10 @@ int meta_client_lookup(struct meta_client *client,
 {
     for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
         Gabion__Attr attr;
-        int rc = look_up_once(client, parent, name, &attr);
+        bool is_shared;
+        int rc = meta_client_find_name(client, parent, name, &attr, &is_shared);
 
-        if (rc == 0 && is_hearsay(client, parent, &attr)) {
+        if (rc == 0 && meta_client_is_hearsay(client, parent, &attr)) {
             rc = meta_client_get_attr(client, attr.ino, &attr);
             if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
                 continue; /* removed between the two questions */
@@ -232,12 +233,13 @@ int meta_client_get_attr(struct meta_client *client,
     struct meta_call call = { .method = "/gabion.Meta/GetAttr",
                               .request = &request.base };
     Gabion__Attr attr;
+    bool is_shared;
     int rc;
 
     request.cluster = client->cluster;
     request.shard = meta_client_shard(client, ino);
     request.ino = ino;
-    rc = call_for_attr(client, ino, &call, &request.session, &attr);
+    rc = call_for_attr(client, ino, &call, &request.session, &attr, &is_shared);
     if (rc == 0 && attr.ino != ino) {
         rc = -EPROTO;
     }
@@ -334,7 +336,7 @@ int meta_client_read_link(struct meta_client *client,
                                   &gabion__read_link_reply__descriptor };
     ProtobufCMessage *message;
     Gabion__ReadLinkReply *reply;
-    uint64_t session; /* files are not leased */
+    uint64_t session; /* what a link says never changes */
     int rc;
 
     request.cluster = client->cluster;
@@ -429,33 +431,27 @@ int meta_client_get_xattr(struct meta_client *client,
 }
 
 int meta_client_get_layout(struct meta_client *client,
-                           uint64_t ino,
-                           uint64_t offset,
-                           uint32_t limit,
+                           const Gabion__GetLayoutRequest *query,
                            Gabion__GetLayoutReply **ret_reply)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    Gabion__GetLayoutRequest request = *query;
     struct meta_call call = { .method = "/gabion.Meta/GetLayout",
                               .request = &request.base,
                               .reply_type =
                                   &gabion__get_layout_reply__descriptor };
     ProtobufCMessage *message;
     Gabion__GetLayoutReply *reply;
-    uint64_t session; /* files are not leased */
     int rc;
 
     request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, ino);
-    request.ino = ino;
-    request.offset = offset;
-    request.limit = limit;
-    rc = read_shard(client, ino, &call, &session, &message);
+    request.shard = meta_client_shard(client, request.ino);
+    rc = read_shard(client, request.ino, &call, &request.session, &message);
     if (rc != 0) {
         return rc;
     }
     reply = (Gabion__GetLayoutReply *)message;
     if (validate_layout_reply(reply, NULL) != 0 || reply->attr == NULL ||
-        !is_attr_sane(reply->attr) || reply->n_extent > limit ||
+        !is_attr_sane(reply->attr) || reply->n_extent > query->limit ||
         (reply->n_extent == 0 && !reply->end)) {
         protobuf_c_message_free_unpacked(message, NULL);
         return -EPROTO;
@@ -488,6 +484,29 @@ int meta_client_await_recall(struct meta_client *client,
     rc = meta_call_run(&client->caller, &call, &message);
     if (rc == 0) {
         *ret_reply = (Gabion__AwaitRecallReply *)message;
+    }
+    return rc;
+}
+
+int meta_client_renew_shares(struct meta_client *client,
+                             const Gabion__RenewSharesRequest *query,
+                             Gabion__RenewSharesReply **ret_reply)
+{
+    Gabion__RenewSharesRequest request = *query;
+    struct meta_call call = {
+        .shard = query->shard,
+        .method = "/gabion.Meta/RenewShares",
+        .request = &request.base,
+        .reply_type = &gabion__renew_shares_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + SHARE_TERM_MS,
+    };
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = client->cluster;
+    rc = meta_call_run(&client->caller, &call, &message);
+    if (rc == 0) {
+        *ret_reply = (Gabion__RenewSharesReply *)message;
     }
     return rc;
 }

@@ -88,6 +88,18 @@ MUST_CHECK int meta_client_get_attr(struct meta_client *client,
                                     uint64_t ino,
                                     Gabion__Attr *ret_attr);
 
+/* A lookup at the directory's shard alone. Of an inode at another one, and of a
+ * directory that somebody has leased, it knows no more than number and type:
+ * that is hearsay. `*ret_shared`: AttrReply.is_shared */
+MUST_CHECK int meta_client_find_name(struct meta_client *client,
+                                     uint64_t parent,
+                                     const char *name,
+                                     Gabion__Attr *ret_attr,
+                                     bool *ret_shared);
+bool meta_client_is_hearsay(const struct meta_client *client,
+                            uint64_t parent,
+                            const Gabion__Attr *attr);
+
 /* At most `limit` entries whose cookies are above `after`. Of inodes at other
  * shards there are no attributes; older nodes tell none of the directory. */
 MUST_CHECK int meta_client_read_dir(struct meta_client *client,
@@ -103,9 +115,7 @@ MUST_CHECK int meta_client_get_xattr(struct meta_client *client,
                                      const char *name,
                                      Gabion__GetXattrReply **ret_reply);
 MUST_CHECK int meta_client_get_layout(struct meta_client *client,
-                                      uint64_t ino,
-                                      uint64_t offset,
-                                      uint32_t limit,
+                                      const Gabion__GetLayoutRequest *query,
                                       Gabion__GetLayoutReply **ret_reply);
 
 /* Which lock of another owner than this session's `lock->owner` is in the way
@@ -121,6 +131,11 @@ MUST_CHECK int meta_client_await_recall(struct meta_client *client,
                                         uint64_t session,
                                         uint32_t wait_ms,
                                         Gabion__AwaitRecallReply **ret_reply);
+
+/* `query` is filled in but for `cluster`. Gives up after SHARE_TERM_MS. */
+MUST_CHECK int meta_client_renew_shares(struct meta_client *client,
+                                        const Gabion__RenewSharesRequest *query,
+                                        Gabion__RenewSharesReply **ret_reply);
 
 /* The number of inodes of all shards, asked at once, for two seconds at most.
  * On failure `*ret_n` is the sum of those that have answered. */

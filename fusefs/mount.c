@@ -203,6 +203,8 @@ static int attach(struct mount *mount, struct errmsg *msg)
     mount->is_attached = rc == 0;
     (void)pthread_mutex_unlock(&mount->lock);
     if (rc == 0) {
+        inode_table_set_kernel(mount->ops.client->inodes, ops_invalidate,
+                               &mount->ops);
         mount->ops.channel.ready = ready;
         mount->ops.channel.context = mount;
         rc = fuse_session_custom_io(mount->ops.session, &device_io,
@@ -218,6 +220,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
 static void detach(struct mount *mount)
 {
     if (mount->ops.session != NULL) {
+        inode_table_set_kernel(mount->ops.client->inodes, NULL, NULL);
         if (!mount->is_unmounted) {
             fuse_session_unmount(mount->ops.session);
         }

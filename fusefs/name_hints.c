@@ -3,8 +3,9 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
-/* Two places per name; 512 KiB in all. */
+/* Two places per name; 640 KiB in all. */
 #define N_SETS 8192u
 #define N_WAYS 2u
 
@@ -13,6 +14,7 @@ struct hint {
     uint64_t hash;   /* of the name */
     uint64_t ino;
     inode_stamp when;
+    char *shared; /* owned: the name, if it came with a lease; else NULL */
 };
 
 struct name_hints {
@@ -34,10 +36,14 @@ int name_hints_new(struct name_hints **ret_hints)
 
 void name_hints_free(struct name_hints *hints)
 {
-    if (hints != NULL) {
-        (void)pthread_mutex_destroy(&hints->lock);
-        free(hints);
+    if (hints == NULL) {
+        return;
     }
+    for (unsigned i = 0; i < N_SETS * N_WAYS; i++) {
+        free(hints->sets[i / N_WAYS][i % N_WAYS].shared);
+    }
+    (void)pthread_mutex_destroy(&hints->lock);
+    free(hints);
 }
 
 /* 64 bits, so that two names of a directory that share a hash need not be
@@ -77,27 +83,42 @@ static struct hint *oldest_locked(struct hint *set)
     return oldest;
 }
 
+/* Takes `new.shared`. */
+static void put(struct name_hints *hints, struct hint new)
+{
+    struct hint *set = hints->sets[new.hash % N_SETS];
+    struct hint *hint;
+
+    (void)pthread_mutex_lock(&hints->lock);
+    hint = find_locked(set, new.parent, new.hash);
+    if (hint != NULL && hint->when > new.when) {
+        free(new.shared);
+    } else {
+        hint = hint != NULL ? hint : oldest_locked(set);
+        free(hint->shared);
+        *hint = new;
+    }
+    (void)pthread_mutex_unlock(&hints->lock);
+}
+
 void name_hints_set(struct name_hints *hints,
                     uint64_t parent,
                     const char *name,
                     uint64_t ino,
                     inode_stamp when)
 {
-    uint64_t hash = hash_name(parent, name);
-    struct hint *set = hints->sets[hash % N_SETS];
-    struct hint *hint;
+    put(hints,
+        (struct hint){ parent, hash_name(parent, name), ino, when, NULL });
+}
 
-    (void)pthread_mutex_lock(&hints->lock);
-    hint = find_locked(set, parent, hash);
-    if (hint == NULL) {
-        hint = oldest_locked(set);
-    } else if (hint->when > when) {
-        hint = NULL;
-    }
-    if (hint != NULL) {
-        *hint = (struct hint){ parent, hash, ino, when };
-    }
-    (void)pthread_mutex_unlock(&hints->lock);
+void name_hints_set_shared(struct name_hints *hints,
+                           uint64_t parent,
+                           const char *name,
+                           uint64_t ino,
+                           inode_stamp when)
+{
+    put(hints, (struct hint){ parent, hash_name(parent, name), ino, when,
+                              strdup(name) });
 }
 
 bool name_hints_get(struct name_hints *hints,
@@ -115,4 +136,26 @@ bool name_hints_get(struct name_hints *hints,
     }
     (void)pthread_mutex_unlock(&hints->lock);
     return hint != NULL;
+}
+
+bool name_hints_get_shared(struct name_hints *hints,
+                           uint64_t parent,
+                           const char *name,
+                           uint64_t *ret_ino,
+                           inode_stamp *ret_when)
+{
+    uint64_t hash = hash_name(parent, name);
+    const struct hint *hint;
+    bool is_known;
+
+    (void)pthread_mutex_lock(&hints->lock);
+    hint = find_locked(hints->sets[hash % N_SETS], parent, hash);
+    is_known =
+        hint != NULL && hint->shared != NULL && strcmp(hint->shared, name) == 0;
+    if (is_known) {
+        *ret_ino = hint->ino;
+        *ret_when = hint->when;
+    }
+    (void)pthread_mutex_unlock(&hints->lock);
+    return is_known;
 }

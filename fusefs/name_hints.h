@@ -31,3 +31,17 @@ bool name_hints_get(struct name_hints *hints,
                     uint64_t parent,
                     const char *name,
                     uint64_t *ret_ino);
+
+/* The same two for an answer that has come with a shared lease of the
+ * directory: that is more than a hint, while inode_is_unchanged() since `when`.
+ */
+void name_hints_set_shared(struct name_hints *hints,
+                           uint64_t parent,
+                           const char *name,
+                           uint64_t ino,
+                           inode_stamp when);
+bool name_hints_get_shared(struct name_hints *hints,
+                           uint64_t parent,
+                           const char *name,
+                           uint64_t *ret_ino,
+                           inode_stamp *ret_when);

@@ -57,9 +57,6 @@ void ops_reply_error(fuse_req_t req, int rc)
     case -ECANCELED:
         rc = -EINTR;
         break;
-    case -ESTALE: /* the kernel will look the name up again */
-        dir_ahead_clear(ops_context(req)->client->ahead);
-        break;
     default:
         break;
     }
@@ -74,6 +71,14 @@ uint64_t ops_ino(const struct client *client, fuse_ino_t node)
 fuse_ino_t ops_node(const struct client *client, uint64_t ino)
 {
     return ino == client->root ? FUSE_ROOT_ID : ino;
+}
+
+int ops_invalidate(void *context, uint64_t ino)
+{
+    const struct ops_context *ops = context;
+
+    return fuse_lowlevel_notify_inval_inode(ops->session,
+                                            ops_node(ops->client, ino), -1, 0);
 }
 
 int ops_check_name(const char *name)
@@ -91,32 +96,43 @@ void ops_file_attr(const Gabion__Attr *attr, struct file_attr *ret_attr)
     ret_attr->data_version = attr->data_version;
 }
 
-void ops_learn(struct client *client,
-               struct inode *inode,
-               inode_stamp asked,
-               const Gabion__Attr *attr,
-               struct ops_attr *ret_attr)
+/* Let the inode's bytes, if any are known here, be those of the attributes. */
+static void revalidate(struct inode *inode, const Gabion__Attr *attr)
 {
-    struct file *file;
-    bool is_kept;
+    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+    struct file_attr bytes;
 
-    /* A shard knows less of an inode of this mount than is known here. */
-    if (inode_is_own(inode) &&
-        inode_attr(inode, &ret_attr->attr, &ret_attr->fresh_ms)) {
-        return;
-    }
-    is_kept = inode_attr_answer(inode, asked, attr);
-    file = is_kept ? inode_file_pin(inode) : NULL;
     if (file != NULL) {
-        struct file_attr bytes;
-
         ops_file_attr(attr, &bytes);
         file_revalidate(file, &bytes);
         file_set_policy(file, attr->policy);
         inode_file_unpin(inode);
     }
+}
+
+bool ops_fresh_attr(struct inode *inode, struct ops_attr *ret_attr)
+{
+    bool is_fresh = inode_attr(inode, &ret_attr->attr);
+
+    if (is_fresh && !inode_is_own(inode)) {
+        revalidate(inode, &ret_attr->attr);
+    }
+    return is_fresh;
+}
+
+void ops_learn(struct inode *inode,
+               inode_stamp asked,
+               const Gabion__Attr *attr,
+               struct ops_attr *ret_attr)
+{
+    /* A shard knows less of an inode of this mount than is known here. */
+    if (inode_is_own(inode) && inode_attr(inode, &ret_attr->attr)) {
+        return;
+    }
+    if (inode_attr_answer(inode, asked, attr)) {
+        revalidate(inode, attr);
+    }
     ret_attr->attr = *attr;
-    ret_attr->fresh_ms = is_kept ? client->options->attr_ms : 0;
 }
 
 int ops_get_attr(struct client *client,
@@ -128,7 +144,7 @@ int ops_get_attr(struct client *client,
     inode_stamp asked;
     int rc;
 
-    if (!ask && inode_attr(inode, &ret_attr->attr, &ret_attr->fresh_ms)) {
+    if (!ask && ops_fresh_attr(inode, ret_attr)) {
         return 0;
     }
     rc = leases_settle_inode(client->leases, inode_number(inode));
@@ -138,7 +154,7 @@ int ops_get_attr(struct client *client,
     asked = inode_table_now(client->inodes);
     rc = meta_client_get_attr(client->meta, inode_number(inode), &attr);
     if (rc == 0) {
-        ops_learn(client, inode, asked, &attr, ret_attr);
+        ops_learn(inode, asked, &attr, ret_attr);
     }
     return rc;
 }
@@ -220,12 +236,13 @@ static void overlay_read(struct inode *inode,
     }
 }
 
-void ops_fill_stat(struct inode *inode,
-                   const Gabion__Attr *attr,
-                   struct stat *ret_stat)
+double ops_fill_stat(struct inode *inode,
+                     const Gabion__Attr *attr,
+                     struct stat *ret_stat)
 {
     struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
     Gabion__Attr latest = *attr;
+    int64_t keep_ms = inode_tell_attr(inode, &latest);
 
     /* Bytes that are not pending any more may have been when `attr` was asked
      * for: their commit has told what the file is like now. */
@@ -236,6 +253,7 @@ void ops_fill_stat(struct inode *inode,
         overlay(file, &latest, ret_stat);
         inode_file_unpin(inode);
     }
+    return (double)keep_ms / 1000;
 }
 
 void ops_fill_entry(const struct client *client,
@@ -245,19 +263,23 @@ void ops_fill_entry(const struct client *client,
 {
     memset(ret_entry, 0, sizeof *ret_entry);
     ret_entry->ino = ops_node(client, attr->attr.ino);
-    ret_entry->attr_timeout = (double)attr->fresh_ms / 1000;
+    ret_entry->attr_timeout =
+        ops_fill_stat(inode, &attr->attr, &ret_entry->attr);
     ret_entry->entry_timeout = (double)client->options->entry_ms / 1000;
-    ops_fill_stat(inode, &attr->attr, &ret_entry->attr);
 }
 
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
-                     const struct ops_attr *attr)
+                     const struct ops_attr *attr,
+                     int64_t name_ms)
 {
     struct client *client = ops_context(req)->client;
     struct fuse_entry_param entry;
 
     ops_fill_entry(client, inode, attr, &entry);
+    if (name_ms > client->options->entry_ms) {
+        entry.entry_timeout = (double)name_ms / 1000;
+    }
     inode_lookup_add(inode);
     if (fuse_reply_entry(ops_end(req), &entry) != 0) {
         inode_forget(client->inodes, attr->attr.ino, 1);
@@ -299,6 +321,27 @@ void ops_doubt_name(struct client *client,
     leases_doubt(client->leases, parent, ino);
 }
 
+void ops_doubt_others(struct client *client,
+                      const Gabion__OpResult *result,
+                      const uint64_t *expected,
+                      size_t n)
+{
+    for (size_t i = 0; i < result->n_attr; i++) {
+        uint64_t ino = result->attr[i]->ino;
+        bool is_expected = ino == 0;
+        struct inode_change change;
+
+        for (size_t j = 0; j < n; j++) {
+            is_expected = is_expected || expected[j] == ino;
+        }
+        if (!is_expected) {
+            inode_change_begin(client->inodes, ino, &change);
+            inode_change_end(&change, NULL);
+            inode_recall(client->inodes, ino);
+        }
+    }
+}
+
 int ops_change(struct client *client,
                struct inode *inode,
                Gabion__Op *op,
@@ -323,9 +366,8 @@ int ops_change(struct client *client,
     if (rc == 0 && attr == NULL) {
         rc = -EPROTO;
     }
-    if (rc == 0 && !inode_attr(inode, &ret_attr->attr, &ret_attr->fresh_ms)) {
-        ret_attr->attr = *attr; /* already changed again: not to be kept */
-        ret_attr->fresh_ms = 0;
+    if (rc == 0 && !ops_fresh_attr(inode, ret_attr)) {
+        ret_attr->attr = *attr;
     }
     session_result_clear(&result);
     return rc;
@@ -439,7 +481,8 @@ static void want(struct fuse_conn_info *conn, unsigned capability)
 
 static void ops_init(void *userdata, struct fuse_conn_info *conn)
 {
-    (void)userdata;
+    const struct ops_context *ops = userdata;
+
     want(conn, FUSE_CAP_ASYNC_READ);
     want(conn, FUSE_CAP_ATOMIC_O_TRUNC);
     want(conn, FUSE_CAP_DONT_MASK);
@@ -450,6 +493,10 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     want(conn, FUSE_CAP_PARALLEL_DIROPS);
     want(conn, FUSE_CAP_POSIX_ACL);
     want(conn, FUSE_CAP_CACHE_SYMLINKS);
+    if (ops->client->options->entry_ms == 0) { /* it would look them all up */
+        conn->want &=
+            ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);
+    }
     /* What the first version of it asks of a filesystem is vague; the second
      * one is agreed on by the channel. */
     conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV;

@@ -44,6 +44,9 @@ static inline struct handle *ops_handle(const struct fuse_file_info *fi)
  */
 MUST_CHECK int ops_show(const struct handle *handle);
 
+/* An inode_invalidate; `context` is the struct ops_context. */
+int ops_invalidate(void *context, uint64_t ino);
+
 /* Whether the request that this thread serves has been given up. */
 bool ops_is_interrupted(void);
 
@@ -67,15 +70,16 @@ MUST_CHECK int ops_check_name(const char *name);
 /* What is known of an inode for one reply. */
 struct ops_attr {
     Gabion__Attr attr;
-    int64_t fresh_ms; /* how long the kernel may keep it */
 };
 
 /* What attributes say about the bytes. */
 void ops_file_attr(const Gabion__Attr *attr, struct file_attr *ret_attr);
 
+/* As inode_attr(); what is cached of the inode's bytes follows. */
+bool ops_fresh_attr(struct inode *inode, struct ops_attr *ret_attr);
+
 /* Take in an answer of the shard, asked for at `asked`, of the inode. */
-void ops_learn(struct client *client,
-               struct inode *inode,
+void ops_learn(struct inode *inode,
                inode_stamp asked,
                const Gabion__Attr *attr,
                struct ops_attr *ret_attr);
@@ -87,20 +91,22 @@ MUST_CHECK int ops_get_attr(struct client *client,
                             bool ask,
                             struct ops_attr *ret_attr);
 
-/* The attributes with what is pending here on top. */
-void ops_fill_stat(struct inode *inode,
-                   const Gabion__Attr *attr,
-                   struct stat *ret_stat);
+/* The attributes with what is pending here on top, for the kernel. Returns for
+ * how many seconds it may keep them. */
+double ops_fill_stat(struct inode *inode,
+                     const Gabion__Attr *attr,
+                     struct stat *ret_stat);
 void ops_fill_entry(const struct client *client,
                     struct inode *inode,
                     const struct ops_attr *attr,
                     struct fuse_entry_param *ret_entry);
 
-/* Tell the kernel of the inode; it is forgotten again if the kernel does not
- * listen any more. */
+/* Tell the kernel of the inode, by a name that it may keep for `name_ms`; it is
+ * forgotten again if the kernel does not listen any more. */
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
-                     const struct ops_attr *attr);
+                     const struct ops_attr *attr,
+                     int64_t name_ms);
 
 /* Create an inode and its name as `body` says, whose `ino`, `umask`, `uid`,
  * `gid` and `exclusive` are filled in here. On success the caller has a
@@ -133,6 +139,13 @@ void ops_doubt_name(struct client *client,
                     uint64_t parent,
                     const char *name,
                     uint64_t ino);
+
+/* A name may have stood for something else than was thought: forget what is
+ * known of the inodes in the result, but for the `n` expected ones. */
+void ops_doubt_others(struct client *client,
+                      const Gabion__OpResult *result,
+                      const uint64_t *expected,
+                      size_t n);
 
 /* Submit an op that changes the one inode, and take in what it is now. */
 MUST_CHECK int ops_change(struct client *client,
@@ -278,12 +291,11 @@ void ops_copy_file_range(fuse_req_t req,
 
 /* ops_dir.c */
 
-/* Ask the directory's shard for entries behind cookie `after`; with attributes
- * if `plus`. The caller has a reference to the page. */
+/* Ask the directory's shard for entries behind cookie `after`, with attributes.
+ * The caller has a reference to the page, and so has dir_ahead. */
 MUST_CHECK int ops_list(struct client *client,
                         uint64_t ino,
                         uint64_t after,
-                        bool plus,
                         struct dir_page **ret_page);
 void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi);
 void ops_readdir(fuse_req_t req,

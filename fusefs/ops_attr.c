@@ -23,9 +23,9 @@ static void reply_attr(fuse_req_t req,
                        const struct ops_attr *attr)
 {
     struct stat stat;
+    double timeout = ops_fill_stat(inode, &attr->attr, &stat);
 
-    ops_fill_stat(inode, &attr->attr, &stat);
-    (void)fuse_reply_attr(ops_end(req), &stat, (double)attr->fresh_ms / 1000);
+    (void)fuse_reply_attr(ops_end(req), &stat, timeout);
 }
 
 /* An inode that is gone although the kernel has it: its name has to be looked
@@ -155,7 +155,6 @@ static int change_plain(struct client *client,
     int rc = inode_is_own(inode) ? ops_settle(inode) : -EREMOTE;
 
     if (rc == 0) {
-        ret_attr->fresh_ms = client->options->attr_ms;
         rc = leases_set_attr(client->leases, op->set_attr, op->now_ns,
                              &ret_attr->attr);
     }

@@ -6,11 +6,10 @@
  * time, whatever comes and goes meanwhile.
  *
  * A handle keeps the page of entries it got last. Names from it are always good
- * enough for readdir(2), but attributes must not bring back what this mount has
+ * enough for readdir(2), but attributes must not bring back what has
  * changed since the page was asked for: such entries go to the kernel by name
- * only, as do those whose inodes are at another shard. The first page also
- * answers the lookups that follow (dir_ahead); or it has come with the lookup
- * just before.
+ * only, as do those whose inodes are at another shard. Pages also answer
+ * the lookups that follow, and later listings (dir_ahead).
  *
  * A change of names is durable once its shard has it: fsyncdir only has to see
  * to what leases have let this mount do by itself. */
@@ -20,10 +19,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
 #include "fusefs/ops.h"
 
-#define NS_PER_MS     1000000
 #define OFFSET_DOT    1u
 #define OFFSET_DOTDOT 2u
 #define PAGE_NEXT     2048u /* entries asked for behind DIR_AHEAD_ENTRIES */
@@ -154,55 +151,45 @@ void ops_fsyncdir(fuse_req_t req,
 int ops_list(struct client *client,
              uint64_t ino,
              uint64_t after,
-             bool plus,
              struct dir_page **ret_page)
 {
     Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
     Gabion__ReadDirReply *reply;
     inode_stamp asked;
-    int64_t asked_ns;
     int rc = leases_settle_inode(client->leases, ino);
 
     if (rc != 0) {
         return rc;
     }
     asked = inode_table_now(client->inodes);
-    asked_ns = clock_mono_ns();
     query.ino = ino;
     query.after = after;
     query.limit = after == 0 ? DIR_AHEAD_ENTRIES : PAGE_NEXT;
-    query.plus = plus;
+    query.plus = true;
     rc = meta_client_read_dir(client->meta, &query, &reply);
-    return rc != 0 ? rc
-                   : dir_page_new(&query, reply, asked, asked_ns, ret_page);
+    if (rc == 0) {
+        rc = dir_page_new(&query, reply, asked, ret_page);
+    }
+    if (rc == 0) {
+        dir_ahead_put(client->ahead, ino, *ret_page);
+    }
+    return rc;
 }
 
 static int fetch_page(struct client *client,
                       struct dir_handle *dir,
-                      uint64_t after,
-                      bool plus)
+                      uint64_t after)
 {
     uint64_t ino = inode_number(dir->inode);
-    struct dir_page *page;
-    int rc = ops_list(client, ino, after, plus, &page);
+    struct dir_page *page = dir_ahead_read(client->ahead, ino, after);
+    int rc = page == NULL ? ops_list(client, ino, after, &page) : 0;
 
     if (rc != 0) {
         return rc;
     }
     drop_page(dir);
     dir->page = page;
-    if (plus && after == 0) {
-        dir_ahead_put(client->ahead, ino, page, 0);
-    }
     return 0;
-}
-
-/* A program begins to read the directory: it wants to see what is there now,
- * which is what has come with a lookup just before. */
-static void begin(struct client *client, struct dir_handle *dir, int32_t pid)
-{
-    drop_page(dir);
-    dir->page = dir_ahead_read(client->ahead, inode_number(dir->inode), pid);
 }
 
 /* Find the place behind cookie `after` in the page. False: it is elsewhere. */
@@ -229,11 +216,10 @@ static bool find_in_page(struct dir_handle *dir, uint64_t after)
 static int next_entry(struct client *client,
                       struct dir_handle *dir,
                       uint64_t after,
-                      bool plus,
                       const Gabion__DirEntry **ret_entry)
 {
     if (!find_in_page(dir, after)) {
-        int rc = fetch_page(client, dir, after, plus);
+        int rc = fetch_page(client, dir, after);
 
         if (rc == -ENOENT || rc == -ESTALE) {
             *ret_entry = NULL;
@@ -296,11 +282,8 @@ static bool is_entry_good(const struct listing *listing,
     struct client *client = listing->client;
     uint64_t ino = inode_number(listing->dir->inode);
 
-    return page->is_plus && entry->attr != NULL &&
-           clock_mono_ns() - page->asked_ns <
-               client->options->attr_ms * NS_PER_MS &&
-           inode_is_untouched(client->inodes, ino, page->asked) &&
-           inode_is_untouched(client->inodes, entry->ino, page->asked);
+    return dir_page_has_attr(page, entry, client->inodes) &&
+           inode_is_unchanged(client->inodes, ino, page->asked);
 }
 
 /* Add an entry of which the kernel shall know everything. Counts as a lookup.
@@ -321,13 +304,14 @@ static bool add_plus(struct listing *listing,
     if (inode_get(client->inodes, entry->ino, &inode) != 0) {
         return add_plain(listing, name, entry->ino, entry->mode, offset);
     }
-    ops_learn(client, inode, listing->dir->page->asked, entry->attr, &attr);
+    ops_learn(inode, listing->dir->page->asked, entry->attr, &attr);
     ops_fill_entry(client, inode, &attr, &param);
     n = fuse_add_direntry_plus(listing->req, place, room, name, &param,
                                (off_t)offset);
     if (n <= room) {
         listing->length += n;
         inode_lookup_add(inode);
+        inode_set_found_in(inode, inode_number(listing->dir->inode));
         name_hints_set(client->hints, inode_number(listing->dir->inode), name,
                        entry->ino, listing->dir->page->asked);
     }
@@ -362,7 +346,7 @@ static int fill_listing(struct listing *listing, uint64_t offset)
             return 0;
         }
         offset = OFFSET_DOT;
-        begin(listing->client, dir, fuse_req_ctx(listing->req)->pid);
+        drop_page(dir); /* the program wants to see what is there now */
     }
     if (offset < OFFSET_DOTDOT) {
         if (!add_plain(listing, "..", dir->parent, S_IFDIR, OFFSET_DOTDOT)) {
@@ -371,8 +355,7 @@ static int fill_listing(struct listing *listing, uint64_t offset)
         offset = OFFSET_DOTDOT;
     }
     for (;;) {
-        rc = next_entry(listing->client, dir, offset - OFFSET_DOTDOT,
-                        listing->plus, &entry);
+        rc = next_entry(listing->client, dir, offset - OFFSET_DOTDOT, &entry);
         if (rc != 0) {
             return listing->length > 0 ? 0 : rc;
         }

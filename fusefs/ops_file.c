@@ -1,9 +1,8 @@
 /* Open files.
  *
- * Close-to-open: an open asks the shard for the file's data version (unless the
- * lookup just before it has), so it sees what was written and closed on any
- * other mount before. The kernel keeps its cached pages when the version is the
- * one they are of. */
+ * Close-to-open: an open knows the file's data version, by a lease or from the
+ * shard, so it sees what was written and closed on any other mount before. The
+ * kernel keeps its cached pages when the version is the one they are of. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -101,9 +100,8 @@ static int ask_at_open(fuse_req_t req,
 {
     struct client *client = ops_context(req)->client;
     struct inode *inode = handle->inode;
-    bool just_asked = inode_take_lookup(inode, fuse_req_ctx(req)->pid);
-    int rc = just_asked || inode_is_own(inode)
-                 ? ops_get_attr(client, inode, false, ret_attr)
+    int rc = ops_fresh_attr(inode, ret_attr)
+                 ? 0
                  : ask_shard(client, handle, will_read, ret_attr);
 
     if (rc == -ENOENT) {

@@ -75,7 +75,7 @@ static void reply_lock(fuse_req_t req,
         return;
     }
     if (rc == 0 && view->attr.ino != 0) {
-        ops_learn(context->client, inode, view->asked, &view->attr, &attr);
+        ops_learn(inode, view->asked, &view->attr, &attr);
         if (!inode_pages_valid(inode, view->attr.data_version, &changed)) {
             (void)fuse_lowlevel_notify_inval_inode(context->session, node, 0,
                                                    0);

@@ -7,15 +7,11 @@
  * asked about it anyway, the entries are fetched along with the attributes.
  * That is one RPC for each directory.
  *
- * The kernel does not say why it looks up a name. When it has been told of it
- * so lately that it need not ask, it wants to know what is true now, as for
- * O_EXCL, mkdir(2) or the target of rename(2): then the shard is asked. A name
- * that it has not been told of may still be answered from what was fetched a
- * moment ago, whatever for. */
+ * What has been asked is kept under the leases that come with it. The kernel
+ * keeps hardly any names (see inode_share.c): most lookups end here. */
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
 #include "fusefs/ops.h"
 
 /* Times that a name is looked up when what it stands for is gone each time that
@@ -35,283 +31,253 @@ static void reply_negative(fuse_req_t req)
     (void)fuse_reply_entry(ops_end(req), &entry);
 }
 
-/* What the shards have said of what a name stands for. */
-struct answer {
-    Gabion__Attr attr;
-    inode_stamp asked; /* when they were asked */
-    bool is_ahead;     /* that was before there was a question */
-    int32_t pid;       /* the thread that looks up the name */
-    uint64_t doubted;  /* what the name stood for earlier; 0: not known */
+/* One lookup, and what is known so far. */
+struct lookup {
+    struct client *client; /* borrowed, as the name */
+    uint64_t parent;
+    const char *name;
+    struct inode
+        *inode;        /* counted: what the name stands for; NULL: not known */
+    bool is_directory; /* that is known of it */
+    inode_stamp asked; /* before the name was found out */
+    bool is_shared;    /* under a shared lease of the directory */
+    bool has_attr;
+    struct ops_attr attr; /* of the inode */
 };
 
-/* Fetch the directory where another question about it is due: it will answer
- * those that follow. `pid`: see dir_ahead_put() */
-static int fetch_ahead(struct client *client,
-                       uint64_t directory,
-                       int32_t pid,
-                       struct dir_page **ret_page)
+/* The name stands for that inode. Errors: -ENOMEM */
+static int found(struct lookup *lookup,
+                 uint64_t ino,
+                 inode_stamp asked,
+                 bool is_shared)
 {
-    int rc = ops_list(client, directory, 0, true, ret_page);
+    int rc = inode_get(lookup->client->inodes, ino, &lookup->inode);
 
-    dir_ahead_put(client->ahead, directory, rc == 0 ? *ret_page : NULL, pid);
+    lookup->asked = asked;
+    lookup->is_shared = is_shared;
+    lookup->has_attr = rc == 0 && ops_fresh_attr(lookup->inode, &lookup->attr);
     return rc;
 }
 
-/* Errors: -EREMOTE nodes of an older version do not tell that */
-static int ask_with_entries(struct client *client,
-                            uint64_t directory,
-                            struct answer *answer)
+/* Take in attributes that were true during this lookup, unless a change of this
+ * mount was on its way. */
+static void learn(struct lookup *lookup,
+                  inode_stamp asked,
+                  const Gabion__Attr *attr)
 {
+    if (!lookup->has_attr && attr != NULL &&
+        attr->ino == inode_number(lookup->inode) &&
+        inode_is_untouched(lookup->client->inodes, attr->ino, asked)) {
+        ops_learn(lookup->inode, asked, attr, &lookup->attr);
+        lookup->has_attr = true;
+    }
+}
+
+/* ---------------------------------------------------------------- the name */
+
+/* Each of these finds out what it can. Errors: -ENOENT there is no such name;
+ * -ENOMEM; those of who asks a shard */
+
+static int try_leases(struct lookup *lookup)
+{
+    struct client *client = lookup->client;
+    inode_stamp when;
+    uint64_t ino;
+    int rc = leases_find(client->leases, lookup->parent, lookup->name, &ino);
+
+    if (rc != -EREMOTE) {
+        return rc != 0 ? rc : found(lookup, ino, lookup->asked, false);
+    }
+    if (name_hints_get_shared(client->hints, lookup->parent, lookup->name, &ino,
+                              &when) &&
+        inode_is_unchanged(client->inodes, lookup->parent, when)) {
+        return found(lookup, ino, when, true);
+    }
+    return 0;
+}
+
+/* `is_new`: the page was fetched for this lookup. */
+static int try_page(struct lookup *lookup,
+                    const struct dir_page *page,
+                    bool is_new)
+{
+    const Gabion__DirEntry *entry = dir_page_find(page, lookup->name);
+    int rc = 0;
+
+    if (entry == NULL) {
+        return lookup->inode == NULL && page->reply->end ? -ENOENT : 0;
+    }
+    if (lookup->inode == NULL) {
+        rc = found(lookup, entry->ino, page->asked, page->reply->is_shared);
+    }
+    lookup->is_directory = S_ISDIR(entry->mode);
+    if (rc == 0 &&
+        (is_new || dir_page_has_attr(page, entry, lookup->client->inodes))) {
+        learn(lookup, page->asked, entry->attr);
+    }
+    return rc;
+}
+
+static int try_kept_pages(struct lookup *lookup)
+{
+    uint64_t ino = lookup->inode != NULL ? inode_number(lookup->inode) : 0;
     struct dir_page *page;
-    int rc = fetch_ahead(client, directory, answer->pid, &page);
+    int rc = dir_ahead_find(lookup->client->ahead, lookup->parent, lookup->name,
+                            ino, &page);
 
     if (rc != 0) {
-        return rc;
+        return rc == -EREMOTE ? 0 : rc;
     }
-    if (page->reply->attr != NULL) {
-        answer->attr = *page->reply->attr;
-        answer->attr.base.n_unknown_fields = 0;
-        answer->attr.base.unknown_fields = NULL;
-        answer->asked = page->asked;
-    } else {
-        rc = -EREMOTE;
-    }
+    rc = try_page(lookup, page, false);
     dir_page_unref(page);
     return rc;
 }
 
-/* Ask the inode's own shard, as when the name's knows no more than number and
- * type (`type`, 0 if not even that), or when a change of the inode is still on
- * its way there. Errors also: -EAGAIN the name does not stand for it any more
- */
-static int ask_inode(struct client *client,
-                     uint64_t ino,
-                     uint32_t type,
-                     struct answer *answer)
+static int try_listing(struct lookup *lookup)
 {
-    int rc = -EREMOTE;
-
-    answer->is_ahead = false;
-    if (S_ISDIR(type) &&
-        dir_ahead_is_wanted(client->ahead, ino, DIR_AHEAD_ATTR)) {
-        rc = ask_with_entries(client, ino, answer);
-    }
-    if (rc == -EREMOTE) {
-        rc = leases_settle_inode(client->leases, ino);
-        answer->asked = inode_table_now(client->inodes);
-        if (rc == 0) {
-            rc = meta_client_get_attr(client->meta, ino, &answer->attr);
-        }
-    }
-    return rc == -ENOENT || (rc == 0 && answer->attr.nlink == 0) ? -EAGAIN : rc;
-}
-
-/* Errors: -ENOENT, -EAGAIN, see ask_inode() */
-static int ask_name(struct client *client,
-                    uint64_t parent,
-                    const char *name,
-                    struct answer *answer)
-{
+    struct client *client = lookup->client;
+    struct dir_page *page;
     int rc;
 
-    answer->is_ahead = false;
-    answer->asked = inode_table_now(client->inodes);
-    rc = meta_client_lookup(client->meta, parent, name, &answer->attr);
-    if (rc != 0 ||
-        inode_is_untouched(client->inodes, answer->attr.ino, answer->asked)) {
-        return rc;
-    }
-    return ask_inode(client, answer->attr.ino, 0, answer);
-}
-
-/* The same for a name that may be doubted. The kernel looks it up once more
- * when it has changed, as one that it knows nothing of: what was fetched
- * earlier must not answer that. */
-static int ask_doubted_name(struct client *client,
-                            uint64_t parent,
-                            const char *name,
-                            struct answer *answer)
-{
-    int rc = ask_name(client, parent, name, answer);
-    uint64_t ino = rc == 0 ? answer->attr.ino : 0;
-
-    if (answer->doubted != 0 && answer->doubted != ino) {
-        dir_ahead_clear(client->ahead);
-    }
-    return rc;
-}
-
-/* Whether the entry was fetched before there was a question, and the kernel
- * asks though it has been told of the inode, by this name or another, so lately
- * that it may still believe it. */
-static bool is_doubted(struct client *client,
-                       const struct dir_ahead_entry *entry,
-                       const struct answer *answer)
-{
-    return entry->asked < answer->asked &&
-           inode_is_told(client->inodes, entry->ino, client->options->entry_ms);
-}
-
-/* Look at what has been fetched of the directory; `ino`, unless 0: the name is
- * known to stand for that. Errors: -ENOENT there was no such name then;
- * -EREMOTE nothing is known; -EAGAIN, see ask_inode() */
-static int find_ahead(struct client *client,
-                      uint64_t parent,
-                      const char *name,
-                      uint64_t ino,
-                      struct answer *answer)
-{
-    struct dir_ahead_entry entry;
-    int rc = dir_ahead_find(client->ahead, parent, name, ino != 0, &entry);
-
-    if (ino != 0 && (rc != 0 || entry.ino != ino)) {
-        return -EREMOTE;
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    if (ino == 0 && is_doubted(client, &entry, answer)) {
-        answer->doubted = entry.ino;
-        return -EREMOTE;
-    }
-    if (!entry.has_attr) {
-        return ask_inode(client, entry.ino, entry.type, answer);
-    }
-    answer->attr = entry.attr;
-    answer->asked = entry.asked;
-    answer->is_ahead = true;
-    return 0;
-}
-
-/* The same, after the directory has been fetched for this question. */
-static int find_now(struct client *client,
-                    uint64_t parent,
-                    const char *name,
-                    uint64_t ino,
-                    struct answer *answer)
-{
-    struct dir_page *page;
-    int rc = fetch_ahead(client, parent, 0, &page);
-
-    if (rc == 0) {
-        dir_page_unref(page);
-        rc = find_ahead(client, parent, name, ino, answer);
-        answer->is_ahead = false;
-    }
-    return rc;
-}
-
-/* Find out what the name stands for; `ino` as in find_ahead(). Errors: -ENOENT,
- * -EAGAIN, see ask_inode() */
-static int find_name(struct client *client,
-                     uint64_t parent,
-                     const char *name,
-                     uint64_t ino,
-                     struct answer *answer)
-{
-    int rc = find_ahead(client, parent, name, ino, answer);
-
-    if (rc == -ENOENT || rc == -EREMOTE) {
-        rc = dir_ahead_is_wanted(client->ahead, parent, DIR_AHEAD_NAME)
-                 ? find_now(client, parent, name, ino, answer)
-                 : -EREMOTE;
-    }
-    if (rc != -EREMOTE) {
-        return rc;
-    }
-    return ino != 0 ? ask_inode(client, ino, 0, answer)
-                    : ask_doubted_name(client, parent, name, answer);
-}
-
-/* The inode of that number, if its attributes need not be asked for. */
-static bool is_known(struct client *client,
-                     uint64_t ino,
-                     struct inode **ret_inode,
-                     struct ops_attr *ret_attr)
-{
-    struct inode *inode = ino != 0 ? inode_find(client->inodes, ino) : NULL;
-
-    if (inode != NULL &&
-        inode_attr(inode, &ret_attr->attr, &ret_attr->fresh_ms)) {
-        *ret_inode = inode;
-        return true;
-    }
-    inode_put(inode);
-    return false;
-}
-
-/* Errors also: -EAGAIN, see ask_inode() */
-static int look_up_once(fuse_req_t req,
-                        uint64_t parent,
-                        const char *name,
-                        struct inode **ret_inode,
-                        struct ops_attr *ret_attr)
-{
-    struct client *client = ops_context(req)->client;
-    struct answer answer = { .asked = inode_table_now(client->inodes),
-                             .pid = fuse_req_ctx(req)->pid };
-    uint64_t ino = 0;
-    int64_t asked_ns;
-    int rc = ops_check_name(name);
-
-    if (rc == 0) {
-        rc = leases_find(client->leases, parent, name, &ino);
-    }
-    if (rc != 0 && rc != -EREMOTE) {
-        return rc;
-    }
-    if (is_known(client, ino, ret_inode, ret_attr)) {
+    if (lookup->is_directory ||
+        !dir_ahead_is_wanted(client->ahead, lookup->parent, DIR_AHEAD_NAME)) {
         return 0;
     }
-    asked_ns = clock_mono_ns();
-    rc = find_name(client, parent, name, ino, &answer);
-    if (rc == -ENOENT) {
-        name_hints_set(client->hints, parent, name, 0, answer.asked);
-    }
+    rc = ops_list(client, lookup->parent, 0, &page);
     if (rc == 0) {
-        rc = inode_get(client->inodes, answer.attr.ino, ret_inode);
+        rc = try_page(lookup, page, true);
+        dir_page_unref(page);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    ops_learn(client, *ret_inode, answer.asked, &answer.attr, ret_attr);
-    if (ret_attr->fresh_ms > 0 && !answer.is_ahead) {
-        inode_note_lookup(*ret_inode, answer.pid, asked_ns);
-    }
-    name_hints_set(client->hints, parent, name, answer.attr.ino, answer.asked);
-    return 0;
+    return rc;
 }
 
-static int look_up(fuse_req_t req,
+static int ask_name(struct lookup *lookup)
+{
+    struct client *client = lookup->client;
+    inode_stamp asked = inode_table_now(client->inodes);
+    Gabion__Attr attr;
+    bool is_shared;
+    int rc;
+
+    if (lookup->inode != NULL) {
+        return 0;
+    }
+    rc = meta_client_find_name(client->meta, lookup->parent, lookup->name,
+                               &attr, &is_shared);
+    if (rc == 0) {
+        lookup->is_directory = S_ISDIR(attr.mode);
+        rc = found(lookup, attr.ino, asked, is_shared);
+    }
+    if (rc == 0 &&
+        !meta_client_is_hearsay(client->meta, lookup->parent, &attr)) {
+        learn(lookup, asked, &attr);
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------------- the inode */
+
+static int try_own_listing(struct lookup *lookup)
+{
+    uint64_t ino = inode_number(lookup->inode);
+    struct dir_page *page;
+    int rc;
+
+    if (!lookup->is_directory ||
+        !dir_ahead_is_wanted(lookup->client->ahead, ino, DIR_AHEAD_ATTR)) {
+        return 0;
+    }
+    rc = ops_list(lookup->client, ino, 0, &page);
+    if (rc == 0) {
+        learn(lookup, page->asked, page->reply->attr);
+        dir_page_unref(page);
+    }
+    return rc;
+}
+
+static int ask_inode(struct lookup *lookup)
+{
+    int rc = ops_get_attr(lookup->client, lookup->inode, false, &lookup->attr);
+
+    lookup->has_attr = rc == 0;
+    return rc;
+}
+
+/* -------------------------------------------------------------------- both */
+
+/* Errors also: -EAGAIN what the name stood for has gone meanwhile */
+static int look_up_once(struct lookup *lookup)
+{
+    static int (*const cheapest_first[])(struct lookup *) = {
+        try_leases, try_kept_pages,  try_listing,
+        ask_name,   try_own_listing, ask_inode,
+    };
+    int rc = 0;
+
+    lookup->asked = inode_table_now(lookup->client->inodes);
+    for (size_t i = 0; rc == 0 && !lookup->has_attr; i++) {
+        rc = cheapest_first[i](lookup);
+    }
+    if (lookup->inode != NULL &&
+        (rc == -ENOENT || (rc == 0 && lookup->attr.attr.nlink == 0))) {
+        inode_recall(lookup->client->inodes, lookup->parent);
+        rc = -EAGAIN;
+    }
+    if (rc != 0) {
+        inode_put(lookup->inode);
+    }
+    return rc;
+}
+
+static int look_up(struct client *client,
                    uint64_t parent,
                    const char *name,
-                   struct inode **ret_inode,
-                   struct ops_attr *ret_attr)
+                   struct lookup *ret_lookup)
 {
     int rc = -EAGAIN;
 
     for (unsigned i = 0; i < LOOKUPS_MAX && rc == -EAGAIN; i++) {
-        rc = look_up_once(req, parent, name, ret_inode, ret_attr);
-        if (rc == -EAGAIN) {
-            dir_ahead_clear(ops_context(req)->client->ahead);
-        }
+        *ret_lookup =
+            (struct lookup){ .client = client, .parent = parent, .name = name };
+        rc = look_up_once(ret_lookup);
+    }
+    if (rc == -ENOENT) {
+        name_hints_set(client->hints, parent, name, 0, ret_lookup->asked);
     }
     return rc;
+}
+
+static void reply_found(fuse_req_t req, const struct lookup *lookup)
+{
+    struct client *client = lookup->client;
+    int64_t name_ms = 0;
+
+    (lookup->is_shared ? name_hints_set_shared : name_hints_set)(
+        client->hints, lookup->parent, lookup->name,
+        inode_number(lookup->inode), lookup->asked);
+    inode_set_found_in(lookup->inode, lookup->parent);
+    if (S_ISDIR(lookup->attr.attr.mode)) {
+        name_ms = inode_tell_name(client->inodes, lookup->parent, lookup->asked,
+                                  lookup->is_shared);
+    }
+    ops_reply_entry(req, lookup->inode, &lookup->attr, name_ms);
 }
 
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client *client = ops_begin(req);
-    struct ops_attr attr;
-    struct inode *inode;
-    int rc = look_up(req, ops_ino(client, parent), name, &inode, &attr);
+    struct lookup lookup;
+    int rc = ops_check_name(name);
 
+    if (rc == 0) {
+        rc = look_up(client, ops_ino(client, parent), name, &lookup);
+    }
     if (rc == -ENOENT) {
         reply_negative(req);
     } else if (rc != 0) {
         ops_reply_error(req, rc);
     } else {
-        ops_reply_entry(req, inode, &attr);
-        inode_put(inode);
+        reply_found(req, &lookup);
+        inode_put(lookup.inode);
     }
 }

@@ -66,7 +66,6 @@ static int submit_name(struct client *client,
         rc = ask_elsewhere(client, ino, ret_attr);
     } else if (rc == 0) {
         ret_attr->attr = *attr;
-        ret_attr->fresh_ms = client->options->attr_ms;
     }
     if (rc == 0) {
         note_name(client, parent, name, ino);
@@ -108,7 +107,6 @@ static int create_name(struct client *client,
         note_name(client, body->parent, name, body->ino);
     }
     if (rc != -EREMOTE) {
-        ret_attr->fresh_ms = client->options->attr_ms;
         return rc;
     }
     op.body_case = GABION__OP__BODY_CREATE;
@@ -170,7 +168,7 @@ static void create_and_reply(fuse_req_t req,
         ops_reply_error(req, rc);
         return;
     }
-    ops_reply_entry(req, inode, &attr);
+    ops_reply_entry(req, inode, &attr, 0);
     inode_put(inode);
 }
 
@@ -266,7 +264,6 @@ void ops_link(fuse_req_t req,
     body.name = wire_text(new_name);
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &body;
-    attr.fresh_ms = client->options->attr_ms;
     rc = leases_link(client->leases, ino, body.parent, new_name, &attr.attr);
     if (rc == 0) {
         note_name(client, body.parent, new_name, ino);
@@ -280,7 +277,7 @@ void ops_link(fuse_req_t req,
         }
     }
     if (rc == 0) {
-        ops_reply_entry(req, inode, &attr);
+        ops_reply_entry(req, inode, &attr, 0);
     } else {
         ops_reply_error(req, rc);
     }
@@ -288,22 +285,6 @@ void ops_link(fuse_req_t req,
 }
 
 /* ---------------------------------------------------------------- removing */
-
-/* The inode that has lost its name, if it was not known before. */
-static void note_victim(struct client *client,
-                        uint64_t parent,
-                        const Gabion__OpResult *result)
-{
-    for (size_t i = 0; i < result->n_attr; i++) {
-        const Gabion__Attr *attr = result->attr[i];
-        struct inode_change change;
-
-        if (attr->ino != 0 && attr->ino != parent) {
-            inode_change_begin(client->inodes, attr->ino, &change);
-            inode_change_end(&change, attr);
-        }
-    }
-}
 
 int ops_remove(struct client *client,
                uint64_t parent,
@@ -352,9 +333,7 @@ int ops_remove(struct client *client,
     inode_change_end(&victim, session_result_attr(&result, ino));
     inode_change_end(&directory, session_result_attr(&result, parent));
     if (rc == 0) {
-        if (ino == 0) {
-            note_victim(client, parent, result.op);
-        }
+        ops_doubt_others(client, result.op, (uint64_t[]){ parent, ino }, 2);
         note_name(client, parent, name, 0);
         leases_note_name(client->leases, parent, name, 0, 0);
     } else {

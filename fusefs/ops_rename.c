@@ -120,20 +120,6 @@ static void end_change(struct inode_change *change,
     }
 }
 
-/* A victim that no hint had told of. */
-static void note_victim(struct client *client,
-                        const struct rename *rename,
-                        const struct session_result *result)
-{
-    const Gabion__OpResult *op = result->op;
-    struct inode_change change;
-
-    if (rename->target == 0 && op->n_attr == 4) {
-        inode_change_begin(client->inodes, op->attr[3]->ino, &change);
-        inode_change_end(&change, op->attr[3]);
-    }
-}
-
 /* Bring to the shards what others will see, and what was done before. */
 static int settle(struct client *client,
                   const struct rename *rename,
@@ -175,7 +161,10 @@ static int submit_rename(struct client *client,
     end_change(&changes.parent, &result);
     end_change(&changes.new_parent, &result);
     if (rc == 0) {
-        note_victim(client, rename, &result);
+        ops_doubt_others(client, result.op,
+                         (uint64_t[]){ rename->parent, rename->new_parent,
+                                       rename->source, rename->target },
+                         4);
         renamed(client, rename, flags, result.op);
     } else {
         doubt(client, rename);

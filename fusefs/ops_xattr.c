@@ -69,8 +69,7 @@ static int change_own(fuse_req_t req,
     struct ops_attr attr;
     struct stat stat;
 
-    if (!inode_is_own(inode) ||
-        !inode_attr(inode, &attr.attr, &attr.fresh_ms) ||
+    if (!inode_is_own(inode) || !inode_attr(inode, &attr.attr) ||
         attr.attr.has_xattrs) {
         return -EREMOTE;
     }

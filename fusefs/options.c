@@ -280,7 +280,6 @@ static int set_defaults(struct options *options)
     options->leases = true;
     options->writeback_ms = WRITEBACK_DEFAULT_MS;
     options->attr_ms = TTL_DEFAULT_MS;
-    options->entry_ms = TTL_DEFAULT_MS;
     options->log_level = LOG_INFO;
     options->allow_other = geteuid() == 0;
     options->mount_flags = strdup("");

@@ -45,8 +45,8 @@ struct options {
     bool leases;          /* directories are leased: see leases.h */
     int64_t writeback_ms; /* what is not synced stays here no longer */
     uint64_t cache_size;  /* bytes of memory for file data */
-    int64_t attr_ms;      /* attributes may be this old */
-    int64_t entry_ms;     /* names may */
+    int64_t attr_ms;      /* the kernel keeps attributes no longer */
+    int64_t entry_ms;     /* names may be this old, whatever the leases */
     int64_t negative_ms;  /* the absence of names may */
     enum log_level log_level;
     enum option_atime atime;

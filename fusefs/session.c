@@ -105,6 +105,15 @@ static int begin_op(struct session *session,
     return rc;
 }
 
+void session_tell_unanswered(struct session *session, uint32_t index, int rc)
+{
+    bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ESTALE || rc == -EACCES;
+
+    if (!is_answer && session->unanswered != NULL) {
+        session->unanswered(session->context, index);
+    }
+}
+
 /* `rc`: of meta_client_submit() */
 static void end_op(struct session *session,
                    uint32_t index,
@@ -121,6 +130,7 @@ static void end_op(struct session *session,
     }
     (void)pthread_mutex_unlock(&session->lock);
     session_end_given_up(op);
+    session_tell_unanswered(session, index, rc);
 }
 
 static int submit_once(struct session *session,
@@ -186,6 +196,7 @@ static int submit_open(struct session *session,
 
     gabion__open_session__init(&body);
     body.host = session->host;
+    body.takes_shares = session->attached != NULL;
     op.session = number;
     op.sequence = 1;
     op.now_ns = clock_real_ns();
@@ -222,6 +233,9 @@ static void attached_locked(struct session *session,
 {
     struct session_shard *shard = &session->shards[index];
 
+    if (session->attached != NULL) {
+        session->attached(session->context, index, number, since_ms);
+    }
     shard->number = number;
     shard->numbers = (struct ino_range){ 0, 0 };
     shard->spare = (struct ino_range){ 0, 0 };
@@ -641,6 +655,8 @@ static int new_session(const struct session_config *config,
     session->settle = config->settle;
     session->alive = config->alive;
     session->lost = config->lost;
+    session->attached = config->attached;
+    session->unanswered = config->unanswered;
     session->ops_max = config->ops_max;
     session->context = config->context;
     session->host = strdup(config->host);

@@ -50,6 +50,15 @@ struct session_config {
     /* The session is lost and a new one, `number`, is about to take its place:
      * leases are gone. May be NULL. */
     void (*lost)(void *context, uint64_t number);
+    /* The shard has come to know the session, after `since_ms`
+     * (clock_boot_ms()). Must not call the session. NULL: it takes no shared
+     * leases. */
+    void (*attached)(void *context,
+                     uint32_t shard,
+                     uint64_t number,
+                     int64_t since_ms);
+    /* An op has been given up without an answer of the shard. May be NULL. */
+    void (*unanswered)(void *context, uint32_t shard);
     void *context; /* borrowed, for all */
     /* Borrowed, atomic: calls a second that the cluster lets this client make;
      * 0 any number. No more are deferred at a shard, so that what waits for

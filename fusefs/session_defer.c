@@ -312,6 +312,7 @@ static int send_front(struct session *session,
     number = ops[0]->session;
     rc = meta_client_submit(session->meta, &submission, &reply);
     session_end_given_up(ops[0]);
+    session_tell_unanswered(session, index, rc);
     if (rc == -ESTALE) {
         return session_replace_if_lost(session, index, number);
     }

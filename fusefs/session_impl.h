@@ -86,6 +86,11 @@ struct session {
     int (*settle)(void *context, uint64_t ino);
     void (*alive)(void *context, int64_t until_ms);
     void (*lost)(void *context, uint64_t number);
+    void (*attached)(void *context,
+                     uint32_t shard,
+                     uint64_t number,
+                     int64_t since_ms);
+    void (*unanswered)(void *context, uint32_t shard);
     void *context;           /* borrowed, for all */
     const uint32_t *ops_max; /* borrowed, see session_config */
     char *host;              /* owned */
@@ -143,6 +148,10 @@ int64_t session_heard_until(const struct session_shard *shard, int64_t sent_ms);
 MUST_CHECK int session_refill_locked(struct session *session,
                                      uint32_t index,
                                      int64_t deadline_ms);
+
+/* Call session_config.unanswered, if that is what `rc` means, which is of
+ * meta_client_submit(). */
+void session_tell_unanswered(struct session *session, uint32_t index, int rc);
 
 /* Tell until when all shards take the session for alive. */
 void session_tell_alive(struct session *session);

@@ -35,6 +35,11 @@
 #define GIVE_LEASES_MAX 4096u
 #define NOTE_READS_MAX  4096u
 
+/* See RenewSharesRequest, RenewSharesReply and GetLayoutRequest. */
+#define SHARE_TERM_MS     3000
+#define SHARE_RECALLS_MAX 1024u
+#define LAYOUTS_ALSO_MAX  64u
+
 /* A transaction's parts, steps of one part, and attributes of its result. */
 #define TXN_PARTS_MAX  8u
 #define TXN_STEPS_MAX  8u

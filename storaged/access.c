@@ -38,6 +38,7 @@ static const struct rule {
     { "/gabion.Meta/FindLock", LEVEL_MOUNTS },
     { "/gabion.Meta/Heartbeat", LEVEL_MOUNTS },
     { "/gabion.Meta/AwaitRecall", LEVEL_MOUNTS },
+    { "/gabion.Meta/RenewShares", LEVEL_MOUNTS },
     { "/gabion.Meta/ShardStats", LEVEL_MOUNTS },
     { "/gabion.Block/NodeStats", LEVEL_MOUNTS },
     { "/gabion.Cluster/GetMap", LEVEL_MOUNTS },

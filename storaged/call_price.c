@@ -54,7 +54,6 @@ static bool is_question(const ProtobufCMessageDescriptor *type)
     } questions[] = {
         { &gabion__lookup_request__descriptor },
         { &gabion__get_attr_request__descriptor },
-        { &gabion__get_layout_request__descriptor },
         { &gabion__read_dir_request__descriptor },
         { &gabion__read_link_request__descriptor },
         { &gabion__get_xattr_request__descriptor },
@@ -89,6 +88,11 @@ struct call_price call_price_of(const ProtobufCMessage *request,
             (const Gabion__GetBlockRequest *)request;
 
         return (struct call_price){ CALL_READ, 1, (uint64_t)get->length * k };
+    }
+    if (type == &gabion__get_layout_request__descriptor) {
+        size_t n_also = ((const Gabion__GetLayoutRequest *)request)->n_also;
+
+        return (struct call_price){ CALL_NAMES, 1 + n_also, 0 };
     }
     return (struct call_price){ CALL_NAMES, is_question(type), 0 };
 }

@@ -398,8 +398,15 @@ static int check_get_layout(const struct fence *fence,
                             const ProtobufCMessage *message,
                             struct errmsg *why)
 {
-    return check_ino(fence, ((const Gabion__GetLayoutRequest *)message)->ino,
-                     why);
+    const Gabion__GetLayoutRequest *request =
+        (const Gabion__GetLayoutRequest *)message;
+    int rc = check_ino(fence, request->ino, why);
+
+    if (rc == 0 && request->session != 0) {
+        rc = check_session(fence, request->session, why);
+    }
+    return rc != 0 ? rc
+                   : check_inos(fence, request->also, request->n_also, why);
 }
 
 static int check_find_lock(const struct fence *fence,
@@ -433,6 +440,14 @@ static int check_await(const struct fence *fence,
 {
     return check_session(
         fence, ((const Gabion__AwaitRecallRequest *)message)->session, why);
+}
+
+static int check_renew_shares(const struct fence *fence,
+                              const ProtobufCMessage *message,
+                              struct errmsg *why)
+{
+    return check_session(
+        fence, ((const Gabion__RenewSharesRequest *)message)->session, why);
 }
 
 /* --------------------------------------------------------------- its blocks */
@@ -519,6 +534,7 @@ static const struct {
     { &gabion__find_lock_request__descriptor, check_find_lock },
     { &gabion__heartbeat_request__descriptor, check_heartbeat },
     { &gabion__await_recall_request__descriptor, check_await },
+    { &gabion__renew_shares_request__descriptor, check_renew_shares },
     { &gabion__shard_stats_request__descriptor, check_nothing },
     { &gabion__node_stats_request__descriptor, check_nothing },
     { &gabion__get_map_request__descriptor, check_nothing },

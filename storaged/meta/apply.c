@@ -248,6 +248,7 @@ static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
     int rc = handler(apply);
 
     if (rc == 0) {
+        apply->is_done = true;
         return meta_object_settle(db);
     }
     meta_object_tally_reset(&db->tally);
@@ -494,6 +495,7 @@ static int apply_op(struct meta_db *db,
         return -ENOMEM;
     }
     gabion__op_result__init(apply.result);
+    db->observed = db->observer.changes != NULL ? op : NULL;
     if (op->follows && before != NULL && is_passing(before)) {
         apply.result->error = EAGAIN;
         rc = 0;
@@ -507,6 +509,10 @@ static int apply_op(struct meta_db *db,
     } else {
         rc = apply_once(&apply);
     }
+    if (db->observed != NULL && apply.is_done) {
+        db->observer.is_done(db->observer.context, op, apply.result);
+    }
+    db->observed = NULL;
     *ret_result = apply.result;
     return rc;
 }

@@ -25,6 +25,7 @@ struct apply {
     uint32_t version;         /* of the batch */
     Gabion__OpResult *result; /* borrowed: being filled */
     size_t attr_capacity;     /* of result->attr */
+    bool is_done;             /* its handler has run, and succeeded */
 };
 
 /* Whether an errno is SQLite's or malloc's and stops the replica. */

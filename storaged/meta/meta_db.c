@@ -453,6 +453,18 @@ int meta_db_open_directory(const char *path)
     return fd;
 }
 
+void meta_db_observe(struct meta_db *db, const struct meta_observer *observer)
+{
+    db->observer = *observer;
+}
+
+void meta_db_tell_change(const struct meta_db *db, uint64_t ino)
+{
+    if (db->observed != NULL) {
+        db->observer.changes(db->observer.context, db->observed, ino);
+    }
+}
+
 uint64_t meta_db_applied(const struct meta_db *db)
 {
     return db->counters.applied;

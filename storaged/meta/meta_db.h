@@ -14,6 +14,7 @@
 
 #include "common/err.h"
 #include "proto/cluster_map.h"
+#include "proto/metadata.pb-c.h"
 
 struct meta_db;
 struct meta_reader;
@@ -71,6 +72,23 @@ MUST_CHECK int meta_db_identify(const char *path,
 /* Open the directory that the database `path` lies in. Returns the descriptor,
  * which the caller closes, or the -errno of open(2); -ENOMEM. */
 MUST_CHECK int meta_db_open_directory(const char *path);
+
+/* Who is told what ops do, on the writer's thread, before it is committed. It
+ * has no say in that: replicas stay equal whether they are observed or not. */
+struct meta_observer {
+    /* The op looks at the inode. */
+    void (*reads)(void *context, const Gabion__Op *op, uint64_t ino);
+    /* It changes, locks or leases the inode, or a name in it. */
+    void (*changes)(void *context, const Gabion__Op *op, uint64_t ino);
+    /* It has succeeded just now; what is added to the result is not kept. */
+    void (*is_done)(void *context,
+                    const Gabion__Op *op,
+                    Gabion__OpResult *result);
+    void *context; /* borrowed, for all */
+};
+
+/* By the writer's thread. The observer is copied; all zeros: there is none. */
+void meta_db_observe(struct meta_db *db, const struct meta_observer *observer);
 
 /* Index of the last applied entry; 0 for a new database. */
 uint64_t meta_db_applied(const struct meta_db *db);

@@ -243,6 +243,8 @@ struct meta_db {
     size_t txns_capacity;
     struct meta_inode *inodes; /* owned: META_INODE_CACHE_SIZE slots, by ino */
     struct meta_object_tally tally; /* of the op being applied */
+    struct meta_observer observer;  /* see meta_db_observe() */
+    const Gabion__Op *observed; /* borrowed: that op; NULL: nobody is told */
 
     /* Held by a transaction from BEGIN to its end, and by the checkpoint for
      * its last stretch. Taken before sync_lock. */
@@ -303,3 +305,6 @@ MUST_CHECK int meta_schema_check(struct meta_sql *sql,
                                  uint64_t cluster,
                                  const struct meta_shard_id *id,
                                  struct errmsg *msg);
+
+/* Tell the observer that the op being applied changes the inode. */
+void meta_db_tell_change(const struct meta_db *db, uint64_t ino);

@@ -81,6 +81,9 @@ int meta_inode_get(struct meta_db *db,
     if (ino == 0) {
         return -ENOENT;
     }
+    if (db->observed != NULL) {
+        db->observer.reads(db->observer.context, db->observed, ino);
+    }
     if (slot->ino != ino) {
         meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
         rc = meta_sql_row(statement);
@@ -116,6 +119,7 @@ int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 
     if (rc == 0) {
         assert(sqlite3_changes(db->writer.handle) == 1);
+        meta_db_tell_change(db, inode->ino);
         *cache_slot(db, inode->ino) = *inode;
     }
     return rc;
@@ -132,6 +136,7 @@ int meta_inode_lease(struct meta_db *db,
                   (int64_t[]){ (int64_t)inode->ino, (int64_t)session }, 2);
     rc = meta_sql_run(statement);
     if (rc == 0) {
+        meta_db_tell_change(db, inode->ino);
         inode->lease = session;
         if (cache_slot(db, inode->ino)->ino == inode->ino) {
             cache_slot(db, inode->ino)->lease = session;
@@ -151,6 +156,7 @@ int meta_inode_delete(struct meta_db *db, uint64_t ino)
     meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
     rc = meta_sql_run(statement);
     if (rc == 0) {
+        meta_db_tell_change(db, ino);
         db->counters.n_inodes--;
     }
     return rc;

@@ -111,6 +111,7 @@ int meta_lock_take(struct meta_db *db,
         return 0;
     }
     announce(&db->locks);
+    meta_db_tell_change(db, ino);
     meta_sql_bind(insert,
                   (int64_t[]){ (int64_t)ino, holder->coordinator,
                                (int64_t)holder->number, holder->part },

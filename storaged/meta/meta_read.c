@@ -16,6 +16,9 @@
 /* Inline bytes after which a layout reply ends: a message must stay small. */
 #define LAYOUT_INLINE_MAX (1u << 20)
 
+/* Extents of a file whose layout comes along with another one's. */
+#define ALSO_EXTENTS_MAX 4u
+
 static bool is_logical(int rc)
 {
     return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM;
@@ -694,9 +697,9 @@ static int check_layout(struct meta_reader *reader,
     return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
 }
 
-int meta_read_layout(struct meta_reader *reader,
-                     const Gabion__GetLayoutRequest *request,
-                     Gabion__GetLayoutReply **ret_reply)
+static int read_layout(struct meta_reader *reader,
+                       const Gabion__GetLayoutRequest *request,
+                       Gabion__GetLayoutReply **ret_reply)
 {
     Gabion__GetLayoutReply *reply = malloc(sizeof *reply);
     int rc = -EINVAL;
@@ -713,4 +716,53 @@ int meta_read_layout(struct meta_reader *reader,
         *ret_reply = reply;
     }
     return rc;
+}
+
+/* Add the layout of another file, if it is short and to be had. Returns its
+ * size. */
+static size_t add_also(struct meta_reader *reader,
+                       uint64_t ino,
+                       Gabion__GetLayoutReply *reply)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    ProtobufCBinaryData packed = { 0, NULL };
+    Gabion__GetLayoutReply *other;
+
+    request.ino = ino;
+    request.limit = ALSO_EXTENTS_MAX;
+    if (read_layout(reader, &request, &other) != 0) {
+        return 0;
+    }
+    if (other->error == 0 && other->end) {
+        packed.data = malloc(gabion__get_layout_reply__get_packed_size(other));
+    }
+    if (packed.data != NULL) {
+        packed.len = gabion__get_layout_reply__pack(other, packed.data);
+        reply->also[reply->n_also++] = packed;
+    }
+    gabion__get_layout_reply__free_unpacked(other, NULL);
+    return packed.len;
+}
+
+int meta_read_layout(struct meta_reader *reader,
+                     const Gabion__GetLayoutRequest *request,
+                     Gabion__GetLayoutReply **ret_reply)
+{
+    Gabion__GetLayoutReply *reply;
+    size_t size = 0;
+    int rc = read_layout(reader, request, &reply);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (reply->error == 0 && request->n_also > 0) {
+        reply->also = calloc(request->n_also, sizeof *reply->also);
+    }
+    for (size_t i = 0;
+         reply->also != NULL && i < request->n_also && size < LAYOUT_INLINE_MAX;
+         i++) {
+        size += add_also(reader, request->also[i], reply);
+    }
+    *ret_reply = reply;
+    return 0;
 }

@@ -12,6 +12,7 @@
 #include "storaged/meta/meta_read.h"
 #include "storaged/meta/meta_read_find.h"
 #include "storaged/meta/meta_reply.h"
+#include "storaged/meta/share_rules.h"
 
 /* How long a read waits for a transaction or a lease, and before it is tried
  * again: doubled each time up to the highest. */
@@ -31,9 +32,11 @@ struct call {
 };
 
 struct meta_reads {
-    struct shard *shard;    /* borrowed */
-    struct txn_shard *txns; /* borrowed */
-    struct healer *healer;  /* borrowed, as the next */
+    struct shard *shard;           /* borrowed */
+    struct txn_shard *txns;        /* borrowed */
+    struct shares *shares;         /* borrowed */
+    struct share_service *sharing; /* borrowed */
+    struct healer *healer;         /* borrowed, as the next */
     struct rewriter *rewriter;
 };
 
@@ -154,7 +157,7 @@ static int read_layout(struct meta_reader *reader,
     int rc;
 
     if (!is_ino(request.ino) || request.offset > INT64_MAX ||
-        request.limit == 0) {
+        request.n_also > LAYOUTS_ALSO_MAX || request.limit == 0) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_LAYOUT_LIMIT);
@@ -359,9 +362,16 @@ static void reply_failure(const struct meta_method *method,
                      rc == -EINVAL ? "a field is out of its range" : NULL);
 }
 
-static void reply_and_free(struct rpc_request *rpc, ProtobufCMessage *reply)
+/* Consumes request and reply. `moment`: as in share_rules_read() */
+static void answer(const struct meta_reads *reads,
+                   uint64_t moment,
+                   struct rpc_request *rpc,
+                   ProtobufCMessage *reply)
 {
-    rpc_reply(rpc, reply, NULL, 0, 0);
+    uint64_t session = share_rules_read(reads->shares, moment,
+                                        rpc_request_message(rpc), reply);
+
+    share_service_reply(reads->sharing, session, rpc, reply);
     protobuf_c_message_free_unpacked(reply, NULL);
 }
 
@@ -387,6 +397,7 @@ static void read_ready(struct shard_read *read, int rc)
     struct pending *pending = CONTAINER_OF(read, struct pending, read);
     struct meta_reads *reads = pending->reads;
     const struct call *call = pending->call;
+    uint64_t moment = shares_moment(reads->shares);
     ProtobufCMessage *reply = NULL;
 
     if (rc != 0) {
@@ -404,7 +415,7 @@ static void read_ready(struct shard_read *read, int rc)
         }
         rc = -EREMCHG; /* it may be better elsewhere, or later */
     } else if (rc == 0) {
-        reply_and_free(pending->rpc, reply);
+        answer(reads, moment, pending->rpc, reply);
     }
     if (rc != 0) {
         reply_failure(&call->method, pending->rpc, rc);
@@ -437,7 +448,7 @@ static void serve_stats(struct meta_reads *reads,
     int rc = meta_reads_get_stats(reads, &reply);
 
     if (rc == 0) {
-        reply_and_free(rpc, &reply->base);
+        answer(reads, 0, rpc, &reply->base);
     } else {
         reply_failure(&call->method, rpc, rc);
     }
@@ -485,6 +496,8 @@ void meta_reads_serve(struct meta_reads *reads,
 
 int meta_reads_new(struct shard *shard,
                    struct txn_shard *txns,
+                   struct shares *shares,
+                   struct share_service *sharing,
                    struct meta_reads **ret_reads)
 {
     struct meta_reads *reads = calloc(1, sizeof *reads);
@@ -494,6 +507,8 @@ int meta_reads_new(struct shard *shard,
     }
     reads->shard = shard;
     reads->txns = txns;
+    reads->shares = shares;
+    reads->sharing = sharing;
     *ret_reads = reads;
     return 0;
 }

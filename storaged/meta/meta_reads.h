@@ -13,6 +13,7 @@
 #include "storaged/meta/meta_reply.h"
 #include "storaged/meta/rewriter.h"
 #include "storaged/meta/shard.h"
+#include "storaged/meta/share_service.h"
 #include "storaged/meta/txn_runner.h"
 
 #define META_READS_METHODS 11u
@@ -23,10 +24,12 @@
 
 struct meta_reads;
 
-/* `shard` and `txns` are borrowed: a read that meets the lock of a transaction
+/* All are borrowed. By `txns` a read that meets the lock of a transaction
  * or a lease is tried again a little later. Errors: -ENOMEM */
 MUST_CHECK int meta_reads_new(struct shard *shard,
                               struct txn_shard *txns,
+                              struct shares *shares,
+                              struct share_service *sharing,
                               struct meta_reads **ret_reads);
 
 /* Whose speeds ShardStats tells; borrowed. Before any request. */

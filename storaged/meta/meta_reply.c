@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/err.h"
@@ -122,4 +123,19 @@ int meta_reply_get_error(const ProtobufCMessage *reply)
            (const char *)reply + field_offset(reply->descriptor, "error"),
            sizeof error);
     return error;
+}
+
+void *meta_reply_copy(const ProtobufCMessage *message)
+{
+    size_t size = protobuf_c_message_get_packed_size(message);
+    uint8_t *packed = malloc(size + 1);
+    ProtobufCMessage *copy = NULL;
+
+    if (packed != NULL) {
+        (void)protobuf_c_message_pack(message, packed);
+        copy =
+            protobuf_c_message_unpack(message->descriptor, NULL, size, packed);
+    }
+    free(packed);
+    return copy;
 }

@@ -26,23 +26,27 @@
 #include "storaged/meta/recall.h"
 #include "storaged/meta/rewriter.h"
 #include "storaged/meta/sessions.h"
+#include "storaged/meta/share_rules.h"
+#include "storaged/meta/share_service.h"
 
 struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
     void *news_context;                                       /* borrowed */
     int64_t expiry_ms;
-    struct shard *shard;        /* owned */
-    struct sessions *sessions;  /* owned */
-    struct recall *recall;      /* owned */
-    struct meta_submit *submit; /* owned */
-    struct meta_reads *reads;   /* owned */
-    struct meta_pause *pause;   /* owned */
-    struct reaper *reaper;      /* owned */
-    struct garbage *garbage;    /* owned */
-    struct healer *healer;      /* owned */
-    struct rewriter *rewriter;  /* owned */
-    struct checker *checker;    /* owned */
-    struct planner *planner;    /* owned; NULL but for shard 0 */
+    struct shard *shard;           /* owned */
+    struct sessions *sessions;     /* owned */
+    struct recall *recall;         /* owned */
+    struct shares *shares;         /* owned */
+    struct share_service *sharing; /* owned */
+    struct meta_submit *submit;    /* owned */
+    struct meta_reads *reads;      /* owned */
+    struct meta_pause *pause;      /* owned */
+    struct reaper *reaper;         /* owned */
+    struct garbage *garbage;       /* owned */
+    struct healer *healer;         /* owned */
+    struct rewriter *rewriter;     /* owned */
+    struct checker *checker;       /* owned */
+    struct planner *planner;       /* owned; NULL but for shard 0 */
     uint64_t leads;          /* atomic: the term it leads in; 0: it does not */
     uint64_t serves;         /* atomic: the term it serves in; 0: not now */
     struct shard_read begin; /* makes sure that it leads, then it serves */
@@ -119,6 +123,8 @@ static void applied(void *context, const Gabion__Batch *batch)
 {
     struct meta_service *service = context;
 
+    shares_commit(service->shares);
+    share_service_look(service->sharing);
     for (size_t i = 0; i < batch->n_op; i++) {
         switch (batch->op[i]->body_case) {
         case GABION__OP__BODY_GIVE_LEASES:
@@ -236,19 +242,42 @@ static void serve_heartbeat(struct meta_service *service,
     }
 }
 
+/* Whether a request of the session is to be served; else it is refused. */
+static bool admits(struct meta_service *service,
+                   uint64_t session,
+                   struct rpc_request *rpc,
+                   const ProtobufCMessageDescriptor *reply_type)
+{
+    if (!serves(service)) {
+        reply_not_leader(service, rpc, reply_type);
+        return false;
+    }
+    if (sessions_touch(service->sessions, session) < 0) {
+        meta_reply_error(rpc, reply_type, ESTALE, "the session has expired");
+        return false;
+    }
+    return true;
+}
+
 static void serve_recall(struct meta_service *service, struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__await_recall_reply__descriptor;
     const Gabion__AwaitRecallRequest *request =
         (const Gabion__AwaitRecallRequest *)rpc_request_message(rpc);
 
-    if (!serves(service)) {
-        reply_not_leader(service, rpc, type);
-    } else if (sessions_touch(service->sessions, request->session) < 0) {
-        meta_reply_error(rpc, type, ESTALE, "the session has expired");
-    } else {
+    if (admits(service, request->session, rpc,
+               &gabion__await_recall_reply__descriptor)) {
         recall_serve(service->recall, meta_submit_txns(service->submit), rpc);
+    }
+}
+
+static void serve_renew(struct meta_service *service, struct rpc_request *rpc)
+{
+    const Gabion__RenewSharesRequest *request =
+        (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
+
+    if (admits(service, request->session, rpc,
+               &gabion__renew_shares_reply__descriptor)) {
+        share_service_renew(service->sharing, rpc);
     }
 }
 
@@ -355,6 +384,9 @@ static int load_sessions(struct meta_service *service)
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = sessions_add(service->sessions, ids[i]);
     }
+    if (rc == 0) {
+        rc = shares_lead(service->shares, service->begin_term, ids, n);
+    }
     free(ids);
     return rc;
 }
@@ -420,6 +452,8 @@ static void led(void *context, bool leads, uint64_t term)
     __atomic_store_n(&service->leads, leads ? term : 0, __ATOMIC_RELEASE);
     meta_submit_lead(service->submit, false);
     recall_lead(service->recall, false);
+    shares_resign(service->shares);
+    share_service_look(service->sharing);
     meta_pause_end(service->pause);
     if (!leads) {
         sessions_clear(service->sessions);
@@ -505,8 +539,9 @@ static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
     struct meta_submit_config submit = {
-        service->shard,  service->sessions, &service->space,       config->txns,
-        service->recall, config->resign,    config->resign_context
+        service->shard,   service->sessions, &service->space,
+        config->txns,     service->recall,   service->shares,
+        service->sharing, config->resign,    config->resign_context
     };
 
     return meta_submit_new(&submit, &service->submit);
@@ -528,11 +563,17 @@ static int parts_new(struct meta_service *service,
         rc = recall_new(&service->recall);
     }
     if (rc == 0) {
+        rc = share_service_new(service->shard, service->shares,
+                               &service->sharing);
+    }
+    if (rc == 0) {
         rc = submit_new(service, config);
     }
     if (rc == 0) {
+        share_service_set_timer(service->sharing,
+                                meta_submit_txns(service->submit));
         rc = meta_reads_new(service->shard, meta_submit_txns(service->submit),
-                            &service->reads);
+                            service->shares, service->sharing, &service->reads);
     }
     if (rc == 0) {
         rc = meta_pause_new(service->shard, meta_submit_txns(service->submit),
@@ -568,7 +609,11 @@ int meta_service_new(const struct meta_service_config *config,
     shard.context = service;
     task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
               begin_step);
-    rc = shard_new(&shard, &service->shard);
+    rc = shares_new(clock_mono_ms, &service->shares);
+    if (rc == 0) {
+        shard.observer = share_rules_observer(service->shares);
+        rc = shard_new(&shard, &service->shard);
+    }
     if (rc == 0) {
         rc = parts_new(service, config);
     }
@@ -596,7 +641,9 @@ void meta_service_free(struct meta_service *service)
     meta_pause_free(service->pause);
     recall_free(service->recall);
     meta_reads_free(service->reads);
+    share_service_free(service->sharing);
     shard_free(service->shard);
+    shares_free(service->shares);
     sessions_free(service->sessions);
     if (service->has_space) {
         space_close(&service->space);
@@ -621,6 +668,9 @@ static const struct {
     { { "/gabion.Meta/AwaitRecall", &gabion__await_recall_request__descriptor,
         &gabion__await_recall_reply__descriptor },
       serve_recall },
+    { { "/gabion.Meta/RenewShares", &gabion__renew_shares_request__descriptor,
+        &gabion__renew_shares_reply__descriptor },
+      serve_renew },
     { { "/gabion.Meta/CheckShard", &gabion__check_shard_request__descriptor,
         &gabion__check_shard_reply__descriptor },
       serve_check },
@@ -732,6 +782,8 @@ static void stop_rest(struct meta_service *service)
 {
     __atomic_store_n(&service->leads, 0, __ATOMIC_RELEASE);
     task_cancel(&service->begin_task);
+    shares_resign(service->shares);
+    share_service_look(service->sharing);
     meta_submit_free(service->submit);
     service->submit = NULL;
 }

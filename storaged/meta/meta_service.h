@@ -40,7 +40,7 @@
 /* Orphans told in one heartbeat. */
 #define META_ORPHANS_MAX 65536u
 
-#define META_SERVICE_METHODS 28u
+#define META_SERVICE_METHODS 29u
 
 struct meta_service;
 

@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "proto/validate.h"
 #include "storaged/meta/meta_reply.h"
+#include "storaged/meta/share_rules.h"
 #include "storaged/meta/txn_serve.h"
 
 /* Room that an op takes at most, and each of its extents: about. */
@@ -27,6 +28,7 @@ struct submission {
     Gabion__OpResult **results;   /* owned: of all ops, NULL from n_done on; or
                                      NULL as long as none is done */
     size_t n_done;
+    uint64_t session; /* of the ops; 0: they open one */
 };
 
 /* ------------------------------------------------------------------ checks */
@@ -177,7 +179,8 @@ static void reply_results(struct submission *submission,
     gabion__submit_reply__init(&reply);
     reply.n_result = n;
     reply.result = results;
-    rpc_reply(submission->rpc, &reply.base, NULL, 0, 0);
+    share_service_reply(submission->submit->config.sharing, submission->session,
+                        submission->rpc, &reply.base);
     submission_free(submission);
 }
 
@@ -230,25 +233,11 @@ static void reply_all(struct submission *submission,
     }
 }
 
-static Gabion__OpResult *copy_result(const Gabion__OpResult *result)
-{
-    size_t size = gabion__op_result__get_packed_size(result);
-    uint8_t *packed = malloc(size + 1);
-    Gabion__OpResult *copy = NULL;
-
-    if (packed != NULL) {
-        (void)gabion__op_result__pack(result, packed);
-        copy = gabion__op_result__unpack(NULL, size, packed);
-    }
-    free(packed);
-    return copy;
-}
-
 /* The coordinator has carried the op to its end. */
 static void txn_answer(void *cookie, int rc, const Gabion__OpResult *result)
 {
     struct submission *submission = cookie;
-    Gabion__OpResult *copy = rc == 0 ? copy_result(result) : NULL;
+    Gabion__OpResult *copy = rc == 0 ? meta_reply_copy(&result->base) : NULL;
 
     if (rc == 0) {
         rc = copy != NULL ? keep_results(submission, &copy, 1) : -ENOMEM;
@@ -328,7 +317,8 @@ static void complete(struct meta_submit *submit,
 
 static void begin(struct meta_submit *submit,
                   struct rpc_request *rpc,
-                  const Gabion__SubmitRequest *request)
+                  const Gabion__SubmitRequest *request,
+                  uint64_t session)
 {
     struct submission *submission = calloc(1, sizeof *submission);
 
@@ -339,6 +329,7 @@ static void begin(struct meta_submit *submit,
     complete(submit, request);
     submission->submit = submit;
     submission->rpc = rpc;
+    submission->session = session;
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
                                                   .done = submit_done };
@@ -380,21 +371,23 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         shard_number(submit->config.shard) == 0) {
         request->op[0]->session = 0; /* OpenSession: shard 0 chooses */
     }
-    begin(submit, rpc, request);
+    begin(submit, rpc, request, session);
 }
 
 /* ------------------------------------------- requests of other coordinators */
 
 struct foreign {
     struct txn_job job;
-    struct rpc_request *rpc; /* owned; the message lies in it */
+    struct share_service *sharing; /* borrowed */
+    struct rpc_request *rpc;       /* owned; the message lies in it */
 };
 
 static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
 {
     struct foreign *foreign = CONTAINER_OF(job, struct foreign, job);
+    uint64_t session = reply->result != NULL ? share_rules_session(job->op) : 0;
 
-    rpc_reply(foreign->rpc, &reply->base, NULL, 0, 0);
+    share_service_reply(foreign->sharing, session, foreign->rpc, &reply->base);
     free(foreign);
 }
 
@@ -429,6 +422,7 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     foreign->rpc = rpc;
+    foreign->sharing = submit->config.sharing;
     foreign->job.message = request;
     foreign->job.done = foreign_done;
     txn_serve(submit->config.shard, &foreign->job);
@@ -444,8 +438,8 @@ int meta_submit_new(const struct meta_submit_config *config,
 
     if (submit != NULL) {
         submit->config = *config;
-        rc = txn_runner_add(config->txns, config->shard, txn_answer,
-                            &submit->txns);
+        rc = txn_runner_add(config->txns, config->shard, config->shares,
+                            txn_answer, &submit->txns);
     }
     if (rc != 0) {
         free(submit);

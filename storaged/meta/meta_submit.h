@@ -17,6 +17,7 @@
 #include "storaged/meta/recall.h"
 #include "storaged/meta/sessions.h"
 #include "storaged/meta/shard.h"
+#include "storaged/meta/share_service.h"
 #include "storaged/meta/txn_runner.h"
 
 struct meta_submit;
@@ -28,6 +29,8 @@ struct meta_submit_config {
     struct space *space; /* of the filesystem that the database is on */
     struct txn_runner *txns;
     struct recall *recall; /* knows the directories that are not leased now */
+    struct shares *shares;
+    struct share_service *sharing; /* answers go through it */
 
     /* There is no room for `bytes` more here. Whether another node may have
      * some, to which this one hands over. Must not block. NULL: none has. */

@@ -111,6 +111,8 @@ struct shard_config {
     uint64_t snapshot_entries; /* between snapshots; 0:
                                   SHARD_SNAPSHOT_ENTRIES */
 
+    struct meta_observer observer; /* of the ops; may be all zeros */
+
     /* After each transaction, for each of its entries before its requests are
      * done, on the apply thread. Must be short. May be NULL. */
     void (*applied)(void *context, const Gabion__Batch *batch);

@@ -364,6 +364,7 @@ void shard_apply(struct task *task)
 
     tell_roles(shard);
     if (db != NULL) {
+        meta_db_observe(db, &shard->config.observer);
         while (apply_portion(shard, db)) {
             shard_end_reads(take_reads(shard), 0);
             shard_propose(shard);

@@ -9,12 +9,17 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "proto/ino.h"
+#include "storaged/meta/meta_reply.h"
+#include "storaged/meta/share_rules.h"
 #include "storaged/meta/txn_coordinator.h"
 #include "storaged/meta/txn_serve.h"
 
 /* A leader that is silent for longer is taken for lost: the next replica is
  * asked. What it is asked does no harm when it comes twice. */
 #define CALL_MS 1000
+
+/* How often a part looks whether its recalls are over. */
+#define RECALL_LOOK_MS 2
 
 enum event_kind {
     EVENT_ADD,    /* a new shard */
@@ -45,6 +50,7 @@ struct event {
 struct txn_shard {
     struct txn_runner *runner;           /* borrowed */
     struct shard *shard;                 /* borrowed */
+    struct shares *shares;               /* borrowed */
     struct txn_coordinator *coordinator; /* owned; the thread's, when it runs */
     void (*answer)(void *cookie, int rc, const Gabion__OpResult *result);
     struct txn_shard *next; /* in the runner's list */
@@ -82,6 +88,9 @@ struct call {
     uint32_t node;               /* asked now */
     struct rpc_call rpc;         /* to another node */
     struct txn_job job;          /* here */
+    Gabion__TxnReply *reply;     /* owned: of the job */
+    struct txn_later later;      /* while that waits for recalls */
+    uint64_t ticket;             /* for shares_check() */
 };
 
 /* ------------------------------------------------------------------- events */
@@ -268,26 +277,36 @@ static void call_send(struct call *call)
     }
 }
 
-static Gabion__TxnReply *copy_reply(const Gabion__TxnReply *reply)
+/* Like the other parts, the coordinator's own is prepared only when no mount
+ * believes any more in what it has locked. */
+static void end_when_recalled(struct txn_later *later)
 {
-    size_t size = gabion__txn_reply__get_packed_size(reply);
-    uint8_t *packed = malloc(size + 1);
-    Gabion__TxnReply *copy = NULL;
+    struct call *call = CONTAINER_OF(later, struct call, later);
+    uint64_t session =
+        call->reply->result != NULL ? share_rules_session(call->job.op) : 0;
+    int rc = session != 0
+                 ? shares_check(call->shard->shares, session, &call->ticket)
+                 : 0;
 
-    if (packed != NULL) {
-        (void)gabion__txn_reply__pack(reply, packed);
-        copy = gabion__txn_reply__unpack(NULL, size, packed);
+    if (rc == -EAGAIN) {
+        txn_shard_later(call->shard, later, RECALL_LOOK_MS);
+    } else {
+        call->reply->error = rc != 0 ? -rc : call->reply->error;
+        call_end(call, 0, call->reply);
     }
-    free(packed);
-    return copy;
 }
 
 static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
 {
     struct call *call = CONTAINER_OF(job, struct call, job);
-    Gabion__TxnReply *copy = copy_reply(reply);
 
-    call_end(call, copy != NULL ? 0 : -ENOMEM, copy);
+    call->reply = meta_reply_copy(&reply->base);
+    if (call->reply == NULL) {
+        call_end(call, -ENOMEM, NULL);
+        return;
+    }
+    call->later.run = end_when_recalled;
+    end_when_recalled(&call->later);
 }
 
 static Gabion__TxnRequest *copy_request(const Gabion__TxnRequest *request)
@@ -655,6 +674,7 @@ void txn_runner_stop(struct txn_runner *runner)
 
 int txn_runner_add(struct txn_runner *runner,
                    struct shard *shard,
+                   struct shares *shares,
                    void (*answer)(void *cookie,
                                   int rc,
                                   const Gabion__OpResult *result),
@@ -666,6 +686,7 @@ int txn_runner_add(struct txn_runner *runner,
     if (added != NULL) {
         added->runner = runner;
         added->shard = shard;
+        added->shares = shares;
         added->answer = answer;
         rc = txn_coordinator_new(shard_number(shard), &host, added,
                                  &added->coordinator);

@@ -18,6 +18,7 @@
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/shard.h"
+#include "storaged/meta/shares.h"
 
 struct txn_runner;
 struct txn_shard; /* what it has of one shard */
@@ -51,12 +52,13 @@ void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map);
  * rpc_server_stop(). Does nothing when not started. */
 void txn_runner_stop(struct txn_runner *runner);
 
-/* Coordinate for `shard`, borrowed. `answer` is called once for each op that
- * txn_shard_start() has taken, on the runner's thread: `rc` 0 and the op's
- * result, borrowed; -EREMCHG the lead was lost, -ETIMEDOUT: it may have been
- * applied or not; -ENOMEM. Errors: -ENOMEM */
+/* Coordinate for `shard`, borrowed as its `shares`. `answer` is called once for
+ * each op that txn_shard_start() has taken, on the runner's thread: `rc` 0 and
+ * the op's result, borrowed; -EREMCHG the lead was lost, -ETIMEDOUT: it may
+ * have been applied or not; -ENOMEM. Errors: -ENOMEM */
 MUST_CHECK int txn_runner_add(struct txn_runner *runner,
                               struct shard *shard,
+                              struct shares *shares,
                               void (*answer)(void *cookie,
                                              int rc,
                                              const Gabion__OpResult *result),

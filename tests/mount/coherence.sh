@@ -2,7 +2,6 @@
 # Programs on three mounts work in the same directories at the same time: there is
 # one order of all their calls that explains what each of them was told, although
 # metadata leaders die, and mounts die or freeze until their session has expired.
-# With caches of the kernel off.
 #
 #   coherence.sh BUILD-FOLDER [CALLS]
 #   SEED=s
@@ -10,7 +9,7 @@
 . "$(dirname "$0")/lib.sh" "$@"
 RANDOM=$seed
 calls=${2:-5000}
-options=attr_timeout=0,entry_timeout=0${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
+options=${MOUNT_OPTIONS:-}
 control=$work/control
 period=0
 trouble=(freeze leader death)

@@ -3,8 +3,6 @@
 # by method, and the CPU time of the mount and of the nodes.
 #
 #   DIRS=n FILES=n      directories, and files in each
-#   TIMEOUT=s           of attributes and names: by default so long that a busy
-#                       machine counts the same
 #
 # And what was fetched ahead does not hide what another mount has done from who must know.
 # shellcheck source=tests/mount/lib.sh
@@ -13,7 +11,7 @@ n_dirs=${DIRS:-20}
 n_files=${FILES:-50}
 total=$((n_dirs * n_files))
 own=$((port + 10007))
-MOUNT_OPTIONS=metrics=127.0.0.1:$own,attr_timeout=${TIMEOUT:-400},entry_timeout=${TIMEOUT:-400}
+MOUNT_OPTIONS=metrics=127.0.0.1:$own
 
 # RPCs that ask for the tree. Others tell each shard of the session, once; are about
 # statfs(2); or go on by themselves, however idle the mount is.
@@ -49,7 +47,7 @@ count() {
     scrape >"$work/after"
     join -a 2 -e 0 -o 0,1.2,2.2 "$work/before" "$work/after" |
         awk '$3 > $2 {print $1, $3 - $2}' >"$work/rpcs"
-    n=$(grep -E "^($questions) " "$work/rpcs" | awk '{n += $2} END {print n + 0}')
+    n=$(awk -v wanted="^($questions)$" '$1 ~ wanted {n += $2} END {print n + 0}' "$work/rpcs")
     echo "$name: $n questions, CPU of mount and nodes $mount + $nodes ms: $(paste -sd, "$work/rpcs")"
     [ "$n" -le "$most" ] || fail "$name: $n questions, not $most at most"
 }
@@ -66,19 +64,20 @@ cold make tree 4096
 cold make larger 24576
 rsync -a "$mnt/tree/" "$work/copy/"
 
-# A busy machine may take so long between a lookup and the listing of a directory
-# that it is asked for again.
+# Alone on a machine it is one question for each directory, two to read its files,
+# and none the second time. On a busy one leaders change, and leases end with that.
 remount
 count "find -ls" $((2 * n_dirs + 5)) find "$mnt/tree" -ls
+count "find -ls again" $((n_dirs / 2)) find "$mnt/tree" -ls
 remount
 count "rsync, nothing to do" $((2 * n_dirs + 5)) rsync -a "$work/copy/" "$mnt/tree/"
 remount
-count "stat" $((n_dirs + 5)) cold stat tree 4096
+count "stat" $((total / 8)) cold stat tree 4096
 remount
-count "read" $((total + n_dirs + 5)) cold read tree 4096
-count "read again" $((total + n_dirs + 5)) cold read tree 4096
+count "read" $((total / 4)) cold read tree 4096
+count "read again" $((total / 8)) cold read tree 4096
 remount
-count "read larger ones" $((total * 3 / 2 + n_dirs + 5)) cold read larger 24576
+count "read larger ones" $((total * 3 / 4)) cold read larger 24576
 
 # What is changed goes to the shards in few messages, each of them a commit.
 remount
@@ -102,7 +101,7 @@ for _ in 1 2 3 4 5; do # the kernel may look it up once more, or not
     rm "$mnt/tree/d00/lock"
 done
 
-MOUNT_OPTIONS=attr_timeout=400,entry_timeout=0
+MOUNT_OPTIONS=attr_timeout=400
 remount
 touch "$other/tree/d00/new"
 (
@@ -110,5 +109,5 @@ touch "$other/tree/d00/new"
     ls -l >"$work/out"
     rm "$other/tree/d00/new"
     [ ! -e new ]
-) || fail "entry_timeout=0: a name is believed in that is gone"
+) || fail "a name is believed in that is gone"
 cluster umount "$other"

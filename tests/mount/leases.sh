@@ -9,11 +9,10 @@
 RANDOM=$seed
 ops=${OPS:-1500}
 rounds=${ROUNDS:-5}
-options=attr_timeout=0,entry_timeout=0
 
 cluster up >/dev/null
 for i in 1 2; do
-    cluster mount "$work/mnt$i" "$options" >/dev/null
+    cluster mount "$work/mnt$i" >/dev/null
 done
 
 mkdir "$work/mnt1/one"
@@ -58,7 +57,7 @@ for round in $(seq "$rounds"); do
     timeout 30 ls "$work/mnt2/left$round" >/dev/null || fail "a dead mount's lease was not ended"
     n=$(python3 "$here/prefix.py" check "$work/mnt2/left$round") || fail "round $round: a mount has left a hole"
     [ "$n" -gt 0 ] || fail "round $round: nothing is left"
-    cluster mount "$work/mnt1" "$options" >/dev/null
+    cluster mount "$work/mnt1" >/dev/null
 done
 cluster umount "$work/mnt1"
 cluster umount "$work/mnt2"

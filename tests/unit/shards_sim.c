@@ -14,6 +14,9 @@
 #include "storaged/meta/apply.h"
 #include "storaged/meta/meta_check.h"
 #include "storaged/meta/meta_read.h"
+#include "storaged/meta/meta_reply.h"
+#include "storaged/meta/share_rules.h"
+#include "tests/unit/shares_sim.h"
 #include "tests/unit/thread_sim.h"
 
 #define CLUSTER      77u
@@ -155,18 +158,16 @@ static void forget_acked(struct place *place, uint64_t acked)
 
 /* --------------------------------------------------------------------- ops */
 
-static Gabion__OpResult *copy_result(const Gabion__OpResult *result)
+/* It is told again: nothing is granted by that. */
+static Gabion__OpResult *repeat(const struct kept *kept)
 {
-    size_t size = gabion__op_result__get_packed_size(result);
-    uint8_t *packed = malloc(size + 1);
-    Gabion__OpResult *copy;
+    Gabion__OpResult *result =
+        gabion__op_result__unpack(NULL, kept->size, kept->packed);
 
-    assert(packed != NULL);
-    (void)gabion__op_result__pack(result, packed);
-    copy = gabion__op_result__unpack(NULL, size, packed);
-    free(packed);
-    assert(copy != NULL);
-    return copy;
+    for (size_t i = 0; i < result->n_attr; i++) {
+        result->attr[i]->is_shared = false;
+    }
+    return result;
 }
 
 static Gabion__OpResult *new_result(int error)
@@ -174,7 +175,7 @@ static Gabion__OpResult *new_result(int error)
     Gabion__OpResult result = GABION__OP_RESULT__INIT;
 
     result.error = error;
-    return copy_result(&result);
+    return meta_reply_copy(&result.base);
 }
 
 /* An entry of its own. */
@@ -192,7 +193,8 @@ static Gabion__OpResult *apply(Gabion__Op *op)
                  : apply_entry(service.db, ++service.index, &batch, &results);
     rc = rc != 0 ? rc : meta_db_commit(service.db);
     assert(rc == 0);
-    result = copy_result(results.results[0]);
+    shares_sim_commit();
+    result = meta_reply_copy(&results.results[0]->base);
     apply_results_free(&results);
     return result;
 }
@@ -218,6 +220,7 @@ static Gabion__OpResult *open_session(uint32_t shard, const Gabion__Op *op)
         result = new_result(place->is_known ? EEXIST : 0);
         result->ino = known->number;
     }
+    shares_open(shares_sim_of(shard), known->number);
     place->is_known = true;
     place->heard_ns = thread_sim_now_ns();
     return result;
@@ -258,9 +261,7 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     }
     kept = find_kept(place, op->sequence);
     if (kept != NULL || op->sequence <= place->acked) {
-        return kept != NULL
-                   ? gabion__op_result__unpack(NULL, kept->size, kept->packed)
-                   : new_result(ESTALE);
+        return kept != NULL ? repeat(kept) : new_result(ESTALE);
     }
     copy.sequence = known->sequence + 1;
     copy.acked = known->sequence;
@@ -378,6 +379,9 @@ static int submit(const struct leader *leader,
             rc = -EREMCHG; /* killed in the middle */
         }
     }
+    for (uint32_t i = 0; rc == 0 && i < service.n_shards; i++) {
+        rc = shares_sim_await(i, request->op[0]->session);
+    }
     if (rc != 0) {
         gabion__submit_reply__free_unpacked(reply, NULL);
         return rc;
@@ -491,25 +495,24 @@ static int read_it(const struct leader *leader,
 {
     for (;;) {
         struct meta_leased leased;
-        int error;
+        uint64_t session;
         int rc;
 
         thread_sim_stay(true);
         rc = read_once(call->method, call->request, ret_reply);
-        thread_sim_stay(false);
-        if (rc != 0) {
-            (void)fprintf(stderr, "%s: %s\n", call->method, err_text(rc));
-            abort();
-        }
-        error = error_of(*ret_reply);
-        if (error == 0) {
-            return 0;
-        }
-        protobuf_c_message_free_unpacked(*ret_reply, NULL);
-        if (error != EINPROGRESS) {
-            return -error;
-        }
+        assert(rc == 0);
+        session = share_rules_read(shares_sim_of(leader->shard), SHARES_NOW,
+                                   call->request, *ret_reply);
         leased = meta_reader_leased(service.reader);
+        thread_sim_stay(false);
+        rc = shares_sim_await(leader->shard, session);
+        rc = rc != 0 ? rc : -error_of(*ret_reply);
+        if (rc != 0) {
+            protobuf_c_message_free_unpacked(*ret_reply, NULL);
+        }
+        if (rc != -EINPROGRESS) {
+            return rc;
+        }
         rc = wait_for_lease(leader, leased.ino, leased.holder);
         if (rc != 0) {
             return rc;
@@ -517,7 +520,7 @@ static int read_it(const struct leader *leader,
     }
 }
 
-static int serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
+int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
 {
     struct leader leader = { .shard = call->shard,
                              .term = service.terms[call->shard],
@@ -536,6 +539,9 @@ static int serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
     }
     if (strcmp(call->method, "/gabion.Meta/AwaitRecall") == 0) {
         return await_recall(&leader, request, ret_reply);
+    }
+    if (strcmp(call->method, "/gabion.Meta/RenewShares") == 0) {
+        return shares_sim_renew(request, ret_reply);
     }
     return read_it(&leader, call, ret_reply);
 }
@@ -562,121 +568,19 @@ static void copy_late(const struct meta_call *call)
     free(packed);
 }
 
-static void travel(void)
+bool shards_sim_loses(const struct meta_call *call)
 {
-    if (thread_sim_random(4) == 0) {
-        thread_sim_sleep_ms(
-            (int64_t)thread_sim_random(thread_sim_random(32) == 0 ? 200 : 3));
+    bool is_lost = thread_sim_random(1024) < service.lost;
+
+    if (is_lost) {
+        copy_late(call);
     }
+    return is_lost;
 }
 
-/* ----------------------------------------------------------- in their place */
-
-int __wrap_meta_call_run(struct meta_caller *caller,
-                         struct meta_call *call,
-                         ProtobufCMessage **ret_reply);
-void __wrap_meta_call_scatter(struct meta_caller *caller,
-                              struct meta_shot *shots,
-                              size_t n,
-                              int64_t deadline_ms);
-int __wrap_shard_routes_new(struct rpc_client *rpc,
-                            const struct cluster_map *map,
-                            struct shard_routes **ret_routes);
-void __wrap_shard_routes_free(struct shard_routes *routes);
-size_t __wrap_shard_routes_count(const struct shard_routes *routes);
-uint32_t __wrap_shard_routes_of_slot(const struct shard_routes *routes,
-                                     unsigned slot);
-
-int __wrap_meta_call_run(struct meta_caller *caller,
-                         struct meta_call *call,
-                         ProtobufCMessage **ret_reply)
+uint32_t shards_sim_count(void)
 {
-    int64_t give_up_ns =
-        call->deadline_ms != 0
-            ? call->deadline_ms * NS_PER_MS
-            : thread_sim_now_ns() + caller->timeout_ms * NS_PER_MS;
-
-    for (;;) {
-        int rc;
-
-        call->attempts++;
-        travel();
-        rc = serve(call, ret_reply);
-        if (thread_sim_random(1024) < service.lost) {
-            copy_late(call);
-            if (rc == 0) {
-                protobuf_c_message_free_unpacked(*ret_reply, NULL);
-            }
-            thread_sim_sleep_ms((int64_t)thread_sim_random(1000));
-            rc = -ETIMEDOUT;
-        }
-        travel();
-        if (rc != -EREMCHG && rc != -ETIMEDOUT) {
-            return rc;
-        }
-        if (thread_sim_now_ns() >= give_up_ns || caller->stopping) {
-            return -ETIMEDOUT;
-        }
-        thread_sim_sleep_ms(10 + (int64_t)thread_sim_random(200));
-    }
-}
-
-void __wrap_meta_call_scatter(struct meta_caller *caller,
-                              struct meta_shot *shots,
-                              size_t n,
-                              int64_t deadline_ms)
-{
-    size_t n_left = n;
-
-    (void)caller;
-    for (size_t i = 0; i < n; i++) {
-        shots[i].is_done = false;
-    }
-    while (n_left > 0) {
-        for (size_t i = 0; i < n; i++) {
-            if (shots[i].is_done) {
-                continue;
-            }
-            travel();
-            shots[i].reply = NULL;
-            shots[i].rc = serve(&shots[i].call, &shots[i].reply);
-            shots[i].is_done = shots[i].rc != -EREMCHG ||
-                               thread_sim_now_ns() >= deadline_ms * NS_PER_MS;
-            shots[i].rc = shots[i].rc == -EREMCHG ? -ETIMEDOUT : shots[i].rc;
-            n_left -= shots[i].is_done;
-        }
-        if (n_left > 0) {
-            thread_sim_sleep_ms(50);
-        }
-    }
-}
-
-int __wrap_shard_routes_new(struct rpc_client *rpc,
-                            const struct cluster_map *map,
-                            struct shard_routes **ret_routes)
-{
-    (void)rpc;
-    (void)map;
-    *ret_routes = NULL;
-    return 0;
-}
-
-void __wrap_shard_routes_free(struct shard_routes *routes)
-{
-    (void)routes;
-}
-
-size_t __wrap_shard_routes_count(const struct shard_routes *routes)
-{
-    (void)routes;
     return service.n_shards;
-}
-
-uint32_t __wrap_shard_routes_of_slot(const struct shard_routes *routes,
-                                     unsigned slot)
-{
-    (void)routes;
-    return slot % service.n_shards;
 }
 
 /* ----------------------------------------------------------------- keepers */
@@ -785,10 +689,29 @@ void shards_sim_keep(void)
     deliver_late();
 }
 
+/* At once: ops of other shards may go on to change its inodes. */
+static void hand_shares_over(uint32_t shard)
+{
+    uint64_t sessions[SESSIONS_MAX];
+    size_t n = 0;
+    int rc;
+
+    for (size_t i = 0; i < service.n_sessions; i++) {
+        sessions[n] = service.sessions[i].number;
+        n += find_place(sessions[n], shard, NULL) != NULL;
+    }
+    thread_sim_stay(true);
+    rc = shares_lead(shares_sim_of(shard), service.terms[shard] + 1, sessions,
+                     n);
+    thread_sim_stay(false);
+    assert(rc == 0);
+}
+
 void shards_sim_kill(uint32_t shard, int64_t ms)
 {
     service.terms[shard]++;
     service.down_until_ns[shard] = thread_sim_now_ns() + ms * NS_PER_MS;
+    hand_shares_over(shard);
     for (size_t i = 0; i < service.n_wanted;) {
         if (shard_of(service.wanted[i].ino) == shard) {
             service.wanted[i] = service.wanted[--service.n_wanted];
@@ -825,6 +748,7 @@ void shards_sim_open(const char *folder, uint32_t n_shards)
         (void)fprintf(stderr, "%s\n", msg.text);
         abort();
     }
+    shares_sim_open(service.db, n_shards);
 }
 
 void shards_sim_close(void)
@@ -849,6 +773,7 @@ void shards_sim_close(void)
     }
     meta_reader_close(service.reader);
     meta_db_close(service.db);
+    shares_sim_close();
     for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
         char name[160];
 

@@ -9,6 +9,7 @@
 
 #include <stdint.h>
 
+#include "fusefs/meta_call.h"
 #include "storaged/meta/meta_db.h"
 
 #define SHARDS_SIM_MAX 4u
@@ -29,3 +30,10 @@ void shards_sim_keep(void);
 
 /* Of 1024 answers so many get lost. */
 void shards_sim_lose(unsigned of_1024);
+
+/* For calls_sim.c: one attempt of a call; and whether its answer gets lost, in
+ * which case it may arrive once more, later. Errors: -EREMCHG; the shard's */
+int shards_sim_serve(const struct meta_call *call,
+                     ProtobufCMessage **ret_reply);
+bool shards_sim_loses(const struct meta_call *call);
+uint32_t shards_sim_count(void);

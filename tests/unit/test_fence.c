@@ -246,6 +246,25 @@ START_TEST(sessions_of_others_are_out_of_reach)
 }
 END_TEST
 
+START_TEST(shares_and_further_layouts_are_its_own)
+{
+    Gabion__RenewSharesRequest renew = GABION__RENEW_SHARES_REQUEST__INIT;
+    Gabion__GetLayoutRequest layout = GABION__GET_LAYOUT_REQUEST__INIT;
+    uint64_t also = layout.ino = confines.root;
+
+    layout.also = &also;
+    layout.n_also = 1;
+    renew.session = layout.session = 77;
+    ck_assert_int_eq(check(&renew.base, "somebody else's"), -EACCES);
+    ck_assert_int_eq(check(&layout.base, "somebody else's"), -EACCES);
+    renew.session = layout.session = own_session();
+    ck_assert_int_eq(check(&renew.base, ""), 0);
+    ck_assert_int_eq(check(&layout.base, ""), 0);
+    also = 2;
+    ck_assert_int_eq(check(&layout.base, "is not in"), -EACCES);
+}
+END_TEST
+
 START_TEST(readers_change_nothing)
 {
     Gabion__PutBlockRequest put = GABION__PUT_BLOCK_REQUEST__INIT;
@@ -436,6 +455,7 @@ int main(void)
     tcase_add_test(tc, blocks_of_others_are_neither_read_nor_written);
     tcase_add_test(tc, nobody_elses_object_is_committed);
     tcase_add_test(tc, sessions_of_others_are_out_of_reach);
+    tcase_add_test(tc, shares_and_further_layouts_are_its_own);
     tcase_add_loop_test(tc, readers_change_nothing, 0, N_CHANGES + N_LOCKS);
     tcase_add_loop_test(tc, owners_are_squashed, 0,
                         sizeof squashes / sizeof *squashes);

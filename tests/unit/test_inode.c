@@ -22,6 +22,7 @@ static void set_up(void)
 {
     ck_assert_int_eq(inode_table_new(ATTR_MS, 4, &table), 0);
     ck_assert_int_eq(inode_get(table, 7, &inode), 0);
+    inode_table_renew(table, 0, INT64_MAX);
 }
 
 static void tear_down(void)
@@ -36,6 +37,7 @@ static Gabion__Attr some_attr(uint64_t version)
     attr.ino = 7;
     attr.mode = S_IFREG | 0644;
     attr.nlink = 1;
+    attr.is_shared = true;
     attr.data_version = version;
     return attr;
 }
@@ -43,11 +45,9 @@ static Gabion__Attr some_attr(uint64_t version)
 static bool is_fresh(uint64_t *ret_version)
 {
     Gabion__Attr attr;
-    int64_t fresh_ms;
-    bool fresh = inode_attr(inode, &attr, &fresh_ms);
+    bool fresh = inode_attr(inode, &attr);
 
     *ret_version = fresh ? attr.data_version : 0;
-    ck_assert(!fresh || (fresh_ms > 0 && fresh_ms <= ATTR_MS));
     return fresh;
 }
 
@@ -65,19 +65,6 @@ START_TEST(inode_lives_while_anybody_has_it)
     inode_forget(table, 7, 1);
     ck_assert_ptr_null(inode_find(table, 7));
     inode_forget(table, 7, 1); /* of what is not known: nothing happens */
-}
-END_TEST
-
-START_TEST(kernel_is_told_until_it_forgets)
-{
-    ck_assert(!inode_is_told(table, 7, ATTR_MS));
-    inode_lookup_add(inode);
-    ck_assert(inode_is_told(table, 7, ATTR_MS));
-    ck_assert_msg(!inode_is_told(table, 7, 0), "not as lately as that");
-    ck_assert(!inode_is_told(table, 8, ATTR_MS));
-    inode_forget(table, 7, 1);
-    ck_assert(!inode_is_told(table, 7, ATTR_MS));
-    inode_put(inode);
 }
 END_TEST
 
@@ -145,14 +132,13 @@ START_TEST(answer_does_not_replace_that_to_a_later_question)
     Gabion__Attr old = some_attr(3);
     Gabion__Attr new = some_attr(3);
     Gabion__Attr kept;
-    int64_t fresh_ms;
     inode_stamp first = inode_table_now(table);
     inode_stamp second = inode_table_now(table);
 
     new.mode = S_IFREG | 0600; /* by another mount */
     ck_assert(inode_attr_answer(inode, second, &new));
     ck_assert(!inode_attr_answer(inode, first, &old));
-    ck_assert(inode_attr(inode, &kept, &fresh_ms));
+    ck_assert(inode_attr(inode, &kept));
     ck_assert_uint_eq(kept.mode, new.mode);
     ck_assert_msg(inode_attr_answer(inode, second, &new), "it is not older");
     inode_put(inode);
@@ -228,16 +214,92 @@ START_TEST(pages_stay_valid_through_own_changes_only)
 }
 END_TEST
 
-START_TEST(lookup_serves_one_open_of_its_thread)
+/* An inode_invalidate that counts; the kernel knows the inode the second time.
+ */
+static int count_invalidation(void *context, uint64_t ino)
 {
-    inode_note_lookup(inode, 42, clock_mono_ns());
-    ck_assert(!inode_take_lookup(inode, 43));
-    ck_assert(!inode_take_lookup(inode, 42));
-    inode_note_lookup(inode, 42, clock_mono_ns());
-    ck_assert(inode_take_lookup(inode, 42));
-    ck_assert(!inode_take_lookup(inode, 42));
-    inode_note_lookup(inode, 42, clock_mono_ns() - INODE_ANSWER_NS);
-    ck_assert_msg(!inode_take_lookup(inode, 42), "the answer took so long");
+    unsigned *n = context;
+
+    ck_assert_uint_eq(ino, 7);
+    return ++*n == 1 ? -ENOENT : 0;
+}
+
+START_TEST(attributes_are_fresh_only_under_a_lease)
+{
+    Gabion__Attr attr = some_attr(1);
+    uint64_t version;
+
+    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    inode_table_renew(table, 0, clock_boot_ms());
+    ck_assert_msg(!is_fresh(&version), "the term is over");
+    ck_assert_int_eq(inode_tell_attr(inode, &attr), 0);
+    inode_table_renew(table, 0, INT64_MAX);
+    ck_assert(is_fresh(&version));
+    attr.is_shared = false;
+    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(!is_fresh(&version));
+    inode_put(inode);
+}
+END_TEST
+
+START_TEST(a_recall_may_overtake_the_answer_that_it_is_about)
+{
+    Gabion__Attr attr = some_attr(1);
+    inode_stamp asked = inode_table_now(table);
+    uint64_t version;
+
+    inode_put(inode);
+    inode_recall(table, 7);
+    ck_assert(!inode_is_unchanged(table, 7, asked));
+    ck_assert(inode_is_unchanged(table, 8, asked));
+    ck_assert_int_eq(inode_get(table, 7, &inode), 0);
+    ck_assert(inode_attr_answer(inode, asked, &attr));
+    ck_assert(!is_fresh(&version));
+    inode_recall_all(table, 0);
+    ck_assert(!inode_is_unchanged(table, 8, asked));
+    inode_put(inode);
+}
+END_TEST
+
+START_TEST(the_kernel_forgets_attributes_with_their_lease)
+{
+    Gabion__Attr attr = some_attr(1);
+
+    inode_table_trust(table, INT64_MAX);
+    for (unsigned how = 0; how < 3; how++) {
+        unsigned n = 0;
+
+        inode_table_set_kernel(table, count_invalidation, &n);
+        ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+        ck_assert_int_gt(inode_tell_attr(inode, &attr), 0);
+        if (how == 0) {
+            inode_recall(table, 7);
+        } else if (how == 1) {
+            inode_recall_all(table, 0);
+        } else {
+            inode_own(inode, &attr);
+            ck_assert(inode_disown(table, 7));
+        }
+        ck_assert_uint_gt(n, 0);
+        ck_assert_int_eq(inode_tell_attr(inode, &attr), 0);
+    }
+    inode_put(inode);
+}
+END_TEST
+
+START_TEST(names_that_the_kernel_has_are_waited_out)
+{
+    int64_t before_ms = clock_mono_ms();
+    int64_t ms = inode_tell_name(table, 7, inode_table_now(table), true);
+
+    ck_assert_int_gt(ms, 0);
+    ck_assert_int_eq(inode_tell_name(table, 7, inode_table_now(table), false),
+                     0);
+    inode_recall(table, 7);
+    ck_assert_int_eq(inode_tell_name(table, 7, inode_table_now(table), true),
+                     0);
+    inode_await_names(table, 7);
+    ck_assert_int_gt(clock_mono_ms(), before_ms + ms);
     inode_put(inode);
 }
 END_TEST
@@ -321,10 +383,8 @@ START_TEST(orphan_must_be_asked_for_again)
     uint64_t version;
 
     ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
-    inode_note_lookup(inode, 42, clock_mono_ns());
     ck_assert(!inode_orphaned(table, 7));
     ck_assert(!is_fresh(&version));
-    ck_assert(!inode_take_lookup(inode, 42));
     inode_put(inode);
 }
 END_TEST
@@ -437,7 +497,6 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, inode_lives_while_anybody_has_it);
-    tcase_add_test(tcase, kernel_is_told_until_it_forgets);
     tcase_add_test(tcase, many_inodes_are_found);
     tcase_add_test(tcase, answer_is_kept_when_nothing_happened);
     tcase_add_test(tcase, answer_is_dropped_when_a_change_overlapped);
@@ -446,7 +505,10 @@ int main(void)
     tcase_add_test(tcase, change_of_unknown_outcome_leaves_nothing_fresh);
     tcase_add_test(tcase, changes_outlive_being_forgotten);
     tcase_add_test(tcase, pages_stay_valid_through_own_changes_only);
-    tcase_add_test(tcase, lookup_serves_one_open_of_its_thread);
+    tcase_add_test(tcase, attributes_are_fresh_only_under_a_lease);
+    tcase_add_test(tcase, a_recall_may_overtake_the_answer_that_it_is_about);
+    tcase_add_test(tcase, the_kernel_forgets_attributes_with_their_lease);
+    tcase_add_test(tcase, names_that_the_kernel_has_are_waited_out);
     tcase_add_test(tcase, xattrs_are_kept_with_fresh_attributes);
     tcase_add_test(tcase, an_answer_does_not_hide_a_later_commit);
     tcase_add_test(tcase, opens_are_counted);

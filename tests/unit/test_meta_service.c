@@ -235,6 +235,8 @@ static const struct {
       &gabion__shard_stats_reply__descriptor },
     { "/gabion.Meta/AwaitRecall", &gabion__await_recall_request__descriptor,
       &gabion__await_recall_reply__descriptor },
+    { "/gabion.Meta/RenewShares", &gabion__renew_shares_request__descriptor,
+      &gabion__renew_shares_reply__descriptor },
     { "/gabion.Meta/CheckShard", &gabion__check_shard_request__descriptor,
       &gabion__check_shard_reply__descriptor },
 };

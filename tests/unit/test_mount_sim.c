@@ -240,17 +240,18 @@ static void check_gone(struct program *program)
     }
 }
 
+/* Files first: a listing brings to the shards what other mounts have kept. */
 static void check_all(struct program *program, struct mount_sim *mount)
 {
     program->mount = mount;
-    for (size_t i = 0; i < program->n_dirs; i++) {
-        check_dir(program, mount, program->dirs[i]);
-    }
-    check_dir(program, mount, SHARED);
     for (size_t i = 0; i < program->n_names; i++) {
         check_file(program, &program->names[i]);
     }
     check_gone(program);
+    for (size_t i = 0; i < program->n_dirs; i++) {
+        check_dir(program, mount, program->dirs[i]);
+    }
+    check_dir(program, mount, SHARED);
 }
 
 /* ------------------------------------------------------------------ programs
@@ -498,6 +499,17 @@ static void step(struct program *program)
     }
 }
 
+/* What it has done so far must be seen there at once, whatever that mount has
+ * been told before. */
+static void change_mounts(struct program *program)
+{
+    struct mount_sim *other = program->other;
+
+    say(program, "go to the other mount");
+    program->other = program->mount;
+    check_all(program, other);
+}
+
 static void *run_program(void *argument)
 {
     struct program *program = argument;
@@ -508,6 +520,9 @@ static void *run_program(void *argument)
     must(program, mount_sim_mkdir(program->mount, program->dirs[0]));
     for (unsigned i = 0; i < program->n_calls; i++) {
         step(program);
+        if (choose(24) == 0) {
+            change_mounts(program);
+        }
         if (choose(8) == 0) {
             thread_sim_sleep_ms((int64_t)choose(choose(16) == 0 ? 5000 : 100));
         }

@@ -98,7 +98,7 @@ START_TEST(defaults_are_as_documented)
     ck_assert_str_eq(options.mountpoint, "/mnt");
     ck_assert_int_eq(options.timeout_ms, 30000);
     ck_assert_int_eq(options.attr_ms, 1000);
-    ck_assert_int_eq(options.entry_ms, 1000);
+    ck_assert_int_eq(options.entry_ms, 0);
     ck_assert_int_eq(options.negative_ms, 0);
     ck_assert_uint_eq(options.cache_size, 256u << 20);
     ck_assert_int_eq(options.log_level, LOG_INFO);

@@ -1,0 +1,93 @@
+"""shares.py READER WRITER: two mounts of one filesystem. Each change is made just
+after the reader has looked at everything; then both must see the same."""
+import os
+import stat
+import sys
+
+PATHS = ["", "file", "link", "new", "sub", "sub/inner", "sub/file", "moved", "moved/inner", "empty"]
+
+
+def write(path, data, mode="w"):
+    with open(path, mode) as file:
+        file.write(data)
+
+
+def make(base):
+    os.makedirs(f"{base}/sub")
+    os.mkdir(f"{base}/empty")
+    write(f"{base}/file", "first")
+    write(f"{base}/sub/inner", "inner")
+    os.link(f"{base}/file", f"{base}/link")
+
+
+def attributes(found):
+    return found.st_ino, found.st_mode, found.st_nlink, found.st_uid, found.st_size, found.st_mtime_ns
+
+
+def look_at(path):
+    try:
+        found = os.stat(path)
+    except FileNotFoundError:
+        return None
+    xattrs = {name: os.getxattr(path, name) for name in os.listxattr(path)}
+    if stat.S_ISDIR(found.st_mode):
+        return attributes(found), xattrs, sorted(os.listdir(path))
+    with open(path) as file:
+        return attributes(found), xattrs, file.read()
+
+
+def look(base, fd):
+    """The open file first: a lookup would tell the kernel of it."""
+    held = attributes(os.fstat(fd)), os.pread(fd, 100, 0)
+    return {"open": held} | {path: look_at(f"{base}/{path}") for path in reversed(PATHS)}
+
+
+def unlink_under_lease(base):
+    for _ in range(3):
+        write(f"{base}/new", "")
+        os.unlink(f"{base}/new")
+    os.unlink(f"{base}/link")
+
+
+CHANGES = {
+    "create": lambda base: write(f"{base}/new", "new"),
+    "overwrite": lambda base: write(f"{base}/file", "other", "r+"),
+    "append": lambda base: write(f"{base}/file", "more", "a"),
+    "truncate": lambda base: os.truncate(f"{base}/file", 2),
+    "chmod": lambda base: os.chmod(f"{base}/file", 0o600),
+    "chmod of a directory": lambda base: os.chmod(f"{base}/sub", 0o700),
+    "setxattr": lambda base: os.setxattr(f"{base}/file", "user.a", b"b"),
+    "link": lambda base: os.link(f"{base}/file", f"{base}/sub/file"),
+    "unlink": lambda base: os.unlink(f"{base}/link"),
+    "unlink under a lease": unlink_under_lease,
+    "replace": lambda base: os.rename(f"{base}/sub/inner", f"{base}/link"),
+    "move a directory": lambda base: os.rename(f"{base}/sub", f"{base}/moved"),
+    "rmdir": lambda base: os.rmdir(f"{base}/empty"),
+}
+
+
+def check(what, maker, reader, writer):
+    make(maker)
+    read = os.open(f"{reader}/file", os.O_RDONLY)
+    before = look(reader, read)
+    CHANGES[what](writer)
+    seen = look(reader, read)
+    written = os.open(f"{writer}/file", os.O_RDONLY)
+    truth = look(writer, written)
+    os.close(read)
+    os.close(written)
+    wrong = {path: (seen[path], truth[path]) for path in seen if seen[path] != truth[path]}
+    if wrong or seen == before:
+        sys.exit(f"{what} in {maker}: seen, and true: {wrong}")
+
+
+def main(reader, writer):
+    """Near the root directories are at several shards; further down, at one."""
+    os.makedirs(f"{writer}/a/b/c")
+    for n, what in enumerate(CHANGES):
+        for place in (f"{n}", f"a/b/c/{n}"):
+            for maker, name in ((reader, f"{place}r"), (writer, f"{place}w")):
+                check(what, f"{maker}/{name}", f"{reader}/{name}", f"{writer}/{name}")
+
+
+main(*sys.argv[1:])

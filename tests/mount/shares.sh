@@ -1,0 +1,27 @@
+#!/bin/bash
+# What one mount has done another one sees at once, whatever it and its kernel
+# were told before; and a mount that does not answer holds others up for seconds.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+other=$work/other
+
+up_and_mount
+reader=$(mount_pid)
+cluster mount "$other" >/dev/null
+python3 "$here/shares.py" "$mnt" "$other" || fail "a change is not seen"
+
+echo old >"$other/file"
+[ "$(cat "$mnt/file")" = old ] || fail "the file is not seen"
+kill -STOP "$reader"
+rc=0
+echo newer | timeout 25 tee "$other/file" >/dev/null || rc=$?
+kill -CONT "$reader"
+[ $rc -eq 0 ] || fail "a mount that stands still keeps another one from writing"
+[ "$(cat "$mnt/file")" = newer ] || fail "a mount that stood still believes what it knew before"
+
+node=$(leader_of 0)
+cluster kill "$node"
+echo newest >"$other/file"
+[ "$(cat "$mnt/file")" = newest ] || fail "what the last leader has granted is still believed"
+cluster start "$node"
+cluster umount "$other"
