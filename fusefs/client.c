@@ -348,6 +348,7 @@ static int open_leases(struct client *client)
                                           .session = client->session,
                                           .inodes = client->inodes,
                                           .files = client->files,
+                                          .listings = client->ahead,
                                           .root = client->root,
                                           .writeback_ms =
                                               client->options->writeback_ms,

@@ -229,15 +229,34 @@ static bool watch_shard(struct leases *leases, uint32_t shard)
 
 /* The names of a directory, being fetched. */
 struct names {
-    Gabion__ReadDirReply *pages[NAMES_MAX / 1024 + 2]; /* owned */
+    struct dir_page *pages[NAMES_MAX / 1024 + 2]; /* counted */
     size_t n_pages;
 };
 
 static void free_names(struct names *names)
 {
     for (size_t i = 0; i < names->n_pages; i++) {
-        gabion__read_dir_reply__free_unpacked(names->pages[i], NULL);
+        dir_page_unref(names->pages[i]);
     }
+}
+
+/* Who removes a tree has just listed the directory. */
+static int get_page(const struct leases *leases,
+                    const Gabion__ReadDirRequest *query,
+                    struct dir_page **ret_page)
+{
+    struct dir_ahead *listings = leases->config.listings;
+    Gabion__ReadDirReply *reply;
+    int rc;
+
+    *ret_page = listings != NULL
+                    ? dir_ahead_read(listings, query->ino, query->after)
+                    : NULL;
+    if (*ret_page != NULL) {
+        return 0;
+    }
+    rc = meta_client_read_dir(leases->config.meta, query, &reply);
+    return rc != 0 ? rc : dir_page_new(query, reply, 0, ret_page);
 }
 
 /* Errors: -EFBIG too many; those of meta_client_read_dir() */
@@ -251,17 +270,17 @@ static int fetch_names(const struct leases *leases,
     query.ino = ino;
     query.limit = 1024;
     while (!is_end) {
-        Gabion__ReadDirReply *page;
+        const Gabion__ReadDirReply *page;
         int rc;
 
         if (names->n_pages == sizeof names->pages / sizeof names->pages[0]) {
             return -EFBIG;
         }
-        rc = meta_client_read_dir(leases->config.meta, &query, &page);
+        rc = get_page(leases, &query, &names->pages[names->n_pages]);
         if (rc != 0) {
             return rc;
         }
-        names->pages[names->n_pages++] = page;
+        page = names->pages[names->n_pages++]->reply;
         is_end = page->end;
         if (page->n_entry > 0) {
             query.after = page->entry[page->n_entry - 1]->cookie;
@@ -277,7 +296,7 @@ static int put_names_locked(const struct leases *leases,
     int rc = own_dirs_add(leases->dirs, ino);
 
     for (size_t i = 0; i < names->n_pages && rc == 0; i++) {
-        const Gabion__ReadDirReply *page = names->pages[i];
+        const Gabion__ReadDirReply *page = names->pages[i]->reply;
 
         for (size_t j = 0; j < page->n_entry && rc == 0; j++) {
             const Gabion__DirEntry *entry = page->entry[j];

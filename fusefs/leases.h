@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "fusefs/dir_ahead.h"
 #include "fusefs/file.h"
 #include "fusefs/inode.h"
 #include "fusefs/meta_client.h"
@@ -31,6 +32,7 @@ struct leases_config {
     struct session *session;
     struct inode_table *inodes;
     struct file_store *files;
+    struct dir_ahead *listings; /* NULL: names are always fetched */
     uint64_t root; /* inode of the mounted directory, which is not leased */
     int64_t writeback_ms; /* how long a change may stay here */
     /* Before a lease that others want is given back: bring to the shard what

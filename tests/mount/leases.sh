@@ -1,7 +1,7 @@
 #!/bin/bash
 # Several mounts that change the same directories: leases make them quick when
-# they are alone, and must not be seen otherwise. With caches of the kernel off,
-# every mount sees at once what another has done.
+# they are alone, and must not be seen otherwise.
+# Every mount sees at once what another has done.
 #
 #   OPS=n ROUNDS=n SEED=s
 # shellcheck source=tests/mount/lib.sh
