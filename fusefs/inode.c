@@ -198,6 +198,9 @@ static void leave_trace_locked(const struct inode *inode)
     trace->touched =
         later(trace->touched, later(inode->touched, inode->arrived));
     trace->recalled = later(trace->recalled, inode->recalled);
+    if (inode->read_ns != 0) { /* listings have an older access time */
+        trace->recalled = ++inode->table->clock;
+    }
 }
 
 void inode_settle_and_unlock(struct inode *inode, struct file *file)
@@ -355,8 +358,8 @@ bool inode_has_xattrs(struct inode *inode)
 
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
 {
-    if (inode->has_attr && inode->attr.ctime_ns != attr->ctime_ns) {
-        inode->n_xattrs = 0;
+    if (!inode->has_attr || inode->attr.ctime_ns != attr->ctime_ns) {
+        inode_drop_xattrs_locked(inode);
     }
     inode->attr = *attr;
     inode->attr.base.n_unknown_fields = 0;
@@ -491,7 +494,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     is_alone = inode->n_changing == 0 && inode->touched == change->began &&
                !change->is_overtaken;
     inode->touched = ++inode->table->clock;
-    inode->n_xattrs = 0;
+    inode_drop_xattrs_locked(inode);
     if (attr != NULL) {
         inode_set_attr_locked(inode, attr);
         inode->answered = change->began;

@@ -191,7 +191,11 @@ void inode_recall(struct inode_table *table, uint64_t ino);
  * directory: a quarter of a second at most. */
 void inode_await_names(struct inode_table *table, uint64_t directory);
 
-/* Both, for all inodes of the shard. */
+/* A name that the kernel may keep is about to move to another directory: who
+ * waits for the names there is to wait for it, too. Else the caller does. */
+void inode_move_name(struct inode_table *table, uint64_t from, uint64_t to);
+
+/* inode_recall() and inode_await_names(), for all inodes of the shard. */
 void inode_recall_all(struct inode_table *table, uint32_t shard);
 
 /* ---------------------------------------------------- inodes of this mount */

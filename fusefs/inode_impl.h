@@ -48,10 +48,11 @@ struct inode {
     int64_t names_until_ms;     /* it may believe in names in the directory */
     int64_t contended_until_ms; /* it gets none to keep */
     inode_stamp recalled;       /* when its shared lease last was */
-    inode_stamp swept;      /* latest inode_term.recalled that has come to it */
-    inode_stamp owned;      /* when it last became own */
-    inode_stamp touched;    /* when an own change last began or ended */
-    inode_stamp arrived;    /* when a deferred one last got to its shard */
+    inode_stamp swept; /* latest inode_term.recalled that has come to it */
+    inode_stamp xattrs_dropped; /* when they last were */
+    inode_stamp owned;          /* when it last became own */
+    inode_stamp touched;        /* when an own change last began or ended */
+    inode_stamp arrived;        /* when a deferred one last got to its shard */
     inode_stamp answered;   /* before the question or change that told attr */
     uint64_t last_deferred; /* see inode_deferred() */
     uint64_t pages_version; /* of the pages that the kernel may cache */
@@ -121,6 +122,12 @@ bool inode_is_shared_locked(const struct inode *inode, inode_stamp asked);
 /* Have the kernel forget the attributes that inode_tell_attr() has let it keep.
  */
 void inode_take_from_kernel(struct inode_table *table, uint64_t ino);
+
+/* inode_xattr.c -------------------------------------------------------------
+ */
+
+/* Forget them, also those that have been asked for and are yet to come. */
+void inode_drop_xattrs_locked(struct inode *inode);
 
 /* inode_file.c --------------------------------------------------------------
  */

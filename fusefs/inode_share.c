@@ -204,7 +204,7 @@ void inode_recall(struct inode_table *table, uint64_t ino)
     inode = inode_find_locked(table, ino);
     if (inode != NULL) {
         inode->recalled = ++table->clock;
-        inode->n_xattrs = 0;
+        inode_drop_xattrs_locked(inode);
         inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
     } else {
         inode_trace_locked(table, ino)->recalled = ++table->clock;
@@ -225,6 +225,26 @@ void inode_await_names(struct inode_table *table, uint64_t directory)
     sleep_until(until_ms);
 }
 
+void inode_move_name(struct inode_table *table, uint64_t from, uint64_t to)
+{
+    const struct inode *source;
+    struct inode *target;
+    bool is_leased;
+
+    (void)pthread_mutex_lock(&table->lock);
+    source = inode_find_locked(table, from);
+    target = inode_find_locked(table, to);
+    is_leased = target != NULL && inode_is_fresh_locked(target);
+    if (is_leased && source != NULL &&
+        source->names_until_ms > target->names_until_ms) {
+        target->names_until_ms = source->names_until_ms;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    if (!is_leased) {
+        inode_await_names(table, from);
+    }
+}
+
 /* Recall the term's inodes in a bucket, up to one that the kernel must forget,
  * whose number is returned; else 0. */
 static uint64_t recall_next_locked(struct inode *inode,
@@ -237,7 +257,7 @@ static uint64_t recall_next_locked(struct inode *inode,
             continue;
         }
         inode->swept = term->recalled;
-        inode->n_xattrs = 0;
+        inode_drop_xattrs_locked(inode);
         if (inode->names_until_ms > *names_until_ms) {
             *names_until_ms = inode->names_until_ms;
         }

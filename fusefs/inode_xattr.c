@@ -26,6 +26,12 @@ static struct inode_xattr_entry *find_xattr_locked(struct inode *inode,
     return NULL;
 }
 
+void inode_drop_xattrs_locked(struct inode *inode)
+{
+    inode->n_xattrs = 0;
+    inode->xattrs_dropped = ++inode->table->clock;
+}
+
 int inode_xattr(struct inode *inode,
                 const char *name,
                 uint8_t *value,
@@ -71,7 +77,7 @@ void inode_xattr_answer(struct inode *inode,
         inode->xattrs = calloc(XATTRS_MAX, sizeof *inode->xattrs);
     }
     if (inode->xattrs == NULL || !inode_is_untouched_locked(inode, asked) ||
-        inode->answered > asked) {
+        asked < inode->xattrs_dropped) {
         goto out;
     }
     entry = find_xattr_locked(inode, name);

@@ -265,7 +265,7 @@ int leases_link(struct leases *leases,
 /* ----------------------------------------------------------------- removing
  */
 
-/* Whether other mounts may count its links by another name. */
+/* Whether other mounts may look at it by another name. */
 static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
@@ -396,6 +396,7 @@ static int rename_locked(struct leases *leases,
     }
     if (!is_same_shard(leases, body->parent, body->new_parent) ||
         !is_same_shard(leases, body->parent, what.ino) ||
+        (!S_ISDIR(what.type) && is_seen_elsewhere(leases, what.ino)) ||
         (S_ISDIR(what.type) && (body->parent != body->new_parent ||
                                 !own_dirs_has(leases->dirs, what.ino)))) {
         return -EREMOTE;

@@ -277,7 +277,9 @@ void ops_reply_entry(fuse_req_t req,
     struct fuse_entry_param entry;
 
     ops_fill_entry(client, inode, attr, &entry);
-    if (name_ms > client->options->entry_ms) {
+    if (name_ms == OPS_NEW_LINK) {
+        entry.attr_timeout = 0;
+    } else if (name_ms > client->options->entry_ms) {
         entry.entry_timeout = (double)name_ms / 1000;
     }
     inode_lookup_add(inode);

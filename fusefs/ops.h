@@ -103,6 +103,7 @@ void ops_fill_entry(const struct client *client,
 
 /* Tell the kernel of the inode, by a name that it may keep for `name_ms`; it is
  * forgotten again if the kernel does not listen any more. */
+#define OPS_NEW_LINK (-1) /* as name_ms: it keeps no attributes either */
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
                      const struct ops_attr *attr,

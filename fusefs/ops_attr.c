@@ -18,14 +18,17 @@ _Static_assert(FUSE_SET_ATTR_MODE == 1 && FUSE_SET_ATTR_UID == 2 &&
                    FUSE_SET_ATTR_ATIME == 16 && FUSE_SET_ATTR_MTIME == 32,
                "metadata.proto's SetAttr.valid has the bits of FUSE");
 
+/* Older kernels take the attributes that answer a change even if they have been
+ * invalidated meanwhile: those are not to be kept. */
 static void reply_attr(fuse_req_t req,
                        struct inode *inode,
-                       const struct ops_attr *attr)
+                       const struct ops_attr *attr,
+                       bool is_change)
 {
     struct stat stat;
     double timeout = ops_fill_stat(inode, &attr->attr, &stat);
 
-    (void)fuse_reply_attr(ops_end(req), &stat, timeout);
+    (void)fuse_reply_attr(ops_end(req), &stat, is_change ? 0 : timeout);
 }
 
 /* An inode that is gone although the kernel has it: its name has to be looked
@@ -49,7 +52,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
     rc = ops_get_attr(client, inode, false, &attr);
     if (rc == 0) {
-        reply_attr(req, inode, &attr);
+        reply_attr(req, inode, &attr, false);
     } else {
         ops_reply_error(req, stale(rc));
     }
@@ -248,7 +251,7 @@ void ops_setattr(fuse_req_t req,
     }
     rc = set_attr(req, inode, stat, to_set, &attr);
     if (rc == 0) {
-        reply_attr(req, inode, &attr);
+        reply_attr(req, inode, &attr, true);
     } else {
         ops_reply_error(req, stale(rc));
     }

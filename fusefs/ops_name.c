@@ -277,7 +277,7 @@ void ops_link(fuse_req_t req,
         }
     }
     if (rc == 0) {
-        ops_reply_entry(req, inode, &attr, 0);
+        ops_reply_entry(req, inode, &attr, OPS_NEW_LINK);
     } else {
         ops_reply_error(req, rc);
     }

@@ -479,6 +479,17 @@ static int apply_numbered(struct apply *apply)
     return rc;
 }
 
+static bool tells_of_locked(const struct meta_db *db,
+                            const Gabion__OpResult *result)
+{
+    bool tells = false;
+
+    for (size_t i = 0; i < result->n_attr && !tells; i++) {
+        tells = meta_lock_on_inode(db, result->attr[i]->ino, NULL);
+    }
+    return tells;
+}
+
 /* Apply an op, unless it has to wait for the one before, which has not been
  * applied. */
 static int apply_op(struct meta_db *db,
@@ -509,7 +520,8 @@ static int apply_op(struct meta_db *db,
     } else {
         rc = apply_once(&apply);
     }
-    if (db->observed != NULL && apply.is_done) {
+    if (db->observed != NULL && apply.is_done &&
+        !tells_of_locked(db, apply.result)) {
         db->observer.is_done(db->observer.context, op, apply.result);
     }
     db->observed = NULL;

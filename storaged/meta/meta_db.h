@@ -80,7 +80,8 @@ struct meta_observer {
     void (*reads)(void *context, const Gabion__Op *op, uint64_t ino);
     /* It changes, locks or leases the inode, or a name in it. */
     void (*changes)(void *context, const Gabion__Op *op, uint64_t ino);
-    /* It has succeeded just now; what is added to the result is not kept. */
+    /* It has succeeded just now, and no transaction is about to change what the
+     * result tells of. What is added to that is not kept. */
     void (*is_done)(void *context,
                     const Gabion__Op *op,
                     Gabion__OpResult *result);

@@ -34,7 +34,8 @@ static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
 {
     if (op->body_case != GABION__OP__BODY_TXN_COMMIT &&
         op->body_case != GABION__OP__BODY_TXN_FINISH) {
-        shares_change(context, share_rules_session(op), ino);
+        shares_change(context, share_rules_session(op), ino,
+                      op->body_case != GABION__OP__BODY_NOTE_READS);
     }
 }
 

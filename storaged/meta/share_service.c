@@ -137,11 +137,17 @@ static void tick(struct txn_later *later)
 
 /* ----------------------------------------------------------------- holding */
 
+/* A session waits for recalls by one request: a second one ends the first. */
 static void hold(struct held *held)
 {
     struct share_service *service = held->service;
 
     (void)pthread_mutex_lock(&service->lock);
+    for (struct held *h = service->helds; h != NULL; h = h->next) {
+        if (held->reply == NULL && h->session == held->session) {
+            h->until_ms = 0;
+        }
+    }
     held->next = service->helds;
     service->helds = held;
     look_locked(service);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "common/mix64.h"
 
@@ -25,6 +26,7 @@ struct holder {
     uint64_t acked; /* up to which it has acknowledged them */
     uint64_t due;   /* up to which it must have done so by `due_ms` */
     int64_t due_ms;
+    uint64_t ended; /* shares granted before this recall are believed no more */
     uint64_t inos[SHARE_RECALLS_MAX]; /* of the latest recalls, by number */
 };
 
@@ -48,11 +50,20 @@ struct debt {
     int64_t until_ms;      /* at the longest */
 };
 
+/* Of an inode, as long as who has made it may be in debt for it. */
+struct change {
+    LIST_ENTRY(change) in_bucket;
+    STAILQ_ENTRY(change) by_age;
+    uint64_t ino;
+    uint64_t session;
+    uint64_t moment;
+};
+
 /* Inodes of one hash. */
 struct bucket {
-    struct share *shares; /* owned */
-    uint64_t changed;     /* first moment that has their latest change */
-    uint64_t changer;     /* the last session that has made one */
+    struct share *shares;        /* owned */
+    LIST_HEAD(, change) changes; /* borrowed, the newest first */
+    uint64_t changed;            /* first moment that has their latest change */
 };
 
 struct shares {
@@ -61,6 +72,7 @@ struct shares {
     struct bucket *buckets; /* owned, BUCKETS; NULL while it does not lead */
     struct holder *holders; /* owned */
     struct debt *debts;     /* owned, the newest first */
+    STAILQ_HEAD(, change) changes; /* owned, the oldest first */
     size_t n_shares;
     uint64_t first_number; /* see NUMBER_SHIFT */
     uint64_t moment;       /* grows with each commit */
@@ -190,12 +202,12 @@ static struct holder *add_holder_locked(struct shares *shares, uint64_t session)
     return holder;
 }
 
-/* Whether its holder has said that it does not believe in it any more. */
+/* Whether its holder does not believe in it any more. */
 static bool is_given_back(const struct share *share)
 {
     const struct holder *holder = share->holder;
 
-    return (share->granted < holder->all && holder->all <= holder->acked) ||
+    return share->granted < holder->ended ||
            (share->granted < share->recalled &&
             share->recalled <= holder->acked);
 }
@@ -218,6 +230,15 @@ static void sweep_locked(struct shares *shares, struct bucket *bucket)
     }
 }
 
+/* The latest recall of all its shares has had its effect. */
+static void end_all_locked(struct shares *shares, struct holder *holder)
+{
+    holder->ended = holder->all;
+    for (size_t i = 0; i < BUCKETS && holder->n_shares > 0; i++) {
+        sweep_locked(shares, &shares->buckets[i]);
+    }
+}
+
 static void acknowledge_locked(struct shares *shares,
                                struct holder *holder,
                                uint64_t number)
@@ -225,10 +246,8 @@ static void acknowledge_locked(struct shares *shares,
     uint64_t before = holder->acked;
 
     holder->acked = number;
-    if (holder->all > before) {
-        for (size_t i = 0; i < BUCKETS && holder->n_shares > 0; i++) {
-            sweep_locked(shares, &shares->buckets[i]);
-        }
+    if (holder->all > before && holder->all <= number) {
+        end_all_locked(shares, holder);
     } else {
         for (uint64_t i = before + 1; i <= number; i++) {
             sweep_locked(
@@ -355,17 +374,25 @@ static void recall(struct share *share)
     share->until_ms = holder->until_ms;
 }
 
+static bool is_debt_for(const struct debt *debt, const struct change *change)
+{
+    return debt->session == change->session && debt->moment <= change->moment;
+}
+
 /* An op changes several inodes at once: who sees one of them changed takes on
  * all debts of who did it, also those to himself. */
 static void see_locked(struct shares *shares, uint64_t session, uint64_t ino)
 {
-    const struct bucket *bucket = bucket_of(shares, ino);
+    const struct change *change = LIST_FIRST(&bucket_of(shares, ino)->changes);
 
-    if (session == 0 || bucket->changer == 0 || bucket->changer == session) {
+    while (change != NULL && change->ino != ino) {
+        change = LIST_NEXT(change, in_bucket);
+    }
+    if (session == 0 || change == NULL || change->session == session) {
         return;
     }
     for (const struct debt *d = shares->debts; d != NULL; d = d->next) {
-        if (d->session == bucket->changer && d->moment < bucket->changed) {
+        if (is_debt_for(d, change)) {
             struct debt debt = *d;
 
             debt.session = session;
@@ -383,13 +410,51 @@ void shares_see(struct shares *shares, uint64_t session, uint64_t ino)
     (void)pthread_mutex_unlock(&shares->lock);
 }
 
-static void change_locked(struct shares *shares, uint64_t session, uint64_t ino)
+static void note_change_locked(struct shares *shares,
+                               uint64_t session,
+                               uint64_t ino)
+{
+    struct change *change = malloc(sizeof *change);
+
+    if (change == NULL) {
+        shares->unknown_ms = shares->mono_ms() + SHARE_TERM_MS;
+        return;
+    }
+    *change = (struct change){ .ino = ino,
+                               .session = session,
+                               .moment = shares->moment };
+    LIST_INSERT_HEAD(&bucket_of(shares, ino)->changes, change, in_bucket);
+    STAILQ_INSERT_TAIL(&shares->changes, change, by_age);
+}
+
+static void forget_changes_locked(struct shares *shares)
+{
+    struct change *oldest;
+
+    while ((oldest = STAILQ_FIRST(&shares->changes)) != NULL) {
+        for (const struct debt *d = shares->debts; d != NULL; d = d->next) {
+            if (is_debt_for(d, oldest)) {
+                return;
+            }
+        }
+        STAILQ_REMOVE_HEAD(&shares->changes, by_age);
+        LIST_REMOVE(oldest, in_bucket);
+        free(oldest);
+    }
+}
+
+static void change_locked(struct shares *shares,
+                          uint64_t session,
+                          uint64_t ino,
+                          bool waits)
 {
     struct bucket *bucket = bucket_of(shares, ino);
 
-    see_locked(shares, session, ino);
+    if (waits) {
+        see_locked(shares, session, ino);
+        note_change_locked(shares, session, ino);
+    }
     bucket->changed = shares->moment + 1;
-    bucket->changer = session != 0 ? session : bucket->changer;
     for (struct share *s = bucket->shares; s != NULL; s = s->next) {
         if (s->ino != ino || s->holder->session == session) {
             continue;
@@ -397,7 +462,7 @@ static void change_locked(struct shares *shares, uint64_t session, uint64_t ino)
         if (s->recalled <= s->granted) {
             recall(s);
         }
-        if (session != 0) {
+        if (waits) {
             owe_locked(shares, (struct debt){ .session = session,
                                               .holder = s->holder,
                                               .number = s->recalled,
@@ -406,11 +471,14 @@ static void change_locked(struct shares *shares, uint64_t session, uint64_t ino)
     }
 }
 
-void shares_change(struct shares *shares, uint64_t session, uint64_t ino)
+void shares_change(struct shares *shares,
+                   uint64_t session,
+                   uint64_t ino,
+                   bool waits)
 {
     (void)pthread_mutex_lock(&shares->lock);
     if (shares->buckets != NULL) {
-        change_locked(shares, session, ino);
+        change_locked(shares, session, ino, waits && session != 0);
     }
     (void)pthread_mutex_unlock(&shares->lock);
 }
@@ -419,6 +487,8 @@ void shares_commit(struct shares *shares)
 {
     (void)pthread_mutex_lock(&shares->lock);
     shares->moment++;
+    drop_paid_locked(shares);
+    forget_changes_locked(shares);
     (void)pthread_mutex_unlock(&shares->lock);
 }
 
@@ -434,14 +504,18 @@ uint64_t shares_moment(struct shares *shares)
 
 /* ---------------------------------------------------------------- granting */
 
-static void make_room_locked(const struct shares *shares, struct holder *asker)
+/* A holder whose term is over hears of the recall before it gets another. */
+static void make_room_locked(struct shares *shares, struct holder *asker)
 {
     struct holder *largest = asker;
 
     for (struct holder *h = shares->holders; h != NULL; h = h->next) {
         largest = h->n_shares > largest->n_shares ? h : largest;
     }
-    if (largest->all <= largest->acked) {
+    if (shares->mono_ms() >= largest->until_ms) {
+        recall_all(largest);
+        end_all_locked(shares, largest);
+    } else if (largest->all <= largest->acked) {
         recall_all(largest);
     }
 }
@@ -518,6 +592,7 @@ static void resign_locked(struct shares *shares)
     while (shares->holders != NULL) {
         remove_holder_locked(shares, &shares->holders);
     }
+    forget_changes_locked(shares);
     free(shares->buckets);
     shares->buckets = NULL;
 }
@@ -577,6 +652,7 @@ int shares_new(int64_t (*mono_ms)(void), struct shares **ret_shares)
         return -ENOMEM;
     }
     shares->mono_ms = mono_ms;
+    STAILQ_INIT(&shares->changes);
     (void)pthread_mutex_init(&shares->lock, NULL);
     *ret_shares = shares;
     return 0;

@@ -53,8 +53,11 @@ void shares_open(struct shares *shares, uint64_t session);
 void shares_close(struct shares *shares, uint64_t session);
 
 /* The inode is being changed for the session, which keeps its own share; 0: for
- * the shard itself, which waits for nobody. */
-void shares_change(struct shares *shares, uint64_t session, uint64_t ino);
+ * the shard itself. Only a session that `waits` gets into debt. */
+void shares_change(struct shares *shares,
+                   uint64_t session,
+                   uint64_t ino,
+                   bool waits);
 
 /* What has been changed is committed: reads see it. */
 void shares_commit(struct shares *shares);

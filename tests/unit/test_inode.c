@@ -319,6 +319,10 @@ START_TEST(xattrs_are_kept_with_fresh_attributes)
     ck_assert(inode_attr_answer(inode, now, &attr));
     ck_assert(inode_has_xattrs(inode));
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -EAGAIN);
+    inode_xattr_answer(inode, now, "user.a", NULL, 0);
+    ck_assert_msg(inode_xattr(inode, "user.a", value, &size) == -EAGAIN,
+                  "it was asked for before these attributes came");
+    now = inode_table_now(table);
     inode_xattr_answer(inode, now, "user.a", (const uint8_t *)"xyz", 3);
     inode_xattr_answer(inode, now, "user.b", NULL, 0);
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), 0);

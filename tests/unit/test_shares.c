@@ -33,7 +33,7 @@ static bool grant(uint64_t session, uint64_t ino)
 
 static void change(uint64_t session, uint64_t ino)
 {
-    shares_change(shares, session, ino);
+    shares_change(shares, session, ino, true);
     shares_commit(shares);
 }
 
@@ -127,7 +127,7 @@ START_TEST(a_read_that_may_have_missed_a_change_brings_no_share)
 {
     uint64_t moment = shares_moment(shares);
 
-    shares_change(shares, WRITER, OTHER_INO);
+    shares_change(shares, WRITER, OTHER_INO, true);
     ck_assert_msg(!grant(READER, OTHER_INO), "it is not committed");
     shares_commit(shares);
     ck_assert(!shares_grant(shares, READER, OTHER_INO, moment));
@@ -147,9 +147,11 @@ END_TEST
 
 START_TEST(who_sees_a_part_of_a_change_waits_for_all_of_it)
 {
-    shares_change(shares, WRITER, OTHER_INO);
+    shares_change(shares, WRITER, OTHER_INO, true);
     change(WRITER, INO);
-    shares_see(shares, THIRD, FAR_INO);
+    for (uint64_t i = 0; i < 1000000; i++) {
+        shares_see(shares, THIRD, FAR_INO + i);
+    }
     ck_assert(!waits(THIRD));
     shares_see(shares, THIRD, OTHER_INO);
     shares_see(shares, READER, OTHER_INO);
@@ -240,6 +242,22 @@ START_TEST(who_has_too_many_must_give_all_back)
 }
 END_TEST
 
+START_TEST(who_does_not_give_back_keeps_nobody_out)
+{
+    uint64_t ino = FAR_INO;
+
+    for (uint64_t i = 1; i <= SHARES_MAX / SHARES_OF_SESSION_MAX; i++) {
+        shares_open(shares, THIRD + i);
+        while (grant(THIRD + i, ino++)) {
+        }
+    }
+    now_ms += SHARE_TERM_MS;
+    ck_assert(shares_renew(shares, WRITER));
+    ck_assert(!grant(WRITER, INO));
+    ck_assert(grant(WRITER, INO));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shares");
@@ -262,6 +280,7 @@ int main(void)
                    a_session_that_is_alone_does_not_wait_at_a_new_leader);
     tcase_add_test(tcase, many_recalls_become_one_of_all);
     tcase_add_test(tcase, who_has_too_many_must_give_all_back);
+    tcase_add_test(tcase, who_does_not_give_back_keeps_nobody_out);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
