@@ -33,6 +33,10 @@
 
 #define SERVING_MAX 256
 
+/* The same for requests with a field `wait_ms`, which are held until there is
+ * something to tell: every mount has some. */
+#define WAITING_MAX 16384
+
 /* Garbage is logged at most this often. */
 #define GARBAGE_PERIOD_MS 60000
 
@@ -121,13 +125,22 @@ static int arm_one(struct request_lane *lane)
     return 0;
 }
 
+static bool has_room(const struct request_lane *lane)
+{
+    size_t n = lane->n_serving + lane->n_armed;
+
+    return n < SERVING_MAX ||
+           (n < WAITING_MAX && lane->method != NULL &&
+            protobuf_c_message_descriptor_get_field_by_name(
+                lane->method->request_type, "wait_ms") != NULL);
+}
+
 /* Arm what is missing. Out of memory, less is armed until the next try. */
 int rpc_request_arm(struct request_lane *lane)
 {
     int rc = 0;
 
-    while (rc == 0 && lane->n_armed < lane->armed_max &&
-           lane->n_serving + lane->n_armed < SERVING_MAX) {
+    while (rc == 0 && lane->n_armed < lane->armed_max && has_room(lane)) {
         rc = arm_one(lane);
     }
     return rc;
