@@ -107,7 +107,8 @@ static int begin_op(struct session *session,
 
 void session_tell_unanswered(struct session *session, uint32_t index, int rc)
 {
-    bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ESTALE || rc == -EACCES;
+    bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
+                     rc == -ESTALE || rc == -EACCES;
 
     if (!is_answer && session->unanswered != NULL) {
         session->unanswered(session->context, index);

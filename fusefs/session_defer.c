@@ -334,7 +334,7 @@ static int send_front(struct session *session,
 /* Whether the shard does not take the message as it is. */
 static bool is_refusal(int rc)
 {
-    return rc == -ENOSPC || rc == -EINVAL;
+    return rc == -ENOSPC || rc == -ENOLCK || rc == -EINVAL;
 }
 
 /* A shard refuses whole messages for want of room, but must not be kept from

@@ -80,3 +80,8 @@ MUST_CHECK int meta_read_next_mark(struct meta_reader *reader,
 MUST_CHECK int meta_read_sessions(struct meta_reader *reader,
                                   uint64_t **ret_sessions,
                                   size_t *ret_n);
+
+/* How many locks and exclusive leases the session has. */
+MUST_CHECK int meta_read_holdings(struct meta_reader *reader,
+                                  uint64_t session,
+                                  uint64_t *ret_n);

@@ -88,3 +88,18 @@ int meta_read_file_lock(struct meta_reader *reader,
     *ret_reply = reply;
     return 0;
 }
+
+int meta_read_holdings(struct meta_reader *reader,
+                       uint64_t session,
+                       uint64_t *ret_n)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_HOLDINGS, (int64_t[]){ (int64_t)session }, 1);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        *ret_n = (uint64_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}

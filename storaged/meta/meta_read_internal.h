@@ -28,6 +28,7 @@ enum reader_statement {
     READ_XATTR_NAMES,
     READ_FILE_LOCK,
     READ_FILE_LOCK_LEASE,
+    READ_HOLDINGS,
     READ_EXTENTS,
     READ_OBJECT,
     READ_ORPHANS,

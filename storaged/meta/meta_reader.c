@@ -30,6 +30,9 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_FILE_LOCK] = META_FILE_LOCK_IN_THE_WAY,
     [READ_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2 AND session <> ?2",
+    [READ_HOLDINGS] =
+        "SELECT (SELECT count(*) FROM file_lock WHERE session = ?1) +"
+        " (SELECT count(*) FROM inode WHERE lease = ?1 AND lease <> 0)",
     [READ_EXTENTS] =
         "SELECT offset, length, session, serial, object_offset, data"
         " FROM extent WHERE ino = ?1 AND offset >= coalesce("

@@ -16,6 +16,7 @@
 #include "storaged/meta/checker.h"
 #include "storaged/meta/garbage.h"
 #include "storaged/meta/healer.h"
+#include "storaged/meta/meta_heartbeat.h"
 #include "storaged/meta/meta_judge.h"
 #include "storaged/meta/meta_pause.h"
 #include "storaged/meta/meta_read.h"
@@ -160,67 +161,7 @@ static void applied(void *context, const Gabion__Batch *batch)
     }
 }
 
-/* ------------------------------------------------------------- Heartbeat */
-
-/* Answer with the orphans in `orphans`. Errors: -ENOMEM nothing answered */
-static int reply_orphans(struct meta_service *service,
-                         struct rpc_request *rpc,
-                         const struct meta_orphan *orphans,
-                         size_t n)
-{
-    Gabion__HeartbeatReply reply;
-    Gabion__Orphan *messages = calloc(n + 1, sizeof *messages);
-    Gabion__Orphan **pointers = calloc(n + 1, sizeof(void *));
-    int rc = -ENOMEM;
-
-    if (messages != NULL && pointers != NULL) {
-        for (size_t i = 0; i < n; i++) {
-            gabion__orphan__init(&messages[i]);
-            messages[i].number = orphans[i].number;
-            messages[i].ino = orphans[i].ino;
-            pointers[i] = &messages[i];
-        }
-        gabion__heartbeat_reply__init(&reply);
-        reply.orphan = pointers;
-        reply.n_orphan = n;
-        reply.expiry_ms = (uint32_t)service->expiry_ms;
-        rpc_reply(rpc, &reply.base, NULL, 0, 0);
-        rc = 0;
-    }
-    free(pointers);
-    free(messages);
-    return rc;
-}
-
-static int heartbeat(struct meta_service *service, struct rpc_request *rpc)
-{
-    const Gabion__HeartbeatRequest *request =
-        (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
-    struct meta_orphan *orphans = NULL;
-    struct meta_reader *reader = NULL;
-    size_t n = 0;
-    int rc;
-
-    rc = sessions_heartbeat(service->sessions, request->session,
-                            request->orphans_seen, request->held,
-                            request->n_held);
-    if (rc < 0) {
-        return rc;
-    }
-    reaper_wake(service->reaper);
-    orphans = malloc(META_ORPHANS_MAX * sizeof *orphans);
-    rc = orphans == NULL ? -ENOMEM : shard_reader_take(service->shard, &reader);
-    if (rc == 0) {
-        rc = meta_read_orphans(reader, request->orphans_seen, META_ORPHANS_MAX,
-                               orphans, &n);
-        shard_reader_give(service->shard, reader);
-    }
-    if (rc == 0) {
-        rc = reply_orphans(service, rpc, orphans, n);
-    }
-    free(orphans);
-    return rc;
-}
+/* --------------------------------------------------------------- serving */
 
 static void serve_heartbeat(struct meta_service *service,
                             struct rpc_request *rpc)
@@ -233,7 +174,9 @@ static void serve_heartbeat(struct meta_service *service,
         reply_not_leader(service, rpc, type);
         return;
     }
-    rc = heartbeat(service, rpc);
+    rc = meta_heartbeat_serve(service->shard, service->sessions,
+                              service->expiry_ms, rpc);
+    reaper_wake(service->reaper);
     if (rc == -EREMCHG) {
         reply_not_leader(service, rpc, type);
     } else if (rc < 0) {

@@ -37,15 +37,13 @@
 
 #define META_EXPIRY_MS 15000
 
-/* Orphans told in one heartbeat. */
-#define META_ORPHANS_MAX 65536u
-
 #define META_SERVICE_METHODS 29u
 
 struct meta_service;
 
 struct meta_service_config {
-    /* All but applied, led and context, which are the service's. */
+    /* All but observer, applied, leased, led and context, which are the
+     * service's. */
     struct shard_config shard;
     int64_t expiry_ms;       /* of a silent session; 0: META_EXPIRY_MS */
     uint64_t reserve;        /* bytes that are left free on the filesystem for

@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "proto/validate.h"
 #include "storaged/meta/meta_reply.h"
+#include "storaged/meta/session_limits.h"
 #include "storaged/meta/share_rules.h"
 #include "storaged/meta/txn_serve.h"
 
@@ -358,7 +359,15 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         meta_reply_error(rpc, type, ESTALE, "the session has expired");
         return;
     }
-    rc = take_room(submit, request);
+    if (request->n_op > 0 && session == 0 &&
+        shard_number(submit->config.shard) == 0) {
+        request->op[0]->session = 0; /* OpenSession: shard 0 chooses */
+    }
+    rc = session_limits_check(submit->config.sessions, submit->config.shard,
+                              request);
+    if (rc == 0) {
+        rc = take_room(submit, request);
+    }
     if (rc == -EREMCHG) {
         meta_reply_not_leader(rpc, type, 0);
         return;
@@ -366,10 +375,6 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
     if (rc < 0) {
         meta_reply_error(rpc, type, -rc, NULL);
         return;
-    }
-    if (request->n_op > 0 && session == 0 &&
-        shard_number(submit->config.shard) == 0) {
-        request->op[0]->session = 0; /* OpenSession: shard 0 chooses */
     }
     begin(submit, rpc, request, session);
 }

@@ -5,13 +5,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/session_number.h"
+
+/* See sessions_take_room(). */
+#define RECOUNT_MS 1000
+
 struct session {
     uint64_t id;
     int64_t heard_ms;      /* last sign of life */
     uint64_t orphans_seen; /* as of the last heartbeat */
     uint64_t *held;        /* owned: inodes open, as of the last heartbeat */
     size_t n_held;
-    bool expired; /* marked; waits for its CloseSession */
+    uint64_t room;      /* see sessions_set_room() */
+    int64_t recount_ms; /* it is not set anew before */
+    bool expired;       /* marked; waits for its CloseSession */
 };
 
 struct sessions {
@@ -156,6 +163,47 @@ static struct session *touch_locked(struct sessions *sessions, uint64_t id)
     }
     session->heard_ms = sessions->mono_ms();
     return session;
+}
+
+size_t sessions_count(struct sessions *sessions, uint32_t client)
+{
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    for (size_t i = 0; i < sessions->n; i++) {
+        n += session_number_client(sessions->entries[i].id) == client;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return n;
+}
+
+void sessions_set_room(struct sessions *sessions, uint64_t id, uint64_t n)
+{
+    struct session *session;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    if (session != NULL) {
+        session->room = n;
+        session->recount_ms = sessions->mono_ms() + RECOUNT_MS;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+int sessions_take_room(struct sessions *sessions, uint64_t id, uint64_t n)
+{
+    struct session *session;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    if (session != NULL && session->room >= n) {
+        session->room -= n;
+    } else if (session != NULL) {
+        rc = sessions->mono_ms() >= session->recount_ms ? -EAGAIN : -ENOLCK;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return rc;
 }
 
 int sessions_touch(struct sessions *sessions, uint64_t id)

@@ -35,6 +35,18 @@ void sessions_clear(struct sessions *sessions);
 /* The session is closed. One that is not known is ignored. */
 void sessions_remove(struct sessions *sessions, uint64_t id);
 
+/* How many the confined client has; 0: all others (proto/session_number.h). */
+size_t sessions_count(struct sessions *sessions, uint32_t client);
+
+/* The session may get so many more locks and leases; and it gets `n` of them.
+ * One that is not known is passed over.
+ * Errors: -EAGAIN its room is to be set anew; -ENOLCK that has been done within
+ *         the last second, and there is none */
+void sessions_set_room(struct sessions *sessions, uint64_t id, uint64_t n);
+MUST_CHECK int sessions_take_room(struct sessions *sessions,
+                                  uint64_t id,
+                                  uint64_t n);
+
 /* A sign of life. Errors: -ESTALE unknown or expired */
 MUST_CHECK int sessions_touch(struct sessions *sessions, uint64_t id);
 

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "proto/ino.h"
 #include "storaged/meta/recall.h"
+#include "storaged/meta/session_limits.h"
 #include "tests/run_suite.h"
 #include "tests/unit/metadata_mounts.h"
 
@@ -594,6 +595,65 @@ START_TEST(sessions_that_fight_for_a_directory_all_get_on)
 }
 END_TEST
 
+/* ------------------------------------------------------------------ limits */
+
+static int open_for(uint32_t client)
+{
+    Gabion__OpenSession body;
+    struct op_box box;
+    int error;
+
+    gabion__open_session__init(&body);
+    body.client = client;
+    op_init(&box, 0, 1);
+    box.op.body_case = GABION__OP__BODY_OPEN_SESSION;
+    box.op.open_session = &body;
+    submit(0, &box.pointer, 1, &error);
+    return error;
+}
+
+START_TEST(a_client_has_only_so_many_sessions)
+{
+    start(1, 1, 600000);
+    for (unsigned i = 0; i < SESSIONS_OF_CLIENT_MAX; i++) {
+        ck_assert_int_eq(open_for(1), 0);
+    }
+    ck_assert_int_eq(open_for(1), EUSERS);
+    ck_assert_int_eq(open_for(2), 0);
+    ck_assert_int_eq(open_for(0), 0);
+}
+END_TEST
+
+START_TEST(a_session_has_only_so_many_locks_and_leases)
+{
+    struct op_box box;
+    char sql[256];
+    int error;
+
+    start(1, 1, 600000);
+    holder = mount_open(&world);
+    (void)snprintf(
+        sql, sizeof sql,
+        "WITH n(i) AS (SELECT 2 UNION ALL SELECT i + 1 FROM n WHERE i < %u)"
+        " INSERT INTO file_lock SELECT -i, 0, %llu, 1, 0, 0, 1, 1 FROM n",
+        SESSION_HOLDINGS_MAX, (unsigned long long)holder.session);
+    (void)query(&world, 1, 0, sql);
+    dir = holder.next_ino;
+    init_create(&box, &holder, 1, "last", true);
+    submit(0, &box.pointer, 1, &error);
+    ck_assert_int_eq(error, 0);
+    init_create(&box, &holder, 1, "more", true);
+    submit(0, &box.pointer, 1, &error);
+    ck_assert_int_eq(error, ENOLCK);
+    ck_assert_int_eq(create(&holder, dir, "file"), 0);
+    ck_assert_int_eq(give(&holder, &dir, 1), 0);
+    while ((error = take(&holder, dir)) == ENOLCK) {
+        pause_ms(100);
+    }
+    ck_assert_int_eq(error, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("lease");
@@ -615,6 +675,8 @@ int main(void)
         tcase, a_transaction_of_another_shard_waits_for_the_lease, 0, 2);
     tcase_add_test(tcase, ops_are_applied_in_their_order_whatever_they_need);
     tcase_add_test(tcase, sessions_that_fight_for_a_directory_all_get_on);
+    tcase_add_test(tcase, a_client_has_only_so_many_sessions);
+    tcase_add_test(tcase, a_session_has_only_so_many_locks_and_leases);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
