@@ -23,6 +23,9 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
     file->store = store;
     file->ino = ino;
     file->refs = 1;
+    file->since = MOMENT_NEVER;
+    file->active_since = MOMENT_NEVER;
+    file->removed_at = MOMENT_NEVER;
     file->log.env = &store->env;
     file->log.pool = store->config.meta->pool(store->config.meta, ino);
     file->log.failed = note_put_error;
@@ -131,14 +134,33 @@ void file_set_dirty_locked(struct file *file)
 {
     struct file_store *store = file->store;
 
+    if (file->active_since == MOMENT_NEVER) {
+        file->active_since = store->config.meta->now(store->config.meta);
+    }
     if (file->is_dirty) {
         return;
     }
     file->is_dirty = true;
     (void)pthread_mutex_lock(&store->lock);
     file->refs++;
+    file->since = file->active_since;
     link_dirty(file);
     (void)pthread_mutex_unlock(&store->lock);
+}
+
+void file_leave_locked(struct file *file)
+{
+    if (file->is_dirty && !file->is_left) {
+        file->is_left = true;
+        (void)__atomic_add_fetch(&file->store->n_left, 1, __ATOMIC_SEQ_CST);
+    }
+}
+
+void file_renew_since_locked(struct file *file)
+{
+    (void)pthread_mutex_lock(&file->store->lock);
+    file->since = file->active_since;
+    (void)pthread_mutex_unlock(&file->store->lock);
 }
 
 void file_restart_age_locked(struct file *file)
@@ -159,8 +181,14 @@ bool file_take_dirty_locked(struct file *file)
     if (!file->is_dirty) {
         return false;
     }
+    if (file->is_left) {
+        file->is_left = false;
+        (void)__atomic_sub_fetch(&store->n_left, 1, __ATOMIC_SEQ_CST);
+    }
     file->is_dirty = false;
+    file->active_since = MOMENT_NEVER;
     (void)pthread_mutex_lock(&store->lock);
+    file->since = MOMENT_NEVER;
     unlink_dirty(file);
     (void)pthread_mutex_unlock(&store->lock);
     return true;
@@ -281,6 +309,9 @@ bool file_hold(struct file *file, const struct file_set *set, bool is_alone)
     if (is_held) {
         pending_set(&file->active, set);
         file_set_dirty_locked(file);
+    }
+    if (is_held && file->is_closed) {
+        file_leave_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
     return is_held;

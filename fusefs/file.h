@@ -99,7 +99,7 @@ struct file_commit {
     size_t n_objects;
     const struct file_write *writes;
     size_t n_writes;
-    uint64_t moment; /* file_meta.now() before the bytes were taken */
+    uint64_t moment; /* changes of names up to this one go before it */
 };
 
 /* Whose extents become whose; both of one shard. */
@@ -118,11 +118,17 @@ struct file_meta {
      * Files of different pools share neither commits nor objects: a shard
      * counts by itself what refers to an object. */
     uint32_t (*pool)(const struct file_meta *meta, uint64_t ino);
-    /* How many of the first of these files, all of one pool, are best
-     * committed together: at least 1. */
-    size_t (*fit)(struct file_meta *meta, const uint64_t *inos, size_t n);
-    /* The last change of names that programs have made. */
+    /* The last change of names that programs have made: a moment, see
+     * file_order.c. Does not wait, nor do the next two. */
     uint64_t (*now)(struct file_meta *meta);
+    /* The latest moment that a commit at the inode's shard may have, if the
+     * changes from `first` on are to get there together with it. */
+    uint64_t (*reach)(struct file_meta *meta, uint64_t ino, uint64_t first);
+    /* The latest change of the inode, up to `last`, that is not at its shard
+     * yet; 0: there is none. */
+    uint64_t (*last_change)(struct file_meta *meta,
+                            uint64_t ino,
+                            uint64_t last);
     /* Extents that end after `offset`, a page of them. */
     int (*get_layout)(struct file_meta *meta,
                       uint64_t ino,
@@ -189,6 +195,9 @@ MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
  * pending; if there is none, nothing is done. */
 MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
 
+/* Whether file_close() has left something pending; false while commits fail. */
+bool file_store_has_closed(struct file_store *store);
+
 /* Whether bytes cannot be stored until nodes come back. */
 bool file_store_lacks_nodes(struct file_store *store);
 
@@ -196,7 +205,8 @@ bool file_store_lacks_nodes(struct file_store *store);
  * pending of these is then lost, which is told like other errors of commits. */
 void file_store_lose(struct file_store *store);
 
-/* The inode is gone, and nobody has it open: drop what is pending of it. */
+/* The inode is gone, and nobody has it open: drop what is pending of it, as
+ * soon as no crash can leave it with a name. */
 void file_store_discard(struct file_store *store, uint64_t ino);
 
 /* Memory in use now, and what the read cache has done. */

@@ -185,10 +185,10 @@ static int share_extents(struct file *source,
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
-    int rc = flush_first(source);
+    int rc = meta->settle(meta);
 
     if (rc == 0) {
-        rc = meta->settle(meta);
+        rc = flush_first(source);
     }
     if (rc != 0) {
         return rc;

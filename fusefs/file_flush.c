@@ -1,5 +1,4 @@
 /* Flushing as its callers know it: which files go together, whom to tell. */
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,11 @@
 static bool is_gone(int rc)
 {
     return rc == -ENOENT || rc == -ESTALE;
+}
+
+bool file_is_away(int rc)
+{
+    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
 }
 
 /* What programs are told: that the shard has given up objects before their
@@ -31,7 +35,7 @@ static int run(struct file_store *store,
     int rc = flush_batch_run(store, items, n, how);
 
     for (size_t i = 0; i < n; i++) {
-        if (items[i].is_taken) {
+        if (items[i].is_taken && !items[i].is_dropped) {
             __atomic_store_n(&store->is_in_trouble,
                              items[i].rc != 0 && !is_gone(items[i].rc),
                              __ATOMIC_RELAXED);
@@ -122,72 +126,95 @@ static bool is_too_much(const struct load *load)
            load->inline_size > BATCH_INLINE_MAX;
 }
 
-/* Choose files of one pool and policy for a batch and lock them: the first one
- * as long as it takes, the others only if they are free. None overtakes one
- * that is too much: a crash is to take what was written last. Returns how many,
- * with their places in `files`. */
-static size_t choose_alike(const struct file_meta *meta,
-                           struct file **files,
-                           size_t n,
-                           size_t ret_places[FLUSH_FILES_MAX])
+/* A batch in the making. */
+struct choice {
+    struct flush_item *items; /* borrowed */
+    size_t n_items;
+    struct load load;
+    uint64_t oldest; /* `since` of its files */
+    uint64_t limit;  /* files that are dirty since later stay out */
+};
+
+static void limit_choice(struct choice *choice, uint64_t limit)
 {
-    struct load load = { 0 };
-    uint32_t pool = 0;
-    size_t n_items = 0;
-
-    for (size_t i = 0; i < n && n_items < FLUSH_FILES_MAX; i++) {
-        struct file *file = files[i];
-        struct load sum;
-
-        if (file == NULL) {
-            continue;
-        }
-        if (n_items == 0) {
-            (void)pthread_mutex_lock(&file->flush_lock);
-            pool = meta->pool(meta, file->ino);
-        } else if (meta->pool(meta, file->ino) != pool ||
-                   pthread_mutex_trylock(&file->flush_lock) != 0) {
-            continue;
-        }
-        sum = add_load(file, &load);
-        if (n_items > 0 && sum.policy != load.policy) {
-            (void)pthread_mutex_unlock(&file->flush_lock);
-            continue;
-        }
-        if (n_items > 0 && is_too_much(&sum)) {
-            (void)pthread_mutex_unlock(&file->flush_lock);
-            break;
-        }
-        load = sum;
-        ret_places[n_items++] = i;
-    }
-    return n_items;
+    choice->limit = limit < choice->limit ? limit : choice->limit;
 }
 
-/* Choose and lock files for a batch. The chosen ones are NULL afterwards. */
+/* The file's flush_lock is held. */
+static void choose(struct file_meta *meta,
+                   struct choice *choice,
+                   struct file *file)
+{
+    uint64_t since = file_since(file);
+
+    if (since < choice->oldest) {
+        choice->oldest = since;
+        limit_choice(choice, meta->reach(meta, file->ino, since));
+    }
+    choice->load = add_load(file, &choice->load);
+    choice->items[choice->n_items++] = (struct flush_item){ .file = file };
+}
+
+/* Lock one more file of the batch's shard. Errors: -EAGAIN it is not free, or
+ * of another pool or policy; -E2BIG the batch ends before it */
+static int lock_next(struct file_meta *meta,
+                     const struct choice *choice,
+                     struct file *file)
+{
+    struct load sum = add_load(file, &choice->load);
+    uint64_t since = file_since(file);
+
+    if (since != MOMENT_NEVER && since > choice->limit) {
+        return -E2BIG;
+    }
+    if (meta->pool(meta, file->ino) !=
+            meta->pool(meta, choice->items[0].file->ino) ||
+        sum.policy != choice->load.policy) {
+        return -EAGAIN;
+    }
+    if (is_too_much(&sum)) {
+        return -E2BIG;
+    }
+    return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EAGAIN;
+}
+
+/* Choose files of one pool and policy for a batch and lock them: the first one
+ * as long as it takes, the others only if they are free. None overtakes an
+ * older one of its shard: a crash is to take what was written last. The chosen
+ * ones are NULL afterwards. */
 static size_t choose_batch(struct file_meta *meta,
                            struct file **files,
                            size_t n,
                            struct flush_item *ret_items)
 {
-    size_t places[FLUSH_FILES_MAX];
-    uint64_t inos[FLUSH_FILES_MAX];
-    size_t n_alike = choose_alike(meta, files, n, places);
-    size_t n_items;
+    struct choice choice = { .items = ret_items,
+                             .oldest = MOMENT_NEVER,
+                             .limit = MOMENT_NEVER };
+    uint32_t shard = 0;
 
-    for (size_t i = 0; i < n_alike; i++) {
-        inos[i] = files[places[i]]->ino;
+    for (size_t i = 0; i < n && choice.n_items < FLUSH_FILES_MAX; i++) {
+        struct file *file = files[i];
+        int rc = 0;
+
+        if (file == NULL || (choice.n_items > 0 && file_shard(file) != shard)) {
+            continue;
+        }
+        if (choice.n_items == 0) {
+            (void)pthread_mutex_lock(&file->flush_lock);
+            shard = file_shard(file);
+        } else {
+            rc = lock_next(meta, &choice, file);
+        }
+        if (rc == 0) {
+            choose(meta, &choice, file);
+            files[i] = NULL;
+        } else if (rc == -EAGAIN) {
+            limit_choice(&choice, file_since(file));
+        } else {
+            break;
+        }
     }
-    n_items = n_alike > 1 ? meta->fit(meta, inos, n_alike) : n_alike;
-    assert(n_items <= n_alike);
-    for (size_t i = n_items; i < n_alike; i++) {
-        (void)pthread_mutex_unlock(&files[places[i]]->flush_lock);
-    }
-    for (size_t i = 0; i < n_items; i++) {
-        ret_items[i] = (struct flush_item){ .file = files[places[i]] };
-        files[places[i]] = NULL;
-    }
-    return n_items;
+    return choice.n_items;
 }
 
 /* Drop what a flush of the items has taken and locked. */
@@ -234,7 +261,7 @@ int file_flush_many(struct file_store *store,
         int rc = flush_batch(store, items, n_items, how, note);
 
         release_batch(items, n_items);
-        if (rc == -ETIMEDOUT || rc == -EHOSTUNREACH) {
+        if (file_is_away(rc)) {
             pass_over_alike(meta, files, n, pool);
         }
         first_rc = first_rc != 0 ? first_rc : rc;
@@ -246,16 +273,26 @@ int file_flush_many(struct file_store *store,
 /* ------------------------------------------------------------ one file's own
  */
 
+/* With the shard's own errors. No lock is held. */
+static int flush_in_turn(struct file *file, enum flush_how how)
+{
+    int rc = file_store_commit_older(file);
+
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&file->flush_lock);
+        rc = flush_one(file, how);
+        (void)pthread_mutex_unlock(&file->flush_lock);
+    }
+    return rc;
+}
+
 /* Flush for a caller who is told of what went wrong, earlier things included.
  */
 static int flush_and_tell(struct file *file, enum flush_how how)
 {
+    int rc = to_tell(flush_in_turn(file, how));
     int told;
-    int rc;
 
-    (void)pthread_mutex_lock(&file->flush_lock);
-    rc = file_flush_held(file, how);
-    (void)pthread_mutex_unlock(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
     file->is_new = false;
     told = file->lost_error;
@@ -274,11 +311,8 @@ int file_flush(struct file *file)
 
 int file_show(struct file *file)
 {
-    int rc;
+    int rc = flush_in_turn(file, FLUSH_COMMIT);
 
-    (void)pthread_mutex_lock(&file->flush_lock);
-    rc = flush_one(file, FLUSH_COMMIT);
-    (void)pthread_mutex_unlock(&file->flush_lock);
     if (is_gone(rc)) {
         note_error(file, rc);
     }
@@ -294,6 +328,7 @@ int file_close(struct file *file)
     }
     (void)pthread_mutex_lock(&file->lock);
     file->is_closed = true;
+    file_leave_locked(file);
     rc = file_take_error_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     return rc;
@@ -302,15 +337,9 @@ int file_close(struct file *file)
 int file_settle(struct file *file)
 {
     struct file_set set;
-    int rc = 0;
 
     file_held(file, &set);
-    if (set.valid != 0) {
-        (void)pthread_mutex_lock(&file->flush_lock);
-        rc = file_flush_held(file, FLUSH_COMMIT);
-        (void)pthread_mutex_unlock(&file->flush_lock);
-    }
-    return rc;
+    return set.valid != 0 ? to_tell(flush_in_turn(file, FLUSH_COMMIT)) : 0;
 }
 
 int file_fsync(struct file *file)

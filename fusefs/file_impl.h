@@ -36,6 +36,9 @@
 #define EXTENTS_MANY     8192u
 #define EXTENTS_TOO_MANY 32768u
 
+/* Later than any moment: see file_order.c. */
+#define MOMENT_NEVER UINT64_MAX
+
 /* How far a flush goes. */
 enum flush_how {
     FLUSH_COMMIT, /* other mounts see the bytes */
@@ -51,6 +54,8 @@ struct file {
     struct file *dirty_next;   /* guarded by the store's lock */
     struct file *dirty_before; /* guarded by the store's lock */
     int64_t dirty_since_ms;    /* guarded by the store's lock; 0: flush soon */
+    uint64_t since; /* moment of the oldest that is pending, or MOMENT_NEVER;
+                       changed under the store's lock and the file's */
 
     pthread_mutex_t flush_lock; /* see the head of this file */
 
@@ -65,6 +70,8 @@ struct file {
     struct file_attr attr;    /* latest of the shard, when attr_known */
     uint64_t layout_version;  /* data version of layout */
     uint64_t inline_size;     /* bytes of it that are inline, or more */
+    uint64_t active_since;    /* `since` of active alone */
+    uint64_t removed_at;      /* see file_store_discard(); or MOMENT_NEVER */
     int64_t fold_after_ms;    /* not earlier, clock_mono_ms() */
     bool layout_valid;        /* layout is whole */
     bool layout_sure;    /* it was loaded once, and no change guessed since */
@@ -72,6 +79,7 @@ struct file {
     bool attr_known;     /* attr says something */
     bool is_new;         /* in the making: see file_hold() */
     bool is_closed;      /* by file_close() */
+    bool is_left;        /* dirty by it: counted in the store's n_left */
     bool is_flushing;    /* `flushing` may be non-empty */
     bool is_loading;     /* somebody fetches the layout */
     bool is_dirty;       /* in the store's list, which holds a reference */
@@ -99,6 +107,7 @@ struct file_store {
     uint64_t ahead_max;          /* bytes of read-ahead per stream */
     bool is_in_trouble;          /* atomic: bytes could not be committed when it
                                     was last tried */
+    size_t n_left;               /* atomic: files that are is_left */
     pthread_t writeback;         /* runs run_writeback() */
     pthread_mutex_t lock;        /* guards all below */
     pthread_cond_t wake;         /* writeback has something to do at once */
@@ -117,6 +126,13 @@ struct file_store {
  * where it stays, with a reference, until nothing is pending or being flushed.
  * The file's lock is held. */
 void file_set_dirty_locked(struct file *file);
+
+/* Nobody is going to flush the file, if it is dirty: see
+ * file_store_has_closed(). The file's lock is held. */
+void file_leave_locked(struct file *file);
+
+/* All that is pending is in `active`. The file's lock is held. */
+void file_renew_since_locked(struct file *file);
 
 /* Count the dirty file's age from now on. The file's lock is held. */
 void file_restart_age_locked(struct file *file);
@@ -170,15 +186,18 @@ void file_find_locked(const struct file *file,
 /* file_flush.c --------------------------------------------------------------
  */
 
-/* Flush the files, whose flush_locks are held by nobody in this thread. Files
- * flushed together share objects and commits, shard by shard. Returns the first
- * error; `note`: each file's error is noted for its next caller, else it is
- * only returned. */
+/* Flush the files, oldest first, whose flush_locks this thread does not hold.
+ * Files flushed together share objects and commits, shard by shard. Returns the
+ * first error; `note`: each file's error is noted for its next caller, else it
+ * is only returned. */
 MUST_CHECK int file_flush_many(struct file_store *store,
                                struct file **files,
                                size_t n,
                                enum flush_how how,
                                bool note);
+
+/* Whether a flush has failed as others at its shard would. */
+bool file_is_away(int rc);
 
 /* Flush one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
@@ -189,6 +208,25 @@ MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
 /* Whether a small synced write may be committed inline. */
 bool file_may_inline_locked(const struct file *file);
 
+/* file_order.c --------------------------------------------------------------
+ */
+
+uint32_t file_shard(const struct file *file);
+
+/* Its `since`; the file's lock is not held. */
+uint64_t file_since(struct file *file);
+
+/* Sort by `since`; equals keep their order. The store's lock is held. */
+void file_order_sort_locked(struct file **files, size_t n);
+
+struct flush_item;
+
+/* The moment for the commit of a batch, `n` > 0. `now`: as it was before the
+ * bytes were taken. */
+uint64_t file_order_moment(const struct flush_item *items,
+                           size_t n,
+                           uint64_t now);
+
 /* file_store.c --------------------------------------------------------------
  */
 
@@ -196,6 +234,11 @@ bool file_may_inline_locked(const struct file *file);
  * No lock is held. Errors: of the flush, when it freed nothing */
 MUST_CHECK int file_store_wait_memory(struct file_store *store,
                                       uint64_t changes);
+
+/* Due before the file is flushed by itself: commit what was written before the
+ * changes of names that go along with it. No lock is held. Errors: as
+ * file_is_away() knows them; others are told to the callers of their files */
+MUST_CHECK int file_store_commit_older(struct file *file);
 
 /* See file_set_policy(). */
 uint32_t file_policy(struct file *file);

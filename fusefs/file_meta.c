@@ -40,9 +40,14 @@ static uint32_t pool_of(const struct file_meta *base, uint64_t ino)
     return object_pool(meta_client_shard(meta->meta, ino), ino_realm(ino));
 }
 
-static size_t fit(struct file_meta *base, const uint64_t *inos, size_t n)
+static uint64_t reach(struct file_meta *base, uint64_t ino, uint64_t first)
 {
-    return session_fit(of(base)->session, inos, n);
+    return session_reach(of(base)->session, ino, first);
+}
+
+static uint64_t last_change(struct file_meta *base, uint64_t ino, uint64_t last)
+{
+    return session_last_about(of(base)->session, ino, last);
 }
 
 static uint64_t now(struct file_meta *base)
@@ -568,7 +573,8 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
                         struct key_ring *keys)
 {
     meta->base.pool = pool_of;
-    meta->base.fit = fit;
+    meta->base.reach = reach;
+    meta->base.last_change = last_change;
     meta->base.now = now;
     meta->base.get_layout = get_layout;
     meta->base.commit = commit;

@@ -32,25 +32,64 @@
 
 /* ---------------------------------------------------------------- writeback */
 
-/* Files dirty since `before_ms` or longer, at most `max`, longest first, each
- * with a reference. */
-static size_t collect_dirty(struct file_store *store,
-                            int64_t before_ms,
-                            struct file **ret_files,
-                            size_t max)
+/* Which dirty files are meant. */
+struct wanted {
+    uint32_t shard;    /* only of this one; UINT32_MAX: of any */
+    int64_t before_ms; /* those that are dirty since then or longer, */
+    size_t max;        /* but no more than so many; */
+    uint64_t before;   /* and all whose `since` is earlier than this moment */
+};
+
+/* `*n_due` counts those that are wanted for their age. */
+static bool is_wanted_locked(const struct file *file,
+                             const struct wanted *wanted,
+                             size_t *n_due)
 {
+    bool is_due =
+        *n_due < wanted->max && file->dirty_since_ms <= wanted->before_ms;
+
+    if (wanted->shard != UINT32_MAX && file_shard(file) != wanted->shard) {
+        return false;
+    }
+    *n_due += is_due;
+    return is_due || file->since < wanted->before;
+}
+
+/* These files and all that are older than one of them, oldest first, each with
+ * a reference. The caller frees the array. Errors: -ENOMEM */
+static int collect(struct file_store *store,
+                   struct wanted wanted,
+                   struct file ***ret_files,
+                   size_t *ret_n)
+{
+    struct file **files;
+    size_t n_due = 0;
     size_t n = 0;
 
     (void)pthread_mutex_lock(&store->lock);
-    for (struct file *file = store->dirty_first; file != NULL && n < max;
+    for (struct file *file = store->dirty_first; file != NULL;
          file = file->dirty_next) {
-        if (file->dirty_since_ms <= before_ms) {
+        if (is_wanted_locked(file, &wanted, &n_due) &&
+            file->since > wanted.before) {
+            wanted.before = file->since;
+        }
+        n++;
+    }
+    files = calloc(n + 1, sizeof(struct file *));
+    n_due = 0;
+    n = 0;
+    for (struct file *file = store->dirty_first; files != NULL && file != NULL;
+         file = file->dirty_next) {
+        if (is_wanted_locked(file, &wanted, &n_due)) {
             file->refs++;
-            ret_files[n++] = file;
+            files[n++] = file;
         }
     }
+    file_order_sort_locked(files, n);
     (void)pthread_mutex_unlock(&store->lock);
-    return n;
+    *ret_files = files;
+    *ret_n = n;
+    return files != NULL ? 0 : -ENOMEM;
 }
 
 /* Flush and release the files; errors are noted for their next callers. */
@@ -73,6 +112,48 @@ static int flush_collected(struct file_store *store,
     }
     free(left);
     return rc;
+}
+
+/* Commit a batch of the files that are dirty since `before_ms` or longer, and
+ * what is older. `*ret_n`: how many that were. */
+static int commit_oldest(struct file_store *store,
+                         int64_t before_ms,
+                         size_t *ret_n)
+{
+    const struct wanted wanted = { .shard = UINT32_MAX,
+                                   .before_ms = before_ms,
+                                   .max = FLUSH_FILES_MAX };
+    struct file **files;
+    int rc = collect(store, wanted, &files, ret_n);
+
+    if (rc == 0) {
+        rc = flush_collected(store, files, *ret_n, FLUSH_COMMIT);
+        free(files);
+    }
+    return rc;
+}
+
+int file_store_commit_older(struct file *file)
+{
+    struct file_store *store = file->store;
+    struct file_meta *meta = store->config.meta;
+    struct wanted wanted = { .shard = file_shard(file) };
+    struct file **files;
+    size_t n;
+    int rc;
+
+    if (file_since(file) != MOMENT_NEVER) {
+        wanted.before = meta->last_change(meta, file->ino, MOMENT_NEVER);
+    }
+    if (wanted.before == 0 || file_store_lacks_nodes(store)) {
+        return 0;
+    }
+    rc = collect(store, wanted, &files, &n);
+    if (rc == 0) {
+        rc = flush_collected(store, files, n, FLUSH_COMMIT);
+        free(files);
+    }
+    return file_is_away(rc) ? rc : 0;
 }
 
 static void log_trouble(struct log_limit *limit, const char *what, int rc)
@@ -108,16 +189,13 @@ static void *run_writeback(void *argument)
     struct log_limit sync_limit = { 0 };
 
     while (wait_tick(store)) {
-        struct file *files[FLUSH_FILES_MAX];
         int64_t now_ms = clock_mono_ms();
         size_t n;
         int rc;
 
         do {
-            n = collect_dirty(store, now_ms - store->config.writeback_ms, files,
-                              FLUSH_FILES_MAX);
-            rc = flush_collected(store, files, n, FLUSH_COMMIT);
-        } while (rc == 0 && n == FLUSH_FILES_MAX);
+            rc = commit_oldest(store, now_ms - store->config.writeback_ms, &n);
+        } while (rc == 0 && n >= FLUSH_FILES_MAX);
         if (rc != 0) {
             log_trouble(&flush_limit, "cannot write back", rc);
         }
@@ -144,7 +222,6 @@ void file_store_hurry(struct file_store *store, struct file *file)
 
 int file_store_wait_memory(struct file_store *store, uint64_t changes)
 {
-    struct file *files[FLUSH_FILES_MAX];
     uint64_t before = write_memory_used(store->memory);
     size_t n;
     int rc;
@@ -152,8 +229,7 @@ int file_store_wait_memory(struct file_store *store, uint64_t changes)
     if (write_memory_wait(store->memory, changes)) {
         return 0;
     }
-    n = collect_dirty(store, INT64_MAX, files, FLUSH_FILES_MAX);
-    rc = flush_collected(store, files, n, FLUSH_COMMIT);
+    rc = commit_oldest(store, INT64_MAX, &n);
     write_memory_made_room(store->memory);
     if (n == 0) {
         write_memory_wait_release(store->memory, RELEASE_WAIT_MS);
@@ -325,41 +401,15 @@ void file_store_get_stats(struct file_store *store,
 
 /* ------------------------------------------------------------------- syncfs */
 
-static bool is_of(const struct file *file, uint32_t shard)
-{
-    const struct file_meta *meta = file->store->config.meta;
-
-    return shard == UINT32_MAX ||
-           object_pool_shard(meta->pool(meta, file->ino)) == shard;
-}
-
-/* All dirty files of the shard, UINT32_MAX: of any, each with a reference. */
+/* As collect(), all of the shard, UINT32_MAX: of any. */
 static int collect_all(struct file_store *store,
                        uint32_t shard,
                        struct file ***ret_files,
                        size_t *ret_n)
 {
-    struct file **files;
-    size_t n = 0;
+    const struct wanted wanted = { .shard = shard, .before = MOMENT_NEVER };
 
-    (void)pthread_mutex_lock(&store->lock);
-    for (struct file *file = store->dirty_first; file != NULL;
-         file = file->dirty_next) {
-        n++;
-    }
-    files = calloc(n + 1, sizeof(struct file *));
-    n = 0;
-    for (struct file *file = store->dirty_first; files != NULL && file != NULL;
-         file = file->dirty_next) {
-        if (is_of(file, shard)) {
-            file->refs++;
-            files[n++] = file;
-        }
-    }
-    (void)pthread_mutex_unlock(&store->lock);
-    *ret_files = files;
-    *ret_n = n;
-    return files != NULL ? 0 : -ENOMEM;
+    return collect(store, wanted, ret_files, ret_n);
 }
 
 static uint64_t count_pending(struct file_store *store)
@@ -444,20 +494,22 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
     return rc;
 }
 
+bool file_store_has_closed(struct file_store *store)
+{
+    return __atomic_load_n(&store->n_left, __ATOMIC_SEQ_CST) > 0 &&
+           !__atomic_load_n(&store->is_in_trouble, __ATOMIC_RELAXED);
+}
+
 bool file_store_lacks_nodes(struct file_store *store)
 {
     return objio_lacks_nodes(store->config.objio);
 }
 
-void file_store_discard(struct file_store *store, uint64_t ino)
+static void drop_pending(struct file *file)
 {
     struct pending dropped;
-    struct file *file;
     bool was_dirty;
 
-    if (file_get(store, ino, &file) != 0) {
-        return; /* its shard refuses the bytes */
-    }
     (void)pthread_mutex_lock(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
     stripe_log_seal(&file->log);
@@ -474,6 +526,24 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     (void)pthread_mutex_unlock(&file->flush_lock);
     if (was_dirty) {
         file_put(file);
+    }
+}
+
+void file_store_discard(struct file_store *store, uint64_t ino)
+{
+    uint64_t now = store->config.meta->now(store->config.meta);
+    struct file *file = file_find(store, ino);
+    bool is_next; /* the removal is the first change after the bytes */
+
+    if (file == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    file->removed_at = now;
+    is_next = file->is_dirty && file->since + 1 >= now;
+    (void)pthread_mutex_unlock(&file->lock);
+    if (is_next) {
+        drop_pending(file);
     }
     file_put(file);
 }

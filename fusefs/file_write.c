@@ -250,7 +250,7 @@ static void limit_extents(struct file *file, size_t n)
         return;
     }
     file_store_hurry(file->store, file);
-    if (n >= EXTENTS_TOO_MANY) {
+    if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file) == 0) {
         int rc = file_flush_many(file->store, &file, 1, FLUSH_COMMIT, true);
 
         (void)rc; /* noted, and told by the next call */

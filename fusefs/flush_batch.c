@@ -123,14 +123,11 @@ static const uint8_t *choose_inline_locked(struct file *file)
     return file_may_inline_locked(file) ? data : NULL;
 }
 
-/* Move the file's pending bytes to `flushing` and look at them. */
+/* Move the file's pending bytes to `flushing`. */
 static void take(struct flush *flush, size_t index)
 {
     struct flush_item *item = &flush->items[index];
     struct file *file = item->file;
-    const struct pending *pending = &file->flushing;
-    struct map_extent extent;
-    uint64_t offset = 0;
 
     (void)pthread_mutex_lock(&file->lock);
     item->is_taken = !pending_is_empty(&file->active);
@@ -138,6 +135,7 @@ static void take(struct flush *flush, size_t index)
         stripe_log_seal(&file->log);
         file->flushing = file->active;
         memset(&file->active, 0, sizeof file->active);
+        file->active_since = MOMENT_NEVER;
         file->is_flushing = true;
         file->is_new = false;
         file_restart_age_locked(file);
@@ -146,14 +144,41 @@ static void take(struct flush *flush, size_t index)
             flush->how == FLUSH_INLINE ? choose_inline_locked(file) : NULL;
     }
     (void)pthread_mutex_unlock(&file->lock);
+}
+
+/* Whether nobody can miss the file's bytes: its removal goes ahead of the
+ * commit; or they are not worth waiting for nodes. */
+static bool may_drop(const struct flush *flush, struct file *file)
+{
+    uint64_t removed_at;
+
+    (void)pthread_mutex_lock(&file->lock);
+    removed_at = file->removed_at;
+    (void)pthread_mutex_unlock(&file->lock);
+    return removed_at != MOMENT_NEVER &&
+           (removed_at <= flush->moment ||
+            __atomic_load_n(&flush->store->is_in_trouble, __ATOMIC_RELAXED) ||
+            file_store_lacks_nodes(flush->store));
+}
+
+/* Find the objects of what has been taken. */
+static void list_objects(struct flush *flush, size_t index)
+{
+    struct flush_item *item = &flush->items[index];
+    const struct pending *pending = &item->file->flushing;
+    struct map_extent extent;
+    uint64_t offset = 0;
+
     if (!item->is_taken || item->inline_data != NULL) {
         return;
     }
+    item->is_dropped = may_drop(flush, item->file);
     /* Only the holder of flush_lock changes `flushing`. */
     for (size_t i = 0; i < pending->n_objects && item->rc == 0; i++) {
         item->rc = add_object(flush, pending->objects[i], index);
     }
-    while (item->rc == 0 && extent_map_find(&pending->map, offset, &extent)) {
+    while (item->rc == 0 && !item->is_dropped &&
+           extent_map_find(&pending->map, offset, &extent)) {
         object_of(flush, extent.source)->is_live = true;
         offset = map_extent_end(&extent);
     }
@@ -412,6 +437,9 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     bool grows;
 
     item->first_extent = flush->n_extents;
+    if (item->is_dropped) {
+        return true; /* an empty write, which takes the removal along */
+    }
     fail_item(item, emit_pending(flush, item));
     if (item->rc != 0) {
         flush->n_extents = item->first_extent;
@@ -497,7 +525,7 @@ static int call_commit(struct flush *flush,
         writes[i].ino = committing[i]->file->ino;
         writes[i].extents = flush->extents + committing[i]->first_extent;
         writes[i].n_extents = committing[i]->n_extents;
-        writes[i].end = pending->end;
+        writes[i].end = committing[i]->is_dropped ? 0 : pending->end;
         writes[i].mtime_ns = pending->mtime_ns;
         writes[i].set = pending->set;
         writes[i].basis = basis_of(committing[i]->file);
@@ -580,6 +608,7 @@ static void settle(struct flush *flush, struct flush_item *item)
         if (pending_merge_older(&file->active, &file->flushing) != 0) {
             file->lost_error = -ENOMEM;
         }
+        file->active_since = file->since;
         file_restart_age_locked(file);
     } else if (item->is_taken && item->rc == 0) {
         /* What could not be stored before is stored now. */
@@ -589,6 +618,8 @@ static void settle(struct flush *flush, struct flush_item *item)
     file->is_flushing = false;
     if (pending_is_empty(&file->active)) {
         item->is_clean = file_take_dirty_locked(file);
+    } else {
+        file_renew_since_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
 }
@@ -611,11 +642,17 @@ int flush_batch_run(struct file_store *store,
         .store = store, .how = how, .items = items, .n_items = n
     };
     struct flush *flush = &batch;
+    uint64_t now = store->config.meta->now(store->config.meta);
+    bool is_any_taken = false;
     int sync_rc = 0;
 
-    flush->moment = store->config.meta->now(store->config.meta);
     for (size_t i = 0; i < flush->n_items; i++) {
         take(flush, i);
+        is_any_taken = is_any_taken || items[i].is_taken;
+    }
+    flush->moment = is_any_taken ? file_order_moment(items, n, now) : 0;
+    for (size_t i = 0; i < flush->n_items; i++) {
+        list_objects(flush, i);
     }
     if (flush->n_items > 1) {
         pack_objects(flush);

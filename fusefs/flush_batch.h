@@ -1,4 +1,4 @@
-/* One flush of one or several files together: only file_flush.c uses it.
+/* One flush of one or several files together: only file_flush.c runs it.
  *
  * A batch goes through the same steps together: take the pending generation of
  * each file, pack those that have written little into one shared object, store,
@@ -21,6 +21,7 @@ struct flush_item {
                             puts a reference of the file, once flush_lock is
                             released */
     bool is_taken;       /* the batch's own */
+    bool is_dropped;     /* the batch's own */
     size_t first_extent; /* the batch's own */
     size_t n_extents;    /* the batch's own */
     const uint8_t *inline_data; /* the batch's own */

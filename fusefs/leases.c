@@ -42,11 +42,16 @@ static int settle_all(struct leases *leases)
     return rc;
 }
 
+/* Names, or bytes that close(2) would have committed without a lease. */
+static bool keeps_any(struct leases *leases)
+{
+    return leases != NULL && (session_n_deferred(leases->config.session) > 0 ||
+                              file_store_has_closed(leases->config.files));
+}
+
 int leases_settle(struct leases *leases)
 {
-    return leases != NULL && session_n_deferred(leases->config.session) > 0
-               ? settle_all(leases)
-               : 0;
+    return keeps_any(leases) ? settle_all(leases) : 0;
 }
 
 uint64_t leases_losses_told(struct leases *leases)
@@ -63,9 +68,7 @@ uint64_t leases_losses_told(struct leases *leases)
 
 int leases_sync(struct leases *leases, uint64_t *told)
 {
-    int rc = leases != NULL && session_n_deferred(leases->config.session) > 0
-                 ? leases_show(leases, UINT32_MAX)
-                 : 0;
+    int rc = keeps_any(leases) ? leases_show(leases, UINT32_MAX) : 0;
     uint64_t n_lost;
 
     if (rc != 0 || leases == NULL) {

@@ -149,13 +149,27 @@ static bool hold(struct client *client,
     return is_held;
 }
 
+/* Pending bytes may be committed ahead of whatever was deferred after the first
+ * of them. A write that follows new attributes must not: it sets times. */
+static int commit_pending(struct inode *inode)
+{
+    struct file *file = inode_file_pin(inode);
+    int rc = 0;
+
+    if (file != NULL) {
+        rc = file_show(file);
+        inode_file_unpin(inode);
+    }
+    return rc;
+}
+
 /* Here if the inode is this mount's own, else in its shard. */
 static int change_plain(struct client *client,
                         struct inode *inode,
                         Gabion__Op *op,
                         struct ops_attr *ret_attr)
 {
-    int rc = inode_is_own(inode) ? ops_settle(inode) : -EREMOTE;
+    int rc = inode_is_own(inode) ? commit_pending(inode) : -EREMOTE;
 
     if (rc == 0) {
         rc = leases_set_attr(client->leases, op->set_attr, op->now_ns,

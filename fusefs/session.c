@@ -463,13 +463,23 @@ int session_replace_if_lost(struct session *session,
     return rc == -EEXIST ? -EIO : rc;
 }
 
+/* Who changes names, attributes or extents has settled before, and may hold a
+ * lock that settling needs. These ops come unprepared. */
+static bool is_unsettled(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_LOCK_FILE ||
+           op->body_case == GABION__OP__BODY_TAKE_LEASE ||
+           op->body_case == GABION__OP__BODY_GIVE_LEASES ||
+           op->body_case == GABION__OP__BODY_NOTE_READS;
+}
+
 int session_submit(struct session *session,
                    uint64_t ino,
                    Gabion__Op *op,
                    struct session_result *ret_result)
 {
     int64_t deadline_ms = meta_client_give_up_ms(session->meta);
-    int rc = session_flush_inode(session, ino, deadline_ms);
+    int rc = session_flush_inode(session, ino, is_unsettled(op), deadline_ms);
 
     memset(ret_result, 0, sizeof *ret_result);
     return rc != 0 ? rc

@@ -41,8 +41,8 @@ struct session_config {
     void (*arrived)(void *context, const uint64_t *inos, size_t n);
     /* Bring to the shard of the inode, 0: to all, what has been deferred, and
      * the bytes that belong to it. Called before a shard is asked for an inode
-     * that some of it concerns, and by session_settle(). NULL if nothing is
-     * deferred. */
+     * that some of it concerns, or gets an op about its locks, lease or atime;
+     * and by session_settle(). NULL if nothing is deferred. */
     int (*settle)(void *context, uint64_t ino);
     /* Until then (clock_boot_ms()) no shard takes the session for dead. Told
      * with each heartbeat. May be NULL. */
@@ -110,13 +110,9 @@ MUST_CHECK int session_submit(struct session *session,
                               struct session_result *ret_result);
 void session_result_clear(struct session_result *result);
 
-/* As session_submit(), for a CommitWrites, of files of one shard: of the ops
- * that have been deferred there only those go before it that the files need, in
- * the same message, so that names do not appear without their bytes. `last`:
- * session_last_deferred() as of when the bytes were taken. What is younger
- * comes later: before it there may be names of files whose bytes are not among
- * these.
- */
+/* As session_submit(), for a CommitWrites, of files of one shard. What has been
+ * deferred there up to `last` (session_last_deferred()) goes before it, the end
+ * of that in the same message: see session_reach(). */
 MUST_CHECK int session_submit_writes(struct session *session,
                                      Gabion__Op *op,
                                      uint64_t last,
@@ -125,10 +121,15 @@ MUST_CHECK int session_submit_writes(struct session *session,
 /* Inodes that a deferred op may concern. */
 #define SESSION_CONCERNS_MAX 4u
 
-/* How many of the first of these files, all of one shard, can be committed
- * together with all that has been deferred about them, in one message; but at
- * least one. */
-size_t session_fit(struct session *session, const uint64_t *inos, size_t n);
+/* The greatest `last` with which session_submit_writes() to the shard of the
+ * inode sends all from the deferred op `first` on in one message. */
+uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first);
+
+/* The latest op up to `last` that concerns the inode and is still deferred; 0:
+ * there is none. */
+uint64_t session_last_about(struct session *session,
+                            uint64_t ino,
+                            uint64_t last);
 
 /* Submit the op later, by session_flush(), in the order of the calls. The op is
  * copied, its time is now; it must not concern other shards. `inos`: the inodes
@@ -165,7 +166,7 @@ uint64_t session_n_lost(struct session *session);
  * others. */
 bool session_defers(struct session *session, uint64_t ino);
 
-/* Call session_config.settle, for all, if anything has been deferred. */
+/* Call session_config.settle, for all. */
 MUST_CHECK int session_settle(struct session *session);
 
 /* The latest op that has been deferred, for session_flush(). */

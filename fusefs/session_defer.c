@@ -18,7 +18,6 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "fusefs/inode_set.h"
 #include "fusefs/session_impl.h"
 
 /* Bytes of ops after which no more are added to a message. */
@@ -390,9 +389,7 @@ static int send_first(struct session *session,
 
 int session_settle(struct session *session)
 {
-    return session_n_deferred(session) > 0
-               ? session->settle(session->context, 0)
-               : 0;
+    return session->settle != NULL ? session->settle(session->context, 0) : 0;
 }
 
 static int flush_shard(struct session *session,
@@ -453,34 +450,20 @@ void session_flush_reachable(struct session *session, uint64_t last)
 
 int session_flush_inode(struct session *session,
                         uint64_t ino,
+                        bool with_bytes,
                         int64_t deadline_ms)
 {
     uint32_t index = meta_client_shard(session->meta, ino);
-    uint64_t last = 0;
+    uint64_t last = session_last_about(session, ino, UINT64_MAX);
+    int rc = 0;
 
-    if (session_defers(session, ino)) {
-        (void)pthread_mutex_lock(&session->lock);
-        last = session_queue_last_locked(&session->shards[index], ino);
-        (void)pthread_mutex_unlock(&session->lock);
+    if (last == 0) {
+        return 0;
     }
-    return last != 0 ? flush_shard(session, index, last, deadline_ms) : 0;
-}
-
-/* The inodes whose bytes the op has. Errors: -ENOMEM */
-static int list_files(const Gabion__CommitWrites *writes,
-                      struct inode_set *ret_files)
-{
-    uint64_t *inos = calloc(writes->n_file + 1, sizeof *inos);
-    int rc = -ENOMEM;
-
-    for (size_t i = 0; inos != NULL && i < writes->n_file; i++) {
-        inos[i] = writes->file[i]->ino;
+    if (with_bytes && session->settle != NULL) {
+        rc = session->settle(session->context, ino);
     }
-    if (inos != NULL) {
-        rc = inode_set_init(ret_files, inos, writes->n_file);
-    }
-    free(inos);
-    return rc;
+    return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
 }
 
 int session_submit_queued(struct session *session,
@@ -492,21 +475,15 @@ int session_submit_queued(struct session *session,
     struct session_shard *shard = &session->shards[index];
     int64_t deadline_ms = meta_client_give_up_ms(session->meta);
     struct deferred waiting = { .op = op, .result = ret_result };
-    struct inode_set files;
     size_t place = 0;
-    int rc = list_files(op->commit_writes, &files);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
     (void)pthread_mutex_lock(&session->lock);
     rc = begin_sending_locked(session, shard, deadline_ms);
     if (rc == 0) {
-        place =
-            session_queue_put_locked(session, shard, &files, last, &waiting);
+        place = session_queue_put_locked(session, shard, last, &waiting);
     }
     (void)pthread_mutex_unlock(&session->lock);
-    inode_set_close(&files);
     if (rc != 0) {
         return rc;
     }

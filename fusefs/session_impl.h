@@ -166,8 +166,6 @@ MUST_CHECK int session_replace_if_lost(struct session *session,
 /* session_queue.c -----------------------------------------------------------
  */
 
-struct inode_set;
-
 void session_deferred_free(struct deferred *deferred);
 
 /* Take the first op out of the queue. */
@@ -178,17 +176,10 @@ void session_queue_take_locked(struct session *session,
 size_t session_queue_count_locked(const struct session_shard *shard,
                                   uint64_t last);
 
-/* The last op of the queue that concerns the inode; 0: there is none. */
-uint64_t session_queue_last_locked(const struct session_shard *shard,
-                                   uint64_t ino);
-
-/* Put the op in the queue, behind the last one up to `last` that concerns any
- * of its files, and behind what has been sent before. Returns its place,
- * from 1.
- */
+/* Put the op in the queue, behind those up to `last` and what has been sent
+ * before. Returns its place, from 1. */
 size_t session_queue_put_locked(struct session *session,
                                 struct session_shard *shard,
-                                const struct inode_set *files,
                                 uint64_t last,
                                 struct deferred *op);
 
@@ -206,9 +197,11 @@ void session_drop_deferred(struct session *session);
  */
 
 /* As session_flush(), up to the last op that concerns the inode, until
- * `deadline_ms`, as meta_client_submit(). */
+ * `deadline_ms`, as meta_client_submit(). `with_bytes`: after
+ * session_config.settle, if there is such an op. */
 MUST_CHECK int session_flush_inode(struct session *session,
                                    uint64_t ino,
+                                   bool with_bytes,
                                    int64_t deadline_ms);
 
 /* As session_submit_writes(), when ops are deferred. */

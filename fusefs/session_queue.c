@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "fusefs/inode_set.h"
 #include "fusefs/session_impl.h"
 
 /* Ops that may wait at one shard, at most. */
@@ -247,89 +246,73 @@ size_t session_queue_count_locked(const struct session_shard *shard,
     return n;
 }
 
-/* The first of the `n` inodes that the op concerns; `n`: none. */
-static size_t first_concerned(const struct deferred *deferred,
-                              const uint64_t *inos,
-                              size_t n)
+static bool concerns(const struct deferred *deferred, uint64_t ino)
 {
-    for (size_t i = 0; i < n; i++) {
-        for (size_t j = 0; j < SESSION_CONCERNS_MAX; j++) {
-            if (deferred->inos[j] == inos[i]) {
-                return i;
-            }
-        }
-    }
-    return n;
-}
-
-uint64_t session_queue_last_locked(const struct session_shard *shard,
-                                   uint64_t ino)
-{
-    const struct deferred *next = shard->first_deferred;
-    uint64_t last = 0;
-
-    for (; next != NULL; next = next->next) {
-        if (first_concerned(next, &ino, 1) == 0) {
-            last = next->order;
-        }
-    }
-    return last;
-}
-
-static bool concerns_any(const struct deferred *deferred,
-                         const struct inode_set *set)
-{
-    bool concerns = false;
-
     for (size_t i = 0; i < SESSION_CONCERNS_MAX; i++) {
-        concerns = concerns || (deferred->inos[i] != 0 &&
-                                inode_set_has(set, deferred->inos[i]));
+        if (deferred->inos[i] == ino) {
+            return true;
+        }
     }
-    return concerns;
+    return false;
+}
+
+uint64_t session_last_about(struct session *session,
+                            uint64_t ino,
+                            uint64_t last)
+{
+    uint32_t index = meta_client_shard(session->meta, ino);
+    const struct deferred *next = NULL;
+    uint64_t found = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (*concern_of(session, ino) != 0) {
+        next = session->shards[index].first_deferred;
+    }
+    for (; next != NULL && next->order <= last; next = next->next) {
+        found = concerns(next, ino) ? next->order : found;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return found;
 }
 
 size_t session_queue_put_locked(struct session *session,
                                 struct session_shard *shard,
-                                const struct inode_set *files,
                                 uint64_t last,
                                 struct deferred *op)
 {
+    struct deferred *next = shard->first_deferred;
     struct deferred *before = NULL;
-    size_t place = 0;
-    size_t i = 0;
-
-    for (struct deferred *d = shard->first_deferred; d != NULL; d = d->next) {
-        i++;
-        if (d->op->sequence != 0 ||
-            (d->order <= last && concerns_any(d, files))) {
-            before = d;
-            place = i;
-        }
-    }
-    insert_locked(session, shard, before, op);
-    return place + 1;
-}
-
-size_t session_fit(struct session *session, const uint64_t *inos, size_t n)
-{
-    uint32_t index = meta_client_shard(session->meta, inos[0]);
-    const struct deferred *next;
-    struct inode_set set;
     size_t place = 1;
 
-    if (inode_set_init(&set, inos, n) != 0) {
-        return 1;
+    while (next != NULL && (next->op->sequence != 0 || next->order <= last)) {
+        before = next;
+        next = next->next;
+        place++;
     }
+    insert_locked(session, shard, before, op);
+    return place;
+}
+
+uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first)
+{
+    uint32_t index = meta_client_shard(session->meta, ino);
+    const struct deferred *next;
+    uint64_t reach;
+    size_t n = 0;
+
     (void)pthread_mutex_lock(&session->lock);
-    for (next = session->shards[index].first_deferred; next != NULL && n > 1;
-         next = next->next) {
-        if (place++ >= SESSION_MESSAGE_OPS && concerns_any(next, &set)) {
-            n = first_concerned(next, inos, n);
-        }
+    next = session->shards[index].first_deferred;
+    for (; next != NULL && next->order < first; next = next->next) {
+        n++;
     }
+    /* A few older ones are not worth a message of their own. */
+    n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
+    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1; next = next->next) {
+        n++;
+    }
+    reach = next != NULL ? next->order - 1 : session->last_order;
     (void)pthread_mutex_unlock(&session->lock);
-    inode_set_close(&set);
-    return n > 0 ? n : 1;
+    return reach;
 }
 
 void session_queue_withdraw_locked(struct session_shard *shard,

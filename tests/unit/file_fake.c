@@ -62,7 +62,7 @@ struct file_fake {
     bool failure_applied;
     int clone_error;
     bool reaping;
-    size_t fit_max; /* files in a commit; 0: no matter */
+    uint64_t now; /* atomic: changes of names so far */
     size_t page;
     struct file_fake_counts counts; /* but for those of the nodes */
 };
@@ -321,21 +321,23 @@ static uint32_t shard_of(const struct file_meta *meta, uint64_t ino)
     return n_shards > 0 ? (uint32_t)(ino % n_shards) : 0;
 }
 
-static size_t fit(struct file_meta *meta, const uint64_t *inos, size_t n)
-{
-    struct file_fake *fake = ((struct fake_mount *)meta)->fake;
-    size_t max;
-
-    (void)inos;
-    (void)pthread_mutex_lock(&fake->meta_lock);
-    max = fake->fit_max;
-    (void)pthread_mutex_unlock(&fake->meta_lock);
-    return max != 0 && max < n ? max : n;
-}
-
 static uint64_t now(struct file_meta *meta)
 {
+    return __atomic_load_n(&fake_of(meta)->now, __ATOMIC_SEQ_CST);
+}
+
+static uint64_t reach(struct file_meta *meta, uint64_t ino, uint64_t first)
+{
     (void)meta;
+    (void)ino;
+    return first + FAKE_MESSAGE_NAMES - 1;
+}
+
+static uint64_t last_change(struct file_meta *meta, uint64_t ino, uint64_t last)
+{
+    (void)meta;
+    (void)ino;
+    (void)last;
     return 0;
 }
 
@@ -594,7 +596,8 @@ static struct file_store *open_mount(struct file_fake *fake, unsigned index)
     mount->fake = fake;
     mount->session = index + 1;
     mount->meta.pool = shard_of;
-    mount->meta.fit = fit;
+    mount->meta.reach = reach;
+    mount->meta.last_change = last_change;
     mount->meta.now = now;
     mount->meta.get_layout = get_layout;
     mount->meta.commit = commit;
@@ -712,11 +715,9 @@ void file_fake_set_reaping(struct file_fake *fake, bool reaping)
     (void)pthread_mutex_unlock(&fake->meta_lock);
 }
 
-void file_fake_set_fit(struct file_fake *fake, size_t max)
+void file_fake_change_name(struct file_fake *fake)
 {
-    (void)pthread_mutex_lock(&fake->meta_lock);
-    fake->fit_max = max;
-    (void)pthread_mutex_unlock(&fake->meta_lock);
+    (void)__atomic_add_fetch(&fake->now, 1, __ATOMIC_SEQ_CST);
 }
 
 void file_fake_unlink(struct file_fake *fake, uint64_t ino)

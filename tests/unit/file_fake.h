@@ -56,8 +56,9 @@ void file_fake_set_clone_error(struct file_fake *fake, int rc);
 /* Delete blocks of an object as soon as no extent refers to it. */
 void file_fake_set_reaping(struct file_fake *fake, bool reaping);
 
-/* No more files fit into a commit. */
-void file_fake_set_fit(struct file_fake *fake, size_t max);
+/* A change of names is deferred; so many fit into the message of a commit. */
+#define FAKE_MESSAGE_NAMES 3u
+void file_fake_change_name(struct file_fake *fake);
 
 /* The inode is gone from the shard. */
 void file_fake_unlink(struct file_fake *fake, uint64_t ino);

@@ -81,6 +81,7 @@ unit_tests = {
   'metadata': ['metadata_mounts.c', 'metadata_world.c', 'cut_links.c'],
   'metadata_faults': ['metadata_mounts.c', 'metadata_world.c', 'cut_links.c'],
   'metrics': [],
+  'mount_order': ['file_nodes.c', 'mount_sim.c', 'calls_sim.c', 'shards_sim.c', 'shares_sim.c', 'thread_sim.c'],
   'mount_sim': ['file_nodes.c', 'mount_sim.c', 'calls_sim.c', 'shards_sim.c', 'shares_sim.c', 'thread_sim.c'],
   'mountpoint': [],
   'node': [],
@@ -145,7 +146,7 @@ wrapped = {
                  'session_is_current', 'meta_client_is_interrupted',
                  'meta_client_find_lock', 'leases_take_locks', 'leases_give_locks'],
   'leader_balance': ['fstatvfs64'],
-  'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_lacks_nodes', 'meta_client_read_dir'],
+  'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed', 'file_store_lacks_nodes', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
     'cluster_client_new', 'map_watch_new', 'meta_call_run', 'meta_call_scatter', 'rpc_client_free',
@@ -153,6 +154,7 @@ wrapped = {
   'shard_sim': ['apply_entry', 'meta_db_checkpoint', 'meta_db_sync', 'raft_group_snapshot'],
   'tree_copy': ['fchownat'],
 }
+wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 
 # What several tests share is compiled once.
 shared_objects = {}

@@ -26,6 +26,7 @@ struct mount_sim {
     pthread_mutex_t renaming; /* between directories: one at a time */
     pthread_mutex_t locks[LOCKS];
     fuse_ino_t held[HELD]; /* each looked up once */
+    fuse_ino_t current;    /* see mount_sim_chdir() */
 };
 
 /* What a reply brings. */
@@ -302,7 +303,8 @@ static int walk(struct mount_sim *mount,
     const char *slash;
     int rc = 0;
 
-    *ret_parent = FUSE_ROOT_ID;
+    *ret_parent = *path == '/' ? FUSE_ROOT_ID : mount->current;
+    path += *path == '/';
     while (rc == 0 && (slash = strchr(path, '/')) != NULL) {
         char name[64];
 
@@ -321,6 +323,23 @@ static int find(struct mount_sim *mount, const char *path, fuse_ino_t *ret_node)
 
     return rc != 0 || *name == '\0' ? rc
                                     : look_up(mount, *ret_node, name, ret_node);
+}
+
+int mount_sim_chdir(struct mount_sim *mount, const char *path)
+{
+    fuse_ino_t node;
+    int rc = find(mount, path, &node);
+
+    if (rc != 0) {
+        return rc;
+    }
+    mount->current = node;
+    for (size_t i = 0; i < HELD; i++) {
+        if (mount->held[i] == node) {
+            mount->held[i] = 0; /* it is never forgotten */
+        }
+    }
+    return 0;
 }
 
 static pthread_mutex_t *lock_of(struct mount_sim *mount, fuse_ino_t directory)
@@ -718,6 +737,7 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards)
     struct errmsg msg = { "" };
 
     assert(mount != NULL);
+    mount->current = FUSE_ROOT_ID;
     shards_of_map = n_shards;
     if (n_mounts++ == 0) {
         nodes = file_nodes_new(false);

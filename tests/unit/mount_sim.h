@@ -20,6 +20,10 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards);
 /* Unmount. Errors: of client_free() */
 int mount_sim_free(struct mount_sim *mount);
 
+/* Paths begin at this directory from now on, unless with "/". No names are kept
+ * here, and looking up a leased directory at its shard writes it back. */
+int mount_sim_chdir(struct mount_sim *mount, const char *path);
+
 /* open(2) with O_CREAT | O_EXCL, or if `is_new` is false with O_TRUNC; then
  * write(2) in pieces, fsync(2) if wanted, and close(2). */
 int mount_sim_write(struct mount_sim *mount,

@@ -101,10 +101,10 @@ START_TEST(files_that_do_not_fit_go_with_the_next_commit)
 {
     uint64_t lost;
 
-    file_fake_set_fit(fake, 3);
     for (uint64_t i = 0; i < 10; i++) {
         struct file *file = create_file(INO + i);
 
+        file_fake_change_name(fake);
         ck_assert_int_eq(write_at(file, 0, 100 + i), 0);
         file_put(file);
     }

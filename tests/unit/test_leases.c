@@ -36,6 +36,7 @@ static size_t n_shards = 1;
 
 int __wrap_file_store_commit(struct file_store *store, uint32_t shard);
 int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino);
+bool __wrap_file_store_has_closed(struct file_store *store);
 bool __wrap_file_store_lacks_nodes(struct file_store *store);
 void __wrap_file_store_discard(struct file_store *store, uint64_t ino);
 int __wrap_meta_client_read_dir(struct meta_client *client,
@@ -58,6 +59,12 @@ int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino)
     (void)store;
     exposed = ino;
     return 0;
+}
+
+bool __wrap_file_store_has_closed(struct file_store *store)
+{
+    (void)store;
+    return false;
 }
 
 bool __wrap_file_store_lacks_nodes(struct file_store *store)

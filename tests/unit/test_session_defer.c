@@ -23,8 +23,9 @@ static struct meta_client *meta;
 static struct session *session;
 static unsigned n_refused; /* atomic */
 static int refused_rc;
-static bool interrupted; /* what programs wait for */
-static uint32_t ops_max; /* atomic */
+static size_t n_at_settling; /* ops that were deferred then */
+static bool interrupted;     /* what programs wait for */
+static uint32_t ops_max;     /* atomic */
 
 static bool is_open(void *context, uint64_t ino)
 {
@@ -47,6 +48,14 @@ static void refused(void *context, const Gabion__Op *op, int rc)
     (void)__atomic_add_fetch(&n_refused, 1, __ATOMIC_SEQ_CST);
 }
 
+static int settle(void *context, uint64_t ino)
+{
+    (void)context;
+    (void)ino;
+    n_at_settling = session_n_deferred(session);
+    return 0;
+}
+
 static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
 {
     struct meta_client_config config = { .timeout_ms = timeout_ms,
@@ -54,10 +63,12 @@ static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
     struct session_config session_config = { .host = "test",
                                              .is_open = is_open,
                                              .refused = refused,
+                                             .settle = settle,
                                              .ops_max = &ops_max };
     struct errmsg msg = { "" };
 
     n_refused = 0;
+    n_at_settling = 0;
     interrupted = false;
     ops_max = 0;
     meta_fake_init(&fake, n_nodes, n_shards);
@@ -139,7 +150,8 @@ static int submit_writes_until(uint64_t first, size_t n, uint64_t last)
 
 static int submit_writes_of(uint64_t first, size_t n)
 {
-    return submit_writes_until(first, n, session_last_deferred(session));
+    return submit_writes_until(
+        first, n, session_last_about(session, first + n - 1, UINT64_MAX));
 }
 
 static int submit_writes(uint64_t ino)
@@ -194,6 +206,24 @@ START_TEST(an_op_comes_after_those_that_concern_its_inode)
     check_applied((const uint64_t[]){ 1, 2, 2, 9 }, 4);
     ck_assert_int_eq(flush(), 0);
     check_applied((const uint64_t[]){ 1, 2, 2, 9, 3 }, 5);
+}
+END_TEST
+
+START_TEST(a_lock_takes_no_names_along_without_their_bytes)
+{
+    Gabion__LockFile body = GABION__LOCK_FILE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+
+    connect_to_fake(1, 5000);
+    ck_assert_int_eq(defer(1), 0);
+    ck_assert_int_eq(defer(2), 0);
+    body.ino = 2;
+    op.body_case = GABION__OP__BODY_LOCK_FILE;
+    op.lock_file = &body;
+    ck_assert_int_eq(session_submit(session, 2, &op, &result), 0);
+    session_result_clear(&result);
+    ck_assert_uint_eq(n_at_settling, 2);
 }
 END_TEST
 
@@ -280,15 +310,14 @@ END_TEST
 /* A crash must not leave names without their bytes. */
 START_TEST(files_fit_into_a_message_with_their_names)
 {
-    const uint64_t inos[] = { 1, 255, 2, 256, 3 };
-
     connect_to_fake(1, 5000);
-    ck_assert_uint_eq(session_fit(session, inos, 5), 5);
-    for (uint64_t i = 1; i <= 300; i++) {
+    for (uint64_t i = 1; i <= 600; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
-    ck_assert_uint_eq(session_fit(session, inos, 5), 3);
-    ck_assert_uint_eq(session_fit(session, &inos[3], 2), 1);
+    ck_assert_uint_eq(session_reach(session, 1, 1), 255);
+    ck_assert_uint_eq(session_reach(session, 1, 10), 255);
+    ck_assert_uint_eq(session_reach(session, 1, 201), 455);
+    ck_assert_uint_eq(session_reach(session, 1, 500), 600);
 }
 END_TEST
 
@@ -548,6 +577,7 @@ int main(void)
     tcase_add_test(tcase, deferred_ops_go_in_order_when_they_must);
     tcase_add_test(tcase, an_op_comes_after_those_that_concern_its_inode);
     tcase_add_test(tcase, a_flush_ends_where_it_was_told_to);
+    tcase_add_test(tcase, a_lock_takes_no_names_along_without_their_bytes);
     tcase_add_test(tcase, a_limited_client_defers_what_takes_a_second);
     tcase_add_test(tcase,
                    a_shard_that_stands_still_keeps_no_other_from_its_ops);
