@@ -1,5 +1,5 @@
-"""Whatever moment a mount dies at, what it leaves is what its programs had done up
-to some moment: all that came before the last fsync, and nothing half.
+"""Whatever moment a mount dies at, what it leaves at a shard is what its programs had
+done up to some moment: all that came before the last fsync, and nothing half.
     deaths.py write DIR JOURNAL SEED    until DIR is gone
     deaths.py check DIR JOURNAL         by way of another mount
 
@@ -10,6 +10,7 @@ import random
 import sys
 
 DIRECTORIES = ["a", "b", "a/c", "b/d", "a/e"]
+SLOT_SHIFT = 53  # see proto/ino.h
 FILES = 8  # names in each
 
 
@@ -152,13 +153,19 @@ def states(journal):
         yield word == "synced", {name: what if what == "directory" else tuple(what) for name, what in there.items()}
 
 
-def check(base, journal):
-    found = snapshot(base)
+def slot_of(base, directory):
+    """Which says what shard has its names; if it is not there, that of its parent."""
+    if os.path.isdir(f"{base}/{directory}"):
+        return os.stat(f"{base}/{directory}").st_ino >> SLOT_SHIFT
+    return slot_of(base, os.path.dirname(directory))
+
+
+def check_directories(base, journal, found, directories):
     left, nearest = None, (0, {})
     for n, (is_synced, state) in enumerate(states(journal)):
         left = None if is_synced else left
         different = {name: (found.get(name), state.get(name)) for name in {*found, *state}
-                     if found.get(name) != state.get(name)}
+                     if found.get(name) != state.get(name) and os.path.dirname(name) in directories}
         if not different:
             left = n
         elif is_synced or len(different) <= len(nearest[1]) or nearest[0] == 0:
@@ -166,7 +173,15 @@ def check(base, journal):
     if left is None:
         sys.exit(f"{base} is as after none of {n} steps that may be the last; after {nearest[0]} there are, "
                  f"but should be: {nearest[1]}")
-    print(f"{left} of {n} steps are left")
+    return f"{left} of {n}"
+
+
+def check(base, journal):
+    found = snapshot(base)
+    slots = {}
+    for directory in ["", *DIRECTORIES]:
+        slots.setdefault(slot_of(base, directory), set()).add(directory)
+    print("steps left:", ", ".join(check_directories(base, journal, found, together) for together in slots.values()))
 
 
 {"write": lambda base, journal, seed: Writer(base, journal, seed).run(), "check": check}[sys.argv[1]](*sys.argv[2:])

@@ -1,7 +1,7 @@
 #!/bin/bash
 # kill -9 of gabion-fusefs at random moments: what was fsynced is there; of the
-# rest all up to some moment, and no name without its bytes. Nor does a dead mount
-# keep others out for longer than its session lives.
+# rest, at each shard, all up to some moment, and no name without its bytes. Nor
+# does a dead mount keep others out for longer than its session lives.
 #
 #   deaths.sh BUILD-FOLDER [DEATHS]
 #   SEED=s
@@ -11,12 +11,18 @@ RANDOM=$seed
 deaths=${2:-8}
 at_once=4
 
+# Near the root directories are spread over the shards, further down they are of one.
+tree_of() {
+    if (($1 % 2)); then echo "$1"; else echo "$1/further/down"; fi
+}
+
 mount_and_write() {
-    local i=$1 name=$2
+    local i=$1 name=$2 tree
+    tree=$work/mnt$i/$(tree_of "$name")
     cluster mount "$work/mnt$i" >/dev/null
-    mkdir "$work/mnt$i/$name"
-    sync "$work/mnt$i/$name"
-    python3 "$here/deaths.py" write "$work/mnt$i/$name" "$work/journal/$name" "$((seed * 1000 + name))" 2>/dev/null &
+    mkdir -p "$tree"
+    sync "$tree"
+    python3 "$here/deaths.py" write "$tree" "$work/journal/$name" "$((seed * 1000 + name))" 2>/dev/null &
     loads+=($!)
 }
 
@@ -43,7 +49,7 @@ for first in $(seq 1 $at_once "$deaths"); do
     done
     loads=()
     for i in $(seq 0 $((at_once - 1))); do
-        timeout 60 python3 "$here/deaths.py" check "$mnt/$((first + i))" "$work/journal/$((first + i))" ||
+        timeout 60 python3 "$here/deaths.py" check "$mnt/$(tree_of $((first + i)))" "$work/journal/$((first + i))" ||
             fail "what the mount of directory $((first + i)) has left"
     done
 done
