@@ -49,6 +49,7 @@ for round in $(seq "$rounds"); do
     python3 "$here/prefix.py" write "$work/mnt1/left$round" 2>/dev/null &
     load=$!
     wait_until 60 test -e "$work/mnt1/left$round/20" || fail "round $round: nothing gets done"
+    sync "$work/mnt1/left$round/20"
     pause 3000
     kill -9 "$(cat "$work"/cluster/mounts/*mnt1*)"
     wait $load || true # its calls fail with ENOTCONN
@@ -56,7 +57,7 @@ for round in $(seq "$rounds"); do
     cluster umount "$work/mnt1" 2>/dev/null || true
     timeout 30 ls "$work/mnt2/left$round" >/dev/null || fail "a dead mount's lease was not ended"
     n=$(python3 "$here/prefix.py" check "$work/mnt2/left$round") || fail "round $round: a mount has left a hole"
-    [ "$n" -gt 0 ] || fail "round $round: nothing is left"
+    [ "$n" -gt 20 ] || fail "round $round: what was synced is gone"
     cluster mount "$work/mnt1" >/dev/null
 done
 cluster umount "$work/mnt1"
