@@ -1,5 +1,6 @@
 #include "common/key_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
@@ -17,7 +18,8 @@
 static int hex_digit(char c)
 {
     static const char digits[] = "0123456789abcdef";
-    const char *at = c != '\0' ? strchr(digits, c | 0x20) : NULL;
+    const char *at =
+        c != '\0' ? strchr(digits, tolower((unsigned char)c)) : NULL;
 
     return at != NULL ? (int)(at - digits) : -1;
 }
