@@ -13,6 +13,7 @@ fuzz_targets = {
   'raft_log': [],
   'records': ['records_world.c'],
   'rpc_message': [],
+  'secrets': [],
   'superblock': [],
   'wire': ['wire_limits.c', 'wire_mutate.c', 'wire_sample.c'],
 }
