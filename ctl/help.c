@@ -39,7 +39,7 @@ static const char overview[] =
     "Making a cluster, and who is who there:\n"
     "  cluster create\n"
     "  identity   that of a node or an administrator\n"
-    "  client list | add | renew | remove\n"
+    "  client list | add | renew | limit | remove\n"
     "             who may mount\n"
     "\n"
     "After a disaster, on the files of nodes that are stopped:\n"
