@@ -470,6 +470,10 @@ int ops_kill_priv(fuse_req_t req, struct inode *inode, bool suidgid)
         if (rc != 0) {
             return rc;
         }
+        /* After a direct write the kernel would go on believing the mode. */
+        (void)fuse_lowlevel_notify_inval_inode(
+            ops_context(req)->session, ops_node(client, inode_number(inode)),
+            -1, 0);
     }
     return inode_has_xattrs(inode) ? remove_capability(client, inode) : 0;
 }

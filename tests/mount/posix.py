@@ -8,6 +8,7 @@ import mmap
 import os
 import stat
 import struct
+import subprocess
 import sys
 import threading
 import time
@@ -323,6 +324,16 @@ def setuid_and_setgid_do_not_survive_others_changes(d):
                 user()
                 assert mode_of(path) == wanted, f"{name} of {before:o}: {mode_of(path):o}, not {wanted:o}"
                 os.unlink(path)
+
+
+def a_direct_write_is_seen_to_clear_setuid(d):
+    """stat(1) asks for the mode alone, which no write makes the kernel doubt."""
+    if os.geteuid() != 0:
+        return
+    write(f"{d}/f", b"x")
+    os.chmod(f"{d}/f", 0o6777)
+    as_user(2000, [], lambda: os.write(os.open(f"{d}/f", os.O_WRONLY | os.O_DIRECT), mmap.mmap(-1, 4096)))
+    assert subprocess.check_output(["stat", "-c", "%a", f"{d}/f"]) == b"777\n"
 
 
 def permissions_hold(d):
