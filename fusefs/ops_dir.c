@@ -3,7 +3,9 @@
  * Offset 1 is behind ".", 2 behind "..", and behind an entry it is the entry's
  * cookie + 2. Cookies only grow and stay with their entries, so a reader that
  * goes on from an offset neither misses nor repeats what was there all the
- * time, whatever comes and goes meanwhile.
+ * time, whatever comes and goes meanwhile. Names that are made after its first
+ * page are left out, as POSIX allows: a program that renames what it reads
+ * would never come to an end.
  *
  * A handle keeps the page of entries it got last. Names from it are always good
  * enough for readdir(2), but attributes must not bring back what has
@@ -29,10 +31,13 @@ struct dir_handle {
     struct inode *inode;  /* pinned by inode_open() */
     uint64_t parent;      /* inode number of ".." */
     uint64_t losses_told; /* for leases_sync() */
+    bool is_kept;         /* what is read goes to the kernel's cache */
     pthread_mutex_t lock;
     /* Guarded by lock. */
     struct dir_page *page; /* counted; NULL: none yet */
     size_t next;           /* entry that comes next in order */
+    inode_stamp begun;     /* with a page: when the first was asked for */
+    uint64_t end;          /* and the first cookie made since; 0: not known */
 };
 
 static struct dir_handle *dir_of(const struct fuse_file_info *fi)
@@ -98,6 +103,7 @@ static void let_keep(struct client *client,
 
     fi->cache_readdir = inode_may_list(inode, &is_valid);
     fi->keep_cache = is_valid;
+    dir_of(fi)->is_kept = fi->cache_readdir;
     if (is_valid) {
         (void)read_times_note(client->reads, inode);
     }
@@ -187,6 +193,10 @@ static int fetch_page(struct client *client,
     if (rc != 0) {
         return rc;
     }
+    if (dir->page == NULL) {
+        dir->begun = page->asked;
+        dir->end = page->reply->next_cookie;
+    }
     drop_page(dir);
     dir->page = page;
     return 0;
@@ -232,6 +242,10 @@ static int next_entry(struct client *client,
     *ret_entry = dir->next < dir->page->reply->n_entry
                      ? dir->page->reply->entry[dir->next]
                      : NULL;
+    if (*ret_entry != NULL && dir->end != 0 &&
+        (*ret_entry)->cookie >= dir->end) {
+        *ret_entry = NULL;
+    }
     return 0;
 }
 
@@ -366,6 +380,21 @@ static int fill_listing(struct listing *listing, uint64_t offset)
     }
 }
 
+/* All readers of a directory fill the one listing that the kernel keeps. What
+ * is good enough for one who began before a change is not for those to come:
+ * without its first pages the kernel begins that listing anew. */
+static void spoil_if_outdated(const struct listing *listing)
+{
+    const struct dir_handle *dir = listing->dir;
+    struct client *client = listing->client;
+    uint64_t ino = inode_number(dir->inode);
+
+    if (dir->is_kept && !inode_is_untouched(client->inodes, ino, dir->begun)) {
+        (void)fuse_lowlevel_notify_inval_inode(
+            ops_context(listing->req)->session, ops_node(client, ino), 0, 0);
+    }
+}
+
 static void reply_listing(struct listing *listing, int rc)
 {
     if (rc != 0) {
@@ -395,6 +424,10 @@ static void list(fuse_req_t req,
     if (listing.data != NULL) {
         (void)pthread_mutex_lock(&listing.dir->lock);
         rc = fill_listing(&listing, (uint64_t)offset);
+        spoil_if_outdated(&listing);
+        if (rc == 0 && listing.length == 0) {
+            drop_page(listing.dir); /* the kernel may not tell of a rewind */
+        }
         (void)pthread_mutex_unlock(&listing.dir->lock);
     }
     if (rc == 0 && offset == 0) {

@@ -325,6 +325,7 @@ static int fill_dir(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
+    reply->next_cookie = inode.next_cookie;
     if (request->plus && request->after == 0) {
         rc = set_attr(&reply->attr, &inode);
     }

@@ -203,6 +203,34 @@ def readdir_is_stable_while_entries_come_and_go(d):
     assert len(kept) == len(stay) and set(kept) == stay, "an entry was skipped or doubled"
 
 
+def readdir_ends_while_entries_are_renamed(d):
+    names = {f"{i:04}" for i in range(2500)}
+    for name in names:
+        write(f"{d}/{name}", b"")
+    seen = []
+    for entry in os.scandir(d):
+        assert entry.name in names, "what was renamed comes again"
+        seen.append(entry.name)
+        os.rename(entry.path, f"{entry.path}x")
+    assert sorted(seen) == sorted(names)
+    assert set(os.listdir(d)) == {f"{name}x" for name in names}
+
+
+def a_slow_reader_does_not_spoil_later_listings(d):
+    """All readers fill the one listing that the kernel keeps."""
+    names = [f"{i:0200}" for i in range(400)]
+    for name in names:
+        write(f"{d}/{name}", b"")
+    with os.scandir(d) as slow:
+        next(slow)
+        os.listdir(d)
+        os.rename(f"{d}/{names.pop()}", f"{d}/new")
+        with os.scandir(d) as other:
+            next(other)
+        list(slow)
+    assert sorted(os.listdir(d)) == names + ["new"]
+
+
 def an_open_file_outlives_its_name(d):
     fd = os.open(f"{d}/f", os.O_CREAT | os.O_RDWR)
     os.write(fd, b"a" * 100000)
