@@ -339,7 +339,11 @@ MUST_CHECK int file_clone(struct file *source,
                           uint64_t length,
                           uint64_t *ret_length);
 
-/* lseek(2) with SEEK_DATA or SEEK_HOLE. Errors: -ENXIO, and as file_read(). */
+/* What programs are told to be the size of a block: st_blksize. */
+#define FILE_BLOCK_SIZE 4096u
+
+/* lseek(2) with SEEK_DATA or SEEK_HOLE. As on a local disk, a block with any
+ * data is all data. Errors: -ENXIO, and as file_read(). */
 MUST_CHECK int file_seek(struct file *file,
                          uint64_t offset,
                          int whence,

@@ -324,6 +324,53 @@ void file_find_locked(const struct file *file,
     ret_piece->length = end - offset;
 }
 
+/* The first byte from `offset` on that is data, or is none; else `size`. */
+static uint64_t seek_locked(struct file *file,
+                            uint64_t offset,
+                            uint64_t size,
+                            bool want_data)
+{
+    while (offset < size) {
+        struct file_piece piece;
+
+        file_find_locked(file, offset, size, &piece);
+        if ((piece.source != NULL || piece.data != NULL) == want_data) {
+            break;
+        }
+        offset += piece.length;
+    }
+    return offset;
+}
+
+static uint64_t block_start(uint64_t offset)
+{
+    return offset - offset % FILE_BLOCK_SIZE;
+}
+
+/* The first block with data, from that of `offset` on; else `size`. */
+static uint64_t data_block_locked(struct file *file,
+                                  uint64_t offset,
+                                  uint64_t size)
+{
+    uint64_t data = seek_locked(file, block_start(offset), size, true);
+
+    return data < size ? block_start(data) : size;
+}
+
+/* The same for a block without any. */
+static uint64_t hole_block_locked(struct file *file,
+                                  uint64_t offset,
+                                  uint64_t size)
+{
+    uint64_t block = block_start(offset);
+
+    while (block < size && data_block_locked(file, block, size) == block) {
+        block = block_start(
+            seek_locked(file, block + FILE_BLOCK_SIZE, size, false));
+    }
+    return block < size ? block : size;
+}
+
 int file_seek(struct file *file,
               uint64_t offset,
               int whence,
@@ -340,14 +387,11 @@ int file_seek(struct file *file,
     rc = file_load_layout_locked(file);
     size = rc == 0 ? file_size_locked(file) : 0;
     rc = rc == 0 && offset >= size ? -ENXIO : rc;
-    while (rc == 0 && offset < size) {
-        struct file_piece piece;
+    if (rc == 0) {
+        uint64_t found = want_data ? data_block_locked(file, offset, size)
+                                   : hole_block_locked(file, offset, size);
 
-        file_find_locked(file, offset, size, &piece);
-        if ((piece.source != NULL || piece.data != NULL) == want_data) {
-            break;
-        }
-        offset += piece.length;
+        offset = found > offset ? found : offset;
     }
     (void)pthread_mutex_unlock(&file->lock);
     if (rc == 0 && offset == size && want_data) {

@@ -217,7 +217,7 @@ static void fill_known(const Gabion__Attr *attr, struct stat *ret_stat)
     ret_stat->st_gid = attr->gid;
     ret_stat->st_rdev = attr->rdev;
     ret_stat->st_size = (off_t)attr->size;
-    ret_stat->st_blksize = 4096;
+    ret_stat->st_blksize = FILE_BLOCK_SIZE;
     ret_stat->st_blocks = (blkcnt_t)((attr->allocated + 511) / 512);
     ret_stat->st_atim = to_timespec(attr->atime_ns);
     ret_stat->st_mtim = to_timespec(attr->mtime_ns);

@@ -461,6 +461,25 @@ def sparse_files(d):
     os.close(fd)
 
 
+def holes_are_whole_blocks(d):
+    fd = os.open(f"{d}/f", os.O_CREAT | os.O_RDWR)
+    block = os.fstat(fd).st_blksize
+    for offset in (block + 10, 3 * block - 1, 5 * block + 10):
+        os.pwrite(fd, b"x", offset)
+    size = 5 * block + 20
+    os.ftruncate(fd, size)
+    #                          from, data, hole
+    for offset, data, hole in [(1, block, 1),
+                               (block, block, 3 * block),
+                               (block + 20, block + 20, 3 * block),
+                               (3 * block, 5 * block, 3 * block),
+                               (size - 1, size - 1, size)]:
+        assert (os.lseek(fd, offset, os.SEEK_DATA), os.lseek(fd, offset, os.SEEK_HOLE)) == (data, hole), offset
+    for whence in (os.SEEK_DATA, os.SEEK_HOLE):
+        fails(errno.ENXIO, os.lseek, fd, size, whence)
+    os.close(fd)
+
+
 def fallocate_modes(d):
     fd = os.open(f"{d}/f", os.O_CREAT | os.O_RDWR)
     fallocate(fd, 0, 0, 100)

@@ -74,7 +74,7 @@ START_TEST(holes_are_told_apart_from_data)
         ck_assert_int_eq(file_seek(file, 0, SEEK_DATA, &at), 0);
         ck_assert_uint_eq(at, 10 * MIB);
         ck_assert_int_eq(file_seek(file, at, SEEK_HOLE, &at), 0);
-        ck_assert_uint_eq(at, 10 * MIB + 50000);
+        ck_assert_uint_eq(at, 10 * MIB + 13 * FILE_BLOCK_SIZE);
         ck_assert_int_eq(file_seek(file, at, SEEK_DATA, &at), -ENXIO);
         ck_assert_int_eq(file_seek(file, 20 * MIB, SEEK_HOLE, &at), -ENXIO);
         ck_assert_int_eq(file_flush(file), 0);
