@@ -499,6 +499,7 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     want(conn, FUSE_CAP_PARALLEL_DIROPS);
     want(conn, FUSE_CAP_POSIX_ACL);
     want(conn, FUSE_CAP_CACHE_SYMLINKS);
+    want(conn, FUSE_CAP_EXPORT_SUPPORT);
     if (ops->client->options->entry_ms == 0) { /* it would look them all up */
         conn->want &=
             ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);

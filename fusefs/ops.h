@@ -186,6 +186,11 @@ MUST_CHECK int ops_chmod(fuse_req_t req, struct inode *inode, mode_t mode);
 /* ops_lookup.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 
+/* ops_dots.c: whether the name is "." or "..", and what ops_lookup() does with
+ * those. */
+bool ops_is_dots(const char *name);
+void ops_look_up_dots(fuse_req_t req, fuse_ino_t node, const char *name);
+
 /* ops_name.c */
 void ops_mknod(fuse_req_t req,
                fuse_ino_t parent,

@@ -269,6 +269,10 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct lookup lookup;
     int rc = ops_check_name(name);
 
+    if (ops_is_dots(name)) {
+        ops_look_up_dots(req, parent, name);
+        return;
+    }
     if (rc == 0) {
         rc = look_up(client, ops_ino(client, parent), name, &lookup);
     }
