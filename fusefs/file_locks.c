@@ -283,6 +283,7 @@ static void describe(const Gabion__LockFile *other,
     ret_found->first = other->first;
     ret_found->last = other->last;
     ret_found->pid = is_here ? other->pid : 0;
+    ret_found->owner = is_here ? other->owner : 0;
 }
 
 /* Errors: -EREMOTE the file's locks are not leased */

@@ -74,8 +74,8 @@ MUST_CHECK int file_locks_set_own(struct file_locks *locks,
                                   struct file_lock_holder *holder);
 
 /* Which lock is in the way of this one: `ret_found->type` is FILE_LOCK_NONE
- * when none is; `pid` is 0 for processes of other mounts. Errors: see
- * meta_client.h */
+ * when none is; `pid` and `owner` are 0 for processes of other mounts. Errors:
+ * see meta_client.h */
 MUST_CHECK int file_locks_find(struct file_locks *locks,
                                const Gabion__LockFile *lock,
                                Gabion__LockFile *ret_found);
@@ -91,7 +91,8 @@ struct file_lock_wait {
      * then tries for the lock. */
     bool (*is_given_up)(struct file_lock_wait *wait);
     /* The wait is over; the last call. `rc`: as of file_locks_set(), -EINTR
-     * after is_given_up() or file_locks_stop(). */
+     * after is_given_up() or file_locks_stop(), -EDEADLK if it has closed a
+     * circle of waits by fcntl(2) on this mount. */
     void (*done)(struct file_lock_wait *wait,
                  int rc,
                  const struct file_lock_view *view);

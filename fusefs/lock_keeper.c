@@ -13,6 +13,9 @@
 #define PAUSE_MS_MIN 10
 #define PAUSE_MS_MAX 250
 
+/* Waits that are followed in search of a deadlock; as many as Linux does. */
+#define CIRCLE_MAX 10u
+
 void lock_keeper_pause_locked(struct file_locks *locks)
 {
     (void)clock_cond_wait(&locks->changed, &locks->lock,
@@ -28,6 +31,45 @@ void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino)
         }
     }
     (void)pthread_cond_broadcast(&locks->changed);
+}
+
+/* The owner's wait by fcntl(2) that has come before `wait`, or NULL. That part
+ * of the list is changed by the keeper alone. */
+static const struct file_lock_wait *find_earlier(
+    const struct file_locks *locks,
+    const struct file_lock_wait *wait,
+    uint64_t owner)
+{
+    for (const struct file_lock_wait *other = locks->waits; other != wait;
+         other = other->next) {
+        if (!other->lock.whole && other->lock.owner == owner) {
+            return other;
+        }
+    }
+    return NULL;
+}
+
+/* Whether `owner`, who is in the way of `wait`, waits for its owner in turn,
+ * maybe by way of others. Only earlier waits count: their owners cannot have
+ * given back meanwhile what they were found to have. */
+static bool closes_circle(struct file_locks *locks,
+                          const struct file_lock_wait *wait,
+                          uint64_t owner)
+{
+    for (unsigned i = 0; i < CIRCLE_MAX && owner != 0; i++) {
+        const struct file_lock_wait *other = find_earlier(locks, wait, owner);
+        Gabion__LockFile found;
+
+        if (other == NULL ||
+            file_locks_find(locks, &other->lock, &found) != 0) {
+            return false;
+        }
+        owner = found.owner;
+        if (owner == wait->lock.owner) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Try for the lock if it is time to. Returns whether the wait is over, with
@@ -50,7 +92,8 @@ static bool try_for(struct file_locks *locks,
     /* To ask costs a shard much less than to try. */
     *ret_rc = file_locks_find(locks, &wait->lock, &found);
     if (*ret_rc == 0 && found.type != FILE_LOCK_NONE) {
-        return false;
+        *ret_rc = -EDEADLK;
+        return !wait->lock.whole && closes_circle(locks, wait, found.owner);
     }
     if (*ret_rc == 0) {
         *ret_rc = file_locks_set(locks, &wait->lock, wait->holder, ret_view);

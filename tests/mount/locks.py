@@ -8,11 +8,14 @@
                                     file on another mount
     locks.py hand_over FILE OTHER   what is written under a lock is read under the
                                     next one, however the first is given back
+    locks.py circle FILE...         a process for each locks it, and waits for the
+                                    next: exactly one is told EDEADLK
     locks.py append FILE N          N lines, some of them by one descriptor
     locks.py upgrade FILE N         N times: lock to read, then to write, unlock
     locks.py insert DATABASE N      N rows into a table of SQLite, one by one"""
 import errno
 import fcntl
+import multiprocessing
 import os
 import signal
 import sqlite3
@@ -160,6 +163,27 @@ def upgrade(path, n):
         fcntl.flock(fd, fcntl.LOCK_UN)
 
 
+def circle(*paths):
+    def take_two(i):
+        signal.alarm(60)
+        lock("fcntl", os.open(paths[i - 1], os.O_RDWR))
+        all_have_one.wait()
+        try:
+            lock("fcntl", os.open(paths[i], os.O_RDWR))
+        except OSError as e:
+            sys.exit(e.errno)
+
+    forking = multiprocessing.get_context("fork")
+    all_have_one = forking.Barrier(len(paths))
+    processes = [forking.Process(target=take_two, args=(i,)) for i in range(len(paths))]
+    for process in processes:
+        process.start()
+    for process in processes:
+        process.join()
+    errors = [process.exitcode for process in processes if process.exitcode != 0]
+    must(f"one is told of the deadlock: {errors}", errors == [errno.EDEADLK])
+
+
 def append(path, n):
     """O_APPEND is a lock that the filesystem takes by itself."""
     for i in range(0, int(n), 3):
@@ -177,5 +201,5 @@ def insert(path, n):
 
 
 if __name__ == "__main__":
-    {"append": append, "count": count, "hand_over": hand_over, "hold": hold, "rules": rules,
-     "insert": insert, "upgrade": upgrade}[sys.argv[1]](*sys.argv[2:])
+    {"append": append, "circle": circle, "count": count, "hand_over": hand_over, "hold": hold,
+     "insert": insert, "rules": rules, "upgrade": upgrade}[sys.argv[1]](*sys.argv[2:])

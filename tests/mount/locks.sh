@@ -23,6 +23,10 @@ cluster mount "$other" "${MOUNT_OPTIONS:-}" >/dev/null
 touch "$mnt/file"
 locks rules "$mnt/file" "$other/file"
 locks hand_over "$mnt/file" "$other/file"
+touch "$mnt"/circle{1,2,3}
+locks circle "$mnt"/circle{1,2,3}
+# The other mount has a lock too, so that the shard decides.
+flock "$other/circle1" python3 "$here/locks.py" circle "$mnt"/circle{1,2}
 
 victims=(1 2 3 4 5 6)
 for kind in fcntl flock ofd; do
