@@ -110,12 +110,12 @@ static void revalidate(struct inode *inode, const Gabion__Attr *attr)
     }
 }
 
-bool ops_fresh_attr(struct inode *inode, struct ops_attr *ret_attr)
+bool ops_fresh_attr(struct inode *inode, Gabion__Attr *ret_attr)
 {
-    bool is_fresh = inode_attr(inode, &ret_attr->attr);
+    bool is_fresh = inode_attr(inode, ret_attr);
 
     if (is_fresh && !inode_is_own(inode)) {
-        revalidate(inode, &ret_attr->attr);
+        revalidate(inode, ret_attr);
     }
     return is_fresh;
 }
@@ -123,22 +123,22 @@ bool ops_fresh_attr(struct inode *inode, struct ops_attr *ret_attr)
 void ops_learn(struct inode *inode,
                inode_stamp asked,
                const Gabion__Attr *attr,
-               struct ops_attr *ret_attr)
+               Gabion__Attr *ret_attr)
 {
     /* A shard knows less of an inode of this mount than is known here. */
-    if (inode_is_own(inode) && inode_attr(inode, &ret_attr->attr)) {
+    if (inode_is_own(inode) && inode_attr(inode, ret_attr)) {
         return;
     }
     if (inode_attr_answer(inode, asked, attr)) {
         revalidate(inode, attr);
     }
-    ret_attr->attr = *attr;
+    *ret_attr = *attr;
 }
 
 int ops_get_attr(struct client *client,
                  struct inode *inode,
                  bool ask,
-                 struct ops_attr *ret_attr)
+                 Gabion__Attr *ret_attr)
 {
     Gabion__Attr attr;
     inode_stamp asked;
@@ -258,19 +258,18 @@ double ops_fill_stat(struct inode *inode,
 
 void ops_fill_entry(const struct client *client,
                     struct inode *inode,
-                    const struct ops_attr *attr,
+                    const Gabion__Attr *attr,
                     struct fuse_entry_param *ret_entry)
 {
     memset(ret_entry, 0, sizeof *ret_entry);
-    ret_entry->ino = ops_node(client, attr->attr.ino);
-    ret_entry->attr_timeout =
-        ops_fill_stat(inode, &attr->attr, &ret_entry->attr);
+    ret_entry->ino = ops_node(client, attr->ino);
+    ret_entry->attr_timeout = ops_fill_stat(inode, attr, &ret_entry->attr);
     ret_entry->entry_timeout = (double)client->options->entry_ms / 1000;
 }
 
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
-                     const struct ops_attr *attr,
+                     const Gabion__Attr *attr,
                      int64_t name_ms)
 {
     struct client *client = ops_context(req)->client;
@@ -284,7 +283,7 @@ void ops_reply_entry(fuse_req_t req,
     }
     inode_lookup_add(inode);
     if (fuse_reply_entry(ops_end(req), &entry) != 0) {
-        inode_forget(client->inodes, attr->attr.ino, 1);
+        inode_forget(client->inodes, attr->ino, 1);
     }
 }
 
@@ -347,7 +346,7 @@ void ops_doubt_others(struct client *client,
 int ops_change(struct client *client,
                struct inode *inode,
                Gabion__Op *op,
-               struct ops_attr *ret_attr)
+               Gabion__Attr *ret_attr)
 {
     uint64_t ino = inode_number(inode);
     struct inode_change change;
@@ -369,7 +368,7 @@ int ops_change(struct client *client,
         rc = -EPROTO;
     }
     if (rc == 0 && !ops_fresh_attr(inode, ret_attr)) {
-        ret_attr->attr = *attr;
+        *ret_attr = *attr;
     }
     session_result_clear(&result);
     return rc;
@@ -381,7 +380,7 @@ static int remove_capability(struct client *client, struct inode *inode)
     uint8_t value[INODE_XATTR_VALUE_MAX];
     Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     inode_stamp asked;
     size_t size;
     int rc = inode_xattr(inode, name, value, &size);
@@ -432,7 +431,7 @@ int ops_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct ops_attr attr;
+    Gabion__Attr attr;
 
     body.ino = inode_number(inode);
     body.valid = FUSE_SET_ATTR_MODE;
@@ -445,13 +444,13 @@ int ops_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
 /* Of a file with set-group-ID that its group may not execute. */
 static bool must_drop_sgid(fuse_req_t req, struct inode *inode)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
 
     if (ops_is_privileged(req)) {
         return false;
     }
     return ops_get_attr(ops_context(req)->client, inode, false, &attr) != 0 ||
-           !ops_is_in_group(req, attr.attr.gid);
+           !ops_is_in_group(req, attr.gid);
 }
 
 int ops_kill_priv(fuse_req_t req, struct inode *inode, bool suidgid)

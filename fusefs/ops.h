@@ -67,29 +67,24 @@ fuse_ino_t ops_node(const struct client *client, uint64_t ino);
 /* Errors: -ENAMETOOLONG */
 MUST_CHECK int ops_check_name(const char *name);
 
-/* What is known of an inode for one reply. */
-struct ops_attr {
-    Gabion__Attr attr;
-};
-
 /* What attributes say about the bytes. */
 void ops_file_attr(const Gabion__Attr *attr, struct file_attr *ret_attr);
 
 /* As inode_attr(); what is cached of the inode's bytes follows. */
-bool ops_fresh_attr(struct inode *inode, struct ops_attr *ret_attr);
+bool ops_fresh_attr(struct inode *inode, Gabion__Attr *ret_attr);
 
 /* Take in an answer of the shard, asked for at `asked`, of the inode. */
 void ops_learn(struct inode *inode,
                inode_stamp asked,
                const Gabion__Attr *attr,
-               struct ops_attr *ret_attr);
+               Gabion__Attr *ret_attr);
 
 /* The inode's attributes, from the table when fresh unless `ask`, else from the
  * shard. */
 MUST_CHECK int ops_get_attr(struct client *client,
                             struct inode *inode,
                             bool ask,
-                            struct ops_attr *ret_attr);
+                            Gabion__Attr *ret_attr);
 
 /* The attributes with what is pending here on top, for the kernel. Returns for
  * how many seconds it may keep them. */
@@ -98,7 +93,7 @@ double ops_fill_stat(struct inode *inode,
                      struct stat *ret_stat);
 void ops_fill_entry(const struct client *client,
                     struct inode *inode,
-                    const struct ops_attr *attr,
+                    const Gabion__Attr *attr,
                     struct fuse_entry_param *ret_entry);
 
 /* Tell the kernel of the inode, by a name that it may keep for `name_ms`; it is
@@ -106,7 +101,7 @@ void ops_fill_entry(const struct client *client,
 #define OPS_NEW_LINK (-1) /* as name_ms: it keeps no attributes either */
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
-                     const struct ops_attr *attr,
+                     const Gabion__Attr *attr,
                      int64_t name_ms);
 
 /* Create an inode and its name as `body` says, whose `ino`, `umask`, `uid`,
@@ -116,7 +111,7 @@ MUST_CHECK int ops_create(fuse_req_t req,
                           Gabion__Create *body,
                           const char *name,
                           struct inode **ret_inode,
-                          struct ops_attr *ret_attr);
+                          Gabion__Attr *ret_attr);
 
 /* Remove a name, as rmdir(2) does if `is_directory`, else as unlink(2). */
 int ops_remove(struct client *client,
@@ -152,7 +147,7 @@ void ops_doubt_others(struct client *client,
 MUST_CHECK int ops_change(struct client *client,
                           struct inode *inode,
                           Gabion__Op *op,
-                          struct ops_attr *ret_attr);
+                          Gabion__Attr *ret_attr);
 
 /* Whether the caller may keep set-user-ID and set-group-ID where others may
  * not: the superuser, as far as a FUSE server can tell (CAP_FSETID). */

@@ -22,11 +22,11 @@ _Static_assert(FUSE_SET_ATTR_MODE == 1 && FUSE_SET_ATTR_UID == 2 &&
  * invalidated meanwhile: those are not to be kept. */
 static void reply_attr(fuse_req_t req,
                        struct inode *inode,
-                       const struct ops_attr *attr,
+                       const Gabion__Attr *attr,
                        bool is_change)
 {
     struct stat stat;
-    double timeout = ops_fill_stat(inode, &attr->attr, &stat);
+    double timeout = ops_fill_stat(inode, attr, &stat);
 
     (void)fuse_reply_attr(ops_end(req), &stat, is_change ? 0 : timeout);
 }
@@ -41,7 +41,7 @@ static int stale(int rc)
 void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc = inode_get(client->inodes, ops_ino(client, node), &inode);
 
@@ -89,7 +89,7 @@ static int truncate_file(fuse_req_t req, struct inode *inode, uint64_t size)
  * leaves it to us. */
 static int kill_for_chown(fuse_req_t req, struct inode *inode, int to_set)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
     int rc;
 
     if ((to_set & (FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)) == 0 ||
@@ -97,7 +97,7 @@ static int kill_for_chown(fuse_req_t req, struct inode *inode, int to_set)
         return 0;
     }
     rc = ops_get_attr(ops_context(req)->client, inode, false, &attr);
-    if (rc != 0 || S_ISDIR(attr.attr.mode)) {
+    if (rc != 0 || S_ISDIR(attr.mode)) {
         return rc;
     }
     return ops_kill_priv(req, inode, true);
@@ -167,13 +167,13 @@ static int commit_pending(struct inode *inode)
 static int change_plain(struct client *client,
                         struct inode *inode,
                         Gabion__Op *op,
-                        struct ops_attr *ret_attr)
+                        Gabion__Attr *ret_attr)
 {
     int rc = inode_is_own(inode) ? commit_pending(inode) : -EREMOTE;
 
     if (rc == 0) {
-        rc = leases_set_attr(client->leases, op->set_attr, op->now_ns,
-                             &ret_attr->attr);
+        rc =
+            leases_set_attr(client->leases, op->set_attr, op->now_ns, ret_attr);
     }
     return rc == -EREMOTE ? ops_change(client, inode, op, ret_attr) : rc;
 }
@@ -182,7 +182,7 @@ static int set_plain(fuse_req_t req,
                      struct inode *inode,
                      const struct stat *stat,
                      int to_set,
-                     struct ops_attr *ret_attr)
+                     Gabion__Attr *ret_attr)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -223,7 +223,7 @@ static int set_plain(fuse_req_t req,
 int ops_chmod(fuse_req_t req, struct inode *inode, mode_t mode)
 {
     const struct stat stat = { .st_mode = mode };
-    struct ops_attr attr;
+    Gabion__Attr attr;
 
     return set_plain(req, inode, &stat, FUSE_SET_ATTR_MODE, &attr);
 }
@@ -232,7 +232,7 @@ static int set_attr(fuse_req_t req,
                     struct inode *inode,
                     const struct stat *stat,
                     int to_set,
-                    struct ops_attr *ret_attr)
+                    Gabion__Attr *ret_attr)
 {
     int rc = 0;
 
@@ -254,7 +254,7 @@ void ops_setattr(fuse_req_t req,
                  struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc = inode_get(client->inodes, ops_ino(client, node), &inode);
 

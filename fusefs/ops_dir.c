@@ -66,7 +66,7 @@ static int open_dir(struct client *client,
 {
     struct dir_handle *dir = calloc(1, sizeof *dir);
     struct file *none;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     int rc;
 
     if (dir == NULL) {
@@ -86,8 +86,8 @@ static int open_dir(struct client *client,
         return rc == -ENOENT ? -ESTALE : rc;
     }
     dir->parent = inode_number(inode);
-    if (dir->parent != client->root && attr.attr.parent != 0) {
-        dir->parent = attr.attr.parent;
+    if (dir->parent != client->root && attr.parent != 0) {
+        dir->parent = attr.parent;
     }
     *ret_dir = dir;
     return 0;
@@ -311,7 +311,7 @@ static bool add_plus(struct listing *listing,
     char *place = listing->data + listing->length;
     size_t room = listing->size - listing->length;
     struct fuse_entry_param param;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     size_t n;
 

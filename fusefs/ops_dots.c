@@ -18,7 +18,7 @@ bool ops_is_dots(const char *name)
 static int find_inode(struct client *client,
                       uint64_t ino,
                       struct inode **ret_inode,
-                      struct ops_attr *ret_attr)
+                      Gabion__Attr *ret_attr)
 {
     struct inode *inode;
     int rc = inode_get(client->inodes, ino, &inode);
@@ -27,7 +27,7 @@ static int find_inode(struct client *client,
         return rc;
     }
     rc = ops_get_attr(client, inode, false, ret_attr);
-    if (rc == 0 && ret_attr->attr.nlink == 0 && inode_n_open(inode) == 0) {
+    if (rc == 0 && ret_attr->nlink == 0 && inode_n_open(inode) == 0) {
         rc = -ENOENT;
     }
     if (rc != 0) {
@@ -65,7 +65,7 @@ static int look_up(struct client *client,
                    fuse_ino_t node,
                    const char *name,
                    struct inode **ret_inode,
-                   struct ops_attr *ret_attr)
+                   Gabion__Attr *ret_attr)
 {
     uint64_t ino = ops_ino(client, node);
     int rc = 0;
@@ -84,7 +84,7 @@ static int look_up(struct client *client,
 
 void ops_look_up_dots(fuse_req_t req, fuse_ino_t node, const char *name)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc = look_up(ops_context(req)->client, node, name, &inode, &attr);
 

@@ -77,7 +77,7 @@ static void fill_reply(struct handle *handle,
 static int ask_shard(struct client *client,
                      const struct handle *handle,
                      bool will_read,
-                     struct ops_attr *ret_attr)
+                     Gabion__Attr *ret_attr)
 {
     bool has_asked = false;
     uint64_t version = 0;
@@ -86,7 +86,7 @@ static int ask_shard(struct client *client,
     if (rc == 0) {
         rc = ops_get_attr(client, handle->inode, !has_asked, ret_attr);
     }
-    return rc == 0 && has_asked && ret_attr->attr.data_version != version
+    return rc == 0 && has_asked && ret_attr->data_version != version
                ? ops_get_attr(client, handle->inode, true, ret_attr)
                : rc;
 }
@@ -96,7 +96,7 @@ static int ask_shard(struct client *client,
 static int ask_at_open(fuse_req_t req,
                        const struct handle *handle,
                        bool will_read,
-                       struct ops_attr *ret_attr)
+                       Gabion__Attr *ret_attr)
 {
     struct client *client = ops_context(req)->client;
     struct inode *inode = handle->inode;
@@ -107,7 +107,7 @@ static int ask_at_open(fuse_req_t req,
     if (rc == -ENOENT) {
         return -ESTALE;
     }
-    if (rc == 0 && ret_attr->attr.nlink == 0 && inode_n_open(inode) == 1) {
+    if (rc == 0 && ret_attr->nlink == 0 && inode_n_open(inode) == 1) {
         return -ESTALE;
     }
     return rc;
@@ -118,10 +118,10 @@ static int ask_at_open(fuse_req_t req,
 static bool check_pages(fuse_req_t req,
                         fuse_ino_t node,
                         struct inode *inode,
-                        const struct ops_attr *attr)
+                        const Gabion__Attr *attr)
 {
     bool changed;
-    bool is_valid = inode_pages_valid(inode, attr->attr.data_version, &changed);
+    bool is_valid = inode_pages_valid(inode, attr->data_version, &changed);
 
     if (changed) {
         (void)fuse_lowlevel_notify_inval_inode(ops_context(req)->session, node,
@@ -149,7 +149,7 @@ static int open_handle(fuse_req_t req,
                        struct fuse_file_info *fi)
 {
     struct handle *handle;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     bool keep_cache = false;
     int rc = new_handle(ops_context(req)->client, inode, &handle);
 
@@ -159,7 +159,7 @@ static int open_handle(fuse_req_t req,
     rc = ask_at_open(req, handle, !is_writable(fi) && !inode_has_pages(inode),
                      &attr);
     if (rc == 0) {
-        file_set_policy(handle->file, attr.attr.policy);
+        file_set_policy(handle->file, attr.policy);
         keep_cache = check_pages(req, node, inode, &attr);
     }
     if (rc == 0 && (fi->flags & O_TRUNC) != 0) {
@@ -200,7 +200,7 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 
 static void reply_create(fuse_req_t req,
                          struct inode *inode,
-                         const struct ops_attr *attr,
+                         const Gabion__Attr *attr,
                          struct fuse_file_info *fi)
 {
     struct client *client = ops_context(req)->client;
@@ -209,7 +209,7 @@ static void reply_create(fuse_req_t req,
     ops_fill_entry(client, inode, attr, &entry);
     inode_lookup_add(inode);
     if (fuse_reply_create(ops_end(req), &entry, fi) != 0) {
-        inode_forget(client->inodes, attr->attr.ino, 1);
+        inode_forget(client->inodes, attr->ino, 1);
         free_handle(ops_handle(fi));
     }
 }
@@ -238,7 +238,7 @@ void ops_create_file(fuse_req_t req,
     struct client *client = ops_begin(req);
     Gabion__Create body = GABION__CREATE__INIT;
     struct handle *handle;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     bool changed;
     int rc;
@@ -256,9 +256,9 @@ void ops_create_file(fuse_req_t req,
     if (rc != 0) {
         ops_reply_error(req, rc);
     } else {
-        file_set_policy(handle->file, attr.attr.policy);
-        note_created(handle->file, &attr.attr);
-        (void)inode_pages_valid(inode, attr.attr.data_version, &changed);
+        file_set_policy(handle->file, attr.policy);
+        note_created(handle->file, &attr);
+        (void)inode_pages_valid(inode, attr.data_version, &changed);
         fill_reply(handle, fi, false);
         reply_create(req, inode, &attr, fi);
     }

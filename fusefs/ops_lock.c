@@ -67,7 +67,7 @@ static void reply_lock(fuse_req_t req,
                        const struct file_lock_view *view)
 {
     struct ops_context *context = ops_context(req);
-    struct ops_attr attr;
+    Gabion__Attr attr;
     bool changed;
 
     if (rc == -EBUSY) {

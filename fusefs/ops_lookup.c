@@ -42,7 +42,7 @@ struct lookup {
     inode_stamp asked; /* before the name was found out */
     bool is_shared;    /* under a shared lease of the directory */
     bool has_attr;
-    struct ops_attr attr; /* of the inode */
+    Gabion__Attr attr; /* of the inode */
 };
 
 /* The name stands for that inode. Errors: -ENOMEM */
@@ -219,7 +219,7 @@ static int look_up_once(struct lookup *lookup)
         rc = cheapest_first[i](lookup);
     }
     if (lookup->inode != NULL &&
-        (rc == -ENOENT || (rc == 0 && lookup->attr.attr.nlink == 0))) {
+        (rc == -ENOENT || (rc == 0 && lookup->attr.nlink == 0))) {
         inode_recall(lookup->client->inodes, lookup->parent);
         rc = -EAGAIN;
     }
@@ -256,7 +256,7 @@ static void reply_found(fuse_req_t req, const struct lookup *lookup)
         client->hints, lookup->parent, lookup->name,
         inode_number(lookup->inode), lookup->asked);
     inode_set_found_in(lookup->inode, lookup->parent);
-    if (S_ISDIR(lookup->attr.attr.mode)) {
+    if (S_ISDIR(lookup->attr.mode)) {
         name_ms = inode_tell_name(client->inodes, lookup->parent, lookup->asked,
                                   lookup->is_shared);
     }

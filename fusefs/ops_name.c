@@ -25,7 +25,7 @@ static void note_name(struct client *client,
 /* The directory's shard does not know the inode: ask its own. */
 static int ask_elsewhere(struct client *client,
                          uint64_t ino,
-                         struct ops_attr *ret_attr)
+                         Gabion__Attr *ret_attr)
 {
     struct inode *inode;
     int rc = inode_get(client->inodes, ino, &inode);
@@ -44,7 +44,7 @@ static int submit_name(struct client *client,
                        uint64_t parent,
                        const char *name,
                        uint64_t ino,
-                       struct ops_attr *ret_attr)
+                       Gabion__Attr *ret_attr)
 {
     struct inode_change directory;
     struct inode_change child;
@@ -65,12 +65,11 @@ static int submit_name(struct client *client,
     if (rc == 0 && attr == NULL) {
         rc = ask_elsewhere(client, ino, ret_attr);
     } else if (rc == 0) {
-        ret_attr->attr = *attr;
+        *ret_attr = *attr;
     }
     if (rc == 0) {
         note_name(client, parent, name, ino);
-        leases_note_name(client->leases, parent, name, ino,
-                         ret_attr->attr.mode);
+        leases_note_name(client->leases, parent, name, ino, ret_attr->mode);
     } else {
         ops_doubt_name(client, parent, name, ino);
     }
@@ -98,10 +97,10 @@ static unsigned choose_slot(const struct client *client,
 static int create_name(struct client *client,
                        Gabion__Create *body,
                        const char *name,
-                       struct ops_attr *ret_attr)
+                       Gabion__Attr *ret_attr)
 {
     Gabion__Op op = GABION__OP__INIT;
-    int rc = leases_create(client->leases, body, name, &ret_attr->attr);
+    int rc = leases_create(client->leases, body, name, ret_attr);
 
     if (rc == 0) {
         note_name(client, body->parent, name, body->ino);
@@ -125,7 +124,7 @@ int ops_create(fuse_req_t req,
                Gabion__Create *body,
                const char *name,
                struct inode **ret_inode,
-               struct ops_attr *ret_attr)
+               Gabion__Attr *ret_attr)
 {
     struct client *client = ops_context(req)->client;
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -160,7 +159,7 @@ static void create_and_reply(fuse_req_t req,
                              Gabion__Create *body,
                              const char *name)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc = ops_create(req, body, name, &inode, &attr);
 
@@ -245,7 +244,7 @@ void ops_link(fuse_req_t req,
     uint64_t ino = ops_ino(client, node);
     Gabion__Link body = GABION__LINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc = ops_check_name(new_name);
 
@@ -264,7 +263,7 @@ void ops_link(fuse_req_t req,
     body.name = wire_text(new_name);
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &body;
-    rc = leases_link(client->leases, ino, body.parent, new_name, &attr.attr);
+    rc = leases_link(client->leases, ino, body.parent, new_name, &attr);
     if (rc == 0) {
         note_name(client, body.parent, new_name, ino);
     } else if (rc == -EREMOTE) {

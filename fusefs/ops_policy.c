@@ -22,7 +22,7 @@ static int submit(struct client *client, struct inode *inode, uint32_t policy)
 {
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct file *file;
     int rc;
 
@@ -43,11 +43,11 @@ static int submit(struct client *client, struct inode *inode, uint32_t policy)
 /* Whether the caller may change the inode's policy: as chmod(2). */
 static int check_owner(fuse_req_t req, struct inode *inode)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
     int rc = ops_get_attr(ops_context(req)->client, inode, false, &attr);
 
     if (rc == 0 && !ops_is_privileged(req) &&
-        fuse_req_ctx(req)->uid != attr.attr.uid) {
+        fuse_req_ctx(req)->uid != attr.uid) {
         rc = -EPERM;
     }
     return rc;
@@ -101,7 +101,7 @@ void ops_set_policy(fuse_req_t req,
 
 static int get_name(struct client *client, fuse_ino_t node, char *ret_text)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc = inode_get(client->inodes, ops_ino(client, node), &inode);
 
@@ -110,7 +110,7 @@ static int get_name(struct client *client, fuse_ino_t node, char *ret_text)
         inode_put(inode);
     }
     if (rc == 0) {
-        policies_name(client->policies, attr.attr.policy, ret_text);
+        policies_name(client->policies, attr.policy, ret_text);
     }
     return rc;
 }

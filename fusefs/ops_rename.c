@@ -318,7 +318,7 @@ static int rename_and_cover(fuse_req_t req,
                             .new_parent = rename->parent,
                             .new_name = rename->name };
     Gabion__Create whiteout = GABION__CREATE__INIT;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct inode *inode;
     int rc;
 

@@ -47,11 +47,11 @@ static int check_xattr_name(const char *name)
 static int drop_sgid_for_acl(fuse_req_t req, struct inode *inode)
 {
     struct client *client = ops_context(req)->client;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     int rc = ops_get_attr(client, inode, false, &attr);
 
-    if (rc != 0 || (attr.attr.mode & S_ISGID) == 0 || ops_is_privileged(req) ||
-        ops_is_in_group(req, attr.attr.gid)) {
+    if (rc != 0 || (attr.mode & S_ISGID) == 0 || ops_is_privileged(req) ||
+        ops_is_in_group(req, attr.gid)) {
         return rc;
     }
     return ops_clear_mode(client, inode, S_ISGID);
@@ -66,23 +66,22 @@ static int change_own(fuse_req_t req,
                       const Gabion__Op *op)
 {
     const ProtobufCBinaryData *acl;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     struct stat stat;
 
-    if (!inode_is_own(inode) || !inode_attr(inode, &attr.attr) ||
-        attr.attr.has_xattrs) {
+    if (!inode_is_own(inode) || !inode_attr(inode, &attr) || attr.has_xattrs) {
         return -EREMOTE;
     }
     if (op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
         return -ENODATA;
     }
     acl = &op->set_xattr->value;
-    if (!is_access_acl(name) || S_ISLNK(attr.attr.mode) ||
+    if (!is_access_acl(name) || S_ISLNK(attr.mode) ||
         acl_check(acl->data, acl->len) != 0 ||
         !acl_is_minimal(acl->data, acl->len)) {
         return -EREMOTE;
     }
-    ops_fill_stat(inode, &attr.attr, &stat);
+    ops_fill_stat(inode, &attr, &stat);
     return ops_chmod(req, inode,
                      (stat.st_mode & 07000u) | acl_mode(acl->data, acl->len));
 }
@@ -93,7 +92,7 @@ static int change(fuse_req_t req,
                   const char *name,
                   Gabion__Op *op)
 {
-    struct ops_attr attr;
+    Gabion__Attr attr;
     int rc = change_own(req, inode, name, op);
 
     if (rc == -EREMOTE) {
@@ -232,10 +231,10 @@ static void get_value(fuse_req_t req,
 {
     uint8_t value[INODE_XATTR_VALUE_MAX];
     size_t length;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     int rc = ops_get_attr(ops_context(req)->client, inode, false, &attr);
 
-    if (rc == 0 && !attr.attr.has_xattrs) {
+    if (rc == 0 && !attr.has_xattrs) {
         rc = -ENODATA;
     }
     if (rc != 0) {
@@ -321,12 +320,12 @@ static void list_names(fuse_req_t req, struct inode *inode, size_t size)
 {
     struct client *client = ops_context(req)->client;
     Gabion__GetXattrReply *reply;
-    struct ops_attr attr;
+    Gabion__Attr attr;
     size_t length;
     char *list;
     int rc = ops_get_attr(client, inode, false, &attr);
 
-    if (rc == 0 && !attr.attr.has_xattrs) {
+    if (rc == 0 && !attr.has_xattrs) {
         ops_reply_value(req, "", 0, size);
         return;
     }
