@@ -5,26 +5,8 @@
 #
 #   tls.sh BUILD-FOLDER [ROUNDS]
 #   on_disk=1     the nodes keep their data on the disk, not in memory
-# shellcheck source=tests/mount/lib.sh
-. "$(dirname "$0")/../mount/lib.sh" "$@"
-
-# Processor time that the cluster and its mount have had, in ticks.
-ticks() {
-    local pid
-    for pid in $(cluster pids); do
-        sed 's/.*) //' "/proc/$pid/stat"
-    done | awk '{ sum += $12 + $13 } END { print sum }'
-}
-
-mib=1024 # that are written and read
-
-# cost COMMAND...: processor seconds for a GiB, on the side of Gabion
-cost() {
-    local before
-    before=$(ticks)
-    "$@" 2>/dev/null
-    awk -v ticks=$(($(ticks) - before)) -v hz="$(getconf CLK_TCK)" -v mib=$mib 'BEGIN { printf "%.2f", ticks / hz * 1024 / mib }'
-}
+# shellcheck source=tests/bench/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
 
 # The median of what one stat(2) takes, in microseconds.
 latency() {
@@ -47,7 +29,7 @@ measure() {
     MOUNT_OPTIONS=attr_timeout=0 remount
     read=$(cost dd if="$mnt/file" of=/dev/null bs=1M)
     wait=$(latency "$mnt/file")
-    echo "$1 $write $read $wait" | tee -a "$work/figures"
+    note "$1" "$write" "$read" "$wait"
     cluster down --wipe
     unset GABION_IDENTITY
 }
@@ -58,12 +40,4 @@ for ((round = 0; round < ${2:-3}; round++)); do
     measure plain
     measure tls
 done
-python3 - "$work/figures" <<'END'
-import statistics
-import sys
-
-rows = [line.split() for line in open(sys.argv[1])]
-plain, tls = ([statistics.median(float(row[i]) for row in rows if row[0] == kind) for i in (1, 2, 3)]
-              for kind in ("plain", "tls"))
-print("medians: plain", *plain, "tls", *tls, "ratio", *(round(b / a, 2) for a, b in zip(plain, tls)))
-END
+compare write read attributes
