@@ -8,13 +8,15 @@
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 
-# The median of what one stat(2) takes, in microseconds.
+# The median of what one question to a shard takes, in microseconds: mounts keep no
+# long extended attributes.
 latency() {
     python3 -c 'import os, sys, time
+os.setxattr(sys.argv[1], "user.long", bytes(200))
 times = []
 for _ in range(2000):
     begin = time.monotonic()
-    os.stat(sys.argv[1])
+    os.getxattr(sys.argv[1], "user.long")
     times.append(time.monotonic() - begin)
 print(round(sorted(times)[1000] * 1e6))' "$1"
 }
