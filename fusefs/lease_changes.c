@@ -352,6 +352,30 @@ static int remove_locked(struct leases *leases,
     return 0;
 }
 
+static void grow(Gabion__Attr *attr, const void *context)
+{
+    const struct file_attr *bytes = context;
+
+    attr->size = bytes->size > attr->size ? bytes->size : attr->size;
+}
+
+/* Nobody will read the file's bytes any more, but a stat(2) that has found its
+ * name may yet ask how many they are. */
+static void discard(const struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    struct file *file = inode != NULL ? inode_file_pin(inode) : NULL;
+    struct file_attr bytes = { .size = 0 };
+
+    if (file != NULL) {
+        file_overlay_attr(file, &bytes);
+        (void)inode_edit_own(leases->config.inodes, ino, grow, &bytes);
+        inode_file_unpin(inode);
+    }
+    inode_put(inode);
+    file_store_discard(leases->config.files, ino);
+}
+
 int leases_remove(struct leases *leases,
                   uint64_t parent,
                   const char *name,
@@ -369,7 +393,7 @@ int leases_remove(struct leases *leases,
     own_dirs_unlock(leases->dirs);
     if (closed != 0 && get_own_attr(leases, closed, &attr) == 0 &&
         attr.nlink == 0) {
-        file_store_discard(leases->config.files, closed);
+        discard(leases, closed);
     }
     return rc;
 }

@@ -1,5 +1,6 @@
 """shares.py READER WRITER: two mounts of one filesystem. Each change is made just
 after the reader has looked at everything; then both must see the same."""
+import errno
 import os
 import stat
 import sys
@@ -81,10 +82,27 @@ def check(what, maker, reader, writer):
         sys.exit(f"{what} in {maker}: seen, and true: {wrong}")
 
 
+def check_removed(base):
+    """As for a stat(2) that has found the name just before: the file is as it
+    was, or not there at all."""
+    os.mkdir(base)
+    write(f"{base}/file", "bytes")
+    found = os.open(f"{base}/file", os.O_PATH)
+    os.unlink(f"{base}/file")
+    try:
+        if os.fstat(found).st_size != len("bytes"):
+            sys.exit("a file has lost its size with its name")
+    except OSError as error:
+        if error.errno != errno.ESTALE:
+            raise
+    os.close(found)
+
+
 def main(reader, writer):
     """Near the root directories are at several shards; further down, at one."""
     os.makedirs(f"{writer}/a/b/c")
     for n, what in enumerate(CHANGES):
+        check_removed(f"{writer}/a/b/c/{n}")
         for place in (f"{n}", f"a/b/c/{n}"):
             for maker, name in ((reader, f"{place}r"), (writer, f"{place}w")):
                 check(what, f"{maker}/{name}", f"{reader}/{name}", f"{writer}/{name}")
