@@ -23,6 +23,14 @@ struct identity {
     char *authorities;
 };
 
+/* Some threads of gRPC are never joined: they may be in a handshake, or have
+ * OpenSSL's state to free, while the program ends. So OpenSSL must not be torn
+ * down at exit(3), which only the first of all calls can tell it. */
+__attribute__((constructor)) static void keep_openssl(void)
+{
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
 /* ------------------------------------------------------------------ checks */
 
 /* The text of a URI of ours, or NULL. */

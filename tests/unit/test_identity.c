@@ -1,5 +1,6 @@
 /* Roles, and the files that say who somebody is. */
 #include <errno.h>
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -167,6 +168,15 @@ START_TEST(a_file_without_its_key_is_refused)
     refuse(identity_file("absent"), -ENOENT, "absent: ");
 }
 END_TEST
+
+/* After the handlers of exit(3), as a thread that nobody has joined may be. */
+__attribute__((destructor)) static void openssl_outlives_the_program(void)
+{
+    if (OPENSSL_init_crypto(OPENSSL_INIT_LOAD_CRYPTO_STRINGS, NULL) != 1) {
+        (void)fputs("failed: OpenSSL has been torn down\n", stderr);
+        _Exit(EXIT_FAILURE);
+    }
+}
 
 int main(void)
 {
