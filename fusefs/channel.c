@@ -7,6 +7,9 @@
 #include "common/clock.h"
 #include "common/metrics.h"
 
+/* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
+#define MAPS_DIRECT (1u << 4)
+
 /* A thread of libfuse reads a request and serves it before it reads the next.
  */
 static _Thread_local bool must_kill_suidgid;
@@ -101,8 +104,10 @@ static void look_at_init(struct channel *channel,
         argument(buf, size, offsetof(struct fuse_init_in, flags2));
 
     channel->init_unique = unique;
-    channel->offers_killpriv =
+    channel->kills_priv =
         init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
+    init = argument(buf, size, sizeof *init);
+    channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
 }
 
 static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
@@ -156,6 +161,18 @@ static bool is_init_reply(const struct channel *channel,
            iov[1].iov_len >= offsetof(struct fuse_init_out, max_background);
 }
 
+static void take_offers(const struct channel *channel,
+                        struct fuse_init_out *init)
+{
+    if (channel->kills_priv) {
+        init->flags |= FUSE_HANDLE_KILLPRIV_V2;
+    }
+    if (channel->maps_direct) {
+        init->flags |= FUSE_INIT_EXT;
+        init->flags2 |= MAPS_DIRECT;
+    }
+}
+
 ssize_t channel_writev(struct channel *channel,
                        int fd,
                        struct iovec *iov,
@@ -164,11 +181,8 @@ ssize_t channel_writev(struct channel *channel,
     bool is_init = is_init_reply(channel, iov, n_iov);
     ssize_t n;
 
-    if (is_init && channel->offers_killpriv) {
-        struct fuse_init_out *init = iov[1].iov_base;
-
-        init->flags |= FUSE_HANDLE_KILLPRIV_V2;
-        channel->kills_priv = true;
+    if (is_init) {
+        take_offers(channel, iov[1].iov_base);
     }
     end_request(channel, iov);
     n = writev(fd, iov, n_iov);

@@ -1,11 +1,11 @@
 /* The device between kernel and libfuse, with a look at what passes.
  *
- * libfuse 3.14 keeps two things to itself that this filesystem needs: the
- * offer FUSE_HANDLE_KILLPRIV_V2 at INIT, without which the kernel asks for
- * security.capability before every write, and the flags of single requests that
- * go with it. So requests and replies are read and written here
- * (fuse_session_custom_io), unchanged but for that flag of the INIT reply, and
- * counted. */
+ * libfuse 3.14 keeps things to itself that this filesystem needs: the offer
+ * FUSE_HANDLE_KILLPRIV_V2 at INIT, without which the kernel asks for
+ * security.capability before every write, the flags of single requests that go
+ * with it, and the offer FUSE_DIRECT_IO_ALLOW_MMAP. So requests and replies are
+ * read and written here (fuse_session_custom_io), unchanged but for those flags
+ * of the INIT reply, and counted. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,8 +17,8 @@ struct metric_table;
 
 struct channel {
     uint64_t init_unique; /* of the INIT request; 0 before it */
-    bool offers_killpriv; /* the kernel knows FUSE_HANDLE_KILLPRIV_V2 */
-    bool kills_priv;      /* and has been told that we do, too */
+    bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 is offered, and taken */
+    bool maps_direct;     /* likewise FUSE_DIRECT_IO_ALLOW_MMAP */
     /* Called once, when the kernel has got the INIT reply: from then on the
      * mount can be used. May be NULL. */
     void (*ready)(void *context);

@@ -253,18 +253,13 @@ uint32_t file_policy(struct file *file)
 void file_revalidate(struct file *file, const struct file_attr *attr)
 {
     (void)pthread_mutex_lock(&file->lock);
-    if (!file->attr_known) {
-        file->attr = *attr;
-        file->attr_known = true;
-    } else if (attr->data_version > file->attr.data_version &&
-               !(file->is_flushing &&
-                 attr->data_version == file->attr.data_version + 1)) {
-        /* One version further during a flush is the flush itself; if it is not,
-         * the flush will find out. */
-        file->attr = *attr;
+    if (!file->attr_known || attr->data_version > file->attr.data_version) {
+        file_set_attr_locked(file, attr);
     }
-    if (file->layout_valid && file->layout_version < file->attr.data_version) {
-        file_drop_layout_locked(file);
+    /* The news may be of the flush itself, which brings the layout up to date
+     * if nobody needs it before. */
+    if (!file->is_flushing) {
+        file_drop_old_layout_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
 }

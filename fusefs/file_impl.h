@@ -160,6 +160,9 @@ MUST_CHECK int file_load_layout_locked(struct file *file);
 
 void file_drop_layout_locked(struct file *file);
 
+/* The same, if a later version of the file has been heard of. */
+void file_drop_old_layout_locked(struct file *file);
+
 /* The shard has committed the write, and answered `attr`. `sources`: borrowed,
  * of each extent; NULL for inline ones. */
 void file_committed(struct file *file,

@@ -140,6 +140,13 @@ void file_drop_layout_locked(struct file *file)
     file->layout_valid = false;
 }
 
+void file_drop_old_layout_locked(struct file *file)
+{
+    if (file->layout_valid && file->layout_version < file->attr.data_version) {
+        file_drop_layout_locked(file);
+    }
+}
+
 /* Take over what was fetched unless the file has changed since. */
 static bool install_locked(struct file *file, struct fetch *fetch, bool anyway)
 {
@@ -165,6 +172,7 @@ int file_load_layout_locked(struct file *file)
     unsigned n = 0;
     int rc = 0;
 
+    file_drop_old_layout_locked(file);
     while (rc == 0 && !(file->layout_valid && file->attr_known)) {
         struct fetch fetch;
 

@@ -284,6 +284,7 @@ static int prepare(struct read *read, size_t length)
     int rc = 0;
 
     (void)pthread_mutex_lock(&file->lock);
+    file_drop_old_layout_locked(file);
     if (!file->attr_known) {
         rc = file_load_layout_locked(file);
     }

@@ -213,6 +213,16 @@ void inode_recall(struct inode_table *table, uint64_t ino)
     inode_take_from_kernel(table, ino);
 }
 
+bool inode_is_contended(struct inode *inode)
+{
+    bool is_contended;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_contended = clock_mono_ms() < inode->contended_until_ms;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_contended;
+}
+
 void inode_await_names(struct inode_table *table, uint64_t directory)
 {
     const struct inode *inode;

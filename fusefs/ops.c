@@ -96,8 +96,11 @@ void ops_file_attr(const Gabion__Attr *attr, struct file_attr *ret_attr)
     ret_attr->data_version = attr->data_version;
 }
 
-/* Let the inode's bytes, if any are known here, be those of the attributes. */
-static void revalidate(struct inode *inode, const Gabion__Attr *attr)
+/* Let the inode's bytes, if any are known here, be no older than the
+ * attributes. `is_kept`: no change of this mount has overtaken those. */
+static void revalidate(struct inode *inode,
+                       const Gabion__Attr *attr,
+                       bool is_kept)
 {
     struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
     struct file_attr bytes;
@@ -105,7 +108,9 @@ static void revalidate(struct inode *inode, const Gabion__Attr *attr)
     if (file != NULL) {
         ops_file_attr(attr, &bytes);
         file_revalidate(file, &bytes);
-        file_set_policy(file, attr->policy);
+        if (is_kept) {
+            file_set_policy(file, attr->policy);
+        }
         inode_file_unpin(inode);
     }
 }
@@ -115,7 +120,7 @@ bool ops_fresh_attr(struct inode *inode, Gabion__Attr *ret_attr)
     bool is_fresh = inode_attr(inode, ret_attr);
 
     if (is_fresh && !inode_is_own(inode)) {
-        revalidate(inode, ret_attr);
+        revalidate(inode, ret_attr, true);
     }
     return is_fresh;
 }
@@ -129,9 +134,7 @@ void ops_learn(struct inode *inode,
     if (inode_is_own(inode) && inode_attr(inode, ret_attr)) {
         return;
     }
-    if (inode_attr_answer(inode, asked, attr)) {
-        revalidate(inode, attr);
-    }
+    revalidate(inode, attr, inode_attr_answer(inode, asked, attr));
     *ret_attr = *attr;
 }
 

@@ -28,6 +28,7 @@ struct handle {
     struct file *file;    /* borrowed from inode */
     bool is_writable;     /* the flags of an open come again with its release,
                              but not with its flushes */
+    bool is_direct;       /* the kernel keeps no pages for it */
     uint64_t losses_told; /* for leases_sync() */
     struct file_lock_holder locks;
 };

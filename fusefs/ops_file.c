@@ -2,7 +2,11 @@
  *
  * Close-to-open: an open knows the file's data version, by a lease or from the
  * shard, so it sees what was written and closed on any other mount before. The
- * kernel keeps its cached pages when the version is the one they are of. */
+ * kernel keeps its cached pages when the version is the one they are of.
+ *
+ * That will not do for a file that others keep changing: the kernel ignores
+ * attributes that cross a write or an invalidation, and cuts the read for which
+ * it has asked at the old size. Such a file is opened for direct I/O. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -69,6 +73,7 @@ static void fill_reply(struct handle *handle,
 {
     fi->fh = (uint64_t)(uintptr_t)handle;
     fi->keep_cache = keep_cache;
+    fi->direct_io = handle->is_direct;
     handle->is_writable = is_writable(fi);
 }
 
@@ -172,6 +177,8 @@ static int open_handle(fuse_req_t req,
         free_handle(handle);
         return rc;
     }
+    handle->is_direct =
+        ops_context(req)->channel.maps_direct && inode_is_contended(inode);
     fill_reply(handle, fi, keep_cache);
     if (keep_cache) {
         note_cached_read(req, node, inode, fi->flags);
@@ -267,6 +274,17 @@ void ops_create_file(fuse_req_t req,
 
 /* -------------------------------------------------------------- read, write */
 
+/* Before a read: what the kernel would ask first if it had pages. */
+static int check_direct(struct client *client, const struct handle *handle)
+{
+    Gabion__Attr attr;
+    int rc = handle->is_direct
+                 ? ops_get_attr(client, handle->inode, false, &attr)
+                 : 0;
+
+    return rc == -ENOENT ? -ESTALE : rc;
+}
+
 void ops_read(fuse_req_t req,
               fuse_ino_t node,
               size_t size,
@@ -284,6 +302,9 @@ void ops_read(fuse_req_t req,
              ? file_locks_check(client->locks, inode_number(handle->inode),
                                 &handle->locks)
              : -ENOMEM;
+    if (rc == 0) {
+        rc = check_direct(client, handle);
+    }
     if (rc == 0) {
         rc = file_read(handle->file, (uint64_t)offset, size, data, &length);
     }

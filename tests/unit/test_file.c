@@ -8,6 +8,7 @@
 
 #include <check.h>
 
+#include "fusefs/file_impl.h"
 #include "tests/run_suite.h"
 #include "tests/unit/file_fixture.h"
 
@@ -246,6 +247,44 @@ START_TEST(own_commits_keep_the_layout_of_others_are_seen)
 }
 END_TEST
 
+static struct file_meta plain_meta;
+
+/* Instead of a commit: a program opens the file and reads, before it is made.
+ */
+static int read_then_commit(struct file_meta *meta,
+                            const struct file_commit *commit,
+                            struct file_attr *ret_attrs)
+{
+    struct file *file = open_file(INO);
+
+    ck_assert(reads_back(file, 0, 2000));
+    file_put(file);
+    *meta = plain_meta;
+    return meta->commit(meta, commit, ret_attrs);
+}
+
+START_TEST(what_others_have_written_is_seen_during_a_flush)
+{
+    struct file *file = create_file(INO);
+    struct file_meta *meta = file->store->config.meta;
+    struct file *other;
+
+    ck_assert_int_eq(write_at(file, 0, 1000), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    ck_assert(reads_back(file, 0, 1000));
+    other = open_in(file_fake_second_store(fake), INO);
+    ck_assert_int_eq(write_at(other, 1000, 1000), 0);
+    ck_assert_int_eq(file_fsync(other), 0);
+    file_put(other);
+
+    plain_meta = *meta;
+    meta->commit = read_then_commit;
+    ck_assert_int_eq(write_at(file, 0, 10), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    file_put(file);
+}
+END_TEST
+
 START_TEST(mounts_write_one_small_file_side_by_side)
 {
     struct file *file = create_file(INO);
@@ -431,6 +470,7 @@ static void add_reading(Suite *suite)
     tcase_add_test(tcase,
                    small_files_that_were_written_together_are_read_together);
     tcase_add_test(tcase, own_commits_keep_the_layout_of_others_are_seen);
+    tcase_add_test(tcase, what_others_have_written_is_seen_during_a_flush);
     tcase_add_loop_test(tcase, mounts_write_one_small_file_side_by_side, 0, 2);
     tcase_add_test(tcase, an_object_that_was_replaced_and_reaped_is_not_missed);
     tcase_add_test(tcase, threads_write_read_and_flush_one_file_at_once);
