@@ -34,6 +34,13 @@ cluster mount "$work/noatime" noatime >/dev/null
 cat "$work/noatime/set" >/dev/null
 [ "$(stat -c '%x' "$work/noatime/owned" "$work/noatime/set")" = "$seen" ] || fail "noatime keeps no atime"
 cluster umount "$work/noatime"
+cluster mount "$work/strict" strictatime >/dev/null
+for round in 1 2 3; do
+    seen=$(stat -c '%x' "$work/strict/set")
+    cat "$work/strict/set" >/dev/null
+    [ "$(stat -c '%x' "$work/strict/set")" != "$seen" ] || fail "strictatime has missed read $round"
+done
+cluster umount "$work/strict"
 
 # cp of a big file shares its extents: no bytes move.
 head -c 64M /dev/urandom >"$mnt/big"
