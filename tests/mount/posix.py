@@ -413,6 +413,16 @@ def xattrs(d):
     fails(errno.ERANGE, os.setxattr, f"{d}/f", "user." + "n" * 251, b"1")
 
 
+def the_most_xattrs_with_the_longest_names_can_be_listed(d):
+    names = [f"user.{i:0250}" for i in range(256)]
+    for name in names:
+        os.setxattr(d, name, b"1")
+    fails(errno.EDQUOT, os.setxattr, d, "user.more", b"1")
+    assert sorted(os.listxattr(d)) == names
+    os.removexattr(d, names[0])
+    os.setxattr(d, "user.more", b"1")
+
+
 # Version 2 of the kernel's form: tag, permissions, id of each entry.
 def acl(*entries):
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *e) for e in entries)
@@ -477,6 +487,18 @@ def holes_are_whole_blocks(d):
         assert (os.lseek(fd, offset, os.SEEK_DATA), os.lseek(fd, offset, os.SEEK_HOLE)) == (data, hole), offset
     for whence in (os.SEEK_DATA, os.SEEK_HOLE):
         fails(errno.ENXIO, os.lseek, fd, size, whence)
+    os.close(fd)
+
+
+def fallocate_claims_no_space_that_it_has_not_reserved(d):
+    fd = os.open(f"{d}/f", os.O_CREAT | os.O_RDWR)
+    fallocate(fd, 0, 0, 1 << 20)
+    assert os.fstat(fd).st_blocks == 0
+    os.pwrite(fd, b"x" * 8192, 0)
+    fallocate(fd, FALLOC_ZERO_RANGE, 4096, 4096)
+    os.fsync(fd)
+    assert os.fstat(fd).st_blocks * 512 == 4096
+    assert os.lseek(fd, 0, os.SEEK_HOLE) == 4096
     os.close(fd)
 
 
