@@ -1,4 +1,4 @@
-/* What session.c and session_keeper.c share; nobody else includes it. */
+/* What the session*.c share; nobody else includes it. */
 #pragma once
 
 #include <pthread.h>
@@ -142,12 +142,12 @@ void session_end_given_up(Gabion__Op *op);
  * that there is a new one, who has not heard it. */
 int64_t session_heard_until(const struct session_shard *shard, int64_t sent_ms);
 
-/* Fetch a range of inode numbers from the shard, to be used now or next. Only
- * one thread does so at a time; called and returns with the lock held.
- * `deadline_ms`: as meta_client_submit(). Errors: those of session_submit() */
-MUST_CHECK int session_refill_locked(struct session *session,
-                                     uint32_t index,
-                                     int64_t deadline_ms);
+/* As session_submit(), to a shard, with a deadline as meta_client_submit(). */
+MUST_CHECK int session_submit_to(struct session *session,
+                                 uint32_t index,
+                                 Gabion__Op *op,
+                                 int64_t deadline_ms,
+                                 struct session_result *ret_result);
 
 /* Call session_config.unanswered, if that is what `rc` means, which is of
  * meta_client_submit(). */
@@ -162,6 +162,16 @@ void session_tell_alive(struct session *session);
 MUST_CHECK int session_replace_if_lost(struct session *session,
                                        uint32_t index,
                                        uint64_t number);
+
+/* session_numbers.c ---------------------------------------------------------
+ */
+
+/* Fetch a range of inode numbers from the shard, to be used now or next. Only
+ * one thread does so at a time; called and returns with the lock held.
+ * `deadline_ms`: as meta_client_submit(). Errors: those of session_submit() */
+MUST_CHECK int session_refill_locked(struct session *session,
+                                     uint32_t index,
+                                     int64_t deadline_ms);
 
 /* session_queue.c -----------------------------------------------------------
  */
