@@ -54,3 +54,11 @@ bool clock_cond_wait(pthread_cond_t *cond,
     }
     return pthread_cond_timedwait(cond, lock, &until) != ETIMEDOUT;
 }
+
+bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms)
+{
+    const struct timespec until = { .tv_sec = until_ms / 1000,
+                                    .tv_nsec = until_ms % 1000 * 1000000 };
+
+    return pthread_mutex_clocklock(lock, CLOCK_MONOTONIC, &until) == 0;
+}

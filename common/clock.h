@@ -23,5 +23,8 @@ bool clock_cond_wait(pthread_cond_t *cond,
                      pthread_mutex_t *lock,
                      int64_t until_ms);
 
+/* Take the lock, unless others have it until `until_ms`: then false. */
+bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms);
+
 /* Nanoseconds since the epoch (CLOCK_REALTIME): for inode times. */
 int64_t clock_real_ns(void);

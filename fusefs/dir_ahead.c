@@ -293,6 +293,32 @@ size_t dir_ahead_neighbours(struct dir_ahead *ahead,
     return n;
 }
 
+size_t dir_ahead_directories(struct dir_ahead *ahead,
+                             uint64_t directory,
+                             uint64_t after,
+                             size_t max,
+                             uint64_t *ret_inos)
+{
+    const struct watched *watched;
+    bool is_behind = after == 0;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&ahead->lock);
+    watched = find_locked(ahead, directory);
+    for (size_t i = 0; watched != NULL && i < watched->n_pages; i++) {
+        const Gabion__ReadDirReply *reply = watched->pages[i]->reply;
+
+        for (size_t j = 0; j < reply->n_entry && n < max; j++) {
+            if (is_behind && S_ISDIR(reply->entry[j]->mode)) {
+                ret_inos[n++] = reply->entry[j]->ino;
+            }
+            is_behind = is_behind || reply->entry[j]->ino == after;
+        }
+    }
+    (void)pthread_mutex_unlock(&ahead->lock);
+    return n;
+}
+
 /* ---------------------------------------------------------------- fetching */
 
 static bool is_wanted_locked(struct dir_ahead *ahead,

@@ -54,6 +54,15 @@ size_t dir_ahead_neighbours(struct dir_ahead *ahead,
                             size_t max,
                             uint64_t *ret_inos);
 
+/* Directories that were listed in this one, whatever has become of them; unless
+ * `after` is 0, only those behind that inode. Returns how many, at most `max`.
+ */
+size_t dir_ahead_directories(struct dir_ahead *ahead,
+                             uint64_t directory,
+                             uint64_t after,
+                             size_t max,
+                             uint64_t *ret_inos);
+
 /* What a shard is about to be asked. */
 enum dir_ahead_question {
     DIR_AHEAD_NAME, /* what a name in the directory stands for */

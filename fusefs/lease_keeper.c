@@ -1,6 +1,6 @@
 /* Taking leases, giving them back, and the threads that see to both: one gives
- * leases back when there are too many names; for each shard that this mount has
- * leases of, one hears of recalls. */
+ * leases back that are spare, or have too many names; for each shard that this
+ * mount has leases of, one hears of recalls. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +26,9 @@
  * been idle. */
 #define GIVE_MAX 1024u
 #define IDLE_MS  1000
+
+/* How long who wants a lease waits while others of the shard change hands. */
+#define EXCHANGE_MS 50
 
 /* Names of a directory that are worth fetching. */
 #define NAMES_MAX 4096u
@@ -115,6 +118,11 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
     int rc;
 
     (void)pthread_mutex_lock(exchange_of(leases, inos[0]));
+    for (size_t i = 0; i < n; i++) {
+        struct lease_grant unused;
+
+        (void)lease_spares_take(leases, inos[i], &unused);
+    }
     own_dirs_lock(leases->dirs);
     for (size_t i = 0; i < n; i++) {
         leases_forget_locked(leases, inos[i]);
@@ -135,20 +143,20 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
     return rc;
 }
 
-/* Add to `inos` idle directories of the same shard: who looks at one will often
- * look at the others next. */
-static size_t add_idle(const struct leases *leases, uint64_t inos[GIVE_MAX])
+/* Add to `inos` spare and idle directories of the same shard: who looks at one
+ * will often look at the others next. */
+static size_t add_idle(struct leases *leases, uint64_t inos[GIVE_MAX])
 {
     const struct meta_client *meta = leases->config.meta;
+    uint32_t shard = meta_client_shard(meta, inos[0]);
     int64_t before_ms = clock_mono_ms() - IDLE_MS;
     uint64_t ino = 0;
-    size_t n = 1;
+    size_t n = 1 + lease_spares_list(leases, shard, INT64_MAX, inos + 1);
 
     own_dirs_lock(leases->dirs);
     while (n < GIVE_MAX &&
            (ino = own_dirs_next_idle(leases->dirs, ino, before_ms)) != 0) {
-        if (ino != inos[0] &&
-            meta_client_shard(meta, ino) == meta_client_shard(meta, inos[0])) {
+        if (ino != inos[0] && meta_client_shard(meta, ino) == shard) {
             inos[n++] = ino;
         }
     }
@@ -314,82 +322,133 @@ static int put_names_locked(const struct leases *leases,
     return rc;
 }
 
-/* Before a lease is asked for, and whose it is. */
-struct moment {
-    inode_stamp asked;
-    uint64_t session;
-};
-
 /* Whether the directory is still as it was leased: nobody here has changed it,
- * and the session that has the lease lives. If that is lost from now on,
- * leases_lost() finds what is own. */
-static bool is_still_so_locked(const struct leases *leases,
-                               uint64_t ino,
-                               const struct moment *moment)
+ * and the session that has the lease lives. If that is lost while own_dirs is
+ * locked, leases_lost() finds what is own. */
+static bool is_still_so(const struct leases *leases,
+                        const struct lease_grant *grant)
 {
-    return session_is_current(leases->config.session, moment->session) &&
-           inode_is_untouched(leases->config.inodes, ino, moment->asked);
+    return session_is_current(leases->config.session, grant->session) &&
+           inode_is_untouched(leases->config.inodes, grant->attr.ino,
+                              grant->asked);
 }
 
 /* Let the directory be this mount's own, if it is still as it was. Errors:
  * -EAGAIN it is not; -ENOMEM */
 static int own_directory(const struct leases *leases,
-                         const Gabion__Attr *attr,
-                         const struct moment *moment,
+                         const struct lease_grant *grant,
                          const struct names *names)
 {
+    uint64_t ino = grant->attr.ino;
     struct inode *inode;
-    int rc = inode_get(leases->config.inodes, attr->ino, &inode);
+    int rc = inode_get(leases->config.inodes, ino, &inode);
 
     if (rc != 0) {
         return rc;
     }
     own_dirs_lock(leases->dirs);
-    rc = is_still_so_locked(leases, attr->ino, moment)
-             ? put_names_locked(leases, attr->ino, names)
-             : -EAGAIN;
+    rc = is_still_so(leases, grant) ? put_names_locked(leases, ino, names)
+                                    : -EAGAIN;
     if (rc == 0) {
-        inode_own(inode, attr);
+        inode_own(inode, &grant->attr);
     } else {
-        (void)own_dirs_remove(leases->dirs, attr->ino, NULL, NULL);
+        (void)own_dirs_remove(leases->dirs, ino, NULL, NULL);
     }
     own_dirs_unlock(leases->dirs);
     inode_put(inode);
     return rc;
 }
 
-static int submit_take(struct leases *leases,
+/* Whether the result is a lease of the inode; then `*grant` has its attributes.
+ */
+static bool is_granted(const Gabion__OpResult *result,
                        uint64_t ino,
-                       struct moment *ret_moment,
-                       struct session_result *ret_result)
+                       struct lease_grant *grant)
 {
-    Gabion__TakeLease body = GABION__TAKE_LEASE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    if (result->error != 0 || result->n_attr == 0 ||
+        result->attr[0]->ino != ino) {
+        return false;
+    }
+    grant->attr = *result->attr[0];
+    grant->attr.base.n_unknown_fields = 0;
+    grant->attr.base.unknown_fields = NULL;
+    return true;
+}
+
+/* Ask for the lease of the first inode, and for spare ones of the others. After
+ * an error they may have been taken all the same: then they are recalled.
+ * Errors: -EAGAIN recalls cannot be heard; -EPROTO; those of session_submit()
+ */
+static int submit_take(struct leases *leases,
+                       const uint64_t *inos,
+                       size_t n,
+                       struct lease_grant *ret_grant)
+{
+    Gabion__TakeLease bodies[1 + LEASE_SPARES];
+    Gabion__Op ops[1 + LEASE_SPARES] = { GABION__OP__INIT };
+    struct session_result result;
     int rc;
 
-    ret_moment->asked = inode_table_now(leases->config.inodes);
-    body.ino = ino;
-    op.body_case = GABION__OP__BODY_TAKE_LEASE;
-    op.take_lease = &body;
-    rc = session_submit(leases->config.session, ino, &op, ret_result);
-    ret_moment->session = op.session;
+    if (!watch_shard(leases, meta_client_shard(leases->config.meta, inos[0]))) {
+        return -EAGAIN;
+    }
+    for (size_t i = 0; i < n; i++) {
+        gabion__take_lease__init(&bodies[i]);
+        bodies[i].ino = inos[i];
+        gabion__op__init(&ops[i]);
+        ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
+        ops[i].take_lease = &bodies[i];
+    }
+    ret_grant->asked = inode_table_now(leases->config.inodes);
+    rc = session_submit_along(leases->config.session, inos[0], ops, n, &result);
+    ret_grant->session = ops[0].session;
+    if (rc == 0 && !is_granted(result.op, inos[0], ret_grant)) {
+        rc = -EPROTO;
+    }
+    for (size_t i = 1; rc == 0 && i < n && i < result.reply->n_result; i++) {
+        struct lease_grant spare = *ret_grant;
+
+        if (is_granted(result.reply->result[i], inos[i], &spare)) {
+            lease_spares_put(leases, &spare);
+        }
+    }
+    session_result_clear(&result);
     return rc;
+}
+
+/* Errors: as submit_take() */
+static int get_grant(struct leases *leases,
+                     uint64_t ino,
+                     struct lease_grant *ret_grant)
+{
+    uint64_t inos[1 + LEASE_SPARES] = { ino };
+    int rc;
+
+    if (lease_spares_take(leases, ino, ret_grant) &&
+        is_still_so(leases, ret_grant)) {
+        return 0;
+    }
+    rc = leases_settle_inode(leases, ino);
+    if (rc != 0) {
+        return rc;
+    }
+    return submit_take(leases, inos,
+                       1 + lease_spares_choose(leases, ino, inos + 1),
+                       ret_grant);
 }
 
 /* Have the names of the directory that has been leased. Errors: -EFBIG they are
  * too many; -EAGAIN */
-static int take_names(struct leases *leases,
-                      const Gabion__Attr *attr,
-                      const struct moment *moment)
+static int take_names(struct leases *leases, const struct lease_grant *grant)
 {
     struct names names = { .n_pages = 0 };
-    int rc = attr->size > NAMES_MAX ? -EFBIG : 0;
+    int rc = grant->attr.size > NAMES_MAX ? -EFBIG : 0;
 
-    if (rc == 0 && attr->size > 0) {
-        rc = fetch_names(leases, attr->ino, &names);
+    if (rc == 0 && grant->attr.size > 0) {
+        rc = fetch_names(leases, grant->attr.ino, &names);
     }
     if (rc == 0) {
-        rc = own_directory(leases, attr, moment, &names);
+        rc = own_directory(leases, grant, &names);
     }
     free_names(&names);
     return rc;
@@ -397,25 +456,13 @@ static int take_names(struct leases *leases,
 
 static int take_locked(struct leases *leases, uint64_t ino)
 {
-    struct session_result result;
-    const Gabion__Attr *attr;
-    struct moment moment;
-    int rc = leases_settle_inode(leases, ino);
+    struct lease_grant grant;
+    int rc = get_grant(leases, ino, &grant);
 
-    if (rc == 0 &&
-        !watch_shard(leases, meta_client_shard(leases->config.meta, ino))) {
-        rc = -EAGAIN;
-    }
-    if (rc == 0) {
-        rc = submit_take(leases, ino, &moment, &result);
-    }
     if (rc != 0) {
-        return rc; /* it may have been taken all the same: then it is recalled
-                    */
+        return rc;
     }
-    attr = session_result_attr(&result, ino);
-    rc = attr != NULL ? take_names(leases, attr, &moment) : -EPROTO;
-    session_result_clear(&result);
+    rc = take_names(leases, &grant);
     if (rc != 0) {
         int give_rc = submit_give(leases, &ino, 1);
 
@@ -447,7 +494,8 @@ static int take(struct leases *leases, uint64_t ino)
 {
     int rc;
 
-    if (pthread_mutex_trylock(exchange_of(leases, ino)) != 0) {
+    if (!clock_mutex_lock(exchange_of(leases, ino),
+                          clock_mono_ms() + EXCHANGE_MS)) {
         return -EAGAIN;
     }
     rc = is_ready(leases, ino) ? 0 : take_locked(leases, ino);
@@ -497,7 +545,7 @@ void leases_note_change(struct leases *leases, uint64_t directory)
     }
 }
 
-static bool is_next(struct leases *leases, uint64_t directory)
+bool lease_keeper_is_next(struct leases *leases, uint64_t directory)
 {
     const struct lease_seen *seen = seen_of(leases, directory);
     int64_t now_ms = clock_mono_ms();
@@ -507,13 +555,13 @@ static bool is_next(struct leases *leases, uint64_t directory)
     is = now_ms < leases->ahead_until_ms &&
          (seen->ino != directory || now_ms >= seen->not_until);
     (void)pthread_mutex_unlock(&leases->lock);
-    return is;
+    return is && directory != leases->config.root &&
+           !leases_has(leases, directory);
 }
 
 bool leases_take_ahead(struct leases *leases, uint64_t directory)
 {
-    return leases_can_act(leases) && directory != leases->config.root &&
-           !leases_has(leases, directory) && is_next(leases, directory) &&
+    return leases_can_act(leases) && lease_keeper_is_next(leases, directory) &&
            take_or_avoid(leases, directory);
 }
 
@@ -532,24 +580,14 @@ void leases_take_locks(struct leases *leases,
                        leases_lock_taken *taken,
                        void *context)
 {
-    struct session_result result;
-    struct moment moment;
-    int rc = -EAGAIN;
+    struct lease_grant grant;
 
     if (!is_worth_it(leases, ino) ||
         pthread_mutex_trylock(exchange_of(leases, ino)) != 0) {
         return;
     }
-    if (watch_shard(leases, meta_client_shard(leases->config.meta, ino))) {
-        rc = submit_take(leases, ino, &moment, &result);
-    }
-    if (rc == 0) {
-        const Gabion__Attr *attr = session_result_attr(&result, ino);
-
-        if (attr != NULL) {
-            taken(context, moment.session, moment.asked, attr);
-        }
-        session_result_clear(&result);
+    if (submit_take(leases, &ino, 1, &grant) == 0) {
+        taken(context, grant.session, grant.asked, &grant.attr);
     } else {
         lease_keeper_avoid(leases, ino);
     }
@@ -589,12 +627,24 @@ static void make_room(struct leases *leases)
     }
 }
 
+static void give_old_spares(struct leases *leases)
+{
+    for (uint32_t i = 0; i < meta_client_n_shards(leases->config.meta); i++) {
+        uint64_t inos[LEASE_SPARES];
+        size_t n = lease_spares_list(leases, i, clock_mono_ms(), inos);
+        int rc = n > 0 ? give_back(leases, inos, n) : 0;
+
+        (void)rc; /* else they are recalled when somebody wants them */
+    }
+}
+
 static void *tidy(void *argument)
 {
     struct leases *leases = argument;
 
     while (lease_keeper_rest(leases, TIDY_MS)) {
         make_room(leases);
+        give_old_spares(leases);
     }
     return NULL;
 }

@@ -181,6 +181,10 @@ void leases_note_change(struct leases *leases, uint64_t directory);
  * Returns whether it was. */
 bool leases_take_ahead(struct leases *leases, uint64_t directory);
 
+/* A directory is about to be removed: for a moment, leases of others around it
+ * are taken along with those that are needed. */
+void leases_note_rmdir(struct leases *leases);
+
 /* A shard has made the directory for this mount, which will most likely fill
  * it: it is leased at once. */
 void leases_note_new(struct leases *leases, uint64_t directory);

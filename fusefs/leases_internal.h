@@ -16,6 +16,20 @@ struct lease_seen {
     int64_t not_until; /* no lease before; clock_mono_ms() */
 };
 
+/* A lease as its shard has granted it. */
+struct lease_grant {
+    Gabion__Attr attr; /* of the inode, then */
+    inode_stamp asked; /* before it was asked for */
+    uint64_t session;  /* whose it is */
+};
+
+#define LEASE_SPARES 64u
+
+struct lease_spare {
+    struct lease_grant grant; /* of inode 0: this place is free */
+    int64_t until_ms;         /* it goes back then; clock_mono_ms() */
+};
+
 /* One shard's recalls are awaited by a thread while leases of it are held. */
 struct lease_watch {
     struct leases *leases; /* borrowed */
@@ -56,8 +70,10 @@ struct leases {
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t wake;  /* is_stopping */
     bool is_stopping;
-    uint64_t losses_told;   /* up to this session_n_lost() somebody knows */
-    int64_t ahead_until_ms; /* see leases_take_ahead(); clock_mono_ms() */
+    uint64_t losses_told;    /* up to this session_n_lost() somebody knows */
+    int64_t ahead_until_ms;  /* see leases_take_ahead(); clock_mono_ms() */
+    int64_t spares_until_ms; /* see leases_note_rmdir(); likewise */
+    struct lease_spare spares[LEASE_SPARES];
     struct settling settling;
     struct lease_watch watches[SHARDS_MAX];
     struct lease_seen seen[LEASES_SEEN]; /* by hash of the inode */
@@ -90,6 +106,31 @@ bool lease_keeper_rest(struct leases *leases, int64_t ms);
 
 /* Leave the directory to its shard for a while. */
 void lease_keeper_avoid(struct leases *leases, uint64_t ino);
+
+/* Whether leases_take_ahead() would ask for its lease. */
+bool lease_keeper_is_next(struct leases *leases, uint64_t directory);
+
+/* lease_spares.c ------------------------------------------------------------
+ */
+
+/* Directories of the same shard to lease along with this one. Returns how
+ * many. */
+size_t lease_spares_choose(struct leases *leases,
+                           uint64_t directory,
+                           uint64_t ret_inos[LEASE_SPARES]);
+
+/* Keep a lease; hand it over, false if there is none. Both with the exchange of
+ * its shard held. */
+void lease_spares_put(struct leases *leases, const struct lease_grant *grant);
+bool lease_spares_take(struct leases *leases,
+                       uint64_t ino,
+                       struct lease_grant *ret_grant);
+
+/* Those of the shard whose time is over at `now_ms`. Returns how many. */
+size_t lease_spares_list(struct leases *leases,
+                         uint32_t shard,
+                         int64_t now_ms,
+                         uint64_t ret_inos[LEASE_SPARES]);
 
 /* lease_writeback.c ---------------------------------------------------------
  */

@@ -285,6 +285,30 @@ void ops_link(fuse_req_t req,
 
 /* ---------------------------------------------------------------- removing */
 
+/* Under leases, which may have to be taken first. Errors: as leases_remove() */
+static int remove_here(struct client *client,
+                       uint64_t parent,
+                       const char *name,
+                       bool is_directory)
+{
+    struct leases *leases = client->leases;
+    int rc = leases_remove(leases, parent, name, is_directory);
+    uint64_t ino;
+
+    if (is_directory) {
+        leases_note_rmdir(leases);
+    }
+    if (rc == -EREMOTE && leases_take_ahead(leases, parent)) {
+        rc = leases_remove(leases, parent, name, is_directory);
+    }
+    if (rc == -EREMOTE && is_directory &&
+        leases_find(leases, parent, name, &ino) == 0 &&
+        leases_take_ahead(leases, ino)) {
+        rc = leases_remove(leases, parent, name, is_directory);
+    }
+    return rc;
+}
+
 int ops_remove(struct client *client,
                uint64_t parent,
                const char *name,
@@ -300,10 +324,7 @@ int ops_remove(struct client *client,
     int rc = ops_check_name(name);
 
     if (rc == 0) {
-        rc = leases_remove(client->leases, parent, name, is_directory);
-    }
-    if (rc == -EREMOTE && leases_take_ahead(client->leases, parent)) {
-        rc = leases_remove(client->leases, parent, name, is_directory);
+        rc = remove_here(client, parent, name, is_directory);
     }
     if (rc == 0) {
         note_name(client, parent, name, 0);

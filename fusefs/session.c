@@ -75,17 +75,33 @@ static int wait_for_room_locked(struct session *session, int64_t deadline_ms)
     return 0;
 }
 
-/* Give the op its place in the session at the shard. `*ret_attached` false: the
- * session is not known there (any more). Errors: -ETIMEDOUT so many are under
- * way that there is none */
-static int begin_op(struct session *session,
-                    uint32_t index,
-                    Gabion__Op *op,
-                    int64_t deadline_ms,
-                    struct given_up *space,
-                    bool *ret_attached)
+/* Those ops that the window has no room for are left out. */
+static void number_ops_locked(struct session_shard *shard,
+                              struct meta_submission *submission)
 {
-    struct session_shard *shard = &session->shards[index];
+    size_t n = 0;
+
+    while (n < submission->n_ops && !sequence_window_is_full(&shard->window)) {
+        Gabion__Op *op = submission->ops[n++];
+
+        op->session = shard->number;
+        op->sequence = sequence_window_begin(&shard->window);
+        op->acked = sequence_window_acked(&shard->window);
+        op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
+    }
+    submission->n_ops = n;
+}
+
+/* Give the ops their places in the session at the shard. `*ret_attached` false:
+ * the session is not known there (any more). Errors: -ETIMEDOUT so many are
+ * under way that there is none */
+static int begin_ops(struct session *session,
+                     struct meta_submission *submission,
+                     int64_t deadline_ms,
+                     struct given_up *space,
+                     bool *ret_attached)
+{
+    struct session_shard *shard = &session->shards[submission->shard];
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
@@ -95,10 +111,8 @@ static int begin_op(struct session *session,
     }
     *ret_attached = shard->number == session->number;
     if (rc == 0 && *ret_attached) {
-        op->session = session->number;
-        op->sequence = sequence_window_begin(&shard->window);
-        op->acked = sequence_window_acked(&shard->window);
-        session_tell_given_up_locked(shard, op, space);
+        number_ops_locked(shard, submission);
+        session_tell_given_up_locked(shard, submission->ops[0], space);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return rc;
@@ -115,53 +129,51 @@ void session_tell_unanswered(struct session *session, uint32_t index, int rc)
 }
 
 /* `rc`: of meta_client_submit() */
-static void end_op(struct session *session,
-                   uint32_t index,
-                   Gabion__Op *op,
-                   int rc)
+static void end_ops(struct session *session,
+                    const struct meta_submission *submission,
+                    int rc)
 {
-    struct session_shard *shard = &session->shards[index];
+    struct session_shard *shard = &session->shards[submission->shard];
 
     (void)pthread_mutex_lock(&session->lock);
-    if (op->session == shard->number) {
-        (rc == 0 ? sequence_window_end
-                 : sequence_window_give_up)(&shard->window, op->sequence);
-        (void)pthread_cond_broadcast(&session->room);
+    for (size_t i = 0; i < submission->n_ops; i++) {
+        const Gabion__Op *op = submission->ops[i];
+
+        if (op->session == shard->number) {
+            (rc == 0 ? sequence_window_end
+                     : sequence_window_give_up)(&shard->window, op->sequence);
+        }
     }
+    (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
-    session_end_given_up(op);
-    session_tell_unanswered(session, index, rc);
+    session_end_given_up(submission->ops[0]);
+    session_tell_unanswered(session, submission->shard, rc);
 }
 
+/* The result is that of the first op. */
 static int submit_once(struct session *session,
-                       uint32_t index,
-                       Gabion__Op *op,
-                       int64_t deadline_ms,
-                       struct session_result *ret_result,
-                       unsigned *ret_attempts)
+                       struct meta_submission *submission,
+                       struct session_result *ret_result)
 {
-    struct meta_submission submission = {
-        .shard = index, .ops = &op, .n_ops = 1, .deadline_ms = deadline_ms
-    };
+    int64_t deadline_ms = submission->deadline_ms;
     int64_t room_ms =
         deadline_ms != 0 ? deadline_ms : meta_client_give_up_ms(session->meta);
     struct given_up space;
     bool is_attached = false;
     int rc = 0;
 
-    *ret_attempts = 0;
+    memset(ret_result, 0, sizeof *ret_result);
     while (rc == 0 && !is_attached) {
-        rc = session_attach(session, index, deadline_ms);
+        rc = session_attach(session, submission->shard, deadline_ms);
         if (rc == 0) {
-            rc = begin_op(session, index, op, room_ms, &space, &is_attached);
+            rc = begin_ops(session, submission, room_ms, &space, &is_attached);
         }
     }
     if (rc != 0) {
         return rc;
     }
-    rc = meta_client_submit(session->meta, &submission, &ret_result->reply);
-    *ret_attempts = submission.attempts;
-    end_op(session, index, op, rc);
+    rc = meta_client_submit(session->meta, submission, &ret_result->reply);
+    end_ops(session, submission, rc);
     if (rc != 0) {
         return rc;
     }
@@ -423,33 +435,40 @@ static void make_late(const Gabion__Op *op)
     }
 }
 
+/* Once more for a new session, if the shard has forgotten this one. */
+static int submit(struct session *session,
+                  struct meta_submission *submission,
+                  struct session_result *ret_result)
+{
+    const Gabion__Op *op = submission->ops[0];
+    int rc = submit_once(session, submission, ret_result);
+
+    if (rc != -ESTALE) {
+        return rc;
+    }
+    rc = replace_if_lost(session, submission->shard, op->session);
+    if (rc == -EEXIST) {
+        return -ESTALE; /* what the op is about, not the session */
+    }
+    if (rc != 0 || submission->attempts > 1) {
+        return -EIO;
+    }
+    make_late(op);
+    rc = submit_once(session, submission, ret_result);
+    return rc == -ESTALE ? -EIO : rc;
+}
+
 int session_submit_to(struct session *session,
                       uint32_t index,
                       Gabion__Op *op,
                       int64_t deadline_ms,
                       struct session_result *ret_result)
 {
-    unsigned attempts;
-    int rc;
+    struct meta_submission submission = {
+        .shard = index, .ops = &op, .n_ops = 1, .deadline_ms = deadline_ms
+    };
 
-    memset(ret_result, 0, sizeof *ret_result);
-    if (op->now_ns == 0) {
-        op->now_ns = clock_real_ns();
-    }
-    rc = submit_once(session, index, op, deadline_ms, ret_result, &attempts);
-    if (rc != -ESTALE) {
-        return rc;
-    }
-    rc = replace_if_lost(session, index, op->session);
-    if (rc == -EEXIST) {
-        return -ESTALE; /* what the op is about, not the session */
-    }
-    if (rc != 0 || attempts > 1) {
-        return -EIO;
-    }
-    make_late(op);
-    rc = submit_once(session, index, op, deadline_ms, ret_result, &attempts);
-    return rc == -ESTALE ? -EIO : rc;
+    return submit(session, &submission, ret_result);
 }
 
 int session_replace_if_lost(struct session *session,
@@ -471,19 +490,35 @@ static bool is_unsettled(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_NOTE_READS;
 }
 
+int session_submit_along(struct session *session,
+                         uint64_t ino,
+                         Gabion__Op *ops,
+                         size_t n,
+                         struct session_result *ret_result)
+{
+    Gabion__Op *list[SESSION_MESSAGE_OPS] = { ops };
+    struct meta_submission submission = {
+        .shard = meta_client_shard(session->meta, ino),
+        .ops = list,
+        .n_ops = n < SESSION_MESSAGE_OPS ? n : SESSION_MESSAGE_OPS,
+        .deadline_ms = meta_client_give_up_ms(session->meta),
+    };
+    int rc = session_flush_inode(session, ino, is_unsettled(ops),
+                                 submission.deadline_ms);
+
+    for (size_t i = 1; i < submission.n_ops; i++) {
+        list[i] = &ops[i];
+    }
+    memset(ret_result, 0, sizeof *ret_result);
+    return rc != 0 ? rc : submit(session, &submission, ret_result);
+}
+
 int session_submit(struct session *session,
                    uint64_t ino,
                    Gabion__Op *op,
                    struct session_result *ret_result)
 {
-    int64_t deadline_ms = meta_client_give_up_ms(session->meta);
-    int rc = session_flush_inode(session, ino, is_unsettled(op), deadline_ms);
-
-    memset(ret_result, 0, sizeof *ret_result);
-    return rc != 0 ? rc
-                   : session_submit_to(session,
-                                       meta_client_shard(session->meta, ino),
-                                       op, deadline_ms, ret_result);
+    return session_submit_along(session, ino, op, 1, ret_result);
 }
 
 int session_submit_writes(struct session *session,
@@ -629,14 +664,15 @@ static int say_goodbye(struct session *session,
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
     struct session_result result;
-    unsigned attempts;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = {
+        .shard = index, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
+    };
     int rc;
 
-    memset(&result, 0, sizeof result);
-    op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
-    rc = submit_once(session, index, &op, deadline_ms, &result, &attempts);
+    rc = submit_once(session, &submission, &result);
     session_result_clear(&result);
     return rc;
 }

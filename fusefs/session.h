@@ -110,6 +110,15 @@ MUST_CHECK int session_submit(struct session *session,
                               struct session_result *ret_result);
 void session_result_clear(struct session_result *result);
 
+/* As session_submit() for the first of `n` ops. As many of the others as there
+ * is room for go along in its message: the result's reply tells what came of
+ * them. Nothing that is deferred may concern those. */
+MUST_CHECK int session_submit_along(struct session *session,
+                                    uint64_t ino,
+                                    Gabion__Op *ops,
+                                    size_t n,
+                                    struct session_result *ret_result);
+
 /* As session_submit(), for a CommitWrites, of files of one shard. What has been
  * deferred there up to `last` (session_last_deferred()) goes before it, the end
  * of that in the same message: see session_reach(). */
