@@ -176,9 +176,9 @@ void inode_table_set_kernel(struct inode_table *table,
  * how many milliseconds it may keep them. */
 int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr);
 
-/* The same for a name in the directory, as it was found out after `asked`:
+/* The same for its name in the directory, as it was found out after `asked`:
  * under a shared lease if `is_shared`. */
-int64_t inode_tell_name(struct inode_table *table,
+int64_t inode_tell_name(struct inode *named,
                         uint64_t directory,
                         inode_stamp asked,
                         bool is_shared);
@@ -194,9 +194,13 @@ bool inode_is_contended(struct inode *inode);
  * directory: a quarter of a second at most. */
 void inode_await_names(struct inode_table *table, uint64_t directory);
 
-/* A name that the kernel may keep is about to move to another directory: who
- * waits for the names there is to wait for it, too. Else the caller does. */
-void inode_move_name(struct inode_table *table, uint64_t from, uint64_t to);
+/* A name of the inode, 0 if that is not known, is about to move. If the kernel
+ * may keep it, who waits for the names in the new directory is to wait for it,
+ * too; else the caller does. */
+void inode_move_name(struct inode_table *table,
+                     uint64_t ino,
+                     uint64_t from,
+                     uint64_t to);
 
 /* inode_recall() and inode_await_names(), for all inodes of the shard. */
 void inode_recall_all(struct inode_table *table, uint32_t shard);

@@ -45,6 +45,7 @@ struct inode {
     uint32_t n_deferred;              /* changes that no shard has yet */
     uint32_t n_xattrs;                /* entries in use */
     int64_t attr_told_ms; /* when the kernel last got attr to keep; 0: never */
+    int64_t named_until_ms;     /* it may believe in a name of the inode */
     int64_t names_until_ms;     /* it may believe in names in the directory */
     int64_t contended_until_ms; /* it gets none to keep */
     inode_stamp recalled;       /* when its shared lease last was */

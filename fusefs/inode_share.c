@@ -5,8 +5,8 @@
  * hold that waits for another mount, which waits for this one; and a process
  * that is killed while it waits for that lock cannot end before it has answered
  * the call. So names are never taken from the kernel. It gets those of
- * directories for a moment, which a recall waits out, and asks for others each
- * time. */
+ * directories, and those that it lists, for a moment, which a recall waits out;
+ * for others it asks each time. */
 #include <errno.h>
 #include <time.h>
 
@@ -123,11 +123,12 @@ int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr)
     return ms;
 }
 
-int64_t inode_tell_name(struct inode_table *table,
+int64_t inode_tell_name(struct inode *named,
                         uint64_t directory,
                         inode_stamp asked,
                         bool is_shared)
 {
+    struct inode_table *table = named->table;
     struct inode *inode;
     int64_t ms = 0;
 
@@ -140,6 +141,7 @@ int64_t inode_tell_name(struct inode_table *table,
     }
     if (ms > 0) {
         inode->names_until_ms = clock_mono_ms() + NAME_MS + KERNEL_LATE_MS;
+        named->named_until_ms = inode->names_until_ms;
     }
     (void)pthread_mutex_unlock(&table->lock);
     return ms;
@@ -235,24 +237,41 @@ void inode_await_names(struct inode_table *table, uint64_t directory)
     sleep_until(until_ms);
 }
 
-void inode_move_name(struct inode_table *table, uint64_t from, uint64_t to)
+/* Whether a recall of the directory will wait until then, and none is likely.
+ */
+static bool pass_on_locked(struct inode *directory, int64_t until_ms)
 {
-    const struct inode *source;
-    struct inode *target;
-    bool is_leased;
+    if (directory == NULL || !inode_is_fresh_locked(directory) ||
+        clock_mono_ms() < directory->contended_until_ms) {
+        return false;
+    }
+    if (until_ms > directory->names_until_ms) {
+        directory->names_until_ms = until_ms;
+    }
+    return true;
+}
+
+void inode_move_name(struct inode_table *table,
+                     uint64_t ino,
+                     uint64_t from,
+                     uint64_t to)
+{
+    int64_t now_ms = clock_mono_ms();
+    const struct inode *named;
+    struct inode *source;
+    int64_t until_ms = 0;
 
     (void)pthread_mutex_lock(&table->lock);
+    named = inode_find_locked(table, ino);
     source = inode_find_locked(table, from);
-    target = inode_find_locked(table, to);
-    is_leased = target != NULL && inode_is_fresh_locked(target);
-    if (is_leased && source != NULL &&
-        source->names_until_ms > target->names_until_ms) {
-        target->names_until_ms = source->names_until_ms;
+    if (from != to && source != NULL && now_ms < source->names_until_ms &&
+        (named == NULL || now_ms < named->named_until_ms) &&
+        !pass_on_locked(inode_find_locked(table, to), source->names_until_ms)) {
+        until_ms = source->names_until_ms;
+        source->contended_until_ms = now_ms + CONTENDED_MS; /* not each time */
     }
     (void)pthread_mutex_unlock(&table->lock);
-    if (!is_leased) {
-        inode_await_names(table, from);
-    }
+    sleep_until(until_ms);
 }
 
 /* Recall the term's inodes in a bucket, up to one that the kernel must forget,

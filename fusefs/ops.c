@@ -267,12 +267,28 @@ double ops_fill_stat(struct inode *inode,
 void ops_fill_entry(const struct client *client,
                     struct inode *inode,
                     const Gabion__Attr *attr,
+                    int64_t name_ms,
                     struct fuse_entry_param *ret_entry)
 {
+    int64_t anyway_ms = client->options->entry_ms;
+
     memset(ret_entry, 0, sizeof *ret_entry);
     ret_entry->ino = ops_node(client, attr->ino);
     ret_entry->attr_timeout = ops_fill_stat(inode, attr, &ret_entry->attr);
-    ret_entry->entry_timeout = (double)client->options->entry_ms / 1000;
+    ret_entry->entry_timeout =
+        (double)(name_ms > anyway_ms ? name_ms : anyway_ms) / 1000;
+}
+
+void ops_send_entry(fuse_req_t req,
+                    struct inode *inode,
+                    const struct fuse_entry_param *entry)
+{
+    struct client *client = ops_context(req)->client;
+
+    inode_lookup_add(inode);
+    if (fuse_reply_entry(ops_end(req), entry) != 0) {
+        inode_forget(client->inodes, inode_number(inode), 1);
+    }
 }
 
 void ops_reply_entry(fuse_req_t req,
@@ -280,19 +296,10 @@ void ops_reply_entry(fuse_req_t req,
                      const Gabion__Attr *attr,
                      int64_t name_ms)
 {
-    struct client *client = ops_context(req)->client;
     struct fuse_entry_param entry;
 
-    ops_fill_entry(client, inode, attr, &entry);
-    if (name_ms == OPS_NEW_LINK) {
-        entry.attr_timeout = 0;
-    } else if (name_ms > client->options->entry_ms) {
-        entry.entry_timeout = (double)name_ms / 1000;
-    }
-    inode_lookup_add(inode);
-    if (fuse_reply_entry(ops_end(req), &entry) != 0) {
-        inode_forget(client->inodes, attr->ino, 1);
-    }
+    ops_fill_entry(ops_context(req)->client, inode, attr, name_ms, &entry);
+    ops_send_entry(req, inode, &entry);
 }
 
 /* ----------------------------------------------------------------- changes */
@@ -494,8 +501,7 @@ static void want(struct fuse_conn_info *conn, unsigned capability)
 
 static void ops_init(void *userdata, struct fuse_conn_info *conn)
 {
-    const struct ops_context *ops = userdata;
-
+    (void)userdata;
     want(conn, FUSE_CAP_ASYNC_READ);
     want(conn, FUSE_CAP_ATOMIC_O_TRUNC);
     want(conn, FUSE_CAP_DONT_MASK);
@@ -507,10 +513,6 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     want(conn, FUSE_CAP_POSIX_ACL);
     want(conn, FUSE_CAP_CACHE_SYMLINKS);
     want(conn, FUSE_CAP_EXPORT_SUPPORT);
-    if (ops->client->options->entry_ms == 0) { /* it would look them all up */
-        conn->want &=
-            ~(unsigned)(FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO);
-    }
     /* What the first version of it asks of a filesystem is vague; the second
      * one is agreed on by the channel. */
     conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV;

@@ -92,14 +92,21 @@ MUST_CHECK int ops_get_attr(struct client *client,
 double ops_fill_stat(struct inode *inode,
                      const Gabion__Attr *attr,
                      struct stat *ret_stat);
+
+/* The same with a name, which it may keep for `name_ms`. */
 void ops_fill_entry(const struct client *client,
                     struct inode *inode,
                     const Gabion__Attr *attr,
+                    int64_t name_ms,
                     struct fuse_entry_param *ret_entry);
 
-/* Tell the kernel of the inode, by a name that it may keep for `name_ms`; it is
- * forgotten again if the kernel does not listen any more. */
-#define OPS_NEW_LINK (-1) /* as name_ms: it keeps no attributes either */
+/* Reply with the inode's entry; it is forgotten again if the kernel does not
+ * listen any more. */
+void ops_send_entry(fuse_req_t req,
+                    struct inode *inode,
+                    const struct fuse_entry_param *entry);
+
+/* Both. */
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
                      const Gabion__Attr *attr,

@@ -296,52 +296,59 @@ static bool is_entry_good(const struct listing *listing,
     struct client *client = listing->client;
     uint64_t ino = inode_number(listing->dir->inode);
 
-    return dir_page_has_attr(page, entry, client->inodes) &&
+    return page->reply->is_shared &&
+           dir_page_has_attr(page, entry, client->inodes) &&
            inode_is_unchanged(client->inodes, ino, page->asked);
 }
 
-/* Add an entry of which the kernel shall know everything. Counts as a lookup.
- */
+/* Add an entry of which the kernel shall know everything, if it may keep that.
+ * Counts as a lookup then. */
 static bool add_plus(struct listing *listing,
                      const char *name,
                      const Gabion__DirEntry *entry,
-                     uint64_t offset)
+                     struct inode *inode)
 {
     struct client *client = listing->client;
-    char *place = listing->data + listing->length;
+    uint64_t directory = inode_number(listing->dir->inode);
+    uint64_t offset = entry->cookie + OFFSET_DOTDOT;
+    inode_stamp asked = listing->dir->page->asked;
+    int64_t name_ms = inode_tell_name(inode, directory, asked, true);
     size_t room = listing->size - listing->length;
     struct fuse_entry_param param;
     Gabion__Attr attr;
-    struct inode *inode;
     size_t n;
 
-    if (inode_get(client->inodes, entry->ino, &inode) != 0) {
+    if (name_ms == 0 && client->options->entry_ms == 0) {
         return add_plain(listing, name, entry->ino, entry->mode, offset);
     }
-    ops_learn(inode, listing->dir->page->asked, entry->attr, &attr);
-    ops_fill_entry(client, inode, &attr, &param);
-    n = fuse_add_direntry_plus(listing->req, place, room, name, &param,
-                               (off_t)offset);
+    ops_learn(inode, asked, entry->attr, &attr);
+    ops_fill_entry(client, inode, &attr, name_ms, &param);
+    n = fuse_add_direntry_plus(listing->req, listing->data + listing->length,
+                               room, name, &param, (off_t)offset);
     if (n <= room) {
         listing->length += n;
         inode_lookup_add(inode);
-        inode_set_found_in(inode, inode_number(listing->dir->inode));
-        name_hints_set(client->hints, inode_number(listing->dir->inode), name,
-                       entry->ino, listing->dir->page->asked);
+        inode_set_found_in(inode, directory);
+        name_hints_set_shared(client->hints, directory, name, entry->ino,
+                              asked);
     }
-    inode_put(inode);
     return n <= room;
 }
 
 static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
 {
     uint64_t offset = entry->cookie + OFFSET_DOTDOT;
+    struct inode *inode;
     char name[256];
 
     memcpy(name, entry->name.data, entry->name.len);
     name[entry->name.len] = '\0';
-    if (listing->plus && is_entry_good(listing, entry)) {
-        return add_plus(listing, name, entry, offset);
+    if (listing->plus && is_entry_good(listing, entry) &&
+        inode_get(listing->client->inodes, entry->ino, &inode) == 0) {
+        bool is_added = add_plus(listing, name, entry, inode);
+
+        inode_put(inode);
+        return is_added;
     }
     return add_plain(listing, name, entry->ino, entry->mode, offset);
 }

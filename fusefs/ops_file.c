@@ -213,7 +213,7 @@ static void reply_create(fuse_req_t req,
     struct client *client = ops_context(req)->client;
     struct fuse_entry_param entry;
 
-    ops_fill_entry(client, inode, attr, &entry);
+    ops_fill_entry(client, inode, attr, 0, &entry);
     inode_lookup_add(inode);
     if (fuse_reply_create(ops_end(req), &entry, fi) != 0) {
         inode_forget(client->inodes, attr->ino, 1);

@@ -257,7 +257,7 @@ static void reply_found(fuse_req_t req, const struct lookup *lookup)
         inode_number(lookup->inode), lookup->asked);
     inode_set_found_in(lookup->inode, lookup->parent);
     if (S_ISDIR(lookup->attr.mode)) {
-        name_ms = inode_tell_name(client->inodes, lookup->parent, lookup->asked,
+        name_ms = inode_tell_name(lookup->inode, lookup->parent, lookup->asked,
                                   lookup->is_shared);
     }
     ops_reply_entry(req, lookup->inode, &lookup->attr, name_ms);

@@ -235,6 +235,19 @@ void ops_readlink(fuse_req_t req, fuse_ino_t node)
     (void)fuse_reply_readlink(ops_end(req), target);
 }
 
+/* The kernel takes these attributes even if they have been invalidated
+ * meanwhile: they are not to be kept. */
+static void reply_link(fuse_req_t req,
+                       struct inode *inode,
+                       const Gabion__Attr *attr)
+{
+    struct fuse_entry_param entry;
+
+    ops_fill_entry(ops_context(req)->client, inode, attr, 0, &entry);
+    entry.attr_timeout = 0;
+    ops_send_entry(req, inode, &entry);
+}
+
 void ops_link(fuse_req_t req,
               fuse_ino_t node,
               fuse_ino_t new_parent,
@@ -276,7 +289,7 @@ void ops_link(fuse_req_t req,
         }
     }
     if (rc == 0) {
-        ops_reply_entry(req, inode, &attr, OPS_NEW_LINK);
+        reply_link(req, inode, &attr);
     } else {
         ops_reply_error(req, rc);
     }

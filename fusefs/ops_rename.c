@@ -133,17 +133,6 @@ static int settle(struct client *client,
     return rc != 0 ? rc : leases_settle(client->leases);
 }
 
-/* The kernel keeps no names but those of directories. `ino` 0: not known. */
-static void move_name(struct client *client,
-                      uint64_t ino,
-                      uint64_t from,
-                      uint64_t to)
-{
-    if (from != to && (ino == 0 || inode_parent(client->inodes, ino) != 0)) {
-        inode_move_name(client->inodes, from, to);
-    }
-}
-
 static int submit_rename(struct client *client,
                          const struct rename *rename,
                          uint32_t flags)
@@ -163,9 +152,11 @@ static int submit_rename(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    move_name(client, rename->source, rename->parent, rename->new_parent);
+    inode_move_name(client->inodes, rename->source, rename->parent,
+                    rename->new_parent);
     if (flags == FLAG_EXCHANGE) {
-        move_name(client, rename->target, rename->new_parent, rename->parent);
+        inode_move_name(client->inodes, rename->target, rename->new_parent,
+                        rename->parent);
     }
     op.held_open = begin_changes(client, rename, flags, &changes);
     op.body_case = GABION__OP__BODY_RENAME;
@@ -278,6 +269,9 @@ static int do_rename(struct client *client,
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* programs copy, as between filesystems */
     }
+    inode_move_name(client->inodes,
+                    ops_known_ino(client, rename->parent, rename->name),
+                    rename->parent, rename->new_parent);
     rc = flags <= FLAG_NOREPLACE
              ? leases_rename(client->leases, rename->parent, rename->name,
                              rename->new_parent, rename->new_name)

@@ -290,13 +290,13 @@ END_TEST
 START_TEST(names_that_the_kernel_has_are_waited_out)
 {
     int64_t before_ms = clock_mono_ms();
-    int64_t ms = inode_tell_name(table, 7, inode_table_now(table), true);
+    int64_t ms = inode_tell_name(inode, 7, inode_table_now(table), true);
 
     ck_assert_int_gt(ms, 0);
-    ck_assert_int_eq(inode_tell_name(table, 7, inode_table_now(table), false),
+    ck_assert_int_eq(inode_tell_name(inode, 7, inode_table_now(table), false),
                      0);
     inode_recall(table, 7);
-    ck_assert_int_eq(inode_tell_name(table, 7, inode_table_now(table), true),
+    ck_assert_int_eq(inode_tell_name(inode, 7, inode_table_now(table), true),
                      0);
     inode_await_names(table, 7);
     ck_assert_int_gt(clock_mono_ms(), before_ms + ms);
