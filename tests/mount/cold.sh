@@ -84,6 +84,10 @@ remount
 questions=Submit count "cp -a" $((total / 4)) cp -a "$mnt/tree" "$mnt/tree2"
 remount
 [ "$(fingerprint "$mnt/tree")" = "$(fingerprint "$mnt/tree2")" ] || fail "cp -a has made something else"
+mkdir -p "$mnt"/a/b/c/{1..100}/d # at one shard
+remount
+find "$mnt/a" >"$work/out"
+questions=Submit count "rm -r" 80 rm -r "$mnt/a"
 
 # take FILE: it is new.
 take() {

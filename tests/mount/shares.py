@@ -98,11 +98,29 @@ def check_removed(base):
     os.close(found)
 
 
+def check_moved(reader, writer):
+    """The kernel takes a name that it has listed along to another directory."""
+    for directory in ("from", "to"):
+        os.makedirs(f"{writer}/{directory}")
+    write(f"{writer}/from/file", "")
+    source = os.open(f"{reader}/from", os.O_PATH)
+    target = os.open(f"{reader}/to", os.O_PATH)
+    others = os.open(f"{writer}/to", os.O_PATH)
+    os.listdir(f"{reader}/from")
+    os.rename("file", "file", src_dir_fd=source, dst_dir_fd=target)
+    os.rename("file", "other", src_dir_fd=others, dst_dir_fd=others)
+    if os.access("file", os.F_OK, dir_fd=target):
+        sys.exit(f"{reader}: a name that was listed and moved is believed in")
+    for fd in (source, target, others):
+        os.close(fd)
+
+
 def main(reader, writer):
     """Near the root directories are at several shards; further down, at one."""
     os.makedirs(f"{writer}/a/b/c")
     for n, what in enumerate(CHANGES):
         check_removed(f"{writer}/a/b/c/{n}")
+        check_moved(f"{reader}/a/b/c/{n}m", f"{writer}/a/b/c/{n}m")
         for place in (f"{n}", f"a/b/c/{n}"):
             for maker, name in ((reader, f"{place}r"), (writer, f"{place}w")):
                 check(what, f"{maker}/{name}", f"{reader}/{name}", f"{writer}/{name}")

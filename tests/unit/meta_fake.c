@@ -267,8 +267,8 @@ static void handle_submit(struct rpc_request *request, void *context)
     struct meta_fake_shard *shard = enter(node, request);
     Gabion__OpResult results[OPS_MAX];
     Gabion__OpResult *list[OPS_MAX];
-    Gabion__Attr attr; /* of one that comes alone */
-    Gabion__Attr *attrs[1];
+    Gabion__Attr attrs[OPS_MAX];
+    Gabion__Attr *attr_lists[OPS_MAX];
     Gabion__SubmitReply reply;
 
     if (shard == NULL) {
@@ -285,8 +285,8 @@ static void handle_submit(struct rpc_request *request, void *context)
         gabion__op_result__init(&results[i]);
         results[i].error = apply_op(fake, shard, submit->op[i], &results[i]);
         list[i] = &results[i];
+        describe(fake, submit->op[i], &attrs[i], &attr_lists[i], &results[i]);
     }
-    describe(fake, submit->op[0], &attr, attrs, &results[0]);
     reply.result = list;
     reply.n_result = submit->n_op;
     if (fake->holds_answers) {

@@ -15,6 +15,7 @@
 
 #define DIR   70u
 #define OTHER 71u
+#define SUB   501u
 
 static struct meta_fake fake;
 static struct cluster_map *map;
@@ -22,6 +23,7 @@ static struct rpc_client *rpc;
 static struct meta_client *meta;
 static struct session *session;
 static struct inode_table *inodes;
+static struct dir_ahead *listings;
 static struct leases *leases;
 static void (*when_committing)(void); /* may be NULL */
 static void (*when_listing)(void);    /* likewise */
@@ -101,13 +103,14 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
         gabion__dir_entry__init(&entries[i]);
         entries[i].name.data = names[i];
         entries[i].name.len = sizeof names[i];
-        entries[i].ino = 500 + i;
+        entries[i].ino = i == 0 ? 500 : SUB;
         entries[i].mode = i == 0 ? S_IFREG : S_IFDIR;
         entries[i].cookie = i + 1;
     }
     reply.entry = list;
     reply.n_entry = 2;
     reply.end = true;
+    reply.is_shared = true;
     size = gabion__read_dir_reply__pack(&reply, packed);
     *ret_reply = gabion__read_dir_reply__unpack(NULL, size, packed);
     return *ret_reply != NULL ? 0 : -ENOMEM;
@@ -185,6 +188,8 @@ static void set_up(void)
     leases_config.meta = meta;
     leases_config.session = session;
     leases_config.inodes = inodes;
+    ck_assert_int_eq(dir_ahead_new(inodes, SIZE_MAX, &listings), 0);
+    leases_config.listings = listings;
     ck_assert_int_eq(leases_new(&leases_config, &leases), 0);
 }
 
@@ -194,6 +199,7 @@ static void tear_down(void)
     meta_client_stop_retrying(meta);
     (void)session_close(session);
     leases_free(leases);
+    dir_ahead_free(listings);
     inode_table_free(inodes);
     meta_client_free(meta);
     rpc_client_free(rpc);
@@ -286,6 +292,66 @@ START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
     ck_assert(!leases_take_ahead(leases, DIR + 2));
     fake.leased_size = 0;
     ck_assert(!leases_take_ahead(leases, DIR + 3));
+}
+END_TEST
+
+/* How often the lease of SUB has been taken or given. */
+static unsigned n_exchanges(void)
+{
+    unsigned n = 0;
+
+    (void)pthread_mutex_lock(&fake.lock);
+    for (size_t i = 0; i < fake.shards[0].n_ops; i++) {
+        n += fake.shards[0].ops[i].ino == SUB;
+    }
+    (void)pthread_mutex_unlock(&fake.lock);
+    return n;
+}
+
+static void get_spare(void)
+{
+    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
+    Gabion__ReadDirReply *reply;
+    struct dir_page *page;
+
+    ck_assert_int_eq(__wrap_meta_client_read_dir(meta, &query, &reply), 0);
+    ck_assert_int_eq(dir_page_new(&query, reply, 0, &page), 0);
+    dir_ahead_put(listings, DIR, page);
+    dir_page_unref(page);
+    work_in(OTHER);
+    leases_note_rmdir(leases);
+    work_in(DIR);
+    ck_assert_uint_eq(n_exchanges(), 1);
+    ck_assert(!leases_has(leases, SUB));
+}
+
+START_TEST(a_spare_lease_serves_unless_its_directory_has_changed)
+{
+    struct inode_change change;
+
+    get_spare();
+    if (_i == 1) {
+        inode_change_begin(inodes, SUB, &change);
+        inode_change_end(&change, NULL);
+    }
+    ck_assert(leases_take_ahead(leases, SUB));
+    ck_assert_uint_eq(n_exchanges(), _i == 1 ? 2 : 1);
+}
+END_TEST
+
+START_TEST(a_spare_lease_goes_back_and_is_none_then)
+{
+    int64_t end_ms = clock_mono_ms() + 20000;
+
+    get_spare();
+    while (!leases_has(leases, SUB)) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+        if (n_exchanges() > 1) {
+            work_in(SUB);
+        }
+    }
+    ck_assert_uint_eq(n_exchanges(), 3);
 }
 END_TEST
 
@@ -686,6 +752,9 @@ int main(void)
     tcase_add_test(tcase, a_directory_that_is_worked_in_is_leased);
     tcase_add_test(tcase,
                    the_next_directory_is_leased_ahead_until_one_makes_trouble);
+    tcase_add_loop_test(
+        tcase, a_spare_lease_serves_unless_its_directory_has_changed, 0, 2);
+    tcase_add_test(tcase, a_spare_lease_goes_back_and_is_none_then);
     tcase_add_test(tcase, fsync_tells_what_was_lost);
     tcase_add_test(tcase, a_lease_of_a_lost_session_is_none);
     tcase_add_test(tcase, what_is_given_back_is_not_taken_meanwhile);
