@@ -242,6 +242,9 @@ void file_created(struct file *file, const struct file_attr *attr);
  * open, before anything is written. */
 void file_set_policy(struct file *file, uint32_t policy);
 
+/* Whether a flush has failed as others at its shard would. */
+bool file_is_away(int rc);
+
 /* Tell what the shard said of the file, at lookup, getattr and open: cached
  * extents are dropped when the data version is another, unless it is this
  * mount's own doing. */

@@ -199,9 +199,6 @@ MUST_CHECK int file_flush_many(struct file_store *store,
                                enum flush_how how,
                                bool note);
 
-/* Whether a flush has failed as others at its shard would. */
-bool file_is_away(int rc);
-
 /* Flush one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
 

@@ -129,11 +129,6 @@ static void want_round_locked(struct leases *leases, uint32_t shard)
     (void)pthread_cond_signal(&settling->begin);
 }
 
-static bool is_away(int rc)
-{
-    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
-}
-
 /* Whether the round that runs takes too long to be waited for: by who wants
  * something of one shard, or because nodes or shards are away. */
 static bool is_held_up(const struct leases *leases,
@@ -144,7 +139,7 @@ static bool is_held_up(const struct leases *leases,
 
     return settling->n_done != settling->n_begun &&
            now_ms - settling->since_ms >= PATIENCE_MS &&
-           (shard != UINT32_MAX || is_away(settling->rc) ||
+           (shard != UINT32_MAX || file_is_away(settling->rc) ||
             file_store_lacks_nodes(leases->config.files) ||
             session_lacks_shard(leases->config.session));
 }
@@ -171,7 +166,7 @@ int lease_writeback_settle(struct leases *leases, uint32_t shard)
     }
     rc = rc == 0 ? settling->rc : rc;
     (void)pthread_mutex_unlock(&leases->lock);
-    return is_away(rc) ? -EAGAIN : rc;
+    return file_is_away(rc) ? -EAGAIN : rc;
 }
 
 int lease_writeback_start(struct leases *leases)

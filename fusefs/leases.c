@@ -21,7 +21,7 @@ int leases_show(struct leases *leases, uint32_t shard)
     uint64_t last = session_last_deferred(leases->config.session);
     int rc = file_store_commit(leases->config.files, shard);
 
-    if (rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR) {
+    if (file_is_away(rc)) {
         return rc; /* no better with names */
     }
     /* Else it is their files' trouble, whose next callers are told. */
