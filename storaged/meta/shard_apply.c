@@ -13,6 +13,10 @@
 /* Entries in one transaction. */
 #define PORTION 64u
 
+/* Nobody waits for a follower to apply. It gathers entries for so long: a
+ * transaction, and waking a thread for it, cost more than a small entry. */
+#define GATHER_MS 100
+
 /* An entry in the hands of the apply thread. */
 struct applied {
     struct log_entry entry;       /* borrowed; index, term, data */
@@ -61,14 +65,16 @@ int shard_queue_committed(struct shard *shard,
                           const struct log_entry *entries,
                           size_t n)
 {
+    bool leads;
     int rc = 0;
 
     (void)pthread_mutex_lock(&shard->lock);
+    leads = shard->leads;
     for (size_t i = 0; rc == 0 && i < n && !shard->has_failed; i++) {
         rc = push_committed_locked(shard, &entries[i]);
     }
     (void)pthread_mutex_unlock(&shard->lock);
-    task_post(&shard->apply_task);
+    task_post_later(&shard->apply_task, leads ? 0 : GATHER_MS);
     return rc;
 }
 

@@ -5,6 +5,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "common/clock.h"
+
 struct worker {
     pthread_t thread;
     pthread_mutex_t lock; /* guards all below, and the tasks of the thread */
@@ -20,15 +22,33 @@ struct task_pool {
     unsigned n_workers;     /* of them, those that run */
 };
 
-static struct task *take_locked(struct worker *worker)
+static void remove_locked(struct worker *worker, struct task *task)
 {
-    struct task *task = worker->queue;
+    struct task **place = &worker->queue;
 
-    worker->queue = task->next;
-    if (worker->queue == NULL) {
-        worker->queue_end = &worker->queue;
+    while (*place != task) {
+        place = &(*place)->next;
+    }
+    *place = task->next;
+    if (task->next == NULL) {
+        worker->queue_end = place;
     }
     task->is_posted = false;
+}
+
+/* The first task that is due; else NULL, and when the next one is. */
+static struct task *find_due_locked(const struct worker *worker,
+                                    int64_t *ret_next_ms)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct task *task = worker->queue;
+
+    *ret_next_ms = INT64_MAX;
+    for (; task != NULL && task->due_ms > now_ms; task = task->next) {
+        if (task->due_ms < *ret_next_ms) {
+            *ret_next_ms = task->due_ms;
+        }
+    }
     return task;
 }
 
@@ -38,13 +58,14 @@ static void *worker_main(void *context)
 
     (void)pthread_mutex_lock(&worker->lock);
     while (!worker->is_ending) {
-        struct task *task;
+        int64_t next_ms;
+        struct task *task = find_due_locked(worker, &next_ms);
 
-        if (worker->queue == NULL) {
-            (void)pthread_cond_wait(&worker->work, &worker->lock);
+        if (task == NULL) {
+            (void)clock_cond_wait(&worker->work, &worker->lock, next_ms);
             continue;
         }
-        task = take_locked(worker);
+        remove_locked(worker, task);
         task->is_running = true;
         (void)pthread_mutex_unlock(&worker->lock);
         task->run(task);
@@ -60,7 +81,7 @@ static int worker_start(struct worker *worker)
 {
     worker->queue_end = &worker->queue;
     (void)pthread_mutex_init(&worker->lock, NULL);
-    (void)pthread_cond_init(&worker->work, NULL);
+    clock_cond_init(&worker->work);
     (void)pthread_cond_init(&worker->idle, NULL);
     return -pthread_create(&worker->thread, NULL, worker_main, worker);
 }
@@ -119,33 +140,32 @@ void task_init(struct task *task,
                            .thread = number % pool->n_workers };
 }
 
-void task_post(struct task *task)
+static void post(struct task *task, int64_t due_ms)
 {
     struct worker *worker = &task->pool->workers[task->thread];
 
     (void)pthread_mutex_lock(&worker->lock);
+    if (!task->is_posted || due_ms < task->due_ms) {
+        task->due_ms = due_ms;
+        (void)pthread_cond_signal(&worker->work);
+    }
     if (!task->is_posted) {
         task->is_posted = true;
         task->next = NULL;
         *worker->queue_end = task;
         worker->queue_end = &task->next;
-        (void)pthread_cond_signal(&worker->work);
     }
     (void)pthread_mutex_unlock(&worker->lock);
 }
 
-static void remove_locked(struct worker *worker, struct task *task)
+void task_post(struct task *task)
 {
-    struct task **place = &worker->queue;
+    post(task, 0);
+}
 
-    while (*place != task) {
-        place = &(*place)->next;
-    }
-    *place = task->next;
-    if (task->next == NULL) {
-        worker->queue_end = place;
-    }
-    task->is_posted = false;
+void task_post_later(struct task *task, int64_t ms)
+{
+    post(task, clock_mono_ms() + ms);
 }
 
 void task_cancel(struct task *task)

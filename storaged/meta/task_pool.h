@@ -3,6 +3,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/err.h"
 
@@ -16,6 +17,7 @@ struct task {
     unsigned thread;        /* private, as all that follows: its place */
     bool is_posted;         /* waits for its turn */
     bool is_running;
+    int64_t due_ms;    /* its turn is not before; clock_mono_ms() */
     struct task *next; /* in the thread's queue */
 };
 
@@ -34,6 +36,9 @@ void task_init(struct task *task,
 /* Have it run once more, from now on; does nothing when it is waiting for that
  * already. */
 void task_post(struct task *task);
+
+/* The same in `ms` milliseconds, unless it is posted for an earlier time. */
+void task_post_later(struct task *task, int64_t ms);
 
 /* Take it out of the queue and wait until it does not run. Not from a task of
  * the same thread. Whoever posts it again meanwhile has it taken out again. */

@@ -56,6 +56,13 @@ void task_post(struct task *task)
     }
 }
 
+/* Any task may be late here. */
+void task_post_later(struct task *task, int64_t ms)
+{
+    (void)ms;
+    task_post(task);
+}
+
 void task_cancel(struct task *task)
 {
     task->is_posted = false;

@@ -5,6 +5,7 @@
 
 #include <check.h>
 
+#include "common/clock.h"
 #include "common/container.h"
 #include "storaged/meta/task_pool.h"
 #include "tests/run_suite.h"
@@ -75,6 +76,27 @@ static void teardown(void)
     task_pool_free(pool);
     task_pool_free(NULL);
 }
+
+START_TEST(a_task_waits_for_the_earliest_of_its_times)
+{
+    int64_t before_ms = clock_mono_ms();
+    struct counted late;
+    struct counted soon;
+
+    init(&late, 0);
+    init(&soon, 0);
+    task_post_later(&late.task, 3600000);
+    task_post_later(&soon.task, 20);
+    task_post_later(&soon.task, 3600000);
+    wait_for(&soon.entered);
+    ck_assert_int_ge(clock_mono_ms(), before_ms + 20);
+    ck_assert_uint_eq(n_runs(&late), 0);
+    task_post(&late.task);
+    wait_for(&late.entered);
+    task_cancel(&late.task);
+    task_cancel(&soon.task);
+}
+END_TEST
 
 START_TEST(what_is_posted_while_it_waits_runs_once)
 {
@@ -185,6 +207,7 @@ int main(void)
     TCase *tcase = tcase_create("task_pool");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_add_test(tcase, a_task_waits_for_the_earliest_of_its_times);
     tcase_add_test(tcase, what_is_posted_while_it_waits_runs_once);
     tcase_add_test(tcase, what_is_posted_while_it_runs_runs_again);
     tcase_add_test(tcase, threads_do_not_wait_for_one_another);
