@@ -257,7 +257,8 @@ struct listing {
     struct client *client;
     struct dir_handle *dir;
     bool plus;
-    char *data; /* owned: `size` bytes */
+    bool is_urgent; /* the time of an entry runs: no shard is waited for */
+    char *data;     /* owned: `size` bytes */
     size_t size;
     size_t length; /* bytes in use */
 };
@@ -327,6 +328,7 @@ static bool add_plus(struct listing *listing,
                                room, name, &param, (off_t)offset);
     if (n <= room) {
         listing->length += n;
+        listing->is_urgent = true;
         inode_lookup_add(inode);
         inode_set_found_in(inode, directory);
         name_hints_set_shared(client->hints, directory, name, entry->ino,
@@ -375,7 +377,7 @@ static int fill_listing(struct listing *listing, uint64_t offset)
         }
         offset = OFFSET_DOTDOT;
     }
-    for (;;) {
+    while (!listing->is_urgent || find_in_page(dir, offset - OFFSET_DOTDOT)) {
         rc = next_entry(listing->client, dir, offset - OFFSET_DOTDOT, &entry);
         if (rc != 0) {
             return listing->length > 0 ? 0 : rc;
@@ -385,6 +387,7 @@ static int fill_listing(struct listing *listing, uint64_t offset)
         }
         offset = entry->cookie + OFFSET_DOTDOT;
     }
+    return 0;
 }
 
 /* All readers of a directory fill the one listing that the kernel keeps. What
