@@ -73,6 +73,7 @@ struct file {
     uint64_t active_since;    /* `since` of active alone */
     uint64_t removed_at;      /* see file_store_discard(); or MOMENT_NEVER */
     int64_t fold_after_ms;    /* not earlier, clock_mono_ms() */
+    uint64_t fetched_size;    /* of the file, when layout was fetched */
     bool layout_valid;        /* layout is whole */
     bool layout_sure;    /* it was loaded once, and no change guessed since */
     bool is_synced_here; /* in small writes: this mount sees to its folding */

@@ -160,6 +160,7 @@ static bool install_locked(struct file *file, struct fetch *fetch, bool anyway)
     file_drop_layout_locked(file);
     file_set_attr_locked(file, &fetch->attr);
     file->layout = fetch->map;
+    file->fetched_size = fetch->attr.size;
     file->layout_version = fetch->attr.data_version;
     file->layout_valid = true;
     file->layout_sure = true;
@@ -178,6 +179,7 @@ int file_load_layout_locked(struct file *file)
 
         if (file->is_loading) {
             (void)pthread_cond_wait(&file->changed, &file->lock);
+            file_drop_old_layout_locked(file);
             continue;
         }
         file->is_loading = true;

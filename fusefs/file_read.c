@@ -246,10 +246,15 @@ static void plan_locked(struct read *read)
     }
 }
 
-/* Cut the read at the end of the file. */
+/* Cut the read at the end of the file. If that grows faster than its layout can
+ * be fetched, what has come since is no hole. */
 static void cut_locked(struct read *read, size_t length)
 {
-    uint64_t size = file_size_locked(read->file);
+    const struct file *file = read->file;
+    bool is_outgrown = file->layout_valid &&
+                       file->layout_version < file->attr.data_version &&
+                       file->fetched_size < file->attr.size;
+    uint64_t size = is_outgrown ? file->fetched_size : file_size_locked(file);
 
     read->length = 0;
     if (read->offset < size) {

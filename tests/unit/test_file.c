@@ -285,6 +285,39 @@ START_TEST(what_others_have_written_is_seen_during_a_flush)
 }
 END_TEST
 
+/* Each layout is out of date when it arrives. */
+static int get_then_append(struct file_meta *meta,
+                           uint64_t ino,
+                           uint64_t offset,
+                           struct layout *ret_layout)
+{
+    struct file *other = open_in(file_fake_second_store(fake), INO);
+    int rc = plain_meta.get_layout(meta, ino, offset, ret_layout);
+
+    ck_assert_int_eq(write_at(other, shard_attr(INO).size, 100), 0);
+    ck_assert_int_eq(file_flush(other), 0);
+    file_put(other);
+    file_put(open_file(INO));
+    return rc;
+}
+
+START_TEST(a_file_that_keeps_growing_has_no_hole_at_its_end)
+{
+    struct file *file;
+    size_t got;
+
+    make_committed(INO, MIB);
+    file = open_file(INO);
+    plain_meta = *file->store->config.meta;
+    file->store->config.meta->get_layout = get_then_append;
+    ck_assert_int_eq(file_read(file, MIB - 100, 5000, buffer, &got), 0);
+    ck_assert_uint_ge(got, 100);
+    ck_assert_mem_eq(buffer + 100, bytes, got - 100);
+    *file->store->config.meta = plain_meta;
+    file_put(file);
+}
+END_TEST
+
 START_TEST(mounts_write_one_small_file_side_by_side)
 {
     struct file *file = create_file(INO);
@@ -471,6 +504,7 @@ static void add_reading(Suite *suite)
                    small_files_that_were_written_together_are_read_together);
     tcase_add_test(tcase, own_commits_keep_the_layout_of_others_are_seen);
     tcase_add_test(tcase, what_others_have_written_is_seen_during_a_flush);
+    tcase_add_test(tcase, a_file_that_keeps_growing_has_no_hole_at_its_end);
     tcase_add_loop_test(tcase, mounts_write_one_small_file_side_by_side, 0, 2);
     tcase_add_test(tcase, an_object_that_was_replaced_and_reaped_is_not_missed);
     tcase_add_test(tcase, threads_write_read_and_flush_one_file_at_once);
