@@ -187,8 +187,9 @@ int64_t inode_tell_name(struct inode *named,
  * believed any more, by the kernel neither, but for names. */
 void inode_recall(struct inode_table *table, uint64_t ino);
 
-/* Whether that has happened within the last seconds. */
-bool inode_is_contended(struct inode *inode);
+/* Whether that has happened within the last seconds, and the file, which has
+ * this version now, had another before. */
+bool inode_is_contended(struct inode *inode, uint64_t data_version);
 
 /* Wait until the kernel believes in no name that it has been told in the
  * directory: a quarter of a second at most. */

@@ -48,6 +48,7 @@ struct inode {
     int64_t named_until_ms;     /* it may believe in a name of the inode */
     int64_t names_until_ms;     /* it may believe in names in the directory */
     int64_t contended_until_ms; /* it gets none to keep */
+    uint64_t quiet_version;     /* of the bytes, before that time began */
     inode_stamp recalled;       /* when its shared lease last was */
     inode_stamp swept; /* latest inode_term.recalled that has come to it */
     inode_stamp xattrs_dropped; /* when they last were */

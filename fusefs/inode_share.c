@@ -207,6 +207,9 @@ void inode_recall(struct inode_table *table, uint64_t ino)
     if (inode != NULL) {
         inode->recalled = ++table->clock;
         inode_drop_xattrs_locked(inode);
+        if (clock_mono_ms() >= inode->contended_until_ms) {
+            inode->quiet_version = inode->attr.data_version;
+        }
         inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
     } else {
         inode_trace_locked(table, ino)->recalled = ++table->clock;
@@ -215,12 +218,13 @@ void inode_recall(struct inode_table *table, uint64_t ino)
     inode_take_from_kernel(table, ino);
 }
 
-bool inode_is_contended(struct inode *inode)
+bool inode_is_contended(struct inode *inode, uint64_t data_version)
 {
     bool is_contended;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    is_contended = clock_mono_ms() < inode->contended_until_ms;
+    is_contended = clock_mono_ms() < inode->contended_until_ms &&
+                   data_version != inode->quiet_version;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_contended;
 }

@@ -148,6 +148,13 @@ static void note_cached_read(fuse_req_t req,
     }
 }
 
+/* Direct writes into the middle of a file would cross its mapped pages. */
+static bool may_be_direct(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    return ops_context(req)->channel.maps_direct &&
+           (!is_writable(fi) || (fi->flags & O_APPEND) != 0);
+}
+
 static int open_handle(fuse_req_t req,
                        fuse_ino_t node,
                        struct inode *inode,
@@ -178,7 +185,7 @@ static int open_handle(fuse_req_t req,
         return rc;
     }
     handle->is_direct =
-        ops_context(req)->channel.maps_direct && inode_is_contended(inode);
+        may_be_direct(req, fi) && inode_is_contended(inode, attr.data_version);
     fill_reply(handle, fi, keep_cache);
     if (keep_cache) {
         note_cached_read(req, node, inode, fi->flags);

@@ -38,7 +38,7 @@ def read(path, end):
 
 def check_end(path):
     """A file that others have just changed can be mapped like any other."""
-    with open(path, "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+    with open(path, "a+b") as file, mmap.mmap(file.fileno(), 0) as pages:
         if sorted(pages[i:i + RECORD] for i in range(0, len(pages), RECORD)) != sorted(closed):
             sys.exit(f"{path}: not the records that were appended")
 
