@@ -14,6 +14,7 @@ fuzz_targets = {
   'records': ['records_world.c'],
   'rpc_message': [],
   'secrets': [],
+  'state': ['wire_mutate.c', 'wire_sample.c'],
   'superblock': [],
   'wire': ['wire_limits.c', 'wire_mutate.c', 'wire_sample.c'],
 }
