@@ -1,5 +1,6 @@
 #include "tests/fuzz/fuzz.h"
 
+#include <glob.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -9,6 +10,20 @@
 
 #include "common/clock.h"
 
+#define SAMPLES_MAX  64u
+#define CORPUS_EVERY 4u /* rounds */
+
+/* A file of the corpus. */
+struct sample {
+    const struct fuzz_corpus *corpus; /* borrowed */
+    char name[64];                    /* without its folder */
+    uint8_t data[FUZZ_INPUT_SIZE_MAX];
+    size_t size; /* of `data` */
+};
+
+static struct sample samples[SAMPLES_MAX];
+static size_t n_samples;
+static const struct sample *round_sample; /* borrowed; NULL: none is tried */
 static uint64_t round_seed;
 static uint64_t state;
 
@@ -160,6 +175,82 @@ void fuzz_mutate_text(char *text,
     }
 }
 
+/* ------------------------------------------------------------------ corpus */
+
+static bool load_sample(const struct fuzz_corpus *corpus, const char *path)
+{
+    struct sample *sample = &samples[n_samples];
+    FILE *file = n_samples < SAMPLES_MAX ? fopen(path, "re") : NULL;
+    bool is_whole;
+
+    if (file == NULL) {
+        return fuzz_fail("%s: not readable, or one too many", path);
+    }
+    n_samples++;
+    sample->corpus = corpus;
+    (void)snprintf(sample->name, sizeof sample->name, "%s", basename(path));
+    sample->size = fread(sample->data, 1, sizeof sample->data, file);
+    is_whole = feof(file) != 0;
+    (void)fclose(file);
+    return is_whole || fuzz_fail("%s: too large", path);
+}
+
+static bool load_corpus(const struct fuzz_corpus *corpus)
+{
+    glob_t found = { 0 };
+    char pattern[sizeof FUZZ_CORPUS + 64];
+    bool is_ok;
+
+    (void)snprintf(pattern, sizeof pattern, "%s/%s", FUZZ_CORPUS,
+                   corpus->pattern);
+    is_ok = glob(pattern, 0, NULL, &found) == 0 || fuzz_fail("no %s", pattern);
+    for (size_t i = 0; is_ok && i < found.gl_pathc; i++) {
+        is_ok = load_sample(corpus, found.gl_pathv[i]);
+    }
+    globfree(&found);
+    return is_ok;
+}
+
+static bool try_sample(const struct sample *sample, size_t n_mutations)
+{
+    static uint8_t data[FUZZ_INPUT_SIZE_MAX];
+    struct fuzz_input input = {
+        .name = sample->name,
+        .size = sample->size,
+        .is_sound = n_mutations == 0 && strstr(sample->name, ".bad") == NULL,
+    };
+    bool is_ok;
+
+    round_sample = sample;
+    memcpy(data, sample->data, sample->size);
+    for (size_t i = 0; i < n_mutations; i++) {
+        input.size = fuzz_mutate(data, input.size, sizeof data, 0);
+    }
+    input.data = malloc(input.size > 0 ? input.size : 1);
+    input.text = strndup((const char *)data, input.size);
+    if (input.data == NULL || input.text == NULL) {
+        abort();
+    }
+    memcpy(input.data, data, input.size);
+    is_ok = sample->corpus->check(&input);
+    free(input.data);
+    free(input.text);
+    return is_ok;
+}
+
+static bool replay(const struct fuzz_corpus *corpora)
+{
+    bool is_ok = true;
+
+    for (; is_ok && corpora->pattern != NULL; corpora++) {
+        is_ok = load_corpus(corpora);
+    }
+    for (size_t i = 0; is_ok && i < n_samples; i++) {
+        is_ok = try_sample(&samples[i], 0);
+    }
+    return is_ok;
+}
+
 /* ------------------------------------------------------------------ rounds */
 
 bool fuzz_fail(const char *format, ...)
@@ -177,6 +268,9 @@ bool fuzz_fail(const char *format, ...)
 static void print_seed(void)
 {
     (void)fprintf(stderr, "failed: seed %" PRIu64 "\n", round_seed);
+    if (round_sample != NULL) {
+        (void)fprintf(stderr, "failed: file %s\n", round_sample->name);
+    }
 }
 
 /* Not safe in a signal handler, but the process is lost anyway, and without the
@@ -188,26 +282,43 @@ static void on_crash(int signal_number)
     (void)raise(signal_number);
 }
 
-int fuzz_main(int argc, char **argv, bool (*run_round)(void))
+static bool run_seed(uint64_t seed, bool (*run_round)(void))
+{
+    const struct sample *sample;
+
+    round_sample = NULL;
+    round_seed = seed;
+    state = seed;
+    if (seed % CORPUS_EVERY != 0) {
+        return run_round();
+    }
+    sample = &samples[fuzz_below(n_samples)];
+    return try_sample(sample, 1 + fuzz_below(3));
+}
+
+int fuzz_main(int argc,
+              char **argv,
+              bool (*run_round)(void),
+              const struct fuzz_corpus *corpora)
 {
     static const int crashes[] = { SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL };
     uint64_t seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
     int64_t seconds = argc > 2 ? strtoll(argv[2], NULL, 10) : 2;
     int64_t end = clock_mono_ms() + seconds * 1000;
     uint64_t n_rounds = 0;
+    bool is_ok;
 
     for (size_t i = 0; i < sizeof crashes / sizeof *crashes; i++) {
         (void)signal(crashes[i], on_crash);
     }
-    while (n_rounds == 0 || clock_mono_ms() < end) {
-        round_seed = seed + n_rounds;
-        state = round_seed;
-        if (!run_round()) {
-            print_seed();
-            return EXIT_FAILURE;
-        }
-        n_rounds++;
+    is_ok = replay(corpora);
+    while (is_ok && (n_rounds == 0 || clock_mono_ms() < end)) {
+        is_ok = run_seed(seed + n_rounds++, run_round);
     }
-    printf("%" PRIu64 " rounds\n", n_rounds);
+    if (!is_ok) {
+        print_seed();
+        return EXIT_FAILURE;
+    }
+    printf("%zu files, %" PRIu64 " rounds\n", n_samples, n_rounds);
     return EXIT_SUCCESS;
 }

@@ -228,7 +228,20 @@ static bool run_round(void)
     return is_ok;
 }
 
+static bool replay_value(const struct fuzz_input *input)
+{
+    if (input->is_sound && acl_check(input->data, input->size) != 0) {
+        return fuzz_fail("sound, but refused");
+    }
+    return input->size > VALUE_MAX || check(input->data, input->size);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "acl/*", replay_value },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, run_round);
+    return fuzz_main(argc, argv, run_round, corpora);
 }

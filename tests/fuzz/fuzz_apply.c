@@ -19,6 +19,7 @@
 #include "tests/fuzz/wire_sample.h"
 
 #define CLUSTER   7u
+#define OPS_MAX   8u /* of a batch */
 #define N_BATCHES 60u
 #define N_INODES  9u /* to begin with */
 #define NOW_NS    1000000000
@@ -205,21 +206,26 @@ static bool apply(struct world *world, Gabion__Op **ops, size_t n)
            fuzz_fail("apply: %d, body %d first", rc, (int)ops[0]->body_case);
 }
 
-static bool run_batch(struct world *world)
+static bool run_batch(struct world *world,
+                      const uint8_t *data,
+                      size_t size,
+                      bool is_sound)
 {
-    static uint8_t data[WIRE_SAMPLE_MAX];
     Gabion__SubmitRequest *request =
-        gabion__submit_request__unpack(NULL, wire_sample_submit(data), data);
-    Gabion__Op *valid[8];
+        gabion__submit_request__unpack(NULL, size, data);
+    Gabion__Op *valid[OPS_MAX];
     size_t n_valid = 0;
     bool is_ok;
 
     if (request == NULL) {
-        return fuzz_fail("the target itself");
+        return !is_sound || fuzz_fail("a request does not unpack");
     }
-    for (size_t i = 0; i < request->n_op; i++) {
+    for (size_t i = 0; i < request->n_op && i < OPS_MAX; i++) {
         for (size_t n = fuzz_one_in(2) ? fuzz_below(3) : 0; n > 0; n--) {
             wire_mutate_field(&request->op[i]->base);
+        }
+        if (request->op[i]->body_case == GABION__OP__BODY__NOT_SET) {
+            continue;
         }
         aim(world, request->op[i]);
         address(world, request->op[i]);
@@ -285,8 +291,10 @@ static bool begin(struct world *world)
     return apply(world, &list, 1) && populate(world);
 }
 
-static bool run_round(void)
+/* Every other batch is `input`, if there is one, aimed anew each time. */
+static bool run_shard(const struct fuzz_input *input)
 {
+    static uint8_t data[WIRE_SAMPLE_MAX];
     static const struct meta_shard_id id = { 0, 0, 63 };
     struct world world = { 0 };
     struct errmsg msg = { "" };
@@ -299,11 +307,29 @@ static bool run_round(void)
     }
     is_ok = begin(&world);
     for (size_t i = 0; i < N_BATCHES && is_ok; i++) {
-        is_ok = run_batch(&world);
+        is_ok =
+            input != NULL && i % 2 == 1
+                ? run_batch(&world, input->data, input->size, input->is_sound)
+                : run_batch(&world, data, wire_sample_submit(data), true);
     }
     meta_db_close(world.db);
     return is_ok && check_tables();
 }
+
+static bool run_round(void)
+{
+    return run_shard(NULL);
+}
+
+static bool replay_request(const struct fuzz_input *input)
+{
+    return run_shard(input);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "apply/*", replay_request },
+    { NULL, NULL },
+};
 
 int main(int argc, char **argv)
 {
@@ -317,7 +343,7 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     }
     (void)snprintf(path, sizeof path, "%s/shard.db", dir);
-    status = fuzz_main(argc, argv, run_round);
+    status = fuzz_main(argc, argv, run_round, corpora);
     remove_database();
     (void)rmdir(dir);
     return status;

@@ -13,6 +13,7 @@
 #include "tests/fuzz/fuzz.h"
 
 #define N_WORDS_MAX 9u
+#define ARGC_MAX    24u
 #define WORD_SIZE   64u
 
 static const char *const words[] = {
@@ -84,7 +85,7 @@ static const char *const words[] = {
 
 /* A command line: argv[0], words, NULL. */
 static char text[N_WORDS_MAX + 1][WORD_SIZE];
-static char *argv_made[N_WORDS_MAX + 2];
+static char *argv_made[ARGC_MAX + 1];
 
 static int make_words(void)
 {
@@ -105,7 +106,19 @@ static int make_words(void)
     return n + 1;
 }
 
-static bool is_line(int rc, const struct errmsg *msg)
+/* The command line is `line`, which it then borrows. Returns argc. */
+static int split_words(char *line)
+{
+    int n = 0;
+
+    while (line != NULL && n < (int)ARGC_MAX) {
+        argv_made[n++] = strsep(&line, " ");
+    }
+    argv_made[n] = NULL;
+    return n;
+}
+
+static bool is_line(int rc, const struct errmsg *msg, bool is_sound)
 {
     if (rc == 0) {
         return true;
@@ -113,7 +126,8 @@ static bool is_line(int rc, const struct errmsg *msg)
     if (rc != -EINVAL) {
         return fuzz_fail("errno %d", -rc);
     }
-    return (msg->text[0] != '\0' && strpbrk(msg->text, "\n\x1b") == NULL) ||
+    return (!is_sound && msg->text[0] != '\0' &&
+            strpbrk(msg->text, "\n\x1b") == NULL) ||
            fuzz_fail("refused by '%s'", msg->text);
 }
 
@@ -145,12 +159,12 @@ static bool is_complete(const struct arguments *arguments)
     }
 }
 
-static bool check_ctl(int argc)
+static bool check_ctl(int argc, bool is_sound)
 {
     struct arguments arguments;
     struct errmsg msg = { "" };
     int rc = arguments_parse(argc, argv_made, &arguments, &msg);
-    bool is_good = is_line(rc, &msg);
+    bool is_good = is_line(rc, &msg, is_sound);
 
     if (is_good && rc == 0 && !is_complete(&arguments)) {
         is_good = fuzz_fail("command %d lacks something", arguments.command);
@@ -159,7 +173,7 @@ static bool check_ctl(int argc)
     return is_good;
 }
 
-static bool check_daemon(int argc)
+static bool check_daemon(int argc, bool is_sound)
 {
     struct daemon_command command;
     struct errmsg msg = { "" };
@@ -167,7 +181,7 @@ static bool check_daemon(int argc)
     bool runs = rc == 0 && (command.action == DAEMON_RUN ||
                             command.action == DAEMON_RECOVER);
 
-    return is_line(rc, &msg) &&
+    return is_line(rc, &msg, is_sound) &&
            (!runs || command.config != NULL || fuzz_fail("it has no config"));
 }
 
@@ -175,10 +189,26 @@ static bool run_round(void)
 {
     int argc = make_words();
 
-    return check_ctl(argc) && check_daemon(argc);
+    return check_ctl(argc, false) && check_daemon(argc, false);
 }
+
+static bool replay_ctl(const struct fuzz_input *input)
+{
+    return check_ctl(split_words(input->text), input->is_sound);
+}
+
+static bool replay_daemon(const struct fuzz_input *input)
+{
+    return check_daemon(split_words(input->text), input->is_sound);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "arguments/gabion*", replay_ctl },
+    { "arguments/storaged*", replay_daemon },
+    { NULL, NULL },
+};
 
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, run_round);
+    return fuzz_main(argc, argv, run_round, corpora);
 }

@@ -308,6 +308,28 @@ static bool run_round(void)
     return fuzz_one_in(4) ? round_of_numbers() : round_of_file();
 }
 
+static bool replay_storaged(const struct fuzz_input *input)
+{
+    return check_file(input->text, read_storaged, input->is_sound);
+}
+
+static bool replay_cluster(const struct fuzz_input *input)
+{
+    return check_file(input->text, read_cluster, input->is_sound);
+}
+
+static bool replay_client(const struct fuzz_input *input)
+{
+    return check_file(input->text, read_client, input->is_sound);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "config/storaged*", replay_storaged },
+    { "config/cluster*", replay_cluster },
+    { "config/client*", replay_client },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
     int fd;
@@ -320,7 +342,7 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     }
     (void)close(fd);
-    status = fuzz_main(argc, argv, run_round);
+    status = fuzz_main(argc, argv, run_round, corpora);
     (void)unlink(path);
     return status;
 }

@@ -50,6 +50,18 @@ static bool round_of_tokens(void)
            strcmp(text, made) == 0 || fuzz_fail("forged: %s", text);
 }
 
+static bool check_request(const char *text, bool is_sound)
+{
+    const struct role role = { .kind = ROLE_NODE, .id = 1 };
+    char *pem = NULL;
+    int rc;
+
+    rc = authority_certify(authority, text, &role, 60, &pem);
+    free(pem);
+    return rc == 0 || (rc == -EINVAL && !is_sound) ||
+           fuzz_fail("%s: %s", err_text(rc), text);
+}
+
 static bool round_of_requests(void)
 {
     static const char *const words[] = { "-----BEGIN CERTIFICATE REQUEST-----",
@@ -58,25 +70,42 @@ static bool round_of_requests(void)
                                          "MII",
                                          "AAAA",
                                          "=" };
-    const struct role role = { .kind = ROLE_NODE, .id = 1 };
     char text[TEXT_SIZE];
-    char *pem = NULL;
-    int rc;
 
     (void)snprintf(text, sizeof text, "%s", key_request_text(request));
     for (size_t i = 0; i < 1 + fuzz_below(3); i++) {
         fuzz_mutate_text(text, sizeof text, words,
                          sizeof words / sizeof *words);
     }
-    rc = authority_certify(authority, text, &role, 60, &pem);
-    free(pem);
-    return rc == 0 || rc == -EINVAL || fuzz_fail("%s: %s", err_text(rc), text);
+    return check_request(text, false);
 }
 
 static bool run_round(void)
 {
     return fuzz_one_in(2) ? round_of_tokens() : round_of_requests();
 }
+
+static bool replay_request(const struct fuzz_input *input)
+{
+    return check_request(input->text, input->is_sound);
+}
+
+static bool replay_token(const struct fuzz_input *input)
+{
+    struct join_token token;
+
+    if (join_token_parse(input->text, &token, NULL) != 0) {
+        return !input->is_sound || fuzz_fail("sound, but refused");
+    }
+    return join_token_check(&token, authority, token.made_ms, NULL) != 0 ||
+           fuzz_fail("that of another authority counts: %s", input->text);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "join/request*", replay_request },
+    { "join/token*", replay_token },
+    { NULL, NULL },
+};
 
 int main(int argc, char **argv)
 {
@@ -93,7 +122,7 @@ int main(int argc, char **argv)
     if (authority_create(path, &msg) == 0 &&
         authority_load(path, &authority, &msg) == 0 &&
         key_request_new(&request) == 0) {
-        status = fuzz_main(argc, argv, run_round);
+        status = fuzz_main(argc, argv, run_round, corpora);
     }
     (void)fputs(msg.text, stderr);
     key_request_free(request);

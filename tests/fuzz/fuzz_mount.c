@@ -26,6 +26,26 @@ static bool are_within(const struct options *options)
            options->mountpoint != NULL && options->mount_flags != NULL;
 }
 
+static bool check_options(char *list, bool is_sound)
+{
+    char conf[] = "conf=/dev/null"; /* not that of this machine */
+    char program[] = "gabion-fusefs";
+    char source[] = "a,[::1]:7701:/x";
+    char mountpoint[] = "/mnt";
+    char letter[] = "-o";
+    char *argv[] = { program, source, mountpoint, letter,
+                     conf,    letter, list,       NULL };
+    struct errmsg msg = { "" };
+    struct options options;
+    bool is_ok;
+    int rc;
+
+    rc = options_parse(&options, 7, argv, &msg);
+    is_ok = rc == 0 ? are_within(&options) : !is_sound && msg.text[0] != '\0';
+    options_clear(&options);
+    return is_ok || fuzz_fail("-o %s: %d %s", list, rc, msg.text);
+}
+
 static bool round_of_options(void)
 {
     static const char *const pieces[] = {
@@ -47,28 +67,13 @@ static bool round_of_options(void)
         "conf=",
     };
     char list[TEXT_SIZE] = "timeout=30s,_netdev,nosuid,context=\"s:c0,c1\"";
-    char conf[] = "conf=/dev/null"; /* not that of this machine */
-    char program[] = "gabion-fusefs";
-    char source[] = "a,[::1]:7701:/x";
-    char mountpoint[] = "/mnt";
-    char letter[] = "-o";
-    char *argv[] = { program, source, mountpoint, letter,
-                     conf,    letter, list,       NULL };
     size_t n_mutations = fuzz_below(5);
-    struct errmsg msg = { "" };
-    struct options options;
-    bool is_ok;
-    int rc;
 
     for (size_t i = 0; i < n_mutations; i++) {
         fuzz_mutate_text(list, sizeof list, pieces,
                          sizeof pieces / sizeof *pieces);
     }
-    rc = options_parse(&options, 7, argv, &msg);
-    is_ok =
-        rc == 0 ? are_within(&options) : n_mutations > 0 && msg.text[0] != '\0';
-    options_clear(&options);
-    return is_ok || fuzz_fail("-o %s: %d %s", list, rc, msg.text);
+    return check_options(list, n_mutations == 0);
 }
 
 /* Components with a single slash between them, none of them "." or "..". */
@@ -112,31 +117,21 @@ static bool check_address(const char *address)
     return is_ok || fuzz_fail("address '%s'", address);
 }
 
-static bool round_of_source(void)
+static bool check_source(const char *source, bool is_sound)
 {
-    static const char *const pieces[] = {
-        ":/",    "[::1]",  ",", ":7700", "/../", "/./", "//",  "a",
-        "65536", "unix:/", "[", "]:",    "0",    "..",  "host"
-    };
-    char source[TEXT_SIZE] = "host,10.0.0.1:7701,[fe80::1]:65535:/a/./b";
-    size_t n_mutations = fuzz_below(5);
     struct errmsg msg = { "" };
     char **seeds = NULL;
     size_t n_seeds = 0;
     char *subdir = NULL;
     bool is_ok = true;
 
-    for (size_t i = 0; i < n_mutations; i++) {
-        fuzz_mutate_text(source, sizeof source, pieces,
-                         sizeof pieces / sizeof *pieces);
-    }
     if (!check_address(source) ||
         !check_address(strrchr(source, ',') != NULL ? strrchr(source, ',') + 1
                                                     : source)) {
         return false;
     }
     if (mount_source_parse(source, &seeds, &n_seeds, &subdir, &msg) != 0) {
-        return (n_mutations > 0 && msg.text[0] != '\0') ||
+        return (!is_sound && msg.text[0] != '\0') ||
                fuzz_fail("source '%s': %s", source, msg.text);
     }
     is_ok = n_seeds >= 1 && is_subdir(subdir);
@@ -147,6 +142,22 @@ static bool round_of_source(void)
     mount_source_free_seeds(seeds, n_seeds);
     free(subdir);
     return is_ok || fuzz_fail("source '%s'", source);
+}
+
+static bool round_of_source(void)
+{
+    static const char *const pieces[] = {
+        ":/",    "[::1]",  ",", ":7700", "/../", "/./", "//",  "a",
+        "65536", "unix:/", "[", "]:",    "0",    "..",  "host"
+    };
+    char source[TEXT_SIZE] = "host,10.0.0.1:7701,[fe80::1]:65535:/a/./b";
+    size_t n_mutations = fuzz_below(5);
+
+    for (size_t i = 0; i < n_mutations; i++) {
+        fuzz_mutate_text(source, sizeof source, pieces,
+                         sizeof pieces / sizeof *pieces);
+    }
+    return check_source(source, n_mutations == 0);
 }
 
 /* ---------------------------------------------------------------- mountinfo */
@@ -220,7 +231,32 @@ static bool run_round(void)
     }
 }
 
+static bool replay_options(const struct fuzz_input *input)
+{
+    return check_options(input->text, input->is_sound);
+}
+
+static bool replay_source(const struct fuzz_input *input)
+{
+    return check_source(input->text, input->is_sound);
+}
+
+static bool replay_mountinfo(const struct fuzz_input *input)
+{
+    struct mountpoint_line parsed;
+
+    return mountpoint_parse_line(input->text, &parsed) == 0 ||
+           !input->is_sound || fuzz_fail("sound, but refused");
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "mount/options*", replay_options },
+    { "mount/source*", replay_source },
+    { "mount/mountinfo*", replay_mountinfo },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, run_round);
+    return fuzz_main(argc, argv, run_round, corpora);
 }

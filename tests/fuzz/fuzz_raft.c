@@ -371,7 +371,7 @@ static int live(void)
 }
 
 /* 0, or why the replica has stopped. */
-static int deliver(size_t size)
+static int deliver(size_t size, bool is_sound)
 {
     Gabion__RaftFrame *frame;
     struct errmsg msg = { "" };
@@ -385,7 +385,7 @@ static int deliver(size_t size)
     rc = raft_frame_unpack(exact, size, CLUSTER, &frame, &msg);
     free(exact);
     if (rc != 0) {
-        r.is_bad = r.is_bad || msg.text[0] == '\0' ||
+        r.is_bad = r.is_bad || is_sound || msg.text[0] == '\0' ||
                    (rc != -EBADMSG && rc != -EINVAL && rc != -ESTALE);
         return 0;
     }
@@ -421,7 +421,7 @@ static size_t some_opening(void)
 }
 
 /* What is accepted must be meant for us and be of another node. */
-static bool try_opening(size_t size)
+static bool try_opening(size_t size, bool is_sound)
 {
     struct raft_opening opening;
     struct errmsg msg = { "" };
@@ -435,7 +435,7 @@ static bool try_opening(size_t size)
     rc = raft_opening_unpack(exact, size, CLUSTER, NODE, &opening, &msg);
     free(exact);
     if (rc != 0) {
-        return msg.text[0] != '\0' &&
+        return !is_sound && msg.text[0] != '\0' &&
                (rc == -EBADMSG || rc == -EINVAL || rc == -ESTALE);
     }
     return opening.cluster == CLUSTER && opening.to_node == NODE &&
@@ -443,17 +443,19 @@ static bool try_opening(size_t size)
            opening.from_node <= UINT16_MAX;
 }
 
-static bool run_round(void)
+/* `first`, if there is one, comes before the frames that are made here. */
+static bool run_replica(const struct fuzz_input *first)
 {
     bool is_ok = true;
     int rc = 0;
 
-    if (!try_opening(some_opening())) {
-        return fuzz_fail("takes nonsense for an opening");
-    }
     start();
+    if (first != NULL) {
+        memcpy(data, first->data, first->size);
+        rc = deliver(first->size, first->is_sound);
+    }
     for (size_t i = 0; i < MESSAGES_MAX && rc == 0; i++) {
-        rc = deliver(some_frame());
+        rc = deliver(some_frame(), false);
         if (rc == 0) {
             rc = live();
         }
@@ -467,7 +469,32 @@ static bool run_round(void)
     return is_ok;
 }
 
+static bool run_round(void)
+{
+    if (!try_opening(some_opening(), false)) {
+        return fuzz_fail("takes nonsense for an opening");
+    }
+    return run_replica(NULL);
+}
+
+static bool replay_opening(const struct fuzz_input *input)
+{
+    memcpy(data, input->data, input->size);
+    return try_opening(input->size, input->is_sound);
+}
+
+static bool replay_frame(const struct fuzz_input *input)
+{
+    return run_replica(input);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "raft/opening*", replay_opening },
+    { "raft/frame*", replay_frame },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, run_round);
+    return fuzz_main(argc, argv, run_round, corpora);
 }

@@ -153,19 +153,20 @@ static bool is_as_written(uint32_t group, const struct raft_saved *saved)
     return saved->replica == 11 + group || fuzz_fail("another replica");
 }
 
-static bool check_group(struct raft_log *log, uint32_t group)
+static bool check_group(struct raft_log *log, uint32_t group, bool is_sound)
 {
     struct raft_saved saved = { 0 };
     struct errmsg msg = { "" };
     int rc = raft_log_load(log, group, &saved, &msg);
     bool is_good = rc == 0 ? is_as_written(group, &saved)
-                           : is_documented(rc) || fuzz_fail("load: %d", -rc);
+                           : (!is_sound && is_documented(rc)) ||
+                                 fuzz_fail("load: %d", -rc);
 
     raft_saved_close(&saved);
     return is_good;
 }
 
-static bool check(void)
+static bool check(bool is_sound)
 {
     struct raft_log *log = NULL;
     struct errmsg msg = { "" };
@@ -173,11 +174,11 @@ static bool check(void)
     bool is_good = true;
 
     if (rc != 0) {
-        return (is_documented(rc) && msg.text[0] != '\0') ||
+        return (!is_sound && is_documented(rc) && msg.text[0] != '\0') ||
                fuzz_fail("open: %d '%s'", -rc, msg.text);
     }
     for (uint32_t i = 0; i < N_GROUPS && is_good; i++) {
-        is_good = check_group(log, i);
+        is_good = check_group(log, i, is_sound);
     }
     raft_log_close(log);
     return is_good;
@@ -196,8 +197,18 @@ static bool run_round(void)
             bytes[fuzz_below(size)] = fuzz_byte();
         }
     }
-    return put_bytes(bytes, size) && check();
+    return put_bytes(bytes, size) && check(false);
 }
+
+static bool replay_log(const struct fuzz_input *input)
+{
+    return put_bytes(input->data, input->size) && check(input->is_sound);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "raft_log/*", replay_log },
+    { NULL, NULL },
+};
 
 int main(int argc, char **argv)
 {
@@ -212,7 +223,7 @@ int main(int argc, char **argv)
     }
     (void)snprintf(path, sizeof path, "%s/raft.db", dir);
     if (make_log(&msg) == 0 && get_bytes()) {
-        status = fuzz_main(argc, argv, run_round);
+        status = fuzz_main(argc, argv, run_round, corpora);
     } else {
         (void)fprintf(stderr, "no log: %s\n", msg.text);
     }

@@ -273,6 +273,24 @@ static int remove_one(const char *path,
     return remove(path);
 }
 
+static bool replay_head(const struct fuzz_input *input)
+{
+    static struct records_world world;
+
+    /* The records at the head of the first segment, which is too large to keep.
+     */
+    records_reset(&world, RECORDS_INDEX_NONE);
+    memcpy(world.segments[0].data, input->data, input->size);
+    world.is_touched = !input->is_sound;
+    return (records_write(&world) == 0 || fuzz_fail("the target itself")) &&
+           check_world(&world);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "records/*", replay_head },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
     int status = EXIT_FAILURE;
@@ -291,7 +309,7 @@ int main(int argc, char **argv)
     log_set_level((enum log_level) - 1); /* not even errors: they are wanted */
     rc = records_init(dir);
     if (rc == 0) {
-        status = fuzz_main(argc, argv, run_round);
+        status = fuzz_main(argc, argv, run_round, corpora);
     } else {
         (void)fprintf(stderr, "%s: %s\n", dir, err_text(rc));
     }

@@ -98,13 +98,13 @@ static bool is_same(const struct rpc_message *message,
     return n_a == n_b && memcmp(a, b, n_a) == 0;
 }
 
-static bool check(const uint8_t *data, size_t size)
+static bool check(const uint8_t *data, size_t size, bool is_sound)
 {
     ProtobufCMessage *expected =
         protobuf_c_message_unpack(TYPE, NULL, size, data);
     struct rpc_message message = { 0 };
     int rc = rpc_message_unpack(TYPE, slice_up(data, size), &message);
-    bool is_ok = rc == (expected != NULL ? 0 : -EBADMSG);
+    bool is_ok = rc == (expected != NULL || is_sound ? 0 : -EBADMSG);
 
     if (is_ok && expected != NULL) {
         is_ok = is_same(&message, expected);
@@ -125,10 +125,20 @@ static bool run_round(void)
     for (size_t i = 0; i < n_mutations; i++) {
         size = fuzz_mutate(data, size, sizeof data, HEAD);
     }
-    return check(data, size);
+    return check(data, size, n_mutations == 0);
 }
+
+static bool replay_message(const struct fuzz_input *input)
+{
+    return check(input->data, input->size, input->is_sound);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "rpc_message/*", replay_message },
+    { NULL, NULL },
+};
 
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, run_round);
+    return fuzz_main(argc, argv, run_round, corpora);
 }

@@ -41,6 +41,20 @@ static bool is_same(const struct role *a, const struct role *b)
            strcmp(a->name, b->name) == 0;
 }
 
+static bool check_role(const char *text, bool is_spoilt)
+{
+    char printed[ROLE_TEXT_SIZE];
+    struct role role;
+    struct role again;
+
+    if (role_parse(text, &role) != 0) {
+        return is_spoilt || fuzz_fail("refused: %s", text);
+    }
+    role_print(&role, printed);
+    return (role_parse(printed, &again) == 0 && is_same(&role, &again)) ||
+           fuzz_fail("%s is printed as %s", text, printed);
+}
+
 static bool round_of_roles(void)
 {
     static const char *const sound[] = {
@@ -49,18 +63,10 @@ static bool round_of_roles(void)
         "client/laptop." DIGITS "/1f0c55a2e5d3b780",
     };
     char text[TEXT_SIZE];
-    char printed[ROLE_TEXT_SIZE];
-    struct role role;
-    struct role again;
     bool is_spoilt =
         spoil(sound[fuzz_below(sizeof sound / sizeof *sound)], text);
 
-    if (role_parse(text, &role) != 0) {
-        return is_spoilt || fuzz_fail("refused: %s", text);
-    }
-    role_print(&role, printed);
-    return (role_parse(printed, &again) == 0 && is_same(&role, &again)) ||
-           fuzz_fail("%s is printed as %s", text, printed);
+    return check_role(text, is_spoilt);
 }
 
 static bool round_of_identities(void)
@@ -103,14 +109,10 @@ static bool write_file(const char *text)
     return fclose(stream) == 0;
 }
 
-static bool round_of_keys(void)
+static bool check_keys(const char *text, bool is_spoilt)
 {
-    static const char sound[] = "# keys\n1 " DIGITS DIGITS "\n"
-                                "2 00112233445566778899aabbccddeeff" DIGITS;
-    char text[TEXT_SIZE];
     struct errmsg msg = { "" };
     struct key_file file;
-    bool is_spoilt = spoil(sound, text);
 
     if (!write_file(text)) {
         return fuzz_fail("cannot write %s", path);
@@ -125,6 +127,16 @@ static bool round_of_keys(void)
         }
     }
     return true;
+}
+
+static bool round_of_keys(void)
+{
+    static const char sound[] = "# keys\n1 " DIGITS DIGITS "\n"
+                                "2 00112233445566778899aabbccddeeff" DIGITS;
+    char text[TEXT_SIZE];
+    bool is_spoilt = spoil(sound, text);
+
+    return check_keys(text, is_spoilt);
 }
 
 static bool run_round(void)
@@ -155,6 +167,22 @@ static bool make_identity(struct errmsg *msg)
     return is_made;
 }
 
+static bool replay_role(const struct fuzz_input *input)
+{
+    return check_role(input->text, !input->is_sound);
+}
+
+static bool replay_keys(const struct fuzz_input *input)
+{
+    return check_keys(input->text, !input->is_sound);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "secrets/role*", replay_role },
+    { "secrets/keys*", replay_keys },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
     char dir[] = "/tmp/gabion-fuzz-secrets-XXXXXX";
@@ -168,7 +196,7 @@ int main(int argc, char **argv)
     (void)umask(S_IRWXG | S_IRWXO);
     (void)snprintf(path, sizeof path, "%s/secret", dir);
     if (make_identity(&msg)) {
-        status = fuzz_main(argc, argv, run_round);
+        status = fuzz_main(argc, argv, run_round, corpora);
     }
     (void)fputs(msg.text, stderr);
     (void)unlink(path);

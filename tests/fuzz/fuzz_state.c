@@ -258,6 +258,22 @@ static bool run_round(void)
     return check_twice(subject, size, n_fields + n_bytes == 0);
 }
 
+static bool replay_file(const struct fuzz_input *input)
+{
+    memcpy(file, input->data, input->size);
+    for (size_t i = 0; i < N_SUBJECTS; i++) {
+        if (strstr(input->name, subjects[i].name) == input->name) {
+            return check_twice(&subjects[i], input->size, input->is_sound);
+        }
+    }
+    return fuzz_fail("its name begins with that of no state file");
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "state/*", replay_file },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
     int status;
@@ -270,7 +286,7 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     }
     dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    status = fuzz_main(argc, argv, run_round);
+    status = fuzz_main(argc, argv, run_round, corpora);
     (void)close(dir_fd);
     (void)rmdir(dir);
     return status;

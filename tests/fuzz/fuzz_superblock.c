@@ -134,6 +134,16 @@ static bool run_round(void)
     return check(text, 1); /* any */
 }
 
+static bool replay_superblock(const struct fuzz_input *input)
+{
+    return check(input->text, input->is_sound ? 0 : 1);
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "superblock/*", replay_superblock },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
     int status;
@@ -147,7 +157,7 @@ int main(int argc, char **argv)
     }
     (void)snprintf(path, sizeof path, "%s/superblock", dir);
     (void)snprintf(lock_path, sizeof lock_path, "%s/lock", dir);
-    status = fuzz_main(argc, argv, run_round);
+    status = fuzz_main(argc, argv, run_round, corpora);
     (void)unlink(path);
     (void)unlink(lock_path);
     (void)rmdir(dir);

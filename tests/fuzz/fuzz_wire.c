@@ -257,7 +257,41 @@ static bool run_round(void)
     return is_ok;
 }
 
+static const struct subject *find_subject(const char *name)
+{
+    for (size_t i = 0; i < sizeof subjects / sizeof *subjects; i++) {
+        if (strstr(name, subjects[i].type->short_name) == name) {
+            return &subjects[i];
+        }
+    }
+    return NULL;
+}
+
+static bool replay_message(const struct fuzz_input *input)
+{
+    const struct subject *subject = find_subject(input->name);
+    ProtobufCMessage *message;
+    bool is_ok;
+
+    if (subject == NULL) {
+        return fuzz_fail("its name begins with that of no message");
+    }
+    message = protobuf_c_message_unpack(subject->type, NULL, input->size,
+                                        input->data);
+    if (message == NULL) {
+        return !input->is_sound || fuzz_fail("does not unpack");
+    }
+    is_ok = judge(subject, message, input->is_sound);
+    protobuf_c_message_free_unpacked(message, NULL);
+    return is_ok;
+}
+
+static const struct fuzz_corpus corpora[] = {
+    { "wire/*", replay_message },
+    { NULL, NULL },
+};
+
 int main(int argc, char **argv)
 {
-    return fuzz_main(argc, argv, run_round);
+    return fuzz_main(argc, argv, run_round, corpora);
 }

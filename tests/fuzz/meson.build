@@ -1,4 +1,5 @@
 fuzz_shared = static_library('fuzz_shared', 'fuzz.c', include_directories: root,
+  c_args: '-DFUZZ_CORPUS="@0@"'.format(meson.current_source_dir() / 'corpus'),
   dependencies: everything)
 
 # Each target and sources of its own. One for each parser of foreign bytes.
