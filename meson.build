@@ -30,6 +30,7 @@ grpc = [cc.find_library('grpc'), cc.find_library('gpr')]
 fuse3 = dependency('fuse3', version: '>= 3.14')
 sqlite3 = dependency('sqlite3', version: '>= 3.40')
 openssl = dependency('openssl', version: '>= 3.0')
+systemd = dependency('libsystemd')
 inih = dependency('inih')
 microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
 # Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.

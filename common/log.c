@@ -19,7 +19,7 @@ static const int journal_priorities[] = { 3, 4, 6, 7 };
 /* The only process-wide settings of this module: what to drop, and whether
  * journald reads it. */
 static int level_max = LOG_INFO;
-static bool is_journal;
+static log_sender *journal; /* NULL: it does not */
 
 int log_level_parse(const char *name, enum log_level *ret_level)
 {
@@ -37,7 +37,7 @@ void log_set_level(enum log_level level)
     __atomic_store_n(&level_max, (int)level, __ATOMIC_RELAXED);
 }
 
-void log_heed_journal(void)
+void log_heed_journal(log_sender *sender)
 {
     const char *stream = getenv("JOURNAL_STREAM"); /* NOLINT: one thread */
     struct stat own = { 0 };
@@ -46,7 +46,7 @@ void log_heed_journal(void)
     (void)fstat(STDERR_FILENO, &own);
     (void)snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)own.st_dev,
                    (uintmax_t)own.st_ino);
-    is_journal = stream != NULL && strcmp(stream, name) == 0;
+    journal = stream != NULL && strcmp(stream, name) == 0 ? sender : NULL;
 }
 
 /* What a line begins with. Returns its length. */
@@ -56,7 +56,7 @@ static size_t write_head(char *line, size_t size, enum log_level level)
     struct tm utc;
     size_t n;
 
-    if (is_journal) {
+    if (journal != NULL) {
         return (size_t)snprintf(line, size, "<%d>", journal_priorities[level]);
     }
     (void)clock_gettime(CLOCK_REALTIME, &now);
@@ -76,6 +76,10 @@ static void write_line(enum log_level level, const char *format, va_list args)
     length = vsnprintf(line + n, sizeof line - n - 1, format, args);
     if (length > 0) {
         err_make_plain(line + n);
+        if (journal != NULL &&
+            journal(journal_priorities[level], line + n) == 0) {
+            return;
+        }
         n += (size_t)length;
     }
     if (n > sizeof line - 2) {

@@ -23,10 +23,14 @@ MUST_CHECK int log_level_parse(const char *name, enum log_level *ret_level);
 /* Messages above `level` are dropped. Default LOG_INFO. Atomic. */
 void log_set_level(enum log_level level);
 
-/* When stderr is journald's stream, write lines as it wants them: it knows the
- * time, and takes the level from a number (sd-daemon(3)). To be called before
- * there are threads. */
-void log_heed_journal(void);
+/* Gives a message to the journal, with a priority of syslog(3): 0 or a negative
+ * errno. Called by any thread; must not log. */
+typedef int log_sender(int priority, const char *message);
+
+/* When stderr is journald's stream, give messages to `sender`. Those that it
+ * fails to send are written as that stream wants them: without the time, the
+ * level as a number (sd-daemon(3)). To be called before there are threads. */
+void log_heed_journal(log_sender *sender);
 
 /* Log a message: words first, then key=value pairs, all by `format`. */
 void log_error(const char *format, ...) PRINTF_LIKE(1, 2);

@@ -9,7 +9,7 @@ Source0:        %{name}-%{version}.tar.xz
 BuildRequires:  gcc, meson >= 1.0, python3, protobuf-c-compiler, systemd-rpm-macros
 BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(inih), pkgconfig(libisal)
 BuildRequires:  pkgconfig(libmicrohttpd), pkgconfig(libprotobuf-c), pkgconfig(raft) >= 0.22
-BuildRequires:  pkgconfig(sqlite3) >= 3.40, gf-complete-devel, jerasure-devel
+BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), gf-complete-devel, jerasure-devel
 
 %description
 Gabion is a filesystem that is mounted as a local directory and keeps its data,

@@ -42,6 +42,7 @@ home 'openssl' '^(common/(pem_file|identity|authority|key_request|first_contact|
 home 'isa-l' '^common/checksum\.c'
 home 'ini\.h' '^common/config\.c'
 home 'microhttpd' '^common/metrics_http\.c'
+home 'systemd' '^storaged/journal\.c'
 home 'fuse' '^fusefs/(ops|mount|main)'
 home 'sqlite3' '^(storaged/block/block_index|storaged/meta/|storaged/raft/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'

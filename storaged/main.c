@@ -16,6 +16,7 @@
 #include "storaged/daemon_options.h"
 #include "storaged/extract/extract.h"
 #include "storaged/identity_keeper.h"
+#include "storaged/journal.h"
 #include "storaged/membership/recover.h"
 #include "storaged/node.h"
 #include "storaged/notify.h"
@@ -267,7 +268,7 @@ int main(int argc, char **argv)
         (void)puts("gabion-storaged " GABION_VERSION);
         return EXIT_STOPPED;
     default:
-        log_heed_journal();
+        log_heed_journal(journal_send);
         hold_signals(&ending);
         return run(&command, &ending);
     }

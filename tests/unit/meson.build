@@ -55,6 +55,7 @@ unit_tests = {
   'identity': ['identity_files.c'],
   'join_token': ['identity_files.c'],
   'join': ['identity_files.c'],
+  'journal': [],
   'inode': [],
   'log': [],
   'lock_ranges': ['lock_model.c'],
@@ -145,6 +146,7 @@ wrapped = {
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted',
                  'meta_client_find_lock', 'leases_take_locks', 'leases_give_locks'],
+  'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64'],
   'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed', 'file_store_lacks_nodes', 'meta_client_read_dir'],
   'mount_sim': thread_sim + [

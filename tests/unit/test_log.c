@@ -55,6 +55,15 @@ START_TEST(a_line_has_time_level_and_message)
 }
 END_TEST
 
+static char entry[64]; /* the last that was to be sent */
+static int send_rc;
+
+static int send_entry(int priority, const char *message)
+{
+    (void)snprintf(entry, sizeof entry, "%d %s", priority, message);
+    return send_rc;
+}
+
 START_TEST(journald_is_told_the_level_as_it_wants)
 {
     struct stat stream;
@@ -64,18 +73,22 @@ START_TEST(journald_is_told_the_level_as_it_wants)
     (void)snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)stream.st_dev,
                    (uintmax_t)stream.st_ino + 1);
     ck_assert_int_eq(setenv("JOURNAL_STREAM", name, 1), 0);
-    log_heed_journal(); /* it is another process's stderr that it reads */
+    log_heed_journal(send_entry); /* it reads another stderr */
     log_warn("degraded");
     ck_assert_str_eq(logged() + 24, " warn degraded\n");
 
     (void)snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)stream.st_dev,
                    (uintmax_t)stream.st_ino);
     ck_assert_int_eq(setenv("JOURNAL_STREAM", name, 1), 0);
-    log_heed_journal();
+    log_heed_journal(send_entry);
+    log_error("lost node=%d", 2);
+    ck_assert_str_eq(entry, "3 lost node=2");
+    ck_assert_str_eq(logged(), "");
+    send_rc = -ENOENT;
     log_warn("degraded node=%d", 3);
     ck_assert_str_eq(logged(), "<4>degraded node=3\n");
     ck_assert_int_eq(unsetenv("JOURNAL_STREAM"), 0);
-    log_heed_journal();
+    log_heed_journal(send_entry);
 }
 END_TEST
 
