@@ -15,6 +15,7 @@
 #include "storaged/backup/backup_main.h"
 #include "storaged/daemon_options.h"
 #include "storaged/extract/extract.h"
+#include "storaged/gate.h"
 #include "storaged/identity_keeper.h"
 #include "storaged/journal.h"
 #include "storaged/membership/recover.h"
@@ -236,6 +237,28 @@ static int run(const struct daemon_command *command, const sigset_t *ending)
     cluster_map_unref(map);
     daemon_options_clear(&options);
     return status;
+}
+
+/* To the libraries of this program, this is accept4(2). gRPC 1.51 has no bound
+ * on connections and no way to refuse one, and after a single EMFILE it never
+ * accepts again (its issue 20418). */
+int accept_at_gate(int listener,
+                   struct sockaddr *ret_address,
+                   socklen_t *address_size,
+                   int flags) __asm__("accept4");
+
+int accept_at_gate(int listener,
+                   struct sockaddr *ret_address,
+                   socklen_t *address_size,
+                   int flags)
+{
+    int fd = gate_accept(listener, ret_address, address_size, flags);
+
+    if (fd < 0) {
+        errno = -fd;
+        return -1;
+    }
+    return fd;
 }
 
 int main(int argc, char **argv)

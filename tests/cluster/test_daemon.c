@@ -1,5 +1,6 @@
 /* The program gabion-storaged as a process: what it says, how it ends. Its path
  * is in the environment variable GABION_STORAGED. */
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -9,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -20,6 +22,7 @@
 #include "tests/run_suite.h"
 
 #define WAIT_MS 20000
+#define N_FDS   800 /* of a node that is flooded */
 
 static char dir[64];
 static char config[96]; /* storaged.conf of the tests' node */
@@ -136,6 +139,11 @@ static void run_node(struct process *process)
     ck_assert(hear(process, "\n"));
 }
 
+static uint16_t port_of(const struct process *process)
+{
+    return (uint16_t)strtol(strstr(process->said, "port=") + 5, NULL, 10);
+}
+
 /* Whether the node at the port that it told answers. */
 static bool answers(const struct process *process)
 {
@@ -145,14 +153,12 @@ static bool answers(const struct process *process)
                                    .n_seeds = 1,
                                    .cluster = 0x0123456789abcdef,
                                    .deadline_ms = clock_mono_ms() + 5000 };
-    const char *port = strstr(process->said, "port=");
     struct cluster_map *map = NULL;
     struct rpc_client *rpc = NULL;
     struct errmsg msg;
     int rc;
 
-    (void)snprintf(address, sizeof address, "127.0.0.1:%d",
-                   (int)strtol(port + 5, NULL, 10));
+    (void)snprintf(address, sizeof address, "127.0.0.1:%d", port_of(process));
     ck_assert_int_eq(rpc_client_new(true, &rpc), 0);
     rc = cluster_client_get_map(rpc, &query, &map, &msg);
     cluster_map_unref(map);
@@ -217,6 +223,45 @@ START_TEST(a_second_daemon_names_the_first)
     ck_assert(answers(&first));
     ck_assert_int_eq(kill(first.pid, SIGTERM), 0);
     ck_assert_int_eq(end_of(&first), 0);
+}
+END_TEST
+
+/* A connection from 127.0.0.2, which the node has greeted or closed. */
+static int intrude(const struct process *process)
+{
+    struct sockaddr_in address = { .sin_family = AF_INET };
+    struct pollfd fd = { .fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0),
+                         .events = POLLIN };
+
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1);
+    ck_assert_int_eq(bind(fd.fd, (struct sockaddr *)&address, sizeof address),
+                     0);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    address.sin_port = htons(port_of(process));
+    ck_assert_int_eq(
+        connect(fd.fd, (struct sockaddr *)&address, sizeof address), 0);
+    ck_assert_msg(poll(&fd, 1, WAIT_MS) == 1, "the node accepts no more");
+    return fd.fd;
+}
+
+START_TEST(a_flood_of_connections_keeps_nobody_else_out)
+{
+    const struct rlimit limit = { N_FDS, N_FDS };
+    struct process process;
+    int fds[N_FDS];
+
+    run_node(&process);
+    ck_assert_int_eq(prlimit(process.pid, RLIMIT_NOFILE, &limit, NULL), 0);
+    for (size_t i = 0; i < N_FDS; i++) {
+        fds[i] = intrude(&process);
+    }
+    ck_assert(hear(&process, "audit refused=connection from=127.0.0.2 "));
+    ck_assert(answers(&process));
+    for (size_t i = 0; i < N_FDS; i++) {
+        (void)close(fds[i]);
+    }
+    ck_assert_int_eq(kill(process.pid, SIGTERM), 0);
+    ck_assert_int_eq(end_of(&process), 0);
 }
 END_TEST
 
@@ -301,6 +346,7 @@ int main(void)
                         N(ending_signals));
     tcase_add_test(tcase, it_starts_again_after_any_end);
     tcase_add_test(tcase, a_second_daemon_names_the_first);
+    tcase_add_test(tcase, a_flood_of_connections_keeps_nobody_else_out);
     tcase_add_loop_test(tcase, usage_and_mistakes_end_at_once, 0,
                         N(short_runs));
     tcase_add_loop_test(tcase, a_wrong_configuration_is_one_line, 0,

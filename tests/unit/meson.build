@@ -52,6 +52,7 @@ unit_tests = {
   'find_files': [],
   'formation': ['host_dirs.c'],
   'fsck': [],
+  'gate': [],
   'identity': ['identity_files.c'],
   'join_token': ['identity_files.c'],
   'join': ['identity_files.c'],
