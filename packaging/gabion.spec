@@ -9,7 +9,8 @@ Source0:        %{name}-%{version}.tar.xz
 BuildRequires:  gcc, meson >= 1.0, python3, protobuf-c-compiler, systemd-rpm-macros
 BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(inih), pkgconfig(libisal)
 BuildRequires:  pkgconfig(libmicrohttpd), pkgconfig(libprotobuf-c), pkgconfig(raft) >= 0.22
-BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), gf-complete-devel, jerasure-devel
+BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), pkgconfig(openssl) >= 3.0
+BuildRequires:  gf-complete-devel, jerasure-devel
 
 %description
 Gabion is a filesystem that is mounted as a local directory and keeps its data,
@@ -47,6 +48,7 @@ is configured.
 
 %install
 %meson_install
+mkdir -p %{buildroot}%{_sysconfdir}/gabion
 
 %pre server
 getent passwd gabion >/dev/null ||
@@ -62,6 +64,9 @@ getent passwd gabion >/dev/null ||
 %files common
 %license LICENSE
 %doc README.md ARCHITECTURE.md
+%dir %{_sysconfdir}/gabion
+%dir %{_docdir}/gabion
+%dir %{_docdir}/gabion/examples
 %{_bindir}/gabion
 %{_datadir}/bash-completion/completions/gabion
 %{_datadir}/zsh/site-functions/_gabion
