@@ -545,14 +545,23 @@ void leases_note_change(struct leases *leases, uint64_t directory)
     }
 }
 
+static bool is_open(const struct leases *leases, uint64_t directory)
+{
+    struct inode *inode = inode_find(leases->config.inodes, directory);
+    bool is = inode != NULL && inode_n_open(inode) > 0;
+
+    inode_put(inode);
+    return is;
+}
+
 bool lease_keeper_is_next(struct leases *leases, uint64_t directory)
 {
     const struct lease_seen *seen = seen_of(leases, directory);
     int64_t now_ms = clock_mono_ms();
-    bool is;
+    bool is = is_open(leases, directory);
 
     (void)pthread_mutex_lock(&leases->lock);
-    is = now_ms < leases->ahead_until_ms &&
+    is = (is || now_ms < leases->ahead_until_ms) &&
          (seen->ino != directory || now_ms >= seen->not_until);
     (void)pthread_mutex_unlock(&leases->lock);
     return is && directory != leases->config.root &&

@@ -176,9 +176,9 @@ MUST_CHECK int leases_expose(struct leases *leases,
 void leases_note_change(struct leases *leases, uint64_t directory);
 
 /* A name is about to be removed from the directory by its shard. Who removes a
- * tree empties one directory after the other: if a lease was worth its while a
- * moment ago, and none has been wanted since, this one is taken beforehand.
- * Returns whether it was. */
+ * tree opens and empties one directory after the other: if this one is open, or
+ * a lease was worth its while a moment ago and none has been wanted since, it
+ * is taken beforehand. Returns whether it was. */
 bool leases_take_ahead(struct leases *leases, uint64_t directory);
 
 /* A directory is about to be removed: for a moment, leases of others around it

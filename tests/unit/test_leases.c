@@ -281,6 +281,9 @@ END_TEST
 
 START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
 {
+    struct inode *inode;
+    struct file *none;
+
     know(DIR);
     ck_assert(!leases_take_ahead(leases, DIR + 1));
     work_in(DIR);
@@ -292,6 +295,9 @@ START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
     ck_assert(!leases_take_ahead(leases, DIR + 2));
     fake.leased_size = 0;
     ck_assert(!leases_take_ahead(leases, DIR + 3));
+    ck_assert_int_eq(inode_get(inodes, DIR + 3, &inode), 0);
+    ck_assert_int_eq(inode_open(inode, false, &none), 0);
+    ck_assert_msg(leases_take_ahead(leases, DIR + 3), "as for rm -r");
 }
 END_TEST
 
