@@ -161,6 +161,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     map->refs = 1;
     map->id = message->id;
     map->version = message->version;
+    map->feature_level = message->feature_level;
     map->n_replicas = message->replicas;
     map->dead_after_s = message->dead_after_s;
     map->last_node = message->last_node;
@@ -408,6 +409,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     }
     message->id = map->id;
     message->version = map->version;
+    message->feature_level = map->feature_level;
     message->replicas = map->n_replicas;
     message->dead_after_s = map->dead_after_s;
     message->last_node = map->last_node;

@@ -72,6 +72,7 @@ struct cluster_key {
 struct cluster_map {
     uint64_t id; /* of the cluster */
     uint64_t version;
+    uint32_t feature_level;     /* common/feature.h */
     struct objio_policy policy; /* of files that have no other one */
     uint32_t n_homes; /* the first so many nodes of a partition's list are
                          homes: as many as the widest policy in use has blocks

@@ -553,6 +553,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_open_session(op->open_session, msg);
     case GABION__OP__BODY_CLOSE_SESSION:
     case GABION__OP__BODY_LEAP:
+    case GABION__OP__BODY_MIGRATE:
         return 0;
     case GABION__OP__BODY_RESERVE_INODES:
         return check(op->reserve_inodes->count >= 1 &&

@@ -379,6 +379,7 @@ static int replicas_new(struct metadata *metadata,
         .has = metadata_replica_has,
         .make = metadata_replica_make,
         .forget = metadata_replica_forget,
+        .migrate = metadata_replica_migrate,
         .recovered = metadata_replica_recovered,
         .reclaimed = metadata_replica_reclaimed,
         .context = metadata

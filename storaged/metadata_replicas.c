@@ -9,6 +9,7 @@
 #include "storaged/membership/recover.h"
 #include "storaged/meta/copy_taker.h"
 #include "storaged/meta/meta_create.h"
+#include "storaged/meta/meta_migrate.h"
 #include "storaged/metadata_internal.h"
 
 /* Between attempts to fetch a copy. */
@@ -253,6 +254,41 @@ void metadata_replica_forget(void *context, uint32_t shard)
                   shard, err_text(rc));
     }
     free(path);
+}
+
+static bool needs_migration(struct shard *shard, uint32_t feature_level)
+{
+    struct meta_db *db = shard_hold(shard);
+    bool is_behind = db != NULL && meta_db_feature_level(db) < feature_level;
+
+    if (db != NULL) {
+        shard_let_go(shard);
+    }
+    return is_behind;
+}
+
+void metadata_replica_migrate(void *context,
+                              uint32_t shard,
+                              uint32_t feature_level)
+{
+    const struct metadata *metadata = context;
+    struct shard *replica =
+        meta_service_shard(metadata->replicas[shard].service);
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int error = 0;
+
+    if (feature_level > FEATURE_LEVEL_MAX ||
+        !needs_migration(replica, feature_level)) {
+        return;
+    }
+    migrate.feature_level = feature_level;
+    op.body_case = GABION__OP__BODY_MIGRATE;
+    op.migrate = &migrate;
+    if (shard_run(replica, &op, &error) == 0 && error == 0) {
+        log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
+                 shard, feature_level);
+    }
 }
 
 uint64_t metadata_replica_recovered(void *context, uint32_t shard)

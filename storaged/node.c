@@ -35,6 +35,7 @@
 #include "storaged/formation.h"
 #include "storaged/identity_keeper.h"
 #include "storaged/map_keeper.h"
+#include "storaged/membership/feature_service.h"
 #include "storaged/metadata.h"
 #include "storaged/metadata_lost.h"
 #include "storaged/node_metrics.h"
@@ -58,23 +59,24 @@
 /* In the order of their making; released in reverse. */
 struct node {
     uint32_t id;
-    struct cluster_map *map;                /* counted */
-    struct superblock *superblock;          /* owned */
-    struct block_store *store;              /* owned */
-    struct block_service *blocks;           /* owned */
-    struct rpc_client *rpc;                 /* owned */
-    struct data_keys *keys;                 /* owned */
-    struct restore_service *restores;       /* owned */
-    struct object_copier *copier;           /* owned */
-    struct metadata *meta;                  /* owned */
-    struct formation *formation;            /* owned */
-    struct map_keeper *maps;                /* owned */
-    struct cluster_service *cluster;        /* owned */
-    struct caretaker *caretaker;            /* owned */
-    struct identity *identity;              /* counted; may be NULL */
-    struct registrar *registrar;            /* owned; may be NULL */
-    struct identity_keeper *identities;     /* owned; may be NULL */
-    struct throttle *throttle;              /* owned */
+    struct cluster_map *map;            /* counted */
+    struct superblock *superblock;      /* owned */
+    struct block_store *store;          /* owned */
+    struct block_service *blocks;       /* owned */
+    struct rpc_client *rpc;             /* owned */
+    struct data_keys *keys;             /* owned */
+    struct restore_service *restores;   /* owned */
+    struct object_copier *copier;       /* owned */
+    struct metadata *meta;              /* owned */
+    struct formation *formation;        /* owned */
+    struct map_keeper *maps;            /* owned */
+    struct cluster_service *cluster;    /* owned */
+    struct caretaker *caretaker;        /* owned */
+    struct identity *identity;          /* counted; may be NULL */
+    struct registrar *registrar;        /* owned; may be NULL */
+    struct identity_keeper *identities; /* owned; may be NULL */
+    struct throttle *throttle;          /* owned */
+    struct feature_service features;
     struct access access;                   /* of the server */
     struct rpc_server *server;              /* owned */
     struct rpc_method methods[METHODS_MAX]; /* of all services */
@@ -229,8 +231,14 @@ static const char *node_address(const struct node_config *config)
 static void take_map(void *context, struct cluster_map *map)
 {
     struct node *node = context;
-    int rc = restore_service_set_map(node->restores, map);
+    int rc = superblock_require_level(node->superblock, map->feature_level);
 
+    if (rc != 0) {
+        log_error("cannot record the cluster's feature level level=%" PRIu32
+                  " supported=%u error=\"%s\"",
+                  map->feature_level, FEATURE_LEVEL_MAX, err_text(rc));
+    }
+    rc = restore_service_set_map(node->restores, map);
     if (rc != 0) {
         log_error("cannot follow the cluster map version=%" PRIu64
                   " error=\"%s\"",
@@ -449,9 +457,13 @@ static int make_server(struct node *node,
                                      .identity = node->identity,
                                      .admit = access_admit,
                                      .context = &node->access };
+    const struct rpc_method features = feature_service_method(&node->features);
     const struct rpc_method *methods;
     size_t n;
 
+    node->features =
+        (struct feature_service){ config->map->id, node->superblock };
+    add_methods(node, &features, 1);
     methods = block_service_methods(node->blocks, &n);
     add_methods(node, methods, n);
     methods = restore_service_methods(node->restores, &n);

@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,8 +43,9 @@ struct content {
 };
 
 struct superblock {
-    int dir;  /* the data directory */
-    int lock; /* the lock file: flock(2) held while open */
+    int dir;               /* the data directory */
+    int lock;              /* the lock file: flock(2) held while open */
+    pthread_mutex_t mutex; /* guards content.format, and writing the file */
     struct content content;
 };
 
@@ -120,7 +122,8 @@ static int parse(const char *text, struct content *ret_content)
     if (!take_line(&next, "format", 10, &ret_content->format)) {
         return -EBADMSG;
     }
-    if (ret_content->format != SUPERBLOCK_FORMAT) {
+    if (ret_content->format < SUPERBLOCK_FORMAT_BASE ||
+        ret_content->format > SUPERBLOCK_FORMAT_MAX) {
         return -EINVAL;
     }
     if (!take_line(&next, "cluster", 16, &ret_content->cluster) ||
@@ -259,20 +262,63 @@ static int draw_incarnation(uint64_t *ret_incarnation)
     return 0;
 }
 
+static int write_locked(struct superblock *superblock,
+                        const struct content *content)
+{
+    char text[TEXT_MAX] = "";
+
+    print(content, text);
+    return state_file_put(superblock->dir, NAME, text, strlen(text));
+}
+
 int superblock_renew(struct superblock *superblock)
 {
-    struct content content = superblock->content;
-    char text[TEXT_MAX] = "";
-    int rc = draw_incarnation(&content.incarnation);
+    struct content content;
+    int rc;
 
+    (void)pthread_mutex_lock(&superblock->mutex);
+    content = superblock->content;
+    rc = draw_incarnation(&content.incarnation);
     if (rc == 0) {
-        print(&content, text);
-        rc = state_file_put(superblock->dir, NAME, text, strlen(text));
+        rc = write_locked(superblock, &content);
     }
     if (rc == 0) {
-        superblock->content = content;
+        superblock->content.incarnation = content.incarnation;
     }
+    (void)pthread_mutex_unlock(&superblock->mutex);
     return rc;
+}
+
+int superblock_require_level(struct superblock *superblock,
+                             uint32_t feature_level)
+{
+    struct content content;
+    int rc = 0;
+
+    if (feature_level > FEATURE_LEVEL_MAX) {
+        return -EINVAL;
+    }
+    (void)pthread_mutex_lock(&superblock->mutex);
+    content = superblock->content;
+    content.format = SUPERBLOCK_FORMAT_BASE + feature_level;
+    if (content.format > superblock->content.format) {
+        rc = write_locked(superblock, &content);
+        if (rc == 0) {
+            superblock->content.format = content.format;
+        }
+    }
+    (void)pthread_mutex_unlock(&superblock->mutex);
+    return rc;
+}
+
+uint32_t superblock_level(struct superblock *superblock)
+{
+    uint64_t format;
+
+    (void)pthread_mutex_lock(&superblock->mutex);
+    format = superblock->content.format;
+    (void)pthread_mutex_unlock(&superblock->mutex);
+    return (uint32_t)(format - SUPERBLOCK_FORMAT_BASE);
 }
 
 /* Make the directory the node's. */
@@ -285,7 +331,7 @@ static int create(struct superblock *superblock,
     int rc;
 
     superblock->content =
-        (struct content){ .format = SUPERBLOCK_FORMAT,
+        (struct content){ .format = SUPERBLOCK_FORMAT_BASE,
                           .cluster = cluster,
                           .node = node,
                           .started_ns = (uint64_t)clock_real_ns() };
@@ -299,11 +345,11 @@ static int create(struct superblock *superblock,
 
 static int tell_format(const char *path, uint64_t format, struct errmsg *msg)
 {
-    if (format > SUPERBLOCK_FORMAT) {
+    if (format > SUPERBLOCK_FORMAT_MAX) {
         errmsg_set(msg,
                    "%s: written by a newer Gabion (format %" PRIu64
                    ", this one knows %u): upgrade this node",
-                   path, format, SUPERBLOCK_FORMAT);
+                   path, format, SUPERBLOCK_FORMAT_MAX);
     } else {
         errmsg_set(msg,
                    "%s: written by an older Gabion (format %" PRIu64
@@ -363,6 +409,7 @@ int superblock_open(const char *dir,
     if (superblock == NULL) {
         return -ENOMEM;
     }
+    (void)pthread_mutex_init(&superblock->mutex, NULL);
     superblock->lock = -1;
     superblock->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (superblock->dir < 0) {
@@ -433,5 +480,6 @@ void superblock_close(struct superblock *superblock)
     if (superblock->dir >= 0) {
         (void)close(superblock->dir);
     }
+    (void)pthread_mutex_destroy(&superblock->mutex);
     free(superblock);
 }

@@ -8,10 +8,12 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/feature.h"
 
-/* Of the data directory as a whole; raised when an older daemon must not touch
- * what a newer one has written. */
-#define SUPERBLOCK_FORMAT 2u
+/* The format of the data directory as a whole: the base plus the feature level
+ * that a daemon must support to use it. A new directory has the base format. */
+#define SUPERBLOCK_FORMAT_BASE 2u
+#define SUPERBLOCK_FORMAT_MAX  (SUPERBLOCK_FORMAT_BASE + FEATURE_LEVEL_MAX)
 
 struct superblock;
 
@@ -24,8 +26,8 @@ struct superblock;
  *   -ENOTEMPTY  it has no superblock, but something else
  *   -EBUSY      another process uses it; its pid is in `msg`
  *   -ESTALE     it is of another cluster or another node
- *   -EINVAL     its format is newer than SUPERBLOCK_FORMAT, or older: without
- *               replicated metadata
+ *   -EINVAL     its format is above SUPERBLOCK_FORMAT_MAX or below
+ *               SUPERBLOCK_FORMAT_BASE
  *   -EBADMSG    the superblock is damaged
  *   -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int superblock_open(const char *dir,
@@ -54,6 +56,16 @@ int superblock_directory(const struct superblock *superblock);
 /* Draw another incarnation, durably: what the others know of the old one does
  * not count for this directory any more. Errors: those of state_file_put() */
 MUST_CHECK int superblock_renew(struct superblock *superblock);
+
+/* Raise the format durably, so that a release that does not support
+ * `feature_level` refuses the directory. Does nothing if the format is that
+ * high already. Any thread. Errors: -EINVAL the level exceeds
+ * FEATURE_LEVEL_MAX; those of state_file_put() */
+MUST_CHECK int superblock_require_level(struct superblock *superblock,
+                                        uint32_t feature_level);
+
+/* The feature level that the directory requires. Any thread. */
+uint32_t superblock_level(struct superblock *superblock);
 
 /* Give up the lock. NULL is allowed. */
 void superblock_close(struct superblock *superblock);

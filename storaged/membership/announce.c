@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
@@ -57,6 +58,7 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
     request.node = announce->node;
     request.incarnation = announce->incarnation;
     request.address = address;
+    request.feature_level = FEATURE_LEVEL_MAX;
     rc = leader_call_run(&call, &reply);
     if (rc == 0) {
         rc = -leader_call_error(reply, &detail);

@@ -332,6 +332,7 @@ static int64_t care(struct planner *planner)
         give_up_silent(planner, map);
     }
     settle(planner, map);
+    planner_feature_raise(planner, map);
     cluster_map_unref(map);
     return LOOK_MS;
 }

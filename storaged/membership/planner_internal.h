@@ -57,6 +57,11 @@ int planner_nodes_give_up(struct planner *planner,
                           uint32_t node,
                           struct errmsg *msg);
 
+/* Raise the feature level if every node of `map` supports a higher one. The
+ * caller retries periodically, so failures are not reported. */
+void planner_feature_raise(struct planner *planner,
+                           const struct cluster_map *map);
+
 /* Serve a request; consumes it. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);
 void planner_nodes_add(struct planner *planner, struct rpc_request *rpc);

@@ -64,6 +64,13 @@ static int edit_announce(struct planner *planner,
     const Gabion__AnnounceRequest *request = context;
     int rc;
 
+    if (request->feature_level < map->feature_level) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " supports feature level %" PRIu32
+                   ", the cluster is at level %" PRIu32 ": upgrade the node",
+                   request->node, request->feature_level, map->feature_level);
+        return -EPROTONOSUPPORT;
+    }
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
 

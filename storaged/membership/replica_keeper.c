@@ -142,6 +142,9 @@ static bool settle(struct replica_keeper *keeper,
         }
         if (view.replica == wanted) {
             config->reclaimed(config->context, shard->id);
+            if (view.is_leader) {
+                config->migrate(config->context, shard->id, map->feature_level);
+            }
             return false;
         }
         if (view.replica == config->recovered(config->context, shard->id)) {

@@ -35,6 +35,10 @@ struct replica_keeper_config {
     void (*make)(void *context, uint32_t shard, uint64_t replica);
     void (*forget)(void *context, uint32_t shard);
 
+    /* Migrate the shard's database to the feature level, if it is at a lower
+     * one. Called where the replica leads. A failure is retried. */
+    void (*migrate)(void *context, uint32_t shard, uint32_t feature_level);
+
     /* The id that the replica was given by recovery (recover.h), 0: none; and
      * that the map lists it now. */
     uint64_t (*recovered)(void *context, uint32_t shard);

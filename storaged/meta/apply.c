@@ -142,6 +142,8 @@ uint32_t apply_version(const Gabion__Op *op)
         return session_number_client(op->session) != 0 ? 2 : 1;
     case GABION__OP__BODY_LEAP:
         return 2;
+    case GABION__OP__BODY_MIGRATE:
+        return op->session == 0 ? 2 + op->migrate->feature_level : 1;
     default:
         return 1;
     }
@@ -222,6 +224,8 @@ static int dispatch_own(struct apply *apply)
         return apply_settle_files(apply, op->settle_files);
     case GABION__OP__BODY_LEAP:
         return apply_leap(apply, op->leap);
+    case GABION__OP__BODY_MIGRATE:
+        return meta_migrate(apply->db, op->migrate->feature_level);
     case GABION__OP__BODY_COMMIT_WRITES: /* see inline_copy.h */
         return apply_commit_writes(apply, op->commit_writes);
     case GABION__OP__BODY_TXN_PREPARE:

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/feature.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/meta_db.h"
 
@@ -17,10 +18,11 @@
 
 /* Of batches, the newest that this program applies. It raises with any change
  * that would have a program that does not know it apply something else. */
-#define APPLY_VERSION 2u
+#define APPLY_VERSION (2u + FEATURE_LEVEL_MAX)
 
 /* The oldest version that knows all of the op: 2 is for what is encrypted, for
- * leaps, and for sessions of confined clients that are closed. */
+ * leaps, and for sessions of confined clients that are closed. A migration to
+ * feature level N has version 2 + N. */
 uint32_t apply_version(const Gabion__Op *op);
 
 /* Results of one entry, in the order of its ops. */

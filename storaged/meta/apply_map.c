@@ -27,7 +27,8 @@ static int check_successor(const Gabion__ClusterMap *map,
     if (next->version != map->version + 1) {
         return -ESTALE;
     }
-    if (next->id != map->id || next->n_shard != map->n_shard) {
+    if (next->id != map->id || next->n_shard != map->n_shard ||
+        next->feature_level < map->feature_level) {
         return -EINVAL;
     }
     for (size_t i = 0; i < map->n_shard; i++) {

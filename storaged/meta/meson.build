@@ -4,7 +4,7 @@ foreach f : ['apply', 'apply_namespace', 'apply_file', 'apply_session', 'apply_x
              'meta_sql', 'meta_schema', 'meta_inode', 'meta_dentry', 'meta_extent',
              'meta_object', 'meta_db', 'meta_create', 'meta_copy', 'meta_replace', 'meta_check',
              'meta_read', 'meta_read_find', 'meta_read_file_lock', 'meta_read_map', 'meta_read_repair', 'meta_read_rewrite', 'meta_read_shard', 'reader_pool', 'wal_vfs', 'copy_source', 'copy_taker',
-             'meta_pause', 'meta_restore',
+             'meta_pause', 'meta_restore', 'meta_migrate',
              'shard', 'shard_request', 'shard_apply', 'shard_store', 'task_pool',
              'meta_service', 'meta_router', 'meta_reads', 'meta_reply', 'meta_room',
              'sessions', 'session_limits', 'meta_heartbeat', 'recall', 'shares', 'share_rules', 'share_service', 'keeper', 'reaper', 'garbage', 'healer', 'rewriter', 'rewrite_plan', 'inline_copy', 'put_off', 'turns', 'sparse_objects', 'object_copier', 'speed', 'heal_nodes', 'heal_work', 'checker']

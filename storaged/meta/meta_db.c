@@ -205,6 +205,9 @@ static int load_memory(struct meta_db *db)
     int rc = load_counters(db);
 
     if (rc == 0) {
+        rc = meta_migrate_load_level(db);
+    }
+    if (rc == 0) {
         rc = load_sessions(db);
     }
     if (rc == 0) {

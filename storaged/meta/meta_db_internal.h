@@ -70,6 +70,7 @@
 #include "proto/ino.h"
 #include "storaged/meta/meta_db.h"
 #include "storaged/meta/meta_lock.h"
+#include "storaged/meta/meta_migrate.h"
 #include "storaged/meta/meta_object.h"
 #include "storaged/meta/meta_sql.h"
 
@@ -231,8 +232,9 @@ struct meta_inode;
 struct meta_db {
     char *path; /* owned */
     struct meta_shard_id id;
-    struct meta_sql writer; /* the writer's thread only */
-    bool in_transaction;    /* the writer's thread only */
+    struct meta_sql writer;    /* the writer's thread only */
+    bool in_transaction;       /* the writer's thread only */
+    atomic_uint feature_level; /* see meta_migrate.h */
     struct meta_counters counters;
     struct meta_session *sessions; /* owned: all sessions, ascending by id */
     size_t n_sessions;

@@ -14,7 +14,6 @@
 #include "storaged/meta/meta_db_internal.h"
 #include "storaged/meta/meta_inode.h"
 
-#define META_FORMAT         9
 #define META_APPLICATION_ID 0x4761624d /* "GabM" */
 
 /* Tables keyed by bytes or by several columns are WITHOUT ROWID: one tree
@@ -361,9 +360,9 @@ int meta_schema_create(const char *path,
         "INSERT INTO counter VALUES (1, 0, %u, 1, 1, %d, 0, 1, 1, 1, 0, 0,"
         " 1);"
         "%s;%s",
-        META_APPLICATION_ID, schema, META_FORMAT, (long long)cluster, id->shard,
-        id->first_slot, id->last_slot, META_ROOT_INO + 1, id->shard == 0, root,
-        first_map != NULL ? first_map : "");
+        META_APPLICATION_ID, schema, META_FORMAT_BASE, (long long)cluster,
+        id->shard, id->first_slot, id->last_slot, META_ROOT_INO + 1,
+        id->shard == 0, root, first_map != NULL ? first_map : "");
     int rc = -ENOMEM;
 
     if (root != NULL && first_map != NULL && sql != NULL) {
@@ -385,6 +384,21 @@ enum meta_key {
     N_KEYS
 };
 
+static bool is_known_format(int64_t format)
+{
+    return format >= META_FORMAT_BASE && format <= META_FORMAT_MAX;
+}
+
+/* Returns -EINVAL. */
+static int refuse_format(const char *path, int64_t format, struct errmsg *msg)
+{
+    errmsg_set(msg,
+               "%s has format %" PRId64 ", this program reads %d to %d: "
+               "use the version of Gabion that wrote it",
+               path, format, META_FORMAT_BASE, META_FORMAT_MAX);
+    return -EINVAL;
+}
+
 /* Errors: -EBADMSG not ours, or damaged; those of SQLite */
 static int read_keys(struct meta_sql *sql, int64_t ret_values[N_KEYS])
 {
@@ -403,7 +417,7 @@ static int read_keys(struct meta_sql *sql, int64_t ret_values[N_KEYS])
     }
     for (size_t i = 0; rc == 0 && i < N_KEYS; i++) {
         rc = meta_sql_integer(sql, queries[i], &ret_values[i]);
-        if (i == KEY_FORMAT && rc == 0 && ret_values[i] != META_FORMAT) {
+        if (i == KEY_FORMAT && rc == 0 && !is_known_format(ret_values[i])) {
             break; /* the others may be called otherwise there */
         }
     }
@@ -425,12 +439,8 @@ int meta_schema_check(struct meta_sql *sql,
             path, err_text(rc));
         return rc;
     }
-    if (found[KEY_FORMAT] != META_FORMAT) {
-        errmsg_set(msg,
-                   "%s has format %" PRId64 ", this program knows %d: "
-                   "use the version of Gabion that made it, or a newer one",
-                   path, found[KEY_FORMAT], META_FORMAT);
-        return -EINVAL;
+    if (!is_known_format(found[KEY_FORMAT])) {
+        return refuse_format(path, found[KEY_FORMAT], msg);
     }
     if ((uint64_t)found[KEY_CLUSTER] != cluster ||
         found[KEY_SHARD] != id->shard ||
@@ -449,7 +459,7 @@ int meta_schema_check(struct meta_sql *sql,
 }
 
 /* Open a file that must not change, nor anything come to be beside it: without
- * its log, which never has what the table `meta` says. */
+ * its log, which never has the identity that the table `meta` holds. */
 static int open_immutable(const char *path, sqlite3 **ret_handle)
 {
     sqlite3_str *uri = sqlite3_str_new(NULL);
@@ -492,10 +502,8 @@ int meta_db_identify(const char *path,
     if (rc == 0) {
         rc = read_keys(&sql, found);
     }
-    if (rc == 0 && found[KEY_FORMAT] != META_FORMAT) {
-        errmsg_set(msg, "%s has format %" PRId64 ", this program knows %d",
-                   path, found[KEY_FORMAT], META_FORMAT);
-        rc = -EINVAL;
+    if (rc == 0 && !is_known_format(found[KEY_FORMAT])) {
+        rc = refuse_format(path, found[KEY_FORMAT], msg);
     }
     meta_sql_close(&sql);
     if (rc != 0 && msg->text[0] == '\0') {

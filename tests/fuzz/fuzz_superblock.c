@@ -81,14 +81,16 @@ static bool check(const char *text, int wanted)
 /* Another superblock with a right checksum: what it says counts. */
 static bool check_another(void)
 {
-    uint64_t format = 1 + fuzz_below(3);
+    uint64_t format = 1 + fuzz_below(SUPERBLOCK_FORMAT_MAX + 1);
     uint64_t cluster = fuzz_one_in(2) ? CLUSTER : fuzz_number();
     uint64_t node = fuzz_one_in(2) ? NODE : fuzz_number();
     uint64_t incarnation = fuzz_one_in(2) ? 0 : fuzz_draw() | 1;
-    int wanted = format != SUPERBLOCK_FORMAT          ? -EINVAL
-                 : incarnation == 0                   ? -EBADMSG
-                 : cluster != CLUSTER || node != NODE ? -ESTALE
-                                                      : 0;
+    int wanted =
+        format < SUPERBLOCK_FORMAT_BASE || format > SUPERBLOCK_FORMAT_MAX
+            ? -EINVAL
+        : incarnation == 0                   ? -EBADMSG
+        : cluster != CLUSTER || node != NODE ? -ESTALE
+                                             : 0;
     char text[256];
     int n = snprintf(text, sizeof text,
                      "format = %" PRIu64 "\ncluster = %016" PRIx64

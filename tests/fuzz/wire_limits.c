@@ -341,6 +341,8 @@ static bool is_body(const Gabion__Op *op)
         return op->close_session != NULL;
     case GABION__OP__BODY_LEAP:
         return op->leap != NULL;
+    case GABION__OP__BODY_MIGRATE:
+        return op->migrate != NULL;
     case GABION__OP__BODY_RESERVE_INODES:
         return in(op->reserve_inodes->count, 1, 1048576);
     case GABION__OP__BODY_REAP_ORPHANS:

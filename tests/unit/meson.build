@@ -41,6 +41,7 @@ unit_tests = {
   'err': [],
   'extent_map': [],
   'extract': ['block_fixture.c'],
+  'feature_level': ['node_world.c'],
   'fence': ['valid_op.c'],
   'file': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'file_change': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
@@ -69,6 +70,7 @@ unit_tests = {
   'meta_copy': ['copy_liar.c', 'meta_fixture.c'],
   'meta_db': ['meta_fixture.c'],
   'meta_judge': ['service_fixture.c'],
+  'meta_migrate': ['meta_fixture.c'],
   'meta_replace': ['meta_fixture.c'],
   'meta_healer': ['service_fixture.c'],
   'meta_find': ['service_fixture.c'],
@@ -162,6 +164,9 @@ wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 # What several tests share is compiled once.
 shared_objects = {}
 
+# For tests that read files in data/.
+source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())
+
 foreach t, shared : unit_tests
   link_args = []
   foreach f : wrapped.get(t, [])
@@ -177,7 +182,8 @@ foreach t, shared : unit_tests
     objects += shared_objects[f]
   endforeach
   test(t, executable('test_' + t, 'test_' + t + '.c', objects: objects,
-    dependencies: [everything, check], link_args: link_args),
+    dependencies: [everything, check], link_args: link_args,
+    c_args: t == 'meta_migrate' ? [source_dir_arg] : []),
     suite: 'unit', timeout: t in ['raft_sim', 'shard_sim'] ? 900 : 300)
 endforeach
 

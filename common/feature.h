@@ -1,0 +1,13 @@
+/* Feature levels: which formats the nodes of a cluster may write.
+ *
+ * The cluster map holds the level. It rises automatically once every node
+ * supports the next one, and it never falls. Until it has risen, nodes write
+ * only what a release of the lower level reads. docs/upgrading.md lists the
+ * formats of each level and explains how to add one. */
+#pragma once
+
+#define FEATURE_LEVEL_BASE      0u /* releases without feature levels */
+#define FEATURE_LEVEL_INTEGRITY 1u /* metadata is checksummed and compared */
+
+/* The highest level that this program supports. */
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_INTEGRITY
