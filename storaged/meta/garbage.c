@@ -12,6 +12,7 @@
 #include "proto/block.pb-c.h"
 #include "storaged/meta/keeper.h"
 #include "storaged/meta/meta_read.h"
+#include "storaged/meta/verdict_quorum.h"
 
 #define CALL_DEADLINE_MS 10000
 /* How often a stop is looked for while calls are under way. */
@@ -69,6 +70,8 @@ struct garbage {
     struct meta_garbage objects[GARBAGE_PORTION]; /* the portion at hand */
     uint32_t answered[GARBAGE_PORTION];           /* as in struct waiting */
     size_t n_objects;
+    struct verdict_claim claims[GARBAGE_PORTION]; /* of confirm_portion() */
+    bool has_unconfirmed; /* the last pass has left objects out */
 };
 
 /* The target at a place of the object's list, or NULL when the node is no more
@@ -245,6 +248,50 @@ static void tell_nodes(struct garbage *garbage)
 }
 
 /* ------------------------------------------------------------- the portion */
+
+static bool is_stopping(void *context)
+{
+    const struct garbage *garbage = context;
+
+    return keeper_is_stopping(garbage->keeper);
+}
+
+/* Remove the objects from the portion that a majority of the replicas does not
+ * confirm as garbage. An object that a node has already deleted was confirmed
+ * in an earlier pass. */
+static int confirm_portion(struct garbage *garbage)
+{
+    const struct replica_set set = { garbage->config.rpc, garbage->config.map,
+                                     shard_number(garbage->config.shard),
+                                     is_stopping, garbage };
+    const struct verdict_claim *next = garbage->claims;
+    size_t n_claims = 0;
+    size_t n_kept = 0;
+    int rc;
+
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        if (garbage->answered[i] == 0) {
+            struct verdict_claim *claim = &garbage->claims[n_claims++];
+
+            *claim = (struct verdict_claim){ .verdict = OBJECT_GARBAGE };
+            object_id_decode(garbage->objects[i].object, &claim->id);
+        }
+    }
+    rc = verdict_quorum_confirm(&set, garbage->claims, n_claims);
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        if (garbage->answered[i] == 0 && !(next++)->is_confirmed) {
+            garbage->has_unconfirmed = true;
+            continue;
+        }
+        garbage->objects[n_kept] = garbage->objects[i];
+        garbage->answered[n_kept++] = garbage->answered[i];
+    }
+    garbage->n_objects = n_kept;
+    return 0;
+}
 
 /* Note who has answered for object `i`. True when all have. */
 static bool note_answers(struct garbage *garbage, size_t i)
@@ -460,6 +507,7 @@ static int pass(struct garbage *garbage)
         return rc;
     }
     end_back_offs(garbage);
+    garbage->has_unconfirmed = false;
     do {
         rc = read_portion(garbage, after);
         if (rc < 0 || garbage->n_objects == 0) {
@@ -470,6 +518,10 @@ static int pass(struct garbage *garbage)
         for (size_t i = 0; i < garbage->n_objects; i++) {
             garbage->answered[i] =
                 waiting_answers(garbage, &garbage->objects[i]);
+        }
+        rc = confirm_portion(garbage);
+        if (rc != 0) {
+            break;
         }
         if (list_objects(garbage)) {
             tell_nodes(garbage);
@@ -495,7 +547,11 @@ static int64_t garbage_step(void *context)
         log_limit_pass(&limit, 60000, &dropped)) {
         log_warn("garbage not collected error=\"%s\"", err_text(rc));
     }
-    return rc < 0 ? GARBAGE_BACK_OFF_MAX_MS : next_retry_ms(garbage);
+    if (rc < 0) {
+        return GARBAGE_BACK_OFF_MAX_MS;
+    }
+    return garbage->has_unconfirmed ? GARBAGE_PERIOD_MS
+                                    : next_retry_ms(garbage);
 }
 
 /* ----------------------------------------------------------------- life */

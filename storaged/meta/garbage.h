@@ -6,7 +6,8 @@
  * (meta_read_garbage()), extents come to refer to an object only in the op that
  * adds the object or from another extent, and an object that is named again
  * when it is garbage or forgotten is not added (meta_object.h). So once
- * garbage, always garbage.
+ * garbage, always garbage. The leader's database may be damaged, so a majority
+ * of the replicas must confirm each object first (verdict_quorum.h).
  *
  * One thread, which works only while this replica leads; two that believe to
  * lead do no harm to one another. A pass goes through all garbage in portions;

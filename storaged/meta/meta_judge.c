@@ -78,11 +78,22 @@ static int look(struct judging *judging)
     return rc;
 }
 
+static void send_verdicts(struct judging *judging)
+{
+    Gabion__JudgeObjectsReply reply;
+
+    gabion__judge_objects_reply__init(&reply);
+    reply.n_verdict = judging->n;
+    reply.verdict = judging->verdicts;
+    reply.layout = judging->layout;
+    rpc_reply(judging->rpc, &reply.base, NULL, 0, 0);
+    free(judging);
+}
+
 /* shard_read.ready */
 static void answer(struct shard_read *read, int rc)
 {
     struct judging *judging = CONTAINER_OF(read, struct judging, read);
-    Gabion__JudgeObjectsReply reply;
 
     if (rc == 0) {
         rc = look(judging);
@@ -91,12 +102,7 @@ static void answer(struct shard_read *read, int rc)
         end(judging, rc, NULL);
         return;
     }
-    gabion__judge_objects_reply__init(&reply);
-    reply.n_verdict = judging->n;
-    reply.verdict = judging->verdicts;
-    reply.layout = judging->layout;
-    rpc_reply(judging->rpc, &reply.base, NULL, 0, 0);
-    free(judging);
+    send_verdicts(judging);
 }
 
 /* shard_request.done */
@@ -173,7 +179,9 @@ static void submit(struct judging *judging)
     shard_submit(judging->shard, &judging->submission);
 }
 
-void meta_judge_serve(struct shard *shard, struct rpc_request *rpc)
+/* Check the request and read the verdicts from this replica's database. Returns
+ * NULL when the request has failed and has been answered. */
+static struct judging *begin(struct shard *shard, struct rpc_request *rpc)
 {
     struct judging *judging = calloc(1, sizeof *judging);
     const Gabion__JudgeObjectsRequest *request;
@@ -183,7 +191,7 @@ void meta_judge_serve(struct shard *shard, struct rpc_request *rpc)
     if (judging == NULL) {
         meta_reply_error(rpc, &gabion__judge_objects_reply__descriptor, ENOMEM,
                          NULL);
-        return;
+        return NULL;
     }
     judging->shard = shard;
     judging->rpc = rpc;
@@ -199,7 +207,25 @@ void meta_judge_serve(struct shard *shard, struct rpc_request *rpc)
     }
     if (rc != 0) {
         end(judging, rc, msg.text[0] != '\0' ? msg.text : NULL);
-        return;
+        return NULL;
     }
-    submit(judging);
+    return judging;
+}
+
+void meta_judge_serve(struct shard *shard, struct rpc_request *rpc)
+{
+    struct judging *judging = begin(shard, rpc);
+
+    if (judging != NULL) {
+        submit(judging);
+    }
+}
+
+void meta_judge_serve_local(struct shard *shard, struct rpc_request *rpc)
+{
+    struct judging *judging = begin(shard, rpc);
+
+    if (judging != NULL) {
+        send_verdicts(judging);
+    }
 }

@@ -10,3 +10,7 @@
 /* Serve a JudgeObjects for this cluster; consumes it. Whatever is under way has
  * been answered when shard_stop() returns. */
 void meta_judge_serve(struct shard *shard, struct rpc_request *rpc);
+
+/* Serve a ReadVerdicts from this replica's database, whether it leads or not,
+ * and without changing anything (verdict_quorum.h). Consumes the request. */
+void meta_judge_serve_local(struct shard *shard, struct rpc_request *rpc);

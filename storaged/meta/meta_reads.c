@@ -265,6 +265,7 @@ static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
         reply->leader = view.leader_node;
         reply->leads = view.is_leader;
         reply->committed = view.is_leader ? view.read_index : 0;
+        reply->catching_up = reply->applied < view.catch_up_index;
         reply->settled = view.are_settled;
         add_members(&view.members, reply);
     }

@@ -239,6 +239,11 @@ static void serve_judge(struct meta_service *service, struct rpc_request *rpc)
     meta_judge_serve(service->shard, rpc);
 }
 
+static void serve_verdicts(struct meta_service *service, struct rpc_request *rpc)
+{
+    meta_judge_serve_local(service->shard, rpc);
+}
+
 static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
 {
     Gabion__RepairReply reply;
@@ -627,6 +632,9 @@ static const struct {
     { { "/gabion.Meta/JudgeObjects", &gabion__judge_objects_request__descriptor,
         &gabion__judge_objects_reply__descriptor },
       serve_judge },
+    { { "/gabion.Meta/ReadVerdicts", &gabion__judge_objects_request__descriptor,
+        &gabion__judge_objects_reply__descriptor },
+      serve_verdicts },
     { { "/gabion.Meta/Repair", &gabion__repair_request__descriptor,
         &gabion__repair_reply__descriptor },
       serve_repair },

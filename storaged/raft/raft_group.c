@@ -215,6 +215,7 @@ int raft_group_new(const struct raft_group_config *config,
     group->snapshot = saved->snapshot;
     group->settled = saved->snapshot.index;
     group->delivered = applied;
+    group->catch_up_index = UINT64_MAX;
     group->now_ms = now_ms;
     rc = init_raft(group);
     if (rc != 0) {
@@ -426,6 +427,7 @@ int raft_group_persisted(struct raft_group *group,
 static uint64_t trailing_of(const struct raft_group *group, uint64_t index)
 {
     const struct raft_group_config *config = &group->config;
+    uint64_t retained = group_retained_index(group);
     uint64_t bytes = 0;
     uint64_t n = 0;
 
@@ -436,7 +438,8 @@ static uint64_t trailing_of(const struct raft_group *group, uint64_t index)
         }
         n++;
     }
-    return n;
+    /* The entry at the match index stays, because the leader needs its term. */
+    return retained <= index - n ? index - retained + 1 : n;
 }
 
 /* The pointer for a snapshot at `index`: with the members as of then, which
@@ -499,7 +502,7 @@ int raft_group_snapshot(struct raft_group *group,
     if (rc != 0) {
         return rc;
     }
-    if (group->installing) {
+    if (group->installing || group_retained_index(group) < group->log.first) {
         rc = -EBUSY;
     } else if (index <= group->snapshot.index || index > group->delivered ||
                index > raft_commit_index(&group->raft) ||
@@ -583,6 +586,7 @@ void raft_group_get_status(const struct raft_group *group,
         .log_bytes = group->log.bytes,
         .snapshot = group->snapshot.index,
         .is_installing = group->installing,
+        .catch_up_index = group->catch_up_index,
     };
 
     get_leader(group, &status);

@@ -93,6 +93,9 @@ struct raft_group_config {
      * the bytes of their data. */
     uint64_t trailing;
     uint64_t trailing_bytes; /* 0: no bound */
+    /* The log may grow to so many bytes while the leader keeps it for a
+     * follower that was sent a snapshot (raft_lag.c). 0: it is not kept */
+    uint64_t retained_bytes;
     /* Data in one message, unless a single entry has more. 0: 1 MiB */
     uint64_t message_bytes;
     unsigned plants;                  /* RAFT_PLANT_*; 0 but in tests */
@@ -148,10 +151,7 @@ MUST_CHECK int raft_group_tick(struct raft_group *group, uint64_t now_ms);
 /* The state machine is durable up to `index`: take that as a snapshot and
  * compact the log. Refusals: -EINVAL nothing that is applied and, in this
  * replica's log, durable, or not newer than the last one; -EBUSY a snapshot is
- * being installed; -ENOMEM
- *
- * The caller leaves it, within bounds, while a follower installs: it would be
- * left behind again. */
+ * being installed, here or by a follower for which the log is kept; -ENOMEM */
 MUST_CHECK int raft_group_snapshot(struct raft_group *group,
                                    uint64_t now_ms,
                                    uint64_t index);
@@ -175,6 +175,10 @@ struct raft_group_status {
     uint64_t log_bytes; /* data of first..last */
     uint64_t snapshot;  /* its index, 0: none */
     bool is_installing;
+    /* The replica has caught up with its leader once its state machine has
+     * applied this index. UINT64_MAX while its log is behind, after a start or
+     * after a snapshot was installed. */
+    uint64_t catch_up_index;
     bool is_voter;               /* by the newest members */
     struct raft_members members; /* the newest, maybe not yet committed */
     bool are_settled; /* leaders: they are committed, and so is the beginning

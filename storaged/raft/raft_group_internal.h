@@ -73,6 +73,12 @@ struct held {
     Gabion__RaftMessage *message; /* owned */
 };
 
+/* A follower that the leader has sent a snapshot and that has not caught up. */
+struct laggard {
+    uint64_t replica;  /* 0: the slot is free */
+    uint64_t heard_ms; /* when it last replied */
+};
+
 struct raft_group {
     struct raft raft; /* libraft's */
     struct raft_group_config config;
@@ -91,6 +97,9 @@ struct raft_group {
     struct raft_pointer install; /* what is being installed */
     uint64_t install_applied;    /* of what has been put in place */
     uint64_t install_serial;     /* of the write that records it; 0: none yet */
+
+    struct laggard laggards[RAFT_MEMBERS_MAX]; /* of the present leadership */
+    uint64_t catch_up_index; /* as in struct raft_group_status */
 
     uint64_t settled;      /* changes up to here are known to libraft */
     uint64_t delivered;    /* entries up to here have been given to apply */
@@ -151,3 +160,16 @@ bool group_is_lone(const struct raft_group *group,
 /* The members that libraft goes by: the newest in log or snapshot. */
 void group_members(const struct raft_group *group,
                    struct raft_members *ret_members);
+
+/* ---- raft_lag.c ---- */
+
+/* As leader, a snapshot is being offered to `replica`. */
+void group_note_offer(struct raft_group *group, uint64_t replica);
+
+/* A message has been processed. */
+void group_note_progress(struct raft_group *group,
+                         const Gabion__RaftMessage *message);
+
+/* The lowest match index of the followers for which the log is kept;
+ * UINT64_MAX when there is none. */
+uint64_t group_retained_index(const struct raft_group *group);

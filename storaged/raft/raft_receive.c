@@ -230,6 +230,7 @@ static int receive(struct raft_group *group, const Gabion__RaftMessage *message)
     }
     group->answers_stale = false;
     group->is_asked_to_vote = false;
+    group_note_progress(group, message);
     return rc;
 }
 

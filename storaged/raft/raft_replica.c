@@ -6,10 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <unistd.h>
 
 #include "storaged/raft/raft_node_internal.h"
 
 #define TRAILING_BYTES      (16u << 20)
+#define RETAINED_BYTES_MAX  ((uint64_t)2 << 30)
 #define COMPLAINT_PERIOD_MS 60000
 
 struct node_replica *node_find(struct raft_node *node, uint32_t group)
@@ -146,6 +148,7 @@ static void make_view(const struct node_replica *replica,
     ret_view->is_leader = raft_group_read_begin(replica->raft, &read) == 0;
     ret_view->term = status.term;
     ret_view->committed = status.commit;
+    ret_view->catch_up_index = status.catch_up_index;
     ret_view->read_index = read.index;
     ret_view->leader_node = status.leader_node;
     ret_view->are_settled = status.are_settled;
@@ -240,6 +243,15 @@ static unsigned make_seed(const struct node_replica *replica)
     return seed;
 }
 
+/* The log is held in memory too, so the bound depends on the machine. */
+static uint64_t retained_bytes(void)
+{
+    uint64_t bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) *
+                     (uint64_t)sysconf(_SC_PAGESIZE) / 16;
+
+    return bytes < RETAINED_BYTES_MAX ? bytes : RETAINED_BYTES_MAX;
+}
+
 int replica_begin(struct node_replica *replica,
                   const struct raft_saved *saved,
                   uint64_t applied,
@@ -255,6 +267,7 @@ int replica_begin(struct node_replica *replica,
         .heartbeat_ms = (unsigned)(node->leader_grid_ms - node->grid_ms),
         .trailing = node->config.trailing,
         .trailing_bytes = TRAILING_BYTES,
+        .retained_bytes = retained_bytes(),
         .ops = &group_ops,
         .context = replica,
     };

@@ -182,6 +182,9 @@ static int send_one(struct raft_group *group, struct raft_message *message)
         message->type == RAFT_APPEND_ENTRIES_RESULT) { /* G12 */
         message->append_entries_result.last_log_index = 0;
     }
+    if (message->type == RAFT_INSTALL_SNAPSHOT) {
+        group_note_offer(group, message->server_id);
+    }
     show_term(group, message);
     return send_whole(group, message);
 }
@@ -284,6 +287,7 @@ static int start_install(struct raft_group *group, struct raft_update *update)
     }
     entry_list_restart(&group->log, install->index + 1);
     group->installing = true;
+    group->catch_up_index = UINT64_MAX;
     group->install_serial = 0;
     raft_leader(&group->raft, &leader, &address);
     group->config.ops->install(
@@ -299,6 +303,7 @@ static void change_role(struct raft_group *group)
     switch (raft_state(&group->raft)) {
     case RAFT_LEADER:
         role = GROUP_LEADER;
+        group->catch_up_index = 0;
         group->floor = entry_list_last(&group->log);
         /* G5 */
         group->wants_noop = entry_list_term(&group->log, group->floor) !=
@@ -312,6 +317,7 @@ static void change_role(struct raft_group *group)
     }
     if (role != GROUP_LEADER) {
         group->wants_noop = false;
+        memset(group->laggards, 0, sizeof group->laggards);
     }
     group->config.ops->role(group->config.context, role,
                             raft_current_term(&group->raft));
