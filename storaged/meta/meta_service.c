@@ -239,7 +239,8 @@ static void serve_judge(struct meta_service *service, struct rpc_request *rpc)
     meta_judge_serve(service->shard, rpc);
 }
 
-static void serve_verdicts(struct meta_service *service, struct rpc_request *rpc)
+static void serve_verdicts(struct meta_service *service,
+                           struct rpc_request *rpc)
 {
     meta_judge_serve_local(service->shard, rpc);
 }

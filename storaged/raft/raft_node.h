@@ -167,7 +167,7 @@ struct raft_view {
     size_t n_voters;
     size_t n_needed;
     struct raft_members members; /* the newest, of all roles */
-    uint64_t catch_up_index; /* as in struct raft_group_status */
+    uint64_t catch_up_index;     /* as in struct raft_group_status */
     bool are_settled;            /* as in struct raft_group_status */
 };
 

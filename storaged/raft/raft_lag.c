@@ -1,0 +1,106 @@
+/* Followers that are far behind.
+ *
+ * A follower that installs a snapshot needs all entries after it. If the leader
+ * trimmed them meanwhile, the follower would need another snapshot, and under
+ * steady writes it would never catch up. So the leader keeps its log for each
+ * follower that it has offered a snapshot, until that follower has all
+ * committed entries. While the follower installs, the leader takes no snapshot
+ * at all: libraft repeats its offer, and a newer one would start another
+ * install. Afterwards snapshots trim the log up to the follower's match index.
+ *
+ * The log is not kept for a follower that has stopped replying, nor beyond
+ * config.retained_bytes. */
+#include "storaged/raft/raft_group_internal.h"
+
+/* Long enough for a follower whose disk is busy with the copy. */
+#define UNRESPONSIVE_MS 30000u
+
+static struct laggard *find_laggard(struct raft_group *group, uint64_t replica)
+{
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        if (group->laggards[i].replica == replica) {
+            return &group->laggards[i];
+        }
+    }
+    return NULL;
+}
+
+/* A free slot, or else that of the follower that replied longest ago, which has
+ * left the group. */
+static struct laggard *find_slot(struct raft_group *group)
+{
+    struct laggard *oldest = &group->laggards[0];
+
+    for (size_t i = 1; i < RAFT_MEMBERS_MAX; i++) {
+        if (group->laggards[i].heard_ms < oldest->heard_ms) {
+            oldest = &group->laggards[i];
+        }
+    }
+    return oldest;
+}
+
+void group_note_offer(struct raft_group *group, uint64_t replica)
+{
+    if (find_laggard(group, replica) == NULL) {
+        *find_slot(group) = (struct laggard){ replica, group->now_ms };
+    }
+}
+
+static void note_reply(struct raft_group *group, uint64_t replica)
+{
+    struct laggard *laggard = find_laggard(group, replica);
+    uint64_t match;
+
+    if (laggard == NULL) {
+        return;
+    }
+    laggard->heard_ms = group->now_ms;
+    if (raft_group_get_match(group, replica, &match) != 0 ||
+        match >= raft_commit_index(&group->raft)) {
+        *laggard = (struct laggard){ 0 };
+    }
+}
+
+/* A follower's log has caught up when it has all that the leader had committed
+ * at the time of a message. */
+static void note_append(struct raft_group *group,
+                        const Gabion__RaftAppendEntries *append)
+{
+    if (group->catch_up_index == UINT64_MAX && !group->installing &&
+        append->term == raft_current_term(&group->raft) &&
+        append->leader_commit <= raft_commit_index(&group->raft)) {
+        group->catch_up_index = append->leader_commit;
+    }
+}
+
+void group_note_progress(struct raft_group *group,
+                         const Gabion__RaftMessage *message)
+{
+    if (message->body_case == GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES) {
+        note_append(group, message->append_entries);
+    } else if (message->body_case ==
+               GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES_RESULT) {
+        note_reply(group, message->from);
+    }
+}
+
+uint64_t group_retained_index(const struct raft_group *group)
+{
+    uint64_t lowest = UINT64_MAX;
+
+    if (group->log.bytes >= group->config.retained_bytes) {
+        return UINT64_MAX;
+    }
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        const struct laggard *laggard = &group->laggards[i];
+        uint64_t match;
+
+        if (laggard->replica != 0 &&
+            group->now_ms - laggard->heard_ms < UNRESPONSIVE_MS &&
+            raft_group_get_match(group, laggard->replica, &match) == 0 &&
+            match < lowest) {
+            lowest = match;
+        }
+    }
+    return lowest;
+}
