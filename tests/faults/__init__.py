@@ -1,0 +1,1 @@
+"""Fault tests with real processes: see docs/fault-testing.md."""

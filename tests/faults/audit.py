@@ -1,0 +1,86 @@
+"""File operations between the rounds of the combined faults, when no fault is active.
+
+They block, so the test runs them in a thread.
+"""
+import errno
+import os
+import time
+from pathlib import Path
+
+from . import content
+from .history import Op
+from .workload import MOUNTS, WORKLOADS
+
+Snapshot = dict[str, list[content.Run]]
+
+
+def prepare(directory: Path) -> None:
+    """Create the directories of a round, durably."""
+    for name in (*WORKLOADS, "renames/shared",
+                 *(f"{workload}/{mount}" for workload in ("pages", "renames") for mount in MOUNTS)):
+        (directory / name).mkdir(parents=True)
+    fd = os.open(directory, os.O_RDONLY)
+    try:
+        os.fsync(fd)
+    finally:
+        os.close(fd)
+
+
+def probe(path: Path) -> str | None:
+    """Store and remove a file. Return the error if that fails."""
+    try:
+        with path.open("wb", buffering=0) as file:
+            file.write(bytes(100_000))
+            os.fsync(file.fileno())
+        path.unlink()
+    except OSError as error:
+        return f"cannot write {path}: {error}"
+    return None
+
+
+def snapshot(directory: Path) -> Snapshot:
+    """Read all files below `directory`."""
+    files = (str(path.relative_to(directory)) for path in directory.rglob("*") if path.is_file())
+    return {file: _read_file(directory / file, content.unit_size(file)) for file in files}
+
+
+def final_reads(found: Snapshot, ops: list[Op]) -> list[Op]:
+    """Turn a snapshot into reads that follow all of `ops`. A missing file reads as empty."""
+    now = time.monotonic()
+    return [Op(0, "read", file, "audit", now, now, ok=True, runs=found.get(file, []))
+            for file in sorted({op.file for op in ops} | set(found))]
+
+
+def remove_unreadable(directory: Path, found: Snapshot) -> int:
+    """Remove the files with permitted losses, which would keep the cluster unhealthy."""
+    files = [file for file, runs in found.items()
+             if any(run.op == content.UNREADABLE for run in runs)]
+    for file in files:
+        (directory / file).unlink()
+        del found[file]
+    return len(files)
+
+
+def _read_file(path: Path, unit: int) -> list[content.Run]:
+    # Without the page cache an error affects only the bytes that are lost, not their whole page.
+    fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
+    try:
+        return _read_units(fd, 0, -(-os.fstat(fd).st_size // unit), unit)
+    finally:
+        os.close(fd)
+
+
+def _read_units(fd: int, first: int, length: int, unit: int) -> list[content.Run]:
+    """Read a range. Find its unreadable units by bisection."""
+    try:
+        data = os.pread(fd, length * unit, first * unit)
+        if length <= 1 or len(data) == length * unit:
+            return content.decode(data, unit)
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+        if length <= 1:
+            return [content.Run(content.UNREADABLE, 0, 1)]
+    half = length // 2
+    return content.merge(_read_units(fd, first, half, unit)
+                         + _read_units(fd, first + half, length - half, unit))

@@ -1,0 +1,214 @@
+"""The combined faults: rounds of overlapping faults under load. See docs/fault-testing.md."""
+import argparse
+import asyncio
+import json
+import shutil
+import signal
+import sys
+import time
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from random import Random
+from typing import Any, TypeVar
+
+from . import audit, checker, history
+from .admin import Admin
+from .host import Host
+from .machines import Client, Server
+from .mount import Mount
+from .nemesis import ROUND, Nemesis, plan_round
+from .process import Failure, run_main, wait_clear
+from .workload import MOUNTS, WORKLOADS
+
+N_SERVERS = 7
+# attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
+MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,hard")
+# Besides those of the first round, the files of so many rounds are kept and verified again.
+ROUNDS_KEPT = 2
+RECOVERY_SECONDS = 120
+
+T = TypeVar("T")
+
+
+class CombinedTest:
+    """Runs on the hosts and the configuration that combined_faults.sh has made."""
+
+    def __init__(self, options: argparse.Namespace) -> None:
+        self.faults: Counter[str] = Counter()
+        self.outcomes: Counter[str] = Counter()
+        self._options = options
+        self._histories = options.work / "histories"
+        self._archive: dict[str, audit.Snapshot] = {}
+        self._servers = [Server(self._host(n), options.work / f"cluster/node{n}", options.build)
+                         for n in range(1, N_SERVERS + 1)]
+        self._admin = Admin(options.build, ",".join(s.host.address for s in self._servers))
+        self._clients = [self._client(index) for index in range(len(MOUNTS))]
+        self._root = self._clients[0].mount.path
+        self._histories.mkdir()
+
+    async def run(self) -> None:
+        start = time.monotonic()
+        for server in self._servers:
+            await server.disk.replace()
+            await server.node.start()
+        await self._admin.wait_healthy()
+        await asyncio.gather(*(client.mount.start() for client in self._clients))
+        number = 0
+        while (n_left := self._options.faults - self.faults.total()) > 0:
+            number += 1
+            await self._run_round(f"round{number}", n_left)
+            print(f"round {number}: {self.faults.total()} faults, {self.outcomes.total()} "
+                  f"operations, no violation, {time.monotonic() - start:.0f} s", flush=True)
+        for name in self._archive:
+            await self._verify_archived(name)
+        if idle := [workload for workload in WORKLOADS if not self.outcomes[f"{workload} ok"]]:
+            raise Failure(f"no operation has succeeded in these workloads: {idle}")
+
+    async def stop(self) -> None:
+        for client in self._clients:
+            client.signal_programs(signal.SIGKILL)
+        await asyncio.gather(*(client.mount.kill() for client in self._clients),
+                             *(server.node.stop() for server in self._servers))
+
+    def keep_logs(self) -> None:
+        shutil.copytree(self._histories, self._options.logs, dirs_exist_ok=True)
+        for process in [s.node for s in self._servers] + [c.mount for c in self._clients]:
+            if process.log.exists():
+                shutil.copyfile(process.log, self._options.logs / f"{process.name}.log")
+
+    async def _run_round(self, name: str, n_faults: int) -> None:
+        random = Random(f"{self._options.seed} {name}")
+        plan = plan_round(n_faults, random)
+        nemesis = Nemesis(self._servers, self._clients, random, self._log)
+        histories = self._histories / name
+        histories.mkdir()
+        self._log(name)
+        await self._on_mount(audit.prepare, self._root / name)
+        await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
+        await nemesis.run(plan)
+        self.faults.update(plan)
+        self._log("recovery")
+        await asyncio.gather(*(self._recover(client) for client in self._clients))
+        self._check_nodes()
+        self._log("audit")
+        await self._check_history(name, nemesis.crashes)
+        self._log("repair")
+        await self._wait_repaired()
+        await self._trim_archive()
+
+    async def _recover(self, client: Client) -> None:
+        """The mount must work again. Then it is replaced by one that has nothing cached."""
+        probe = client.mount.path / f"probe-{client.name}"
+        await wait_clear(lambda: self._on_mount(audit.probe, probe), RECOVERY_SECONDS)
+        await client.stop_programs(signal.SIGTERM)
+        await client.mount.unmount()
+        await client.mount.start()
+
+    def _check_nodes(self) -> None:
+        for node in (server.node for server in self._servers):
+            if node.has_given_up():
+                raise Failure(f"{node.name} stays down: {node.last_log_line()}")
+            if crashes := [signal.Signals(-status).name for status in node.exits if status < 0]:
+                raise Failure(f"{node.name} has crashed: {crashes}")
+
+    async def _check_history(self, name: str, crashes: list[history.Crash]) -> None:
+        histories = self._histories / name
+        ops = history.load(histories.glob("*.jsonl"))
+        self.outcomes.update(
+            f"{op.file.partition('/')[0]} {'ok' if op.ok else op.error or 'killed'}" for op in ops)
+        found = await self._on_mount(audit.snapshot, self._root / name)
+        (histories / "audit.json").write_text(json.dumps(found))
+        (histories / "crashes.json").write_text(json.dumps([vars(crash) for crash in crashes]))
+        if problems := checker.check(ops + audit.final_reads(found, ops), crashes):
+            (histories / "violations").write_text("\n".join(problems))
+            first_by_file = {problem.partition(":")[0]: problem for problem in reversed(problems)}
+            raise Failure(f"{name}: {len(problems)} violations; the first of each file:\n"
+                          + "\n".join(sorted(first_by_file.values())))
+        if n_files := await self._on_mount(audit.remove_unreadable, self._root / name, found):
+            print(f"{name}: a power cut took unsynced new bytes of {n_files} files, as it may")
+        self._archive[name] = found
+
+    async def _wait_repaired(self) -> None:
+        """All damage must be gone before the next round may damage another server."""
+        async def problem() -> str | None:
+            self._check_nodes()
+            if unhealthy := await self._admin.health_problem():
+                return unhealthy
+            status, output = await self._admin.call("scrub", "--now", seconds=RECOVERY_SECONDS)
+            if status != 0:
+                return f"gabion scrub: {output}"
+            return await self._admin.fsck_problem() or await self._admin.health_problem()
+
+        await wait_clear(problem, RECOVERY_SECONDS, interval=0.5)
+
+    async def _trim_archive(self) -> None:
+        for name in list(self._archive)[1:-ROUNDS_KEPT]:
+            await self._verify_archived(name)
+            await self._on_mount(shutil.rmtree, self._root / name)
+            del self._archive[name]
+
+    async def _verify_archived(self, name: str) -> None:
+        before, now = self._archive[name], await self._on_mount(audit.snapshot, self._root / name)
+        if changed := [file for file in before | now if before.get(file) != now.get(file)]:
+            raise Failure(f"files of {name} have changed in later rounds: {changed}")
+
+    async def _on_mount(self, function: Callable[..., T], *arguments: Any) -> T:
+        try:
+            return await asyncio.wait_for(asyncio.to_thread(function, *arguments), RECOVERY_SECONDS)
+        except OSError as error:  # includes TimeoutError
+            raise Failure(f"{function.__name__} {arguments[0]}: {error!r}") from None
+
+    def _log(self, text: str) -> None:
+        wall_clock = time.strftime("%T", time.gmtime()) + f"{time.time() % 1:.3f}"[1:]
+        with (self._histories / "faults.log").open("a") as log:
+            print(f"{wall_clock} {time.monotonic():.3f} {text}", file=log)
+
+    def _host(self, number: int) -> Host:
+        return Host(number, self._options.namespaces, self._options.build, self._options.work)
+
+    def _client(self, index: int) -> Client:
+        host, work = self._host(101 + index), self._options.work
+        options = f"identity={work}/cluster/identities/admin.pem,{MOUNT_OPTIONS[index]}"
+        mount = Mount(work / MOUNTS[index], self._options.build, f"{self._admin.seeds}:/", options,
+                      host.prefix)
+        return Client(host, mount, self._options.seed)
+
+
+def _parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--build", type=Path, required=True)
+    parser.add_argument("--work", type=Path, required=True)
+    parser.add_argument("--logs", type=Path, required=True, help="for the logs of a failure")
+    parser.add_argument("--namespaces", required=True, help="their path without the host number")
+    parser.add_argument("--seed", type=int, required=True)
+    parser.add_argument("faults", type=int, nargs="?", default=len(ROUND))
+    return parser.parse_args()
+
+
+def _print_counts(title: str, counts: Counter[str]) -> None:
+    print(f"{counts.total()} {title}:", ", ".join(f"{k} {n}" for k, n in sorted(counts.items())))
+
+
+async def main() -> int:
+    options = _parse_arguments()
+    test = CombinedTest(options)
+    has_passed = False
+    try:
+        await test.run()
+        has_passed = True
+    except* Failure as failures:
+        for failure in failures.exceptions:
+            print(f"FAIL: {failure}")
+    finally:
+        if not has_passed:
+            test.keep_logs()
+            print(f"logs and histories: {options.logs}")
+        _print_counts("faults", test.faults)
+        _print_counts("operations", test.outcomes)
+        await test.stop()
+    return 0 if has_passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(run_main(main()))

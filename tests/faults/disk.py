@@ -1,0 +1,75 @@
+"""An ext4 filesystem on a loop device, which can lose its unsynced writes, fail and fill up."""
+import fcntl
+import os
+import struct
+from pathlib import Path
+
+from .process import run
+
+SIZE = 512 << 20
+
+EXT4_IOC_SHUTDOWN = 0x8004587D
+EXT4_GOING_FLAGS_NOLOGFLUSH = 2
+
+
+class Disk:
+    """The disk mounted at `directory`/disk. It has a directory `data` for a node."""
+
+    def __init__(self, directory: Path) -> None:
+        self.path = directory / "disk"
+        self._image = directory / "disk.img"
+        self._filler = self.path / "filler"
+        self._is_mounted = False
+        self._is_cut = False
+        self.path.mkdir()
+
+    async def replace(self) -> None:
+        """Mount a new, empty disk. No process may have files open on the old one."""
+        await self.unmount()
+        self._image.unlink(missing_ok=True)
+        with self._image.open("wb") as image:
+            image.truncate(SIZE)
+        await run("mkfs.ext4", "-q", "-b", "4096", "-N", "1024", "-m", "0", self._image)
+        await self.remount()
+        (self.path / "data").mkdir()
+        await run("sync", "--file-system", self.path)
+
+    async def remount(self) -> None:
+        """Recover the filesystem from what has reached the device."""
+        await self.unmount()
+        await run("mount", "-t", "ext4", "-o", "loop,discard", self._image, self.path)
+        self._is_mounted, self._is_cut = True, False
+
+    async def unmount(self) -> None:
+        if self._is_mounted:
+            await run("umount", self.path)
+            self._is_mounted = False
+
+    def cut(self) -> None:
+        """Drop what is not synced, and fail all further I/O."""
+        if self._is_cut:
+            return
+        fd = os.open(self.path, os.O_RDONLY)
+        try:
+            # The ioctl shuts down whichever filesystem the descriptor is on.
+            if os.fstat(fd).st_dev == self.path.parent.stat().st_dev:
+                raise RuntimeError(f"{self.path} is not mounted")
+            fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
+        finally:
+            os.close(fd)
+        self._is_cut = True
+
+    def fill(self, leave: int) -> None:
+        """Allocate all but `leave` bytes of the free space."""
+        space = os.statvfs(self.path)
+        with self._filler.open("wb") as filler:
+            try:
+                os.posix_fallocate(filler.fileno(), 0, space.f_bavail * space.f_frsize - leave)
+            except OSError:
+                if os.fstat(filler.fileno()).st_blocks == 0:
+                    raise
+
+    async def free(self) -> None:
+        """Undo fill(), durably."""
+        self._filler.unlink(missing_ok=True)
+        await run("sync", "--file-system", self.path)

@@ -1,0 +1,47 @@
+"""The hosts of tests/mount/hosts.sh: their network links and their clocks."""
+import os
+import struct
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+
+from .process import Word, run
+
+UNKNOWN_MAC = "02:00:00:00:ff:ff"
+
+
+class Host:
+    """A network namespace with the address 10.77.0.`number`, and a wall clock of its own."""
+
+    def __init__(self, number: int, namespace_prefix: str, build: Path, work: Path) -> None:
+        self.number = number
+        self.address = f"10.77.0.{number}"
+        self._enter = ("nsenter", f"--net={namespace_prefix}{number}")
+        self._clock = work / f"clock{number}"
+        self._batch = work / f"links{number}"
+        self._cuts: Counter[Host] = Counter()
+        self._clock.write_bytes(bytes(8))
+        # Runs a command on this host.
+        self.prefix: tuple[Word, ...] = (
+            *self._enter, "env", f"LD_PRELOAD={build}/tests/mount/libskew_clock.so",
+            f"GABION_TEST_CLOCK_SKEW={self._clock}")
+
+    def skew_clock(self, seconds: int) -> None:
+        with self._clock.open("r+b", buffering=0) as file:
+            os.pwrite(file.fileno(), struct.pack("q", seconds), 0)
+
+    async def cut(self, peers: Iterable["Host"]) -> None:
+        """Silently drop what this host sends to `peers`. Cuts of the same link nest."""
+        self._cuts.update(peers)
+        await self._apply()
+
+    async def restore(self, peers: Iterable["Host"]) -> None:
+        self._cuts.subtract(peers)
+        await self._apply()
+
+    async def _apply(self) -> None:
+        self._batch.write_text("".join(
+            f"neigh replace {peer.address} nud permanent dev eth0 lladdr "
+            f"{UNKNOWN_MAC if n_cuts else f'02:00:00:00:00:{peer.number:02x}'}\n"
+            for peer, n_cuts in self._cuts.items()))
+        await run(*self._enter, "ip", "-batch", self._batch)

@@ -1,0 +1,250 @@
+"""Injects the faults of one round, several at a time.
+
+Limits that keep the documented guarantees in force:
+
+- At most M servers have a fault at any time, except in a power cut.
+- Only one server per round loses synced data, since fsync promises k+1 blocks and not k+m. It
+  counts as faulty until the round ends, when the test waits for the repair.
+"""
+import asyncio
+import contextlib
+import signal
+import time
+from collections.abc import AsyncIterator, Callable, Iterator
+from random import Random
+
+from . import damage
+from .history import Crash
+from .host import Host
+from .machines import Client, Server
+from .workload import WORKLOADS
+
+M = 2
+SESSION_SECONDS = 15
+
+# The faults of a full round. Each name is a method of Nemesis.
+SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
+                 "bit_rot": 2, "clock_jump": 1}
+CLIENT_FAULTS = {"kill_mount": 1, "pause_mount": 1, "partition_mount": 2, "expire_session": 1,
+                 "clock_jump_mount": 1, "kill_program": 1, "pause_program": 1}
+ROUND = {**SERVER_FAULTS, **CLIENT_FAULTS, "power_cut": 2, "signal_programs": 1}
+
+
+def plan_round(n_faults: int, random: Random) -> list[str]:
+    """Choose at most `n_faults` faults. No kind repeats unless all kinds are included."""
+    repeats = [kind for kind, count in ROUND.items() for _ in range(count - 1)]
+    plan = (random.sample(list(ROUND), len(ROUND)) + repeats)[:n_faults]
+    random.shuffle(plan)
+    if "expire_session" in plan:  # it lasts long, so it starts early and overlaps with the others
+        plan.remove("expire_session")
+        plan.insert(random.randrange(len(plan) // 3 + 1), "expire_session")
+    return plan
+
+
+class Nemesis:
+    """Each fault is a method that injects it, waits, and removes its cause."""
+
+    def __init__(self, servers: list[Server], clients: list[Client], random: Random,
+                 log: Callable[[str], None]) -> None:
+        self.crashes: list[Crash] = []
+        self.damaged: Server | None = None  # the server that has lost synced data
+        self._servers = servers
+        self._clients = clients
+        self._random = random
+        self._log = log
+        self._faulty: set[Server | Client] = set()
+        # Held while processes, disks or links change state, so that such steps do not interleave.
+        self._hardware = asyncio.Lock()
+
+    async def run(self, plan: list[str]) -> None:
+        """Inject the faults in this order, as far as the limits allow, and wait for their end."""
+        pending = list(plan)
+        async with asyncio.TaskGroup() as faults:
+            while pending:
+                await self._sleep(0.2, 1.2)
+                for kind in pending:
+                    if targets := self._targets(kind):
+                        pending.remove(kind)
+                        faults.create_task(self._inject(kind, self._random.choice(targets)))
+                        break
+
+    def _targets(self, kind: str) -> list[Server] | list[Client] | list[None]:
+        if kind in CLIENT_FAULTS:
+            return [client for client in self._clients if client not in self._faulty]
+        if kind not in SERVER_FAULTS:
+            return [] if self._hardware.locked() else [None]
+        faulty = [s for s in self._servers if s in self._faulty or s is self.damaged]
+        if kind == "bit_rot" and self.damaged:
+            return [] if self.damaged in self._faulty else [self.damaged]
+        if len(faulty) >= M:
+            return [server for server in faulty if server not in self._faulty]
+        return [server for server in self._servers if server not in self._faulty]
+
+    async def _inject(self, kind: str, target: Server | Client | None) -> None:
+        name = f"{kind} {target.name}" if target else kind
+        self._log(f"begin {name}")
+        if target is None:
+            await getattr(self, kind)()
+        else:
+            self._faulty.add(target)
+            await getattr(self, kind)(target)
+            self._faulty.remove(target)
+        self._log(f"end {name}")
+
+    # Faults of servers
+
+    async def kill(self, server: Server) -> None:
+        async with self._hardware:
+            await server.node.stop(self._random.choice((signal.SIGKILL,) * 3 + (signal.SIGTERM,)))
+        await self._sleep(0, 3)
+        async with self._hardware:
+            await server.node.stop()  # a power cut may have started it
+            await server.node.start()
+
+    async def pause(self, server: Server) -> None:
+        server.node.signal(signal.SIGSTOP)
+        await self._sleep(0.3, 4)
+        server.node.signal(signal.SIGCONT)
+
+    async def partition(self, server: Server) -> None:
+        servers = [other.host for other in self._servers if other is not server]
+        everyone = servers + [client.host for client in self._clients]
+        peers = self._random.choice((everyone, servers, self._random.sample(everyone, 4)))
+        async with self._partitioned(server.host, peers):
+            await self._sleep(0.5, 4)
+
+    async def dead_disk(self, server: Server) -> None:
+        """The disk fails under the running node. It comes back or is replaced by an empty one."""
+        is_replaced = self.damaged in (None, server) and self._random.random() < 0.6
+        if is_replaced:
+            self.damaged = server
+        # Together with the loss of another disk, this can take blocks that were not synced.
+        with self._crash(None):
+            async with self._hardware:
+                server.disk.cut()
+        await self._sleep(1, self._random.choice((3, 3, 14)))
+        async with self._hardware:
+            await server.node.stop()
+            self._log(f"the disk of {server.name} is {'replaced' if is_replaced else 'back'}")
+            await (server.disk.replace() if is_replaced else server.disk.remount())
+            server.node.exits.clear()
+            await server.node.start()
+
+    async def full_disk(self, server: Server) -> None:
+        async with self._hardware:
+            server.disk.fill(leave=self._random.choice((0, 1 << 20, 12 << 20)))
+        await self._sleep(1, 4)
+        async with self._hardware:
+            await server.disk.free()
+            await self._start_if_down(server)
+
+    async def bit_rot(self, server: Server) -> None:
+        self.damaged = server
+        async with self._hardware:
+            kinds = damage.files_by_kind(server.node.data)
+            # A -shm file is the memory of a running process; a restart discards it.
+            paths = [path for kind in sorted(kinds) for path in kinds[kind]
+                     if not kind.endswith("-shm")]
+            for path in self._random.sample(paths, min(3, len(paths))):
+                with contextlib.suppress(FileNotFoundError):
+                    self._log(f"{server.name} {path.name}: {damage.flip_bit(path, self._random)}")
+
+    async def clock_jump(self, server: Server) -> None:
+        await self._jump_clock(server.host)
+        async with self._hardware:
+            await self._start_if_down(server)
+
+    async def power_cut(self) -> None:
+        """All servers lose power at the same moment, while the mounts live on."""
+        async with self._hardware:
+            with self._crash(None):
+                for server in self._servers:
+                    server.node.signal(signal.SIGSTOP)
+                for server in self._servers:
+                    server.disk.cut()
+                await asyncio.gather(*(server.node.stop() for server in self._servers))
+            await asyncio.gather(*(server.disk.remount() for server in self._servers))
+            for server in self._servers:
+                await server.node.start()
+
+    # Faults of clients
+
+    async def kill_mount(self, client: Client) -> None:
+        with self._crash(client.name):
+            client.mount.signal(signal.SIGKILL)
+            await client.stop_programs(signal.SIGKILL)
+            await client.mount.kill()
+        await client.mount.start()
+        await client.start_programs()
+
+    async def pause_mount(self, client: Client, seconds: float = 0) -> None:
+        client.mount.signal(signal.SIGSTOP)
+        await self._sleep(seconds + 0.3, seconds + 5)
+        client.mount.signal(signal.SIGCONT)
+
+    async def partition_mount(self, client: Client, seconds: float = 0) -> None:
+        servers = [server.host for server in self._servers]
+        n_peers = len(servers) if seconds else self._random.choice((1, M, len(servers)))
+        async with self._partitioned(client.host, self._random.sample(servers, n_peers)):
+            await self._sleep(seconds + 0.5, seconds + 5)
+
+    async def expire_session(self, client: Client) -> None:
+        """The mount is unresponsive until it has lost its locks and leases."""
+        isolate = self._random.choice((self.pause_mount, self.partition_mount))
+        with self._crash(client.name):
+            await isolate(client, SESSION_SECONDS + 2)
+
+    async def clock_jump_mount(self, client: Client) -> None:
+        await self._jump_clock(client.host)
+
+    async def kill_program(self, client: Client) -> None:
+        await client.stop_programs(signal.SIGKILL, tuple(self._random.sample(WORKLOADS, 2)))
+        await client.start_programs()
+
+    async def pause_program(self, client: Client) -> None:
+        client.signal_programs(signal.SIGSTOP)
+        await self._sleep(0.2, 2)
+        client.signal_programs(signal.SIGCONT)
+
+    async def signal_programs(self) -> None:
+        """All programs get a signal that they catch, many times."""
+        for _ in range(100):
+            for client in self._clients:
+                client.signal_programs(signal.SIGUSR1)
+            await self._sleep(0, 0.1)
+
+    # Shared steps
+
+    async def _sleep(self, shortest: float, longest: float) -> None:
+        await asyncio.sleep(self._random.uniform(shortest, longest))
+
+    async def _jump_clock(self, host: Host) -> None:
+        seconds = self._random.choice((-1, 1)) * self._random.choice((2, 40, 4000, 900_000))
+        self._log(f"the clock of {host.address} is off by {seconds} s")
+        host.skew_clock(seconds)
+        await self._sleep(1, 3)
+        host.skew_clock(0)
+
+    async def _start_if_down(self, server: Server) -> None:
+        """A node may refuse to start while its disk is full or its certificate seems invalid."""
+        if server.node.has_given_up():
+            self._log(f"{server.name} needs a manual start: {server.node.last_log_line()}")
+            await server.node.start()
+
+    @contextlib.contextmanager
+    def _crash(self, mount: str | None) -> Iterator[None]:
+        start = time.monotonic()
+        yield
+        self.crashes.append(Crash(start, time.monotonic(), mount))
+
+    @contextlib.asynccontextmanager
+    async def _partitioned(self, host: Host, peers: list[Host]) -> AsyncIterator[None]:
+        """Cut the links between `host` and `peers` in one direction or in both."""
+        outbound, inbound = [(host, peers)], [(peer, [host]) for peer in peers]
+        links = self._random.choice((outbound, inbound, outbound + inbound))
+        self._log("cut " + " ".join(f"{a.number}>{b.number}" for a, to in links for b in to))
+        async with self._hardware:
+            await asyncio.gather(*(sender.cut(receivers) for sender, receivers in links))
+        yield
+        async with self._hardware:
+            await asyncio.gather(*(sender.restore(receivers) for sender, receivers in links))

@@ -1,0 +1,123 @@
+"""A small cluster on loopback with known files, for the damage sweep."""
+import asyncio
+import contextlib
+import os
+import signal
+from collections.abc import AsyncIterator
+from pathlib import Path
+from random import Random
+
+from .admin import Admin
+from .damage import files_by_kind
+from .mount import Mount
+from .node import Node
+from .process import Failure
+
+N_NODES = 6
+SCRUB_PERIOD = 2
+
+
+class SweepCluster:
+    """Six nodes with one shard, at the ports above `port`.
+
+    No object is ever deleted, so every block that was once stored must stay.
+    """
+
+    def __init__(self, directory: Path, build: Path, port: int, random: Random) -> None:
+        self.directory = directory
+        self.nodes = [Node(n, directory / f"node{n}", build) for n in range(1, N_NODES + 1)]
+        addresses = [f"127.0.0.1:{port + node.number}" for node in self.nodes]
+        self.admin = Admin(build, ",".join(addresses))
+        self.mount = Mount(directory / "mount", build, f"{self.admin.seeds}:/", "noatime")
+        self.first_copies: dict[Path, bytes] = {}  # of all files, from the cluster's early life
+        self._random = random
+        self._files: dict[str, bytes] = {}
+        self._configure(addresses)
+
+    async def start(self) -> None:
+        """Create the cluster and write the first files."""
+        for node in self.nodes:
+            await node.start()
+        await self.admin.wait_healthy()
+        await self.write_files((100, 5000, 16000, 70000, 1200000))
+        for node in self.nodes:
+            self.first_copies.update(copy_files(node))
+        await self.write_files((3000,) * 30 + (300000,))
+        # A clean restart moves the content of the write-ahead logs into the databases.
+        await asyncio.gather(*(node.stop(signal.SIGTERM) for node in self.nodes))
+        for node in self.nodes:
+            await node.start()
+        await self.admin.wait_healthy()
+
+    async def stop(self) -> None:
+        await self.mount.kill()
+        await asyncio.gather(*(node.stop() for node in self.nodes))
+
+    async def write_files(self, sizes: tuple[int, ...]) -> None:
+        """Add files of these sizes and replace a small one, durably."""
+        files = {f"file{len(self._files) + i}": self._random.randbytes(size)
+                 for i, size in enumerate(sizes)}
+        files["replaced"] = self._random.randbytes(2000)
+        async with self._mounted():
+            await asyncio.to_thread(self._write, files)
+        self._files.update(files)
+
+    async def verify_files(self) -> None:
+        """Read all files through a new mount, which has nothing cached."""
+        async with self._mounted():
+            await asyncio.to_thread(self._verify)
+
+    async def replicas(self) -> tuple[Node, list[Node]]:
+        """Return the leader and the followers of the shard."""
+        (shard,) = (await self.admin.status())["shards"]
+        if "leader" not in shard:
+            raise Failure("the shard has no leader")
+        leader = self.nodes[shard["leader"] - 1]
+        nodes = [self.nodes[replica["node"] - 1] for replica in shard["replicas"]]
+        return leader, [node for node in nodes if node is not leader]
+
+    @contextlib.asynccontextmanager
+    async def _mounted(self) -> AsyncIterator[None]:
+        await self.mount.start()
+        try:
+            async with asyncio.timeout(90):
+                yield
+        except OSError as error:
+            raise Failure(f"a call on the mount has failed: {error!r} {error.filename}") from None
+        await self.mount.unmount()
+
+    def _write(self, files: dict[str, bytes]) -> None:
+        for name, content in files.items():
+            with (self.mount.path / name).open("wb") as file:
+                file.write(content)
+                file.flush()
+                os.fsync(file.fileno())
+
+    def _verify(self) -> None:
+        if names := set(os.listdir(self.mount.path)) ^ set(self._files):
+            raise Failure(f"WRONG NAMES SERVED: {sorted(names)}")
+        for name, content in self._files.items():
+            if (self.mount.path / name).read_bytes() != content:
+                raise Failure(f"WRONG BYTES SERVED in {name}")
+
+    def _configure(self, addresses: list[str]) -> None:
+        cluster = self.directory / "cluster.conf"
+        cluster.write_text(
+            f"[cluster]\nid = {self._random.getrandbits(63) | 1:016x}\npolicy = ec:4+2\n"
+            f"shards = 1\nscrub_period = {SCRUB_PERIOD}\nrewrite_after = 0\n"
+            + "".join(f"[node {n}]\naddress = {a}\n" for n, a in enumerate(addresses, 1)))
+        for node in self.nodes:
+            node.data.mkdir(parents=True)
+            node.data.with_name("storaged.conf").write_text(
+                f"[node]\nid = {node.number}\ndata = {node.data}\ncluster = {cluster}\n"
+                "identity = none\nmetrics = no\nreserve = 16M\n")
+
+
+def copy_files(node: Node) -> dict[Path, bytes]:
+    """Return the content of all files in a node's data directory."""
+    copies = {}
+    for paths in files_by_kind(node.data).values():
+        for path in paths:
+            with contextlib.suppress(FileNotFoundError):
+                copies[path] = path.read_bytes()
+    return copies

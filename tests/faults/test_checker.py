@@ -1,0 +1,193 @@
+"""The checker of the combined faults accepts what is permitted and rejects what is not."""
+import itertools
+import unittest
+
+from .checker import check
+from .content import GARBAGE, PAGE, UNREADABLE, ZEROS, Run, decode, encode
+from .history import Crash, Op
+
+
+class HistoryTest(unittest.TestCase):
+    """Builds a history of one file in which operations follow each other, unless they overlap."""
+
+    file = ""
+
+    def setUp(self) -> None:
+        self.ops: list[Op] = []
+        self.crashes: list[Crash] = []
+        self._clock = itertools.count(1)
+
+    def add(self, kind: str, length: int, offset: int = 0, ok: bool = True, synced: bool = True,
+            mount: str = "mount1") -> Op:
+        op = Op(len(self.ops) + 1, kind, self.file, mount, next(self._clock), next(self._clock),
+                ok, synced, offset, length)
+        self.ops.append(op)
+        return op
+
+    def crash(self, mount: str | None = None) -> None:
+        self.crashes.append(Crash(next(self._clock), next(self._clock), mount))
+
+    def problems(self, runs: tuple[Run | Op, ...], during: Op | None) -> list[str]:
+        start = during.start if during else next(self._clock)
+        read = Op(0, "read", self.file, "mount2", start, next(self._clock), ok=True,
+                  runs=[Run(r.id, 0, r.length) if isinstance(r, Op) else r for r in runs])
+        return check([*self.ops, read], self.crashes)
+
+    def accepts(self, *runs: Run | Op, during: Op | None = None) -> None:
+        self.assertEqual(self.problems(runs, during), [])
+
+    def rejects(self, word: str, *runs: Run | Op, during: Op | None = None) -> None:
+        self.assertIn(word, "\n".join(self.problems(runs, during)))
+
+
+class Content(unittest.TestCase):
+    def test_decoding_identifies_each_unit(self) -> None:
+        data = encode(7, 3, PAGE)[PAGE:] + bytes(2 * PAGE) + encode(8, 1, PAGE)
+        self.assertEqual(decode(data, PAGE), [Run(7, 1, 2), Run(ZEROS, 0, 2), Run(8, 0, 1)])
+
+    def test_any_flipped_bit_is_garbage(self) -> None:
+        for offset in range(PAGE):
+            data = bytearray(encode(7, 1, PAGE))
+            data[offset] ^= 1
+            self.assertEqual(decode(bytes(data), PAGE), [Run(GARBAGE, 0, 1)])
+
+    def test_a_partial_unit_is_garbage(self) -> None:
+        self.assertEqual(decode(encode(7, 1, PAGE)[:-1], PAGE), [Run(GARBAGE, 0, 1)])
+
+
+class Pages(HistoryTest):
+    file = "pages/mount1/file"
+
+    def test_synced_data_survives_every_crash(self) -> None:
+        write = self.add("write", 2)
+        self.crash()
+        self.crash("mount1")
+        self.accepts(write)
+        self.rejects("wrong size")
+        self.rejects("lost", Run(ZEROS, 0, 2))
+        self.rejects("lost", Run(write.id, 0, 1), Run(UNREADABLE, 0, 1))
+
+    def test_altered_and_misplaced_pages_are_rejected(self) -> None:
+        write = self.add("write", 2)
+        self.rejects("altered", Run(write.id, 0, 1), Run(GARBAGE, 0, 1))
+        self.rejects("page 0", Run(write.id, 1, 1), Run(write.id, 0, 1))
+
+    def test_an_overwrite_is_seen_whole_once_it_has_ended(self) -> None:
+        old, new = self.add("write", 2), self.add("write", 2, synced=False)
+        self.rejects("stale", old)
+        self.rejects("stale", Run(new.id, 0, 1), Run(old.id, 1, 1))
+        self.accepts(Run(new.id, 0, 1), Run(old.id, 1, 1), during=new)
+
+    def test_a_failed_write_is_indeterminate_until_it_is_overwritten(self) -> None:
+        old, failed = self.add("write", 1), self.add("write", 2, ok=False)
+        self.accepts(old)
+        self.accepts(failed)
+        self.add("write", 2)
+        self.rejects("stale", failed)
+
+    def test_a_power_cut_leaves_the_old_or_the_new_bytes_of_an_overwrite(self) -> None:
+        old, new = self.add("write", 1), self.add("write", 2, synced=False)
+        self.crash()
+        self.accepts(old)
+        self.accepts(Run(new.id, 0, 1), Run(UNREADABLE, 0, 1))
+        self.rejects("lost", Run(UNREADABLE, 0, 2))
+
+    def test_only_its_own_crash_loses_what_a_mount_has_closed(self) -> None:
+        self.add("write", 1, synced=False)
+        self.crash("mount2")
+        self.rejects("wrong size")
+        self.crash("mount1")
+        self.accepts()
+        self.rejects("lost", Run(UNREADABLE, 0, 1))
+
+    def test_fsync_covers_earlier_writes(self) -> None:
+        self.add("write", 1, synced=False)
+        second = self.add("write", 1, offset=1)
+        self.crash()
+        self.rejects("lost", Run(UNREADABLE, 0, 1), second)
+
+    def test_truncated_bytes_do_not_come_back(self) -> None:
+        write = self.add("write", 2)
+        self.add("truncate", 1)
+        self.rejects("wrong size", Run(write.id, 0, 1), Run(ZEROS, 0, 1))
+        self.add("truncate", 2)
+        self.accepts(Run(write.id, 0, 1), Run(ZEROS, 0, 1))
+        self.rejects("stale", write)
+
+    def test_eintr_from_fsync_is_rejected(self) -> None:
+        self.add("write", 1, ok=False).error = "fsync: EINTR"
+        self.rejects("interrupted")
+
+
+class Locks(HistoryTest):
+    file = "locks/file"
+
+    def test_overlapping_holders_cannot_both_succeed(self) -> None:
+        first, second = self.add("write", 1), self.add("write", 1, mount="mount2")
+        first.end = second.end
+        self.rejects("two lock holders", second)
+        first.ok = False
+        self.accepts(second)
+
+    def test_an_expired_holder_cannot_truncate_the_next_holders_data(self) -> None:
+        expired, holder = self.add("truncate", 0, ok=False), self.add("write", 1, mount="mount2")
+        expired.end = holder.end + 0.5
+        self.rejects("wrong size")
+
+
+class Appends(HistoryTest):
+    file = "appends/log"
+
+    def test_each_record_appears_once_whole_and_in_order(self) -> None:
+        first, second = self.add("append", 2), self.add("append", 1)
+        self.accepts(first, second)
+        self.rejects("lost", second)
+        self.rejects("duplicated", first, second, second)
+        self.rejects("reordered", second, first)
+        self.rejects("altered", first, second, Run(GARBAGE, 0, 1))
+        self.rejects("zeros", first, Run(ZEROS, 0, 1), second)
+
+    def test_concurrent_records_do_not_interleave(self) -> None:
+        first, second = self.add("append", 2), self.add("append", 1)
+        first.end = second.end
+        self.accepts(second, first)
+        self.accepts(second, Run(first.id, 0, 1), during=second)
+        self.rejects("torn", Run(first.id, 0, 1), second, Run(first.id, 1, 1))
+        self.rejects("torn", Run(first.id, 0, 1), second, during=second)
+
+    def test_a_failed_append_happens_at_most_once(self) -> None:
+        failed, second = self.add("append", 2, ok=False), self.add("append", 1)
+        self.accepts(second)
+        self.accepts(second, failed)
+        self.rejects("duplicated", failed, second, failed)
+
+    def test_a_power_cut_takes_only_unsynced_records(self) -> None:
+        synced, closed = self.add("append", 2), self.add("append", 1, synced=False)
+        self.rejects("lost", synced, Run(UNREADABLE, 0, 1))
+        self.crash()
+        self.accepts(synced, Run(UNREADABLE, 0, 1))
+        self.rejects("lost", Run(UNREADABLE, 0, 2), closed)
+
+
+class Renames(HistoryTest):
+    file = "renames/shared/current"
+
+    def test_the_name_has_the_latest_whole_file(self) -> None:
+        old, new = self.add("rename", 2), self.add("rename", 2)
+        self.accepts(new)
+        self.accepts(old, during=new)
+        self.rejects("stale", old)
+        self.rejects("lost", during=new)
+        self.rejects("torn", Run(new.id, 0, 1))
+
+    def test_a_crash_may_undo_an_unsynced_rename_but_never_exposes_missing_data(self) -> None:
+        old, _ = self.add("rename", 1), self.add("rename", 1, synced=False)
+        self.crash("mount1")
+        self.crash()
+        self.accepts(old)
+        self.rejects("torn", Run(UNREADABLE, 0, 1))
+
+    def test_the_source_is_gone(self) -> None:
+        rename = self.add("rename", 1)
+        self.add("read", 0).file = f"renames/mount1/source{rename.id}"
+        self.rejects("still exists", rename)

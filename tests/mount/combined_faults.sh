@@ -1,0 +1,31 @@
+#!/bin/bash
+# Overlapping faults of every kind, under load from three mounts, lose and alter
+# nothing that is guaranteed. See docs/fault-testing.md.
+#
+#   combined_faults.sh BUILD-FOLDER [FAULTS]    default: one fault of each kind
+#
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+N_NODES=7
+# The test itself runs on host 100, which is never cut off. The mounts run on 101 to 103.
+hosts="$(node_ids) 100 101 102 103"
+
+# shellcheck source=tests/mount/hosts.sh
+. "$here/hosts.sh"
+
+if ! losetup --find >/dev/null 2>"$work/why"; then
+    echo "SKIP: needs loop devices: $(cat "$work/why")"
+    exit 77
+fi
+[ -f "$build/tests/mount/libskew_clock.so" ] || fail "tests/mount/libskew_clock.so is not built"
+
+make_network
+make_config "id = 1234567812345678" "policy = ec:4+2" "shards = 4" "dead_after = 10" \
+    "scrub_period = 30" "rewrite_after = 3"
+for id in $(node_ids); do
+    echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
+done
+
+PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state inside 100 \
+    python3 -B -m faults.combined --build "$build" --work "$work" --seed "$seed" \
+    --logs "$build/fault-logs/combined-$seed" --namespaces "$(network_of '')" "${@:2}"
