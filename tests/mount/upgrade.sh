@@ -1,32 +1,33 @@
 #!/bin/bash
-# All nodes are replaced by a newer build, one after the other, while programs
-# work: no call fails, and every byte is right. One of them goes back to the old
-# build in between.
+# A cluster with inline, erasure-coded, replicated, encrypted and cloned files is
+# upgraded node by node under load. No call fails and no byte changes. A node can
+# go back until the last one is upgraded; then the feature level rises, the old
+# release no longer starts, and its mounts keep working.
 #
-#   upgrade.sh BUILD-FOLDER             restarts, of one and the same build
-#   upgrade.sh BUILD-FOLDER previous    from the previous release, built from git
-#                                       into BUILD-FOLDER/previous
+# The previous release is built from git into BUILD-FOLDER/previous.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 
 # The release, a tag or commit, from which nodes can be upgraded to this one.
-previous=ed46b31
+previous=92a8e1c
 
-# build_previous: only the programs
 build_previous() {
     local source=$build/previous/$previous
     if [ ! -e "$source/meson.build" ]; then
         mkdir -p "$source"
         git -C "$top" archive "$previous" | tar -x -C "$source"
     fi
-    [ -e "$source/build/build.ninja" ] || meson setup "$source/build" "$source" --buildtype=release >/dev/null
-    ninja -C "$source/build" --quiet storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion
+    [ -e "$source/build/build.ninja" ] ||
+        meson setup "$source/build" "$source" --buildtype=release -Dtests=false >/dev/null
+    ninja -C "$source/build" --quiet
     old=$source/build
 }
 
 old=$build
-if [ "${2:-}" = previous ]; then
+if git -C "$top" cat-file -e "$previous^{commit}" 2>/dev/null; then
     build_previous || fail "$previous cannot be built"
+else
+    echo "commit $previous is not in this checkout's history: testing restarts only"
 fi
 
 # with BUILD COMMAND...: dev-cluster, with the programs of that build
@@ -45,26 +46,72 @@ replace() {
     check_loads "node $1"
 }
 
-with "$old" up
+write_files() {
+    local dir size
+    mkdir "$mnt/kept" "$mnt"/kept/{coded,copies,encrypted}
+    "$old/ctl/gabion" policy "$mnt/kept/copies" copies:3
+    "$old/ctl/gabion" policy "$mnt/kept/encrypted" default,encrypted
+    for dir in "$mnt"/kept/*; do
+        for size in 100 16384 300000 3000000; do
+            head -c "$size" /dev/urandom >"$dir/$size"
+            cp "$dir/$size" "$dir/$size.clone"
+        done
+        sync "$dir"/*
+    done
+    fingerprint "$mnt/kept" >"$work/kept"
+}
+
+# check_files WHO: on a fresh mount
+check_files() {
+    fingerprint "$mnt/kept" | diff "$work/kept" - || fail "$1 finds other files"
+    python3 "$here/failover_check.py" "$mnt/load" "$work/journal" || fail "$1 misses writes"
+}
+
+superblock_formats() {
+    sed -sn '1s/^format = //p' "$work"/cluster/node*/data/superblock | sort -u | xargs
+}
+
+all_shards_are_migrated() {
+    local db
+    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
+        [ "$(sqlite3 -readonly "$db" "SELECT value FROM meta WHERE key = 'format'")" = 10 ] || return 1
+    done
+}
+
+(umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
+with "$old" up --set-node "keys=$work/data.key"
 with "$old" mount "$mnt"
-mkdir "$work/journal" "$mnt/shared"
-for kind in small bulk; do # bulk: files that lie in blocks
-    python3 "$here/failover_load.py" "$mnt" "$kind" "$work/journal/$kind" "$seed" "$kind" 2>"$work/load.$kind" &
+write_files
+mkdir -p "$work/journal" "$mnt/load/shared"
+for kind in small bulk; do # bulk: files that are stored in blocks
+    python3 "$here/failover_load.py" "$mnt/load" "$kind" "$work/journal/$kind" "$seed" "$kind" 2>"$work/load.$kind" &
     loads+=($!)
 done
 sleep 2 # some work of old nodes alone
-for node in 1 2 3; do
+for node in 1 2 3 4 5; do
     replace "$node" "$build"
 done
 replace 2 "$old"
-for node in 2 4 5 6; do
-    replace "$node" "$build"
-done
+replace 2 "$build"
+[ "$old" = "$build" ] || [ "$(superblock_formats)" = 2 ] ||
+    fail "formats changed beside an old node: $(superblock_formats)"
+replace 6 "$build"
+wait_until 120 all_shards_are_migrated || fail "the shards are not migrated"
+[ "$(superblock_formats)" = 3 ] || fail "superblock formats after the upgrade: $(superblock_formats)"
+if [ "$old" != "$build" ]; then
+    cluster stop 6
+    expect_error "upgrade this node" "$old/storaged/gabion-storaged" --config "$work/cluster/node6/storaged.conf"
+    cluster start 6
+fi
+wait_healthy "after the upgrade"
+check_loads "after the upgrade"
 touch "$work/journal/small.stop" "$work/journal/bulk.stop"
 end_loads
-python3 "$here/failover_check.py" "$mnt" "$work/journal" || fail "something was lost"
 wait_whole "after the upgrade"
 with "$old" umount "$mnt"
-cluster mount "$mnt" >/dev/null # the new one, too
-python3 "$here/failover_check.py" "$mnt" "$work/journal" || fail "the new mount finds other files"
+with "$old" mount "$mnt"
+check_files "an old mount"
+with "$old" umount "$mnt"
+cluster mount "$mnt" >/dev/null
+check_files "a new mount"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
