@@ -1,8 +1,21 @@
 #!/bin/bash
 # Everything that can be said about the sources without running them: include
-# directions, format, shellcheck, cppcheck, clang-tidy.
+# directions, format, shellcheck, flake8, mypy, cppcheck, clang-tidy. The files in
+# scripts/lint-exempt are not checked by flake8, mypy and clang-tidy.
 set -eu -o pipefail
 cd "$(dirname "$0")/.."
+
+# checked PATHSPEC...: the matching files that are not exempt
+checked() {
+    git ls-files -co --exclude-standard "$@" | grep -vxFf scripts/lint-exempt || true
+}
+
+python_files() {
+    {
+        checked '*.py'
+        checked scripts packaging tests | xargs grep -lE '^#!/.*python' || true
+    } | sort -u
+}
 
 echo "lint: includes"
 scripts/check-includes.sh
@@ -11,6 +24,9 @@ scripts/format.sh --check
 echo "lint: shell"
 git ls-files -co --exclude-standard scripts tests .ci | xargs grep -lE '^#!/bin/bash' |
     xargs shellcheck -x -S warning
+echo "lint: python"
+python_files | xargs -r flake8
+python_files | sed '/^tests\//d' | xargs -r -n 1 mypy --strict --no-error-summary --cache-dir=/dev/null
 
 dir=build-lint
 [ -f $dir/build.ninja ] || CC=clang meson setup $dir -Dbuildtype=debug >/dev/null
@@ -28,6 +44,6 @@ echo "lint: clang-tidy"
 # Nearly all of the time goes to the analyser. With a third of its usual budget for a function it
 # takes half as long, and of errors that were planted to compare it finds the same ones.
 budget=(--extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang --extra-arg=max-nodes=75000)
-git ls-files -co --exclude-standard 'common/*.c' 'proto/*.c' 'fusefs/*.c' 'storaged/*.c' 'ctl/*.c' |
+checked '*.c' |
     xargs -P "$(nproc)" -n 1 clang-tidy --quiet -p $dir "${budget[@]}" 2>/dev/null
 echo "lint: clean"
