@@ -3,6 +3,20 @@
 #include <errno.h>
 #include <time.h>
 
+#include "common/clock_pause.h"
+
+#define NS_PER_MS INT64_C(1000000)
+
+/* How often the thread of clock_skip_pauses() runs. */
+#define TICK_MS 250
+
+/* The monotonic clock is CLOCK_MONOTONIC less `skipped_ns`, but never beyond
+ * `limit_ns`, which each tick moves ahead. After a pause the clock thus stands
+ * at the limit, whichever thread resumes first, until the next tick adds the
+ * rest of the pause to `skipped_ns`. Both atomic. */
+static int64_t skipped_ns;
+static int64_t limit_ns = INT64_MAX;
+
 static int64_t read_ns(clockid_t id)
 {
     struct timespec now;
@@ -13,12 +27,73 @@ static int64_t read_ns(clockid_t id)
 
 int64_t clock_mono_ms(void)
 {
-    return read_ns(CLOCK_MONOTONIC) / 1000000;
+    return clock_mono_ns() / NS_PER_MS;
 }
 
+/* Reads in the opposite order of the writes in tick(), so it never goes back.
+ */
 int64_t clock_mono_ns(void)
 {
-    return read_ns(CLOCK_MONOTONIC);
+    int64_t limit = __atomic_load_n(&limit_ns, __ATOMIC_ACQUIRE);
+    int64_t skipped = __atomic_load_n(&skipped_ns, __ATOMIC_ACQUIRE);
+    int64_t now = read_ns(CLOCK_MONOTONIC) - skipped;
+
+    return now < limit ? now : limit;
+}
+
+static void tick(void)
+{
+    int64_t now = read_ns(CLOCK_MONOTONIC) - skipped_ns;
+
+    if (now > limit_ns) {
+        __atomic_store_n(&skipped_ns, skipped_ns + now - limit_ns,
+                         __ATOMIC_RELEASE);
+        now = limit_ns;
+    }
+    __atomic_store_n(&limit_ns, now + CLOCK_PAUSE_COUNTED_MS * NS_PER_MS,
+                     __ATOMIC_RELEASE);
+}
+
+static void *keep_ticking(void *context)
+{
+    const struct timespec period = { .tv_nsec = TICK_MS * NS_PER_MS };
+
+    for (;;) {
+        (void)nanosleep(&period, NULL);
+        tick();
+    }
+    return context;
+}
+
+int clock_skip_pauses(void)
+{
+    pthread_t thread;
+    int rc;
+
+    tick();
+    rc = -pthread_create(&thread, NULL, keep_ticking, NULL);
+    if (rc != 0) {
+        __atomic_store_n(&limit_ns, INT64_MAX, __ATOMIC_RELEASE);
+        return rc;
+    }
+    (void)pthread_detach(thread);
+    return 0;
+}
+
+int64_t clock_system_ms(int64_t mono_ms)
+{
+    int64_t skipped = __atomic_load_n(&skipped_ns, __ATOMIC_ACQUIRE);
+    int64_t skipped_ms = (skipped + NS_PER_MS - 1) / NS_PER_MS;
+
+    return mono_ms < INT64_MAX - skipped_ms ? mono_ms + skipped_ms : INT64_MAX;
+}
+
+struct timespec clock_system_timespec(int64_t mono_ms)
+{
+    int64_t ms = clock_system_ms(mono_ms);
+
+    return (struct timespec){ .tv_sec = ms / 1000,
+                              .tv_nsec = ms % 1000 * NS_PER_MS };
 }
 
 int64_t clock_boot_ms(void)
@@ -45,20 +120,24 @@ bool clock_cond_wait(pthread_cond_t *cond,
                      pthread_mutex_t *lock,
                      int64_t until_ms)
 {
-    const struct timespec until = { .tv_sec = until_ms / 1000,
-                                    .tv_nsec = until_ms % 1000 * 1000000 };
+    const struct timespec until = clock_system_timespec(until_ms);
 
     if (until_ms == INT64_MAX) {
         (void)pthread_cond_wait(cond, lock);
         return true;
     }
-    return pthread_cond_timedwait(cond, lock, &until) != ETIMEDOUT;
+    return pthread_cond_timedwait(cond, lock, &until) != ETIMEDOUT ||
+           clock_mono_ms() < until_ms;
 }
 
 bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms)
 {
-    const struct timespec until = { .tv_sec = until_ms / 1000,
-                                    .tv_nsec = until_ms % 1000 * 1000000 };
+    int rc;
 
-    return pthread_mutex_clocklock(lock, CLOCK_MONOTONIC, &until) == 0;
+    do {
+        const struct timespec until = clock_system_timespec(until_ms);
+
+        rc = pthread_mutex_clocklock(lock, CLOCK_MONOTONIC, &until);
+    } while (rc == ETIMEDOUT && clock_mono_ms() < until_ms);
+    return rc == 0;
 }

@@ -43,8 +43,8 @@ struct rpc_client {
 /* Returns whether the client is being freed. */
 static bool nap(struct rpc_client *client, int64_t deadline_ns)
 {
-    const struct timespec deadline = { .tv_sec = deadline_ns / 1000000000,
-                                       .tv_nsec = deadline_ns % 1000000000 };
+    const struct timespec deadline =
+        clock_system_timespec((deadline_ns + 999999) / 1000000);
     bool is_stopping;
     int rc = 0;
 

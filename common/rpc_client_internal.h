@@ -5,12 +5,13 @@
 
 #include <grpc/support/time.h>
 
+#include "common/clock_pause.h"
 #include "common/rpc_client.h"
 
 /* `mono_ms` (clock_mono_ms()) as gRPC has it. */
 static inline gpr_timespec rpc_deadline(int64_t mono_ms)
 {
-    return gpr_time_from_millis(mono_ms, GPR_CLOCK_MONOTONIC);
+    return gpr_time_from_millis(clock_system_ms(mono_ms), GPR_CLOCK_MONOTONIC);
 }
 
 /* As rpc_client_new() was told: nobody else in this process can be relied upon

@@ -23,6 +23,7 @@
 #include <grpc/support/time.h>
 
 #include "common/clock.h"
+#include "common/clock_pause.h"
 #include "common/log.h"
 #include "common/rpc_args.h"
 #include "common/rpc_client_internal.h"
@@ -348,7 +349,7 @@ static void on_ended(struct rpc_stream *stream, bool is_ok)
 static void collect(struct rpc_streams *streams, int64_t deadline_ms)
 {
     gpr_timespec deadline =
-        gpr_time_from_millis(deadline_ms, GPR_CLOCK_MONOTONIC);
+        gpr_time_from_millis(clock_system_ms(deadline_ms), GPR_CLOCK_MONOTONIC);
 
     for (;;) {
         grpc_event event =
@@ -396,8 +397,7 @@ static void reconnect(struct rpc_streams *streams)
 static void nap_locked(struct rpc_streams *streams, bool connecting)
 {
     int64_t end_ms = clock_mono_ms() + (connecting ? NAP_MS_DOWN : NAP_MS_UP);
-    const struct timespec deadline = { .tv_sec = end_ms / 1000,
-                                       .tv_nsec = end_ms % 1000 * 1000000 };
+    const struct timespec deadline = clock_system_timespec(end_ms);
     int rc = 0;
 
     while (rc == 0 && streams->n_waiting == 0 && !streams->is_stopping) {
