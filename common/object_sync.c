@@ -333,7 +333,13 @@ static int run(struct sync *sync)
         }
         pause_ms = objio_longer_pause(pause_ms);
         if (clock_mono_ms() >= sync->deadline_ms) {
-            return is_enough(writer) ? 0 : object_writer_error(sync->rc);
+            int rc = is_enough(writer) ? 0 : object_writer_error(sync->rc);
+
+            if (!objio_must_retry(writer->objio, rc)) {
+                return rc;
+            }
+            sync->deadline_ms =
+                clock_mono_ms() + writer->objio->config.timeout_ms;
         }
     }
 }

@@ -110,6 +110,11 @@ bool objio_is_passing(int rc)
            rc == -ESTALE || rc == -ENOMEM;
 }
 
+bool objio_must_retry(const struct objio *objio, int rc)
+{
+    return objio->config.is_hard && (rc == -ETIMEDOUT || rc == -EHOSTUNREACH);
+}
+
 int64_t objio_longer_pause(int64_t pause_ms)
 {
     return earlier(2 * pause_ms, RETRY_MS_MAX);

@@ -170,6 +170,7 @@ static int open_data(struct client *client)
         .placement = client->map->placement,
         .layout = cluster_map_layout(client->map),
         .timeout_ms = client->options->timeout_ms,
+        .is_hard = client->options->hard,
         .hedge_ms = HEDGE_MS,
         .find_newest = find_newest,
         .context = client,
@@ -248,7 +249,7 @@ static void mark_session(struct client *client)
     }
 }
 
-static int open_files(struct client *client)
+static int open_files(struct client *client, bool (*is_interrupted)(void))
 {
     struct file_store_config config = {
         .objio = client->objio,
@@ -256,6 +257,7 @@ static int open_files(struct client *client)
         .policy = client->map->policy,
         .cache_size = client->options->cache_size,
         .writeback_ms = client->options->writeback_ms,
+        .is_interrupted = is_interrupted,
     };
     int rc;
 
@@ -404,7 +406,7 @@ static int connect_all(struct client *client,
         rc = find_root(client, msg);
     }
     if (rc == 0) {
-        rc = open_files(client);
+        rc = open_files(client, is_interrupted);
     }
     if (rc == 0) {
         rc = open_leases(client);

@@ -170,6 +170,9 @@ struct file_store_config {
     uint64_t cache_size;        /* bytes of memory for data, at least 32 MiB */
     unsigned n_io_threads;      /* stripes in flight; 0: a good default */
     int64_t writeback_ms;       /* what is older is committed; 0: after 1 s */
+    /* Whether the calling thread should end a read that objio_must_retry()
+     * would repeat, with -EINTR. May be NULL. */
+    bool (*is_interrupted)(void);
 };
 
 struct file_store;

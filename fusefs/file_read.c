@@ -312,12 +312,22 @@ static int fetch(struct read *read)
     struct fetch_env env = { .objio = store->config.objio,
                              .pool = store->pool,
                              .cache = store->cache };
+    bool (*is_interrupted)(void) = store->config.is_interrupted;
 
     for (size_t i = 0; i < read->n_ahead; i++) {
         read_cache_ahead(store->cache, &read->ahead[i], read->ahead_offsets[i]);
     }
     read->n_ahead = 0;
-    return fetch_pieces(&env, read->pieces, read->n_pieces);
+    for (;;) {
+        int rc = fetch_pieces(&env, read->pieces, read->n_pieces);
+
+        if (!objio_must_retry(env.objio, rc)) {
+            return rc;
+        }
+        if (is_interrupted != NULL && is_interrupted()) {
+            return -EINTR;
+        }
+    }
 }
 
 /* Objects that cannot be read may have been replaced by another mount, or by
