@@ -84,7 +84,9 @@ int object_writer_new(struct objio *objio,
     if (writer == NULL) {
         return -ENOMEM;
     }
-    rc = choose_key(objio, policy, id, &writer->key);
+    do {
+        rc = choose_key(objio, policy, id, &writer->key);
+    } while (objio_must_retry(objio, rc));
     if (rc != 0) {
         free(writer);
         return rc;
@@ -474,6 +476,9 @@ static int store(struct put *put)
             now_ms = wait_for_puts(put, now_ms);
         } else if (is_enough(put)) {
             return 0;
+        } else if (now_ms >= put->deadline_ms &&
+                   objio_must_retry(put->writer->objio, put_error(put))) {
+            put->deadline_ms = now_ms + put->writer->objio->config.timeout_ms;
         } else if (is_full(put) || now_ms >= put->deadline_ms) {
             return put_error(put);
         } else {

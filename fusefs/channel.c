@@ -1,11 +1,14 @@
 #include "fusefs/channel.h"
 
+#include <errno.h>
 #include <linux/fuse.h>
+#include <sched.h>
 #include <stddef.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/metrics.h"
+#include "fusefs/inflight.h"
 
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
@@ -132,11 +135,91 @@ static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
     }
 }
 
+void channel_reply(int fd, uint64_t unique, int rc)
+{
+    const struct fuse_out_header header = { .len = sizeof header,
+                                            .error = rc,
+                                            .unique = unique };
+    ssize_t n = write(fd, &header, sizeof header);
+
+    (void)n; /* it fails if the request has ended meanwhile */
+}
+
+/* The node that a request concerns besides that of its header, or 0. */
+static uint64_t second_node(uint32_t opcode, const void *buf, size_t size)
+{
+    const struct fuse_rename_in *rename;
+    const struct fuse_link_in *link;
+    const struct fuse_copy_file_range_in *copy;
+
+    switch (opcode) {
+    case FUSE_RENAME:
+    case FUSE_RENAME2: /* its arguments begin alike */
+        rename = argument(buf, size, sizeof *rename);
+        return rename != NULL ? rename->newdir : 0;
+    case FUSE_LINK:
+        link = argument(buf, size, sizeof *link);
+        return link != NULL ? link->oldnodeid : 0;
+    case FUSE_COPY_FILE_RANGE:
+        copy = argument(buf, size, sizeof *copy);
+        return copy != NULL ? copy->nodeid_out : 0;
+    default:
+        return 0;
+    }
+}
+
+/* An INTERRUPT may overtake its request, which another thread has just read.
+ * EAGAIN makes the kernel send it again if the request is still open. */
+static void note_interrupt(const struct channel *channel,
+                           int fd,
+                           const struct fuse_in_header *header,
+                           size_t size)
+{
+    const struct fuse_interrupt_in *in = argument(header, size, sizeof *in);
+
+    if (in != NULL && !inflight_interrupt(channel->inflight, in->unique)) {
+        (void)sched_yield();
+        channel_reply(fd, header->unique, -EAGAIN);
+    }
+}
+
+/* Enter the request in the table. Returns whether libfuse is to serve it. */
+static bool track(const struct channel *channel,
+                  int fd,
+                  const struct fuse_in_header *header,
+                  size_t size)
+{
+    const struct inflight_request request = {
+        .unique = header->unique,
+        .opcode = header->opcode,
+        .tid = header->pid,
+        .nodes = { header->nodeid, second_node(header->opcode, header, size) },
+    };
+    int rc;
+
+    if (header->opcode == FUSE_INTERRUPT) {
+        note_interrupt(channel, fd, header, size);
+        return false;
+    }
+    if (header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET) {
+        return true; /* they get no reply */
+    }
+    rc = inflight_add(channel->inflight, &request);
+    if (rc != 0) {
+        channel_reply(fd, header->unique, rc);
+    }
+    return rc == 0;
+}
+
 ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
 {
-    ssize_t n = read(fd, buf, size);
     const struct fuse_in_header *header = buf;
+    ssize_t n;
 
+    do {
+        n = read(fd, buf, size);
+    } while (n >= (ssize_t)sizeof *header &&
+             !track(channel, fd, header, (size_t)n));
     if (n < (ssize_t)sizeof *header) {
         return n;
     }
@@ -178,9 +261,13 @@ ssize_t channel_writev(struct channel *channel,
                        struct iovec *iov,
                        int n_iov)
 {
+    const struct fuse_out_header *header = iov[0].iov_base;
     bool is_init = is_init_reply(channel, iov, n_iov);
     ssize_t n;
 
+    if (iov[0].iov_len >= sizeof *header && header->unique != 0) {
+        inflight_remove(channel->inflight, header->unique);
+    }
     if (is_init) {
         take_offers(channel, iov[1].iov_base);
     }

@@ -5,7 +5,8 @@
  * security.capability before every write, the flags of single requests that go
  * with it, and the offer FUSE_DIRECT_IO_ALLOW_MMAP. So requests and replies are
  * read and written here (fuse_session_custom_io), unchanged but for those flags
- * of the INIT reply, and counted. */
+ * of the INIT reply, and counted. INTERRUPT requests go to fusefs/inflight.h
+ * instead of libfuse. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,6 +14,7 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
+struct inflight;
 struct metric_table;
 
 struct channel {
@@ -25,6 +27,8 @@ struct channel {
     void *context;                 /* borrowed, for ready */
     struct metric_table *requests; /* borrowed: counts requests by operation,
                                       from reading to reply; may be NULL */
+    struct inflight
+        *inflight; /* borrowed: requests without a reply; may be NULL */
 };
 
 /* As read(2) and writev(2) on the device, for struct fuse_custom_io. */
@@ -33,6 +37,9 @@ ssize_t channel_writev(struct channel *channel,
                        int fd,
                        struct iovec *iov,
                        int n_iov);
+
+/* Reply to a request with 0 or a negative errno, bypassing libfuse. */
+void channel_reply(int fd, uint64_t unique, int rc);
 
 /* Of the request that the calling thread has read last: the kernel leaves it to
  * us to clear set-user-ID, set-group-ID (if the group may execute) and

@@ -68,7 +68,7 @@ static void note_error(struct file *file, int rc)
     (void)pthread_mutex_lock(&file->lock);
     if (is_gone(rc)) {
         file->lost_error = to_tell(rc);
-    } else {
+    } else if (rc != -EINTR) { /* which concerns only the killed caller */
         __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
     }
     (void)pthread_mutex_unlock(&file->lock);

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
@@ -18,14 +19,23 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock_pause.h"
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/metrics_http.h"
+#include "fusefs/inflight.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops.h"
 
-/* Each worker may wait for the network, and has a buffer of 1 MiB. */
-#define WORKERS_MAX 32u
+/* A worker serves one request and may wait for the cluster. There must always
+ * be one more to read INTERRUPT and other programs' requests, so the maximum is
+ * the highest that libfuse accepts. Each has a buffer of 1 MiB. */
+#define WORKERS_MAX      100000u
+#define WORKERS_IDLE_MAX 64u
+
+/* See struct inflight_config. The second is longer than a leader election. */
+#define KILLED_CALLER_MS  1000
+#define UNKNOWN_CALLER_MS 10000
 
 #define READAHEAD_KIB 1024u
 
@@ -37,12 +47,12 @@ struct mount {
     const char *mountpoint;        /* borrowed: absolute */
     struct daemon *daemon;         /* borrowed */
     struct ops_context ops;
+    struct mountpoint_line own;   /* this mount in the mount table */
     struct metrics_http *metrics; /* owned; NULL: nobody wants any */
     pthread_t main_thread;
     pthread_t signal_thread;
     pthread_mutex_t lock; /* guards is_attached, and that while it changes */
     bool is_attached;     /* there is something to unmount */
-    bool is_unmounted;    /* the signal thread has done it */
     bool is_over;         /* atomic: the loop has ended */
 };
 
@@ -190,6 +200,38 @@ static int mount_session(struct mount *mount)
     return rc == 0 ? 0 : -EIO;
 }
 
+/* inflight_config.reply */
+static void reply_early(void *context, uint64_t unique, int rc)
+{
+    struct mount *mount = context;
+
+    channel_reply(fuse_session_fd(mount->ops.session), unique, rc);
+}
+
+static int watch_callers(struct mount *mount)
+{
+    const struct inflight_config config = {
+        .killed_ms = KILLED_CALLER_MS,
+        .unknown_ms = UNKNOWN_CALLER_MS,
+        .exiting_ms = mount->options->timeout_ms,
+        .caller_state = caller_state,
+        .reply = reply_early,
+        .context = mount,
+    };
+
+    return inflight_new(&config, &mount->ops.channel.inflight);
+}
+
+/* As mountpoint_locate(), for this process's own mount. The device reports an
+ * error once the filesystem is gone, and another may then have its numbers. */
+static int locate_own(struct mount *mount)
+{
+    struct pollfd device = { .fd = fuse_session_fd(mount->ops.session) };
+    int rc = mountpoint_locate(&mount->own);
+
+    return poll(&device, 1, 0) > 0 ? -ENOENT : rc;
+}
+
 static int attach(struct mount *mount, struct errmsg *msg)
 {
     int rc;
@@ -200,8 +242,16 @@ static int attach(struct mount *mount, struct errmsg *msg)
     if (rc == 0) {
         rc = mount_session(mount);
     }
+    if (rc == 0 && mountpoint_find(mount->mountpoint, &mount->own) != 0) {
+        log_warn("mount not found in /proc/self/mountinfo, it will not be "
+                 "unmounted on a signal mountpoint=%s",
+                 mount->mountpoint);
+    }
     mount->is_attached = rc == 0;
     (void)pthread_mutex_unlock(&mount->lock);
+    if (rc == 0) {
+        rc = watch_callers(mount);
+    }
     if (rc == 0) {
         inode_table_set_kernel(mount->ops.client->inodes, ops_invalidate,
                                &mount->ops);
@@ -221,7 +271,11 @@ static void detach(struct mount *mount)
 {
     if (mount->ops.session != NULL) {
         inode_table_set_kernel(mount->ops.client->inodes, NULL, NULL);
-        if (!mount->is_unmounted) {
+        inflight_free(mount->ops.channel.inflight);
+        mount->ops.channel.inflight = NULL;
+        /* libfuse unmounts whatever is at the original path. */
+        if (mount->is_attached && locate_own(mount) == 0 &&
+            strcmp(mount->own.path, mount->mountpoint) == 0) {
             fuse_session_unmount(mount->ops.session);
         }
         fuse_session_destroy(mount->ops.session);
@@ -250,13 +304,15 @@ static bool run_on_mount(char *program, char *option, const char *mountpoint)
     return status == 0;
 }
 
-static bool unmount(const char *mountpoint, bool lazy)
+/* Returns whether the mount has been removed. */
+static bool unmount(struct mount *mount, bool lazy)
 {
     char program[] = "fusermount3";
     char now[] = "-u";
     char later[] = "-uz";
 
-    return run_on_mount(program, lazy ? later : now, mountpoint);
+    return locate_own(mount) == 0 &&
+           run_on_mount(program, lazy ? later : now, mount->own.path);
 }
 
 /* Somebody still uses the mount: what its programs have mapped is written back,
@@ -265,11 +321,22 @@ static void unmount_busy(struct mount *mount)
 {
     char program[] = "sync";
     char file_system[] = "-f";
+    int rc = locate_own(mount);
 
+    if (rc != 0 && rc != -EBUSY) {
+        log_warn("not unmounting: the mount is detached or hidden by another "
+                 "mountpoint=%s",
+                 mount->mountpoint);
+        return;
+    }
     log_warn("unmounting although programs use the mount mountpoint=%s",
              mount->mountpoint);
-    (void)run_on_mount(program, file_system, mount->mountpoint);
-    mount->is_unmounted = unmount(mount->mountpoint, true);
+    (void)run_on_mount(program, file_system, mount->own.path);
+    if (!unmount(mount, true)) {
+        log_warn("the mount stays, disconnected: remove the mounts below it, "
+                 "then run 'fusermount3 -u' mountpoint=%s",
+                 mount->own.path);
+    }
 }
 
 /* Wakes the main thread out of its wait. */
@@ -321,8 +388,7 @@ static void *wait_for_signals(void *context)
     }
     end_unless_attached(mount);
     log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
-    mount->is_unmounted = unmount(mount->mountpoint, false);
-    if (!mount->is_unmounted) {
+    if (!unmount(mount, false)) {
         unmount_busy(mount);
     }
     end_loop(mount);
@@ -404,6 +470,7 @@ static int serve(struct mount *mount)
         return -ENOMEM;
     }
     fuse_loop_cfg_set_max_threads(config, WORKERS_MAX);
+    fuse_loop_cfg_set_idle_threads(config, WORKERS_IDLE_MAX);
     rc = fuse_session_loop_mt(mount->ops.session, config);
     fuse_loop_cfg_destroy(config);
     return rc < 0 ? rc : 0;
@@ -412,9 +479,14 @@ static int serve(struct mount *mount)
 /* Connect to the cluster, then mount. */
 static int begin(struct mount *mount, struct errmsg *msg)
 {
-    int rc =
-        client_new(mount->options, ops_is_interrupted, &mount->ops.client, msg);
+    int rc = clock_skip_pauses();
 
+    if (rc != 0) {
+        errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
+        return rc;
+    }
+    rc =
+        client_new(mount->options, ops_is_interrupted, &mount->ops.client, msg);
     return rc == 0 ? attach(mount, msg) : rc;
 }
 

@@ -53,6 +53,7 @@ int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
 {
     const char *type = strstr(line, " - ");
     char device[32];
+    char *rest;
 
     if (type == NULL ||
         sscanf(line, "%*s %*s %31s %*s %4095s", device, ret_line->path) != 2 ||
@@ -60,12 +61,13 @@ int mountpoint_parse_line(const char *line, struct mountpoint_line *ret_line)
         sscanf(type, " - %63s", ret_line->type) != 1) {
         return -EINVAL;
     }
+    ret_line->id = (unsigned)strtoul(line, &rest, 10);
+    ret_line->parent_id = (unsigned)strtoul(rest, NULL, 10);
     unescape(ret_line->path);
     return 0;
 }
 
-/* What is mounted at `path`, the topmost. Errors: -ENOENT nothing is. */
-static int find_mount(const char *path, struct mountpoint_line *ret_line)
+int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
 {
     FILE *file = fopen("/proc/self/mountinfo", "re");
     struct mountpoint_line parsed;
@@ -86,6 +88,55 @@ static int find_mount(const char *path, struct mountpoint_line *ret_line)
     free(line);
     (void)fclose(file);
     return rc;
+}
+
+static bool is_same_mount(const struct mountpoint_line *a,
+                          const struct mountpoint_line *b)
+{
+    return a->id == b->id && a->device_major == b->device_major &&
+           a->device_minor == b->device_minor;
+}
+
+static bool is_reachable(const struct mountpoint_line *mount)
+{
+    struct statx root;
+
+    return statx(AT_FDCWD, mount->path,
+                 AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, 0,
+                 &root) == 0 &&
+           root.stx_dev_major == mount->device_major &&
+           root.stx_dev_minor == mount->device_minor;
+}
+
+int mountpoint_locate(struct mountpoint_line *mount)
+{
+    FILE *file = fopen("/proc/self/mountinfo", "re");
+    struct mountpoint_line parsed;
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_attached = false;
+    bool has_children = false;
+
+    if (file == NULL) {
+        return -errno;
+    }
+    while (getline(&line, &capacity, file) > 0) {
+        if (mountpoint_parse_line(line, &parsed) != 0) {
+            continue;
+        }
+        if (is_same_mount(&parsed, mount)) {
+            *mount = parsed;
+            is_attached = true;
+        } else if (parsed.parent_id == mount->id) {
+            has_children = true;
+        }
+    }
+    free(line);
+    (void)fclose(file);
+    if (!is_attached || !is_reachable(mount)) {
+        return -ENOENT;
+    }
+    return has_children ? -EBUSY : 0;
 }
 
 /* ------------------------------------------------------------------- checks */
@@ -132,7 +183,8 @@ static int check_directory(const char *given,
     struct stat stat;
     int rc;
 
-    if (find_mount(path, &mount) == 0 && strcmp(mount.type, FUSE_TYPE) == 0) {
+    if (mountpoint_find(path, &mount) == 0 &&
+        strcmp(mount.type, FUSE_TYPE) == 0) {
         errmsg_set(msg,
                    "mountpoint %s: a Gabion filesystem is mounted there "
                    "already",
@@ -198,7 +250,7 @@ void mountpoint_set_readahead(const char *path, unsigned kib)
     char name[128];
     int fd;
 
-    if (find_mount(path, &mount) != 0) {
+    if (mountpoint_find(path, &mount) != 0) {
         return;
     }
     (void)snprintf(name, sizeof name, "/sys/class/bdi/%u:%u/read_ahead_kb",

@@ -24,6 +24,8 @@ MUST_CHECK int mountpoint_check(const char *path,
 
 /* One line of /proc/self/mountinfo. */
 struct mountpoint_line {
+    unsigned id;        /* of the mount */
+    unsigned parent_id; /* of the mount that it is attached to */
     unsigned device_major;
     unsigned device_minor;
     char path[4096]; /* where it is mounted, unescaped */
@@ -33,6 +35,21 @@ struct mountpoint_line {
 /* Errors: -EINVAL not such a line. Pure. */
 MUST_CHECK int mountpoint_parse_line(const char *line,
                                      struct mountpoint_line *ret_line);
+
+/* The topmost mount at `path`. Errors: -ENOENT there is none; those of fopen(3)
+ */
+MUST_CHECK int mountpoint_find(const char *path,
+                               struct mountpoint_line *ret_line);
+
+/* Check that unmounting `mount->path` would remove this mount and nothing else.
+ * Updates the path if the mount has been moved. The kernel reuses ids and
+ * device numbers, so the result holds only if the filesystem still exists
+ * afterwards. Sends no request to the filesystem.
+ *
+ * Errors: -ENOENT the mount is detached, or hidden by another one
+ *         -EBUSY  the path leads to it, but it has other mounts below it
+ *         those of fopen(3) */
+MUST_CHECK int mountpoint_locate(struct mountpoint_line *mount);
 
 /* Let the kernel read ahead by `kib` in the filesystem mounted at `path`: FUSE
  * cannot ask for more than its default otherwise. Without the privilege it

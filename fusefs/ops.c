@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "fusefs/inflight.h"
 #include "fusefs/wire.h"
 #include "proto/validate.h"
 
@@ -20,6 +21,7 @@
 
 /* The request that the thread serves, for ops_is_interrupted(). */
 static _Thread_local fuse_req_t current;
+static _Thread_local bool is_lock_wait;
 
 struct ops_context *ops_context(fuse_req_t req)
 {
@@ -28,8 +30,18 @@ struct ops_context *ops_context(fuse_req_t req)
 
 struct client *ops_begin(fuse_req_t req)
 {
+    inflight_enter(ops_context(req)->channel.inflight, req);
     current = req;
+    is_lock_wait = false;
     return ops_context(req)->client;
+}
+
+struct client *ops_begin_lock_wait(fuse_req_t req)
+{
+    struct client *client = ops_begin(req);
+
+    is_lock_wait = true;
+    return client;
 }
 
 fuse_req_t ops_end(fuse_req_t req)
@@ -40,7 +52,14 @@ fuse_req_t ops_end(fuse_req_t req)
 
 bool ops_is_interrupted(void)
 {
-    return current != NULL && fuse_req_interrupted(current) != 0;
+    struct inflight *inflight;
+
+    if (current == NULL) {
+        return false;
+    }
+    inflight = ops_context(current)->channel.inflight;
+    return is_lock_wait ? inflight_is_signaled(inflight, current)
+                        : inflight_is_cancelled(inflight, current);
 }
 
 void ops_reply_error(fuse_req_t req, int rc)

@@ -48,12 +48,16 @@ MUST_CHECK int ops_show(const struct handle *handle);
 /* An inode_invalidate; `context` is the struct ops_context. */
 int ops_invalidate(void *context, uint64_t ino);
 
-/* Whether the request that this thread serves has been given up. */
+/* Whether this thread should stop waiting on behalf of its request: the caller
+ * has been killed, or it waits for a lock and has received any signal. */
 bool ops_is_interrupted(void);
 
 /* ------------------------------------------------------- for the ops only */
 
+/* The thread serves the request until ops_end(). Call one of these before the
+ * request's inodes or handle are used: see inflight_enter(). */
 struct client *ops_begin(fuse_req_t req);
+struct client *ops_begin_lock_wait(fuse_req_t req);
 fuse_req_t ops_end(fuse_req_t req);
 struct ops_context *ops_context(fuse_req_t req);
 

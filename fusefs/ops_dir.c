@@ -260,7 +260,9 @@ struct listing {
     bool is_urgent; /* the time of an entry runs: no shard is waited for */
     char *data;     /* owned: `size` bytes */
     size_t size;
-    size_t length; /* bytes in use */
+    size_t length;     /* bytes in use */
+    uint64_t *counted; /* owned: inodes whose lookup counts the reply raises */
+    size_t n_counted;
 };
 
 /* Add an entry that has no more than type and number. False: it is full. */
@@ -330,6 +332,7 @@ static bool add_plus(struct listing *listing,
         listing->length += n;
         listing->is_urgent = true;
         inode_lookup_add(inode);
+        listing->counted[listing->n_counted++] = entry->ino;
         inode_set_found_in(inode, directory);
         name_hints_set_shared(client->hints, directory, name, entry->ino,
                               asked);
@@ -409,9 +412,11 @@ static void reply_listing(struct listing *listing, int rc)
 {
     if (rc != 0) {
         ops_reply_error(listing->req, rc);
-    } else {
-        (void)fuse_reply_buf(ops_end(listing->req), listing->data,
-                             listing->length);
+    } else if (fuse_reply_buf(ops_end(listing->req), listing->data,
+                              listing->length) != 0) {
+        for (size_t i = 0; i < listing->n_counted; i++) {
+            inode_forget(listing->client->inodes, listing->counted[i], 1);
+        }
     }
 }
 
@@ -428,10 +433,11 @@ static void list(fuse_req_t req,
         .plus = plus,
         .data = malloc(size),
         .size = size,
+        .counted = malloc(size), /* an entry is larger than its number */
     };
     int rc = -ENOMEM;
 
-    if (listing.data != NULL) {
+    if (listing.data != NULL && listing.counted != NULL) {
         (void)pthread_mutex_lock(&listing.dir->lock);
         rc = fill_listing(&listing, (uint64_t)offset);
         spoil_if_outdated(&listing);
@@ -444,6 +450,7 @@ static void list(fuse_req_t req,
         (void)read_times_note(listing.client->reads, listing.dir->inode);
     }
     reply_listing(&listing, rc);
+    free(listing.counted);
     free(listing.data);
 }
 

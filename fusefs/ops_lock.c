@@ -88,7 +88,7 @@ static void reply_lock(fuse_req_t req,
  * ends with it, too. */
 static bool is_given_up(struct file_lock_wait *wait)
 {
-    (void)ops_begin(((struct waiter *)wait)->req);
+    (void)ops_begin_lock_wait(((struct waiter *)wait)->req);
     return ops_is_interrupted();
 }
 
@@ -156,7 +156,9 @@ static void set(fuse_req_t req,
                 const Gabion__LockFile *lock,
                 bool may_wait)
 {
-    struct client *client = ops_begin(req);
+    struct client *client = may_wait && lock->type != FILE_LOCK_NONE
+                                ? ops_begin_lock_wait(req)
+                                : ops_begin(req);
     struct file_lock_view view = { .attr.ino = 0 };
     int rc = file_locks_set_own(client->locks, lock, &handle->locks);
 

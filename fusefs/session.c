@@ -391,7 +391,8 @@ int session_renew(struct session *session, uint64_t lost)
         while (session->is_renewing) {
             (void)pthread_cond_wait(&session->changed, &session->lock);
         }
-        rc = session->renewal_rc;
+        /* The signal that ended that attempt was for another caller. */
+        rc = session->renewal_rc != -EINTR ? session->renewal_rc : 0;
     }
     rc = session->number != lost ? 0 : rc;
     if (session->number != lost || rc != 0) {
