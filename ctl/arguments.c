@@ -238,6 +238,7 @@ static bool take_flag(struct arguments *arguments, const char *word)
         { "--metadata", COMMAND_FSCK, &arguments->metadata },
         { "--quick", COMMAND_FSCK, &arguments->quick },
         { "--now", COMMAND_SCRUB, &arguments->now },
+        { "--allow-deletion", COMMAND_SCRUB, &arguments->allow_deletion },
         { "--now", COMMAND_REPAIR, &arguments->now },
         { "--once", COMMAND_TOP, &arguments->once },
         { "--cancel", COMMAND_NODE_DRAIN, &arguments->cancel },

@@ -49,6 +49,7 @@ struct arguments {
     enum command about;    /* help: of this command; COMMAND_HELP: of all */
     bool metadata;         /* fsck: of the metadata alone */
     bool quick;            /* fsck: only whether blocks are there */
+    bool allow_deletion;   /* scrub: end mass-deletion alarms */
     bool now;              /* scrub, repair: begin */
     bool once;             /* top: print a single time */
     char *address;         /* owned: node add */

@@ -168,7 +168,7 @@ static const char policy_page[] =
     "  gabion policy /mnt/gabion/letters default,encrypted -R\n";
 
 static const char scrub_page[] =
-    "gabion scrub --cluster HOST [--now] [--json]\n"
+    "gabion scrub --cluster HOST [--now] [--allow-deletion] [--json]\n"
     "\n"
     "Tell how far the nodes have checked their blocks, which they do by themselves\n"
     "within `scrub_period` of cluster.conf, and what they have found and cleaned up:\n"
@@ -177,7 +177,11 @@ static const char scrub_page[] =
     "\n"
     "Options:\n" CLUSTER_OPTION
     "  --now\n"
-    "        check everything now, and wait for the end\n" JSON_OPTION
+    "        check everything now, and wait for the end\n"
+    "  --allow-deletion\n"
+    "        end a mass-deletion alarm. A node that finds more than 5 % of its blocks\n"
+    "        to be orphans keeps them for a week, in case metadata was lost. Check\n"
+    "        that no files are missing before you allow the deletion\n" JSON_OPTION
     "\n"
     "How far --now is shows on standard error: a bar on a terminal, else a line every\n"
     "ten seconds.\n"

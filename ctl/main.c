@@ -110,9 +110,11 @@ static int run_scrub(struct rpc_client *rpc,
     static const int exits[] = { [SCRUB_SOUND] = EXIT_HEALTHY,
                                  [SCRUB_DAMAGED] = EXIT_DEGRADED,
                                  [SCRUB_INCOMPLETE] = EXIT_NO_ANSWER };
+    const struct scrub_options options = { arguments->now,
+                                           arguments->allow_deletion,
+                                           arguments->json };
     enum scrub_result result =
-        scrub_nodes(rpc, map, arguments->now, arguments->json,
-                    progress_file(arguments), stdout);
+        scrub_nodes(rpc, map, &options, progress_file(arguments), stdout);
 
     if (fflush(stdout) != 0) {
         return fail(EXIT_NO_ANSWER, "the answer could not be written");

@@ -22,7 +22,7 @@ struct answer {
 static void ask(struct rpc_client *rpc,
                 const struct cluster_map *map,
                 const struct cluster_node *node,
-                bool begin,
+                const struct scrub_options *options,
                 struct answer *answer)
 {
     Gabion__ScrubRequest request = GABION__SCRUB_REQUEST__INIT;
@@ -31,7 +31,8 @@ static void ask(struct rpc_client *rpc,
 
     gabion__scrub_reply__free_unpacked(answer->reply, NULL);
     request.cluster = map->id;
-    request.begin = begin;
+    request.begin = options->now;
+    request.allow_deletion = options->allow_deletion;
     rc = node_ask(rpc, node,
                   &(struct shard_question){
                       .method = "/gabion.Block/Scrub",
@@ -65,6 +66,7 @@ static void wait_for_end(struct rpc_client *rpc,
                          struct progress *progress)
 {
     const struct timespec pause = { .tv_nsec = POLL_NS };
+    const struct scrub_options query = { 0 };
     bool is_running = true;
 
     while (is_running) {
@@ -80,7 +82,7 @@ static void wait_for_end(struct rpc_client *rpc,
             if (answers[i].reply == NULL) {
                 continue; /* it has not begun */
             }
-            ask(rpc, map, &map->nodes[i], false, &answers[i]);
+            ask(rpc, map, &map->nodes[i], &query, &answers[i]);
             reply = answers[i].reply;
             if (reply != NULL) {
                 total += reply->total;
@@ -147,6 +149,25 @@ static void print(const struct cluster_map *map,
     }
 }
 
+static void print_alarms(const struct cluster_map *map,
+                         const struct answer *answers,
+                         bool are_released,
+                         FILE *file)
+{
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const Gabion__ScrubReply *reply = answers[i].reply;
+
+        if (reply != NULL && reply->n_held_orphans > 0) {
+            (void)fprintf(file,
+                          "node %" PRIu32 ": mass-deletion alarm: %" PRIu64
+                          " orphaned blocks %s\n",
+                          map->nodes[i].id, reply->n_held_orphans,
+                          are_released ? "will now be deleted"
+                                       : "are kept, see gabion scrub --help");
+        }
+    }
+}
+
 static void print_json(const struct cluster_map *map,
                        const struct answer *answers,
                        FILE *file)
@@ -161,14 +182,15 @@ static void print_json(const struct cluster_map *map,
             (void)fputs(",\"error\":", file);
             json_print_string(answers[i].trouble.text, file);
         } else {
-            (void)fprintf(file,
-                          ",\"running\":%s,\"total\":%" PRIu64
-                          ",\"done\":%" PRIu64 ",\"started\":%" PRIu64
-                          ",\"finished\":%" PRIu64 ",\"damaged\":%" PRIu64
-                          ",\"orphans\":%" PRIu64 ",\"surplus\":%" PRIu64,
-                          reply->running ? "true" : "false", reply->total,
-                          reply->done, reply->started_s, reply->finished_s,
-                          reply->n_damaged, reply->n_orphans, reply->n_surplus);
+            (void)fprintf(
+                file,
+                ",\"running\":%s,\"total\":%" PRIu64 ",\"done\":%" PRIu64
+                ",\"started\":%" PRIu64 ",\"finished\":%" PRIu64
+                ",\"damaged\":%" PRIu64 ",\"orphans\":%" PRIu64
+                ",\"surplus\":%" PRIu64 ",\"held_orphans\":%" PRIu64,
+                reply->running ? "true" : "false", reply->total, reply->done,
+                reply->started_s, reply->finished_s, reply->n_damaged,
+                reply->n_orphans, reply->n_surplus, reply->n_held_orphans);
         }
         (void)fputc('}', file);
     }
@@ -177,8 +199,7 @@ static void print_json(const struct cluster_map *map,
 
 enum scrub_result scrub_nodes(struct rpc_client *rpc,
                               const struct cluster_map *map,
-                              bool now,
-                              bool json,
+                              const struct scrub_options *options,
                               FILE *progress,
                               FILE *file)
 {
@@ -190,16 +211,17 @@ enum scrub_result scrub_nodes(struct rpc_client *rpc,
         return SCRUB_INCOMPLETE;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        ask(rpc, map, &map->nodes[i], now, &answers[i]);
+        ask(rpc, map, &map->nodes[i], options, &answers[i]);
     }
-    if (now) {
+    if (options->now) {
         progress_init(&shown, progress);
         wait_for_end(rpc, map, answers, &shown);
     }
-    if (json) {
+    if (options->json) {
         print_json(map, answers, file);
     } else {
         print(map, answers, file);
+        print_alarms(map, answers, options->allow_deletion, file);
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         const Gabion__ScrubReply *reply = answers[i].reply;

@@ -13,12 +13,16 @@ enum scrub_result {
     SCRUB_INCOMPLETE /* some nodes do not answer that should */
 };
 
-/* Ask all nodes and print what they say, for people or as one JSON object. With
- * `now` let them begin a pass first, and wait for its end; how far it is shows
- * on `progress`, unless that is NULL. */
+struct scrub_options {
+    bool now;            /* begin a pass and wait for its end */
+    bool allow_deletion; /* end the nodes' mass-deletion alarms */
+    bool json;           /* print one JSON object */
+};
+
+/* Query all nodes and print their replies to `file`. The progress of a pass is
+ * shown on `progress`, unless that is NULL. */
 enum scrub_result scrub_nodes(struct rpc_client *rpc,
                               const struct cluster_map *map,
-                              bool now,
-                              bool json,
+                              const struct scrub_options *options,
                               FILE *progress,
                               FILE *file);

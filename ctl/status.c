@@ -64,6 +64,7 @@ static void take_node(struct node_status *node,
     node->used = reply->used;
     node->n_blocks = reply->n_blocks;
     node->block_bytes = reply->block_bytes;
+    node->n_held_orphans = reply->n_held_orphans;
     node->instance = reply->instance;
     node->put_bytes = reply->put_bytes;
     node->get_bytes = reply->get_bytes;
@@ -99,6 +100,7 @@ static void take_replica(struct replica_status *replica,
     }
     replica->up = true;
     replica->leads = reply->leads;
+    replica->is_catching_up = reply->catching_up;
     replica->term = reply->term;
     replica->applied = reply->applied;
     replica->committed = reply->committed;
@@ -299,7 +301,13 @@ static void judge_shard(struct shard_status *shard,
     }
     judge_members(shard, place);
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        shard->n_up += shard->replicas[i].up;
+        struct replica_status *replica = &shard->replicas[i];
+
+        if (shard->leader != NULL && replica->up && replica->is_catching_up) {
+            replica->up = false;
+            errmsg_set(&replica->trouble, "catching up with the leader");
+        }
+        shard->n_up += replica->up;
     }
     if (shard->leader != NULL && shard->n_up == shard->n_replicas) {
         shard->health = HEALTH_GOOD;
@@ -318,16 +326,19 @@ static enum status_health judge_blocks(const struct cluster_status *status)
     const struct repair_status *repair = &status->repair;
     bool is_whole = repair->n_looking == 0 && repair->n_absent == 0 &&
                     repair->margin >= repair->margin_max;
+    bool has_alarm = false;
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const struct cluster_node *node = &status->map->nodes[i];
 
+        has_alarm = has_alarm || status->nodes[i].n_held_orphans > 0;
         is_whole = is_whole && (status->nodes[i].up || node->is_dead ||
                                 node->incarnation == 0);
     }
     if (repair->margin <= 0 && !is_whole) {
         return HEALTH_AT_RISK;
     }
+    is_whole = is_whole && !has_alarm;
     return is_whole ? HEALTH_GOOD : HEALTH_DEGRADED;
 }
 
@@ -407,6 +418,13 @@ static bool has_election(const struct cluster_status *status)
 
         if (shard->leader == NULL && shard->n_up > shard->n_replicas / 2) {
             return true;
+        }
+        /* After a start or an election this lasts only for a moment. */
+        for (size_t j = 0; shard->leader != NULL && j < shard->n_replicas;
+             j++) {
+            if (shard->replicas[j].is_catching_up) {
+                return true;
+            }
         }
     }
     return false;

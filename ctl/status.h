@@ -27,6 +27,7 @@ struct node_status {
     uint64_t instance;          /* random, of its present life */
     uint64_t put_bytes;         /* of blocks stored in this life */
     uint64_t get_bytes;         /* read */
+    uint64_t n_held_orphans;    /* by a mass-deletion alarm; 0: no alarm */
     bool has_clock;             /* it has said what time it is */
     int64_t ahead_ms;           /* its clock, of the one here */
     int64_t ahead_error_ms;     /* by so much that may be wrong */
@@ -36,6 +37,7 @@ struct node_status {
 /* One replica of a metadata shard. */
 struct replica_status {
     uint32_t node;
+    bool is_catching_up;   /* its log or database is behind the leader's */
     bool up;               /* it answered */
     struct errmsg trouble; /* why it is not up */
     bool leads;            /* it believes that it does */

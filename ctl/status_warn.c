@@ -83,6 +83,22 @@ static void check_certificate(const struct node_status *node,
     tell(&warning, context);
 }
 
+static void check_alarm(const struct node_status *node,
+                        tell_function *tell,
+                        void *context)
+{
+    struct errmsg warning;
+
+    if (node->n_held_orphans > 0) {
+        errmsg_set(&warning,
+                   "node %" PRIu32 ": mass-deletion alarm: the metadata has no "
+                   "record of %" PRIu64 " of its blocks, and they are kept: "
+                   "see gabion scrub --help",
+                   node->id, node->n_held_orphans);
+        tell(&warning, context);
+    }
+}
+
 static void find_warnings(const struct cluster_status *status,
                           tell_function *tell,
                           void *context)
@@ -93,6 +109,7 @@ static void find_warnings(const struct cluster_status *status,
 
     free(offsets);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
+        check_alarm(&status->nodes[i], tell, context);
         check_certificate(&status->nodes[i], now_s, tell, context);
         check_clock(&status->nodes[i], median_ms, tell, context);
     }

@@ -348,6 +348,7 @@ static int make_maps(struct node *node,
 static int make_caretaker(struct node *node, const struct node_config *config)
 {
     const struct caretaker_config caretaker = { .store = node->store,
+                                                .blocks = node->blocks,
                                                 .rpc = node->rpc,
                                                 .maps = node->maps,
                                                 .cluster = config->map->id,

@@ -85,6 +85,9 @@ static void write_care(FILE *page, struct caretaker *caretaker)
     metric_write(page, "gabion_orphan_blocks_deleted_total", METRIC_COUNTER,
                  "Blocks deleted that no mount had committed",
                  (double)inventory.n_orphans);
+    metric_write(page, "gabion_orphan_blocks_held", METRIC_GAUGE,
+                 "Orphans that the mass-deletion alarm holds back; 0: no alarm",
+                 (double)inventory.n_held_orphans);
     metric_write(page, "gabion_surplus_blocks_deleted_total", METRIC_COUNTER,
                  "Copies deleted that belong to other nodes",
                  (double)inventory.n_surplus);

@@ -46,7 +46,8 @@ struct block_service {
     int64_t slow_until_ms;        /* atomic: until then pollers do no puts */
     uint64_t load;                /* atomic: see block_service_load() */
     int64_t certificate_ends_s;   /* atomic; 0: there is none */
-    struct log_limit refused;     /* of complaints */
+    const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
+    struct log_limit refused;               /* of complaints */
     struct work sync_work;        /* in `syncs` while sync_is_queued */
     pthread_mutex_t lock;         /* guards what follows */
     struct job *waiting_for_sync; /* owned: the next sync's */
@@ -473,6 +474,8 @@ static void serve_stats(struct block_service *service,
         reply.get_bytes = stats.counts.get_bytes;
         reply.incarnation = service->incarnation;
         reply.now_ns = clock_real_ns();
+        reply.n_held_orphans =
+            service->n_held_orphans != NULL ? *service->n_held_orphans : 0;
         reply.certificate_ends_s =
             __atomic_load_n(&service->certificate_ends_s, __ATOMIC_RELAXED);
     }
@@ -530,6 +533,12 @@ void block_service_set_certificate(struct block_service *service,
                                    int64_t ends_s)
 {
     __atomic_store_n(&service->certificate_ends_s, ends_s, __ATOMIC_RELAXED);
+}
+
+void block_service_report_alarm(struct block_service *service,
+                                const _Atomic uint64_t *n_held_orphans)
+{
+    service->n_held_orphans = n_held_orphans;
 }
 
 uint64_t block_service_load(const struct block_service *service)

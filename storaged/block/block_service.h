@@ -46,5 +46,11 @@ uint64_t block_service_load(const struct block_service *service);
 void block_service_set_certificate(struct block_service *service,
                                    int64_t ends_s);
 
+/* Report this counter in NodeStats: the blocks that the mass-deletion alarm
+ * holds back. It is borrowed while the server runs; call this before it starts.
+ */
+void block_service_report_alarm(struct block_service *service,
+                                const _Atomic uint64_t *n_held_orphans);
+
 /* The server has stopped. NULL is allowed. */
 void block_service_free(struct block_service *service);

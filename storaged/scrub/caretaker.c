@@ -58,6 +58,9 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     if (request->begin) {
         scrubber_hurry(caretaker->scrubber);
     }
+    if (request->allow_deletion) {
+        inventory_allow_deletion(caretaker->inventory);
+    }
     caretaker_get_stats(caretaker, &state, &stats);
     reply.running = state.is_running;
     reply.hurried = state.is_hurried;
@@ -67,6 +70,7 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     reply.finished_s = state.finished_s;
     reply.n_damaged = state.n_found;
     reply.n_orphans = stats.n_orphans;
+    reply.n_held_orphans = stats.n_held_orphans;
     reply.n_surplus = stats.n_surplus;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
@@ -102,6 +106,8 @@ int caretaker_new(const struct caretaker_config *config,
         caretaker_free(caretaker);
         return rc;
     }
+    block_service_report_alarm(config->blocks,
+                               inventory_held_orphans(caretaker->inventory));
     *ret_caretaker = caretaker;
     return 0;
 }

@@ -8,6 +8,7 @@
 #include "common/err.h"
 #include "common/rpc_client.h"
 #include "common/rpc_server.h"
+#include "storaged/block/block_service.h"
 #include "storaged/block/block_store.h"
 #include "storaged/map_keeper.h"
 #include "storaged/scrub/inventory.h"
@@ -16,11 +17,12 @@
 struct caretaker;
 
 struct caretaker_config {
-    struct block_store *store; /* borrowed */
-    struct rpc_client *rpc;    /* borrowed */
-    struct map_keeper *maps;   /* borrowed */
-    uint64_t cluster;          /* id */
-    uint32_t node;             /* this one */
+    struct block_store *store;    /* borrowed */
+    struct block_service *blocks; /* borrowed: reports the alarm */
+    struct rpc_client *rpc;       /* borrowed */
+    struct map_keeper *maps;      /* borrowed */
+    uint64_t cluster;             /* id */
+    uint32_t node;                /* this one */
 };
 
 /* Errors: -ENOMEM */

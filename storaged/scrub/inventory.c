@@ -31,6 +31,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "storaged/meta/keeper.h"
+#include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/judge.h"
 
 /* Blocks that are looked at in one step, and the rest between steps: some ten
@@ -62,6 +63,7 @@ struct age_mark {
 struct inventory {
     struct inventory_config config;
     struct keeper *keeper; /* owned */
+    struct deletion_guard guard;
 
     /* The keeper's thread. */
     uint64_t layout;     /* of the map that what follows is about */
@@ -323,6 +325,14 @@ static int look(struct inventory *inventory, struct portion *portion)
     list_objects(portion, portion->map->orphan_after_s > 0, 0);
     rc = ask(inventory, portion);
     if (rc == 0) {
+        const struct judge judge = { inventory->config.rpc, portion->map,
+                                     is_over, inventory };
+
+        rc = deletion_guard_filter(&inventory->guard, &judge, portion->blocks,
+                                   portion->n_blocks, portion->objects,
+                                   portion->n_objects);
+    }
+    if (rc == 0) {
         rc = carry_out(inventory, portion, &n_final);
     }
     if (rc == 0) {
@@ -376,6 +386,7 @@ static void begin_pass(struct inventory *inventory,
     int64_t limit_ms = age_limit_ms(map);
 
     note_age(inventory, limit_ms);
+    deletion_guard_begin_pass(&inventory->guard);
     if (inventory->layout != map->layout) {
         inventory->layout = map->layout;
         inventory->final_to = 0;
@@ -385,6 +396,16 @@ static void begin_pass(struct inventory *inventory,
     inventory->is_doubtful = false;
     inventory->is_passing = true;
     inventory->began_ms = clock_mono_ms();
+}
+
+static void end_pass(struct inventory *inventory, const struct cluster_map *map)
+{
+    struct block_store_stats stats;
+
+    if (block_store_stats(inventory->config.store, &stats) == 0) {
+        deletion_guard_end_pass(&inventory->guard, stats.n_blocks,
+                                map->orphan_after_s, clock_mono_ms());
+    }
 }
 
 /* After the pass, or a failure. */
@@ -420,6 +441,9 @@ static int run(struct inventory *inventory,
     }
     if (rc == 0) {
         rc = look(inventory, portion);
+    }
+    if (rc == 0 && !inventory->is_passing) {
+        end_pass(inventory, portion->map);
     }
     if (rc != 0 || inventory->is_passing || inventory->damaged_at > 0) {
         *ret_wait_ms = 0;
@@ -475,6 +499,7 @@ int inventory_new(const struct inventory_config *config,
         return -ENOMEM;
     }
     inventory->config = *config;
+    inventory->guard.node = config->node;
     rc =
         keeper_new(inventory_step, inventory, STEP_REST_MS, &inventory->keeper);
     if (rc != 0) {
@@ -508,11 +533,23 @@ void inventory_wake(struct inventory *inventory)
     keeper_wake(inventory->keeper);
 }
 
+void inventory_allow_deletion(struct inventory *inventory)
+{
+    deletion_guard_allow(&inventory->guard);
+    keeper_wake(inventory->keeper);
+}
+
+const _Atomic uint64_t *inventory_held_orphans(struct inventory *inventory)
+{
+    return &inventory->guard.n_held;
+}
+
 void inventory_get_stats(struct inventory *inventory,
                          struct inventory_stats *ret_stats)
 {
     ret_stats->n_orphans =
         __atomic_load_n(&inventory->stats.n_orphans, __ATOMIC_RELAXED);
+    ret_stats->n_held_orphans = inventory->guard.n_held;
     ret_stats->n_surplus =
         __atomic_load_n(&inventory->stats.n_surplus, __ATOMIC_RELAXED);
     ret_stats->n_reported =

@@ -50,11 +50,18 @@ void inventory_stop(struct inventory *inventory);
 /* There is news of damage. Any thread. */
 void inventory_wake(struct inventory *inventory);
 
+/* End the mass-deletion alarm (deletion_guard.h). Any thread. */
+void inventory_allow_deletion(struct inventory *inventory);
+
+/* The number of blocks that the alarm holds back, borrowed for any thread. */
+const _Atomic uint64_t *inventory_held_orphans(struct inventory *inventory);
+
 /* Since the start. */
 struct inventory_stats {
     uint64_t n_orphans; /* blocks deleted, as the next ones */
     uint64_t n_surplus;
-    uint64_t n_reported; /* damaged blocks that a shard did not know of */
+    uint64_t n_reported;     /* damaged blocks that a shard did not know of */
+    uint64_t n_held_orphans; /* now, by the mass-deletion alarm */
 };
 void inventory_get_stats(struct inventory *inventory,
                          struct inventory_stats *ret_stats);

@@ -201,6 +201,22 @@ START_TEST(all_stop_at_once_and_nothing_is_lost)
 }
 END_TEST
 
+/* Wait until the node has applied an entry from after its start. The leader
+ * then no longer keeps the log for it. */
+static void wait_until_caught_up(struct mount *mount,
+                                 uint32_t node,
+                                 const char *name)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        uint64_t index = applied(&world, metadata_world_leader(&world, 0), 0);
+
+        while (applied(&world, node, 0) < index) {
+            pause_ms(10);
+        }
+        ck_assert_int_eq(mount_create(mount, name), i == 0 ? 0 : -EEXIST);
+    }
+}
+
 /* The copy does not have what only the replaced database had. */
 START_TEST(a_replica_left_far_behind_takes_a_copy)
 {
@@ -222,9 +238,8 @@ START_TEST(a_replica_left_far_behind_takes_a_copy)
         (void)query(&world, behind, 0, "CREATE TABLE IF NOT EXISTS marker(x)");
         create_many(&mount, prefixes[round], 100);
         metadata_world_start(&world, behind);
-        while (applied(&world, behind, 0) < 100) { /* reads go on meanwhile */
-        }
         check_that_all_exist(&mount, prefixes[round], 100);
+        wait_until_caught_up(&mount, behind, prefixes[round]);
     }
     check_replicas_are_equal(&world, 0);
     ck_assert_int_eq(query(&world, behind, 0,

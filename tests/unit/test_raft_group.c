@@ -322,6 +322,26 @@ START_TEST(bytes_bound_what_is_kept)
 }
 END_TEST
 
+START_TEST(a_follower_is_behind_until_it_has_all_committed_entries)
+{
+    bootstrap(3);
+    ck_assert_uint_eq(status().catch_up_index, UINT64_MAX);
+    append(12, (struct append){ 2, 1, 1, 3 }, "oo");
+    ck_assert_uint_eq(status().catch_up_index, 3);
+    persist();
+    offer_snapshot(12, 2, 50);
+    append(12, (struct append){ 2, 50, 2, 50 }, "");
+    ck_assert_uint_eq(status().catch_up_index, UINT64_MAX);
+    ck_assert_int_eq(raft_group_installed(group, now, 50), 0);
+    got.applied = 50;
+    persist();
+    append(12, (struct append){ 2, 50, 2, 54 }, "oo");
+    ck_assert_uint_eq(status().catch_up_index, UINT64_MAX);
+    append(12, (struct append){ 2, 52, 2, 54 }, "oo");
+    ck_assert_uint_eq(status().catch_up_index, 54);
+}
+END_TEST
+
 /* G3, G7 */
 START_TEST(nothing_is_applied_while_installing)
 {
@@ -541,6 +561,8 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, read_is_confirmed_by_a_majority_in_the_term);
     tcase_add_test(tcase, read_waits_for_all_that_was_acknowledged);
     tcase_add_test(tcase, bad_states_do_not_start);
+    tcase_add_test(tcase,
+                   a_follower_is_behind_until_it_has_all_committed_entries);
 }
 
 int main(void)

@@ -27,6 +27,7 @@ struct fake {
     const char *detail; /* likewise */
     bool no_shard;      /* its replica is not at work */
     bool leads;
+    bool is_catching_up;
     unsigned n_unelected; /* answers before it says that it does */
     uint64_t term;
     uint64_t applied;
@@ -36,6 +37,7 @@ struct fake {
     int margin;        /* of these */
     uint64_t instance; /* of its life, as the next one */
     uint64_t put_bytes;
+    uint64_t n_held_orphans;
     uint32_t policy; /* of some object; 0: of none */
     int64_t ahead_s; /* its clock */
     int64_t certificate_left_s;
@@ -63,6 +65,7 @@ static void answer_node(struct rpc_request *request, void *context)
     reply.used = 2048 * fake->id;
     reply.n_blocks = 10 + fake->id;
     reply.block_bytes = 77;
+    reply.n_held_orphans = fake->n_held_orphans;
     reply.instance = fake->instance;
     reply.put_bytes = fake->put_bytes;
     reply.now_ns = clock_real_ns() + fake->ahead_s * 1000000000;
@@ -86,6 +89,7 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.n_leases = 55;
     reply.applied = fake->applied;
     reply.term = fake->term;
+    reply.catching_up = fake->is_catching_up;
     reply.leads = fake->leads && fake->n_unelected == 0;
     fake->n_unelected -= fake->n_unelected > 0;
     reply.committed = fake->leads ? 5000 : 0;
@@ -274,15 +278,30 @@ START_TEST(a_dead_node_is_told_and_the_others_answer)
 }
 END_TEST
 
+START_TEST(a_mass_deletion_alarm_is_reported)
+{
+    struct cluster_status status;
+
+    fakes[3].n_held_orphans = 5000;
+    collect(&status);
+    ck_assert_int_eq(status.health, HEALTH_DEGRADED);
+    check_prints(&status, status_print, "node 4: mass-deletion alarm");
+    check_prints(&status, status_print_json, "no record of 5000 of its blocks");
+    status_clear(&status);
+}
+END_TEST
+
 /* What has happened to nodes, and how bad it is. */
 static const struct {
-    const char *what; /* of nodes 1..5: + up, - down, r replica not at work */
+    const char *what; /* of nodes 1..5: + up, - down, r replica not at work,
+                         c replica catches up */
     uint32_t leader;  /* 0: nobody leads */
     enum status_health shard, all;
 } troubles[] = {
     { "+++++", 2, HEALTH_GOOD, HEALTH_GOOD },
     { "+++++", 0, HEALTH_AT_RISK, HEALTH_AT_RISK },
     { "++++r", 2, HEALTH_DEGRADED, HEALTH_DEGRADED },
+    { "++++c", 2, HEALTH_DEGRADED, HEALTH_DEGRADED },
     { "+++rr", 2, HEALTH_AT_RISK, HEALTH_AT_RISK },
     { "++++-", 2, HEALTH_DEGRADED, HEALTH_DEGRADED },
     { "+++--", 2, HEALTH_AT_RISK, HEALTH_AT_RISK },
@@ -297,6 +316,7 @@ START_TEST(health_is_what_may_still_be_lost)
     for (size_t i = 0; i < N_NODES; i++) {
         fakes[i].leads = i + 1 == troubles[_i].leader;
         fakes[i].no_shard = troubles[_i].what[i] == 'r';
+        fakes[i].is_catching_up = troubles[_i].what[i] == 'c';
         if (troubles[_i].what[i] == '-') {
             stop_fake(&fakes[i]);
         }
@@ -601,6 +621,7 @@ int main(void)
     tcase_add_test(tcase, a_healthy_cluster_is_told_in_full);
     tcase_add_test(tcase, an_election_is_no_alarm_unless_it_lasts);
     tcase_add_test(tcase, a_dead_node_is_told_and_the_others_answer);
+    tcase_add_test(tcase, a_mass_deletion_alarm_is_reported);
     tcase_add_loop_test(tcase, health_is_what_may_still_be_lost, 0,
                         (int)(sizeof troubles / sizeof *troubles));
     tcase_add_loop_test(tcase, what_is_in_repair_is_told, 0,

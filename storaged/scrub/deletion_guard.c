@@ -1,0 +1,210 @@
+#include "storaged/scrub/deletion_guard.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/log.h"
+#include "storaged/meta/verdict_quorum.h"
+
+/* The objects of one call of deletion_guard_filter(). */
+struct batch {
+    struct judged *objects; /* borrowed */
+    size_t n;
+    uint32_t n_doomed[JUDGED_OBJECTS_MAX]; /* blocks that the verdict deletes */
+    struct verdict_claim claims[JUDGED_OBJECTS_MAX]; /* of one shard */
+    struct judged *claimed[JUDGED_OBJECTS_MAX];      /* borrowed, by claim */
+};
+
+/* ------------------------------------------------------------------- quorum */
+
+static int compare_with_id(const void *id, const void *object)
+{
+    return object_id_compare(id, &((const struct judged *)object)->id);
+}
+
+static bool is_misplaced(const struct cluster_map *map,
+                         const struct block_key *key,
+                         uint32_t node)
+{
+    return key->index >= placement_width(map->placement) ||
+           placement_nodes(map->placement, &key->object)[key->index] != node;
+}
+
+static void count_doomed(struct batch *batch,
+                         const struct cluster_map *map,
+                         const struct block_key *key,
+                         uint32_t node)
+{
+    const struct judged *object =
+        bsearch(&key->object, batch->objects, batch->n, sizeof *object,
+                compare_with_id);
+
+    assert(object != NULL);
+    if (object->verdict == OBJECT_REFUSED ||
+        (object->verdict == OBJECT_SETTLED && object->layout == map->layout &&
+         is_misplaced(map, key, node))) {
+        batch->n_doomed[object - batch->objects]++;
+    }
+}
+
+static int confirm_shard(struct batch *batch,
+                         const struct judge *judge,
+                         uint32_t shard)
+{
+    const struct replica_set set = { judge->rpc, judge->map, shard,
+                                     judge->is_over, judge->context };
+    size_t n = 0;
+    int rc;
+
+    for (size_t i = 0; i < batch->n; i++) {
+        struct judged *object = &batch->objects[i];
+
+        if (batch->n_doomed[i] > 0 && object_id_shard(&object->id) == shard) {
+            batch->claimed[n] = object;
+            batch->claims[n++] =
+                (struct verdict_claim){ .id = object->id,
+                                        .verdict = object->verdict,
+                                        .layout = object->layout };
+        }
+    }
+    rc = n > 0 ? verdict_quorum_confirm(&set, batch->claims, n) : 0;
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        if (!batch->claims[i].is_confirmed) {
+            batch->claimed[i]->verdict = 0;
+        }
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------------- alarm */
+
+/* Whether `n` orphaned blocks may be deleted now. If not, they are counted. */
+static bool admit_orphans(struct deletion_guard *guard, uint64_t n)
+{
+    if (guard->n_granted >= n) {
+        guard->n_granted -= n;
+        return true;
+    }
+    if (guard->n_held == 0 && guard->n_deleted + n <= DELETION_ALLOWANCE) {
+        guard->n_deleted += n;
+        return true;
+    }
+    guard->n_counted += n;
+    return false;
+}
+
+static void end_alarm(struct deletion_guard *guard, const char *reason)
+{
+    if (guard->n_held > 0) {
+        log_warn("mass-deletion alarm ended reason=\"%s\"", reason);
+        guard->n_held = 0;
+    }
+}
+
+/* Only the blocks that the alarm has reported are released. */
+static void release(struct deletion_guard *guard, const char *reason)
+{
+    guard->n_granted = guard->n_held;
+    guard->n_deleted = 0;
+    end_alarm(guard, reason);
+}
+
+static void raise_alarm(struct deletion_guard *guard,
+                        uint64_t n_blocks,
+                        int64_t now_ms)
+{
+    if (guard->n_held == 0) {
+        guard->alarm_ms = now_ms;
+        log_error("mass-deletion alarm: the metadata has no record of an "
+                  "implausible share of this node's blocks; they are kept. If "
+                  "no files are missing, run gabion scrub --allow-deletion "
+                  "orphans=%" PRIu64 " blocks=%" PRIu64,
+                  guard->n_counted, n_blocks);
+    }
+    guard->n_held = guard->n_counted;
+}
+
+void deletion_guard_begin_pass(struct deletion_guard *guard)
+{
+    guard->n_counted = 0;
+    guard->is_incomplete = false;
+    if (atomic_exchange(&guard->is_allowed, false) && guard->n_held > 0) {
+        release(guard, "an administrator allowed the deletion");
+    }
+}
+
+int deletion_guard_filter(struct deletion_guard *guard,
+                          const struct judge *judge,
+                          const struct block_info *blocks,
+                          size_t n_blocks,
+                          struct judged *objects,
+                          size_t n_objects)
+{
+    struct batch *batch = calloc(1, sizeof *batch);
+    int rc = 0;
+
+    assert(n_objects <= JUDGED_OBJECTS_MAX);
+    if (batch == NULL) {
+        return -ENOMEM;
+    }
+    batch->objects = objects;
+    batch->n = n_objects;
+    for (size_t i = 0; i < n_blocks; i++) {
+        count_doomed(batch, judge->map, &blocks[i].key, guard->node);
+    }
+    for (uint32_t shard = 0; shard < judge->map->n_shards && rc == 0; shard++) {
+        rc = confirm_shard(batch, judge, shard);
+    }
+    for (size_t i = 0; i < n_objects && rc == 0; i++) {
+        if (objects[i].verdict == 0) {
+            guard->is_incomplete |=
+                object_id_shard(&objects[i].id) < judge->map->n_shards;
+        } else if (objects[i].verdict == OBJECT_REFUSED &&
+                   !admit_orphans(guard, batch->n_doomed[i])) {
+            objects[i].verdict = 0;
+        }
+    }
+    free(batch);
+    return rc;
+}
+
+void deletion_guard_end_pass(struct deletion_guard *guard,
+                             uint64_t n_blocks,
+                             uint32_t orphan_after_s,
+                             int64_t now_ms)
+{
+    int64_t unit_ms = (int64_t)orphan_after_s * 1000;
+    uint64_t n_total = guard->n_deleted + guard->n_counted;
+    bool is_plausible = guard->n_counted == 0 ||
+                        n_total * 100 <= n_blocks * DELETION_PERCENT_MAX;
+
+    if (!guard->is_incomplete) {
+        guard->n_granted = 0;
+    }
+    if (guard->n_held > 0 &&
+        now_ms - guard->alarm_ms >= DELETION_HOLD_FACTOR * unit_ms) {
+        release(guard, "the hold period is over");
+    } else if (!is_plausible) {
+        if (!guard->is_incomplete || guard->n_counted > guard->n_held) {
+            raise_alarm(guard, n_blocks, now_ms);
+        }
+    } else if (!guard->is_incomplete) {
+        guard->n_granted = guard->n_counted;
+        guard->n_deleted = n_total;
+        end_alarm(guard, "the number of orphans is plausible again");
+    }
+    if (guard->n_held == 0 &&
+        now_ms - guard->window_ms >= DELETION_WINDOW_FACTOR * unit_ms) {
+        guard->window_ms = now_ms;
+        guard->n_deleted = 0;
+    }
+}
+
+void deletion_guard_allow(struct deletion_guard *guard)
+{
+    if (guard->n_held > 0) {
+        guard->is_allowed = true;
+    }
+}

@@ -1,0 +1,75 @@
+/* Decides which of the inventory's deletions may take place.
+ *
+ * A verdict that would delete a block of this node counts only when a majority
+ * of the shard's replicas confirm it (storaged/meta/verdict_quorum.h).
+ *
+ * Orphans are also subject to the mass-deletion alarm, because an orphan is
+ * recognized by the absence of a row, which is also what lost metadata looks
+ * like. Within a window of DELETION_WINDOW_FACTOR times `orphan_after`, a node
+ * deletes DELETION_ALLOWANCE orphans at once. It only counts further ones, to
+ * the end of the inventory's pass. If the total is at most DELETION_PERCENT_MAX
+ * of its blocks, the next pass deletes them. Otherwise the node raises the
+ * alarm and deletes no orphan until
+ *
+ *   - an administrator allows it,
+ *   - a complete pass finds a plausible number, or
+ *   - DELETION_HOLD_FACTOR times `orphan_after` has passed.
+ *
+ * The state is in memory: a node that restarts counts again. All functions are
+ * for the inventory's thread unless they state otherwise. */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "storaged/block/block_store.h"
+#include "storaged/scrub/judge.h"
+
+#define DELETION_ALLOWANCE     1024u /* blocks */
+#define DELETION_PERCENT_MAX   5u
+#define DELETION_WINDOW_FACTOR 24  /* a day by default */
+#define DELETION_HOLD_FACTOR   168 /* a week by default */
+
+/* Zero-initialize it and set `node`. Any thread may read `n_held`; the other
+ * members are private. */
+struct deletion_guard {
+    uint32_t node; /* this one */
+
+    int64_t window_ms;  /* when the window began */
+    uint64_t n_deleted; /* in the window, and not exempted by the alarm's end */
+    uint64_t n_granted; /* counted by the last pass, may be deleted now */
+    uint64_t n_counted; /* kept by this pass */
+    bool is_incomplete; /* this pass has an object without a verdict */
+    int64_t alarm_ms;   /* when the alarm was raised */
+    _Atomic uint64_t n_held; /* by the alarm; 0: there is no alarm */
+    atomic_bool is_allowed;  /* an administrator has ended the alarm */
+};
+
+/* Begin a pass of the inventory. The previous one need not have ended. */
+void deletion_guard_begin_pass(struct deletion_guard *guard);
+
+/* Reset to 0 the verdicts that would delete some of `blocks` and must not be
+ * acted on yet. `objects` are the objects of the blocks, at most
+ * JUDGED_OBJECTS_MAX, in the order of object_id_compare().
+ *
+ * Errors: -ECANCELED, -ENOMEM  No verdict may be acted on. */
+MUST_CHECK int deletion_guard_filter(struct deletion_guard *guard,
+                                     const struct judge *judge,
+                                     const struct block_info *blocks,
+                                     size_t n_blocks,
+                                     struct judged *objects,
+                                     size_t n_objects);
+
+/* End a pass that has reached the last block. The node stores `n_blocks`;
+ * `now_ms` is of a monotonic clock. */
+void deletion_guard_end_pass(struct deletion_guard *guard,
+                             uint64_t n_blocks,
+                             uint32_t orphan_after_s,
+                             int64_t now_ms);
+
+/* Let the next pass delete the blocks that the alarm holds back. Does nothing
+ * without an alarm. Any thread. */
+void deletion_guard_allow(struct deletion_guard *guard);
