@@ -62,8 +62,6 @@ class CombinedTest:
                   f"operations, no violation, {time.monotonic() - start:.0f} s", flush=True)
         for name in self._archive:
             await self._verify_archived(name)
-        if idle := [workload for workload in WORKLOADS if not self.outcomes[f"{workload} ok"]]:
-            raise Failure(f"no operation has succeeded in these workloads: {idle}")
 
     async def stop(self) -> None:
         for client in self._clients:
@@ -79,13 +77,15 @@ class CombinedTest:
 
     async def _run_round(self, name: str, n_faults: int) -> None:
         random = Random(f"{self._options.seed} {name}")
-        plan = plan_round(n_faults, random)
+        kinds = [kind for kind in ROUND if kind not in self._options.without]
+        plan = plan_round(kinds, n_faults, random)
         nemesis = Nemesis(self._servers, self._clients, random, self._log)
         histories = self._histories / name
         histories.mkdir()
         self._log(name)
         await self._on_mount(audit.prepare, self._root / name)
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
+        await wait_clear(lambda: _idle_workloads(histories), RECOVERY_SECONDS)
         await nemesis.run(plan)
         self.faults.update(plan)
         self._log("recovery")
@@ -175,6 +175,14 @@ class CombinedTest:
         return Client(host, mount, self._options.seed)
 
 
+async def _idle_workloads(histories: Path) -> str | None:
+    """Faults begin only when each workload has data that they could harm."""
+    ops = history.load(histories.glob("*.jsonl"))
+    active = {op.file.partition("/")[0] for op in ops if op.ok and op.synced}
+    idle = set(WORKLOADS) - active
+    return f"no synced operation in {sorted(idle)}" if idle else None
+
+
 def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", type=Path, required=True)
@@ -182,6 +190,8 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--logs", type=Path, required=True, help="for the logs of a failure")
     parser.add_argument("--namespaces", required=True, help="their path without the host number")
     parser.add_argument("--seed", type=int, required=True)
+    parser.add_argument("--without", action="append", default=[], choices=ROUND,
+                        help="leave out this kind of fault")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND))
     return parser.parse_args()
 

@@ -30,10 +30,10 @@ CLIENT_FAULTS = {"kill_mount": 1, "pause_mount": 1, "partition_mount": 2, "expir
 ROUND = {**SERVER_FAULTS, **CLIENT_FAULTS, "power_cut": 2, "signal_programs": 1}
 
 
-def plan_round(n_faults: int, random: Random) -> list[str]:
-    """Choose at most `n_faults` faults. No kind repeats unless all kinds are included."""
-    repeats = [kind for kind, count in ROUND.items() for _ in range(count - 1)]
-    plan = (random.sample(list(ROUND), len(ROUND)) + repeats)[:n_faults]
+def plan_round(kinds: list[str], n_faults: int, random: Random) -> list[str]:
+    """Choose at most `n_faults` faults. No kind repeats unless all `kinds` are included."""
+    repeats = [kind for kind in kinds for _ in range(ROUND[kind] - 1)]
+    plan = (random.sample(kinds, len(kinds)) + repeats)[:n_faults]
     random.shuffle(plan)
     if "expire_session" in plan:  # it lasts long, so it starts early and overlaps with the others
         plan.remove("expire_session")

@@ -2,7 +2,9 @@
 # Overlapping faults of every kind, under load from three mounts, lose and alter
 # nothing that is guaranteed. See docs/fault-testing.md.
 #
-#   combined_faults.sh BUILD-FOLDER [FAULTS]    default: one fault of each kind
+#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]...
+#
+# The default is one fault of each kind.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
