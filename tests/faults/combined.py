@@ -27,6 +27,8 @@ MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
 RECOVERY_SECONDS = 120
+# A mount must work again within this time after the last fault.
+MOUNT_SECONDS = 40
 
 T = TypeVar("T")
 
@@ -100,7 +102,12 @@ class CombinedTest:
     async def _recover(self, client: Client) -> None:
         """The mount must work again. Then it is replaced by one that has nothing cached."""
         probe = client.mount.path / f"probe-{client.name}"
-        await wait_clear(lambda: self._on_mount(audit.probe, probe), RECOVERY_SECONDS)
+        try:
+            await wait_clear(lambda: self._on_mount(audit.probe, probe, seconds=MOUNT_SECONDS),
+                             MOUNT_SECONDS)
+        except Failure:
+            await client.mount.log_state()
+            raise
         await client.stop_programs(signal.SIGTERM)
         await client.mount.unmount()
         await client.mount.start()
@@ -153,9 +160,10 @@ class CombinedTest:
         if changed := [file for file in before | now if before.get(file) != now.get(file)]:
             raise Failure(f"files of {name} have changed in later rounds: {changed}")
 
-    async def _on_mount(self, function: Callable[..., T], *arguments: Any) -> T:
+    async def _on_mount(self, function: Callable[..., T], *arguments: Any,
+                        seconds: float = RECOVERY_SECONDS) -> T:
         try:
-            return await asyncio.wait_for(asyncio.to_thread(function, *arguments), RECOVERY_SECONDS)
+            return await asyncio.wait_for(asyncio.to_thread(function, *arguments), seconds)
         except OSError as error:  # includes TimeoutError
             raise Failure(f"{function.__name__} {arguments[0]}: {error!r}") from None
 
@@ -170,6 +178,7 @@ class CombinedTest:
     def _client(self, index: int) -> Client:
         host, work = self._host(101 + index), self._options.work
         options = f"identity={work}/cluster/identities/admin.pem,{MOUNT_OPTIONS[index]}"
+        options += ",log_level=debug" if self._options.debug else ""
         mount = Mount(work / MOUNTS[index], self._options.build, f"{self._admin.seeds}:/", options,
                       host.prefix)
         return Client(host, mount, self._options.seed)
@@ -192,6 +201,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--without", action="append", default=[], choices=ROUND,
                         help="leave out this kind of fault")
+    parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND))
     return parser.parse_args()
 

@@ -46,6 +46,13 @@ class Mount:
         if self._is_mounted():
             await capture("umount", "--internal-only", "--no-canonicalize", "--lazy", self.path)
 
+    async def log_state(self) -> None:
+        """Append the connections and the stacks of the process to its log, to explain a hang."""
+        if self._process is not None:
+            pid = str(self._process.pid)
+            for command in (("nsenter", "-n", "-t", pid, "ss", "-tnio"), ("eu-stack", "-p", pid)):
+                await wait_exit(await spawn(*command, log=self.log), 60, command[0])
+
     def signal(self, number: int) -> None:
         send_signal(self._process, number)
 

@@ -61,7 +61,7 @@ class Nemesis:
         pending = list(plan)
         async with asyncio.TaskGroup() as faults:
             while pending:
-                await self._sleep(0.2, 1.2)
+                await self._sleep(0.1, 2.2)
                 for kind in pending:
                     if targets := self._targets(kind):
                         pending.remove(kind)

@@ -206,7 +206,7 @@ def main(workload: str, directory: str, mount: str, number: str, seed: str, log:
     step = getattr(Program(Path(directory), mount, int(number), random, log_fd), workload)
     while not stop_requests:
         step()
-        time.sleep(random.uniform(0, 0.25))
+        time.sleep(random.uniform(0, 0.12))
 
 
 if __name__ == "__main__":

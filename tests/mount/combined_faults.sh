@@ -2,7 +2,7 @@
 # Overlapping faults of every kind, under load from three mounts, lose and alter
 # nothing that is guaranteed. See docs/fault-testing.md.
 #
-#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]...
+#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--debug]
 #
 # The default is one fault of each kind.
 #
