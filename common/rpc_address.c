@@ -12,6 +12,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/mix64.h"
+
 enum host_type {
     HOST_IPV4,
     HOST_IPV6,
@@ -152,6 +154,40 @@ bool rpc_address_is_loopback(const char *text)
     }
 }
 
+/* Rewrite the host so that all spellings of one host are equal. */
+static void normalize(struct address *address)
+{
+    size_t n = strlen(address->host);
+    struct in6_addr ip;
+
+    if (address->type == HOST_IPV6 &&
+        inet_pton(AF_INET6, address->host, &ip) == 1) {
+        (void)inet_ntop(AF_INET6, &ip, address->host, sizeof address->host);
+        return;
+    }
+    if (n > 0 && address->host[n - 1] == '.') {
+        address->host[n - 1] = '\0';
+    }
+    for (char *c = address->host; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
+}
+
+uint64_t rpc_address_host_key(const char *text)
+{
+    struct address address;
+    uint64_t key = 0;
+
+    if (parse(text, &address) != 0) {
+        return 0;
+    }
+    normalize(&address);
+    for (const char *c = address.host; *c != '\0'; c++) {
+        key = mix64(key + (unsigned char)*c);
+    }
+    return key;
+}
+
 int rpc_address_check_listen(const char *text)
 {
     struct address address;
@@ -199,6 +235,69 @@ static int look_up(const char *text,
         return -EADDRNOTAVAIL;
     }
     return 0;
+}
+
+/* Whether the normalized name denotes the loopback interface on every machine:
+ * "localhost" and its subdomains (RFC 6761), and the usual aliases. */
+static bool is_loopback_name(const char *name)
+{
+    static const char *const aliases[] = {
+        "localhost.localdomain",
+        "localhost4",
+        "localhost4.localdomain4",
+        "localhost6",
+        "ip6-localhost",
+        "localhost6.localdomain6",
+        "ip6-loopback",
+    };
+    const char *dot = strrchr(name, '.');
+
+    for (size_t i = 0; i < sizeof aliases / sizeof *aliases; i++) {
+        if (strcmp(name, aliases[i]) == 0) {
+            return true;
+        }
+    }
+    return strcmp(dot != NULL ? dot + 1 : name, "localhost") == 0;
+}
+
+static bool is_loopback_socket(const struct addrinfo *info)
+{
+    struct sockaddr_in6 ip6;
+    struct sockaddr_in ip4;
+
+    if (info->ai_family == AF_INET6) {
+        memcpy(&ip6, info->ai_addr, sizeof ip6);
+        return IN6_IS_ADDR_LOOPBACK(&ip6.sin6_addr);
+    }
+    memcpy(&ip4, info->ai_addr, sizeof ip4);
+    return ntohl(ip4.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+}
+
+const char *rpc_address_reachable(const char *text,
+                                  char buffer[RPC_TARGET_SIZE_MAX])
+{
+    struct addrinfo *infos = NULL;
+    struct errmsg msg = { "" };
+    struct address address;
+    bool is_loopback = false;
+
+    if (parse(text, &address) != 0 || address.type != HOST_NAME) {
+        return text;
+    }
+    normalize(&address);
+    if (is_loopback_name(address.host) || look_up(text, &infos, &msg) != 0) {
+        return text;
+    }
+    for (struct addrinfo *info = infos; info != NULL; info = info->ai_next) {
+        is_loopback = is_loopback || is_loopback_socket(info);
+    }
+    freeaddrinfo(infos);
+    if (!is_loopback) {
+        return text;
+    }
+    /* gRPC binds IPv4 and IPv6 for either wildcard address. */
+    (void)snprintf(buffer, RPC_TARGET_SIZE_MAX, "0.0.0.0:%s", address.port);
+    return buffer;
 }
 
 int rpc_address_resolve(const char *text,

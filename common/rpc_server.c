@@ -139,6 +139,7 @@ static int bind_port(struct rpc_server *server,
                      const char *listen,
                      struct errmsg *msg)
 {
+    char wildcard[RPC_TARGET_SIZE_MAX];
     grpc_server_credentials *credentials;
     int rc = rpc_credentials_server(server->badge, listen, &credentials, msg);
 
@@ -147,6 +148,7 @@ static int bind_port(struct rpc_server *server,
     }
     if (rpc_badge_is_secure(server->badge)) {
         rpc_grpc_watch_handshakes();
+        listen = rpc_address_reachable(listen, wildcard);
     }
     server->port =
         grpc_server_add_http2_port(server->grpc, listen, credentials);

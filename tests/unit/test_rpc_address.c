@@ -77,6 +77,22 @@ START_TEST(loopback_is_told_from_the_rest)
 }
 END_TEST
 
+/* tests/mount/hostname.sh covers the names that are widened. */
+START_TEST(an_explicit_loopback_address_is_not_widened)
+{
+    static const char *const addresses[] = { "127.0.1.1:7700", "[::1]:7700",
+                                             "localhost:7700",
+                                             "LOCALHOST.:7700",
+                                             "ip6-localhost:7700" };
+    char buffer[RPC_TARGET_SIZE_MAX];
+
+    for (size_t i = 0; i < sizeof addresses / sizeof *addresses; i++) {
+        ck_assert_str_eq(rpc_address_reachable(addresses[i], buffer),
+                         addresses[i]);
+    }
+}
+END_TEST
+
 START_TEST(a_foreign_address_is_diagnosed)
 {
     struct errmsg msg = { "" };
@@ -97,6 +113,7 @@ static Suite *suite(void)
                         (int)(sizeof targets / sizeof *targets));
     tcase_add_test(tc, port_0_is_for_listening_only);
     tcase_add_test(tc, loopback_is_told_from_the_rest);
+    tcase_add_test(tc, an_explicit_loopback_address_is_not_widened);
     tcase_add_test(tc, a_foreign_address_is_diagnosed);
     suite_add_tcase(s, tc);
     return s;
