@@ -55,22 +55,39 @@ static bool is_same_range(struct block_range a, struct block_range b)
     return a.start == b.start && a.length == b.length;
 }
 
-/* How many nodes may hold block `index`: its home and the spares. */
-static uint32_t n_places(const struct stripe_read *read, uint32_t index)
+/* The places of a block are its assigned node, then the spares, then the nodes
+ * assigned to the other blocks: after a change of the placement one of those
+ * may hold the block until it has been moved. Returns how many places come
+ * before that last group. */
+static uint32_t n_usual_places(const struct stripe_read *read)
 {
     uint32_t n_nodes = read->context->n_nodes;
-    uint32_t n_spares = n_nodes > n_blocks(read) ? n_nodes - n_blocks(read) : 0;
 
-    return index < n_nodes ? 1 + n_spares : 0;
+    return n_nodes > n_blocks(read) ? 1 + n_nodes - n_blocks(read) : 1;
+}
+
+/* How many nodes may hold block `index`. The last group of places counts only
+ * once the assigned node has replied that it does not have the block. */
+static uint32_t n_places(const struct stripe_read *read, uint32_t index)
+{
+    if (index >= read->context->n_nodes) {
+        return 0;
+    }
+    return read->denied & 1u << index ? read->context->n_nodes
+                                      : n_usual_places(read);
 }
 
 /* The node at the block's next place. */
 static uint32_t place_node(const struct stripe_read *read, uint32_t index)
 {
+    const uint32_t *nodes = read->context->nodes;
     uint32_t place = read->places[index];
 
-    return read->context
-        ->nodes[place == 0 ? index : n_blocks(read) + place - 1];
+    if (place < n_usual_places(read)) {
+        return nodes[place == 0 ? index : n_blocks(read) + place - 1];
+    }
+    place -= n_usual_places(read);
+    return nodes[place < index ? place : place + 1];
 }
 
 static bool is_place_up(const struct stripe_read *read, uint32_t index)
@@ -131,6 +148,17 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
     OBJIO_COUNT(read->context->objio, blocks_got);
 }
 
+/* Advance to the block's next place. A node that is assigned to another block
+ * rarely has this one, so the read does not wait for it while it is down. */
+static void skip_place(struct stripe_read *read, uint32_t index)
+{
+    do {
+        read->places[index]++;
+    } while (read->places[index] >= n_usual_places(read) &&
+             read->places[index] < n_places(read, index) &&
+             !is_place_up(read, index));
+}
+
 static void next_place(struct stripe_read *read, const struct block_op *op)
 {
     uint32_t index = op->key.index;
@@ -140,7 +168,7 @@ static void next_place(struct stripe_read *read, const struct block_op *op)
         read->denied |= bit;
     }
     if (objio_is_passing(op->rc)) {
-        read->unsure |= bit;
+        read->unsure |= read->places[index] < n_usual_places(read) ? bit : 0;
         read->away_rc = op->rc;
     } else if (op->rc != -ENOENT) {
         OBJIO_COUNT(read->context->objio, blocks_damaged);
@@ -150,7 +178,7 @@ static void next_place(struct stripe_read *read, const struct block_op *op)
                   (unsigned long long)op->key.object.serial, op->key.stripe,
                   index, op->node, err_text(op->rc));
     }
-    read->places[index]++;
+    skip_place(read, index);
     if (read->places[index] >= n_places(read, index)) {
         *(read->unsure & bit ? &read->away : &read->lost) |= bit;
     }

@@ -64,7 +64,7 @@ struct stripe_read {
     int64_t retry_ms; /* when blocks that are away are tried again */
     int64_t pause_ms; /* before the retry after that one */
 
-    uint8_t places[EC_BLOCKS_MAX];   /* 0: home, p: spare p - 1 is next */
+    uint8_t places[EC_BLOCKS_MAX];   /* next to try; 0: the assigned node */
     uint8_t *slots[EC_BLOCKS_MAX];   /* owned: room for the hull, or NULL */
     uint8_t *sources[EC_BLOCKS_MAX]; /* borrowed: slot or part of target */
     struct block_op ops[EC_BLOCKS_MAX];
