@@ -1,11 +1,11 @@
 /* Storing stripes.
  *
- * A block goes to its home; when the home is down or fails, to the first spare
- * that is up. When no node is left for it in this round it stays out: the
- * stripe is complete with min_write blocks. With fewer, nodes that failed are
- * tried again after a pause, though others may still be busy; when none is,
- * those that seem down are tried too, and a new round begins, until the
- * deadline. */
+ * A block goes to its home; when the home is down or fails, to a spare that is
+ * up, in the failure domain with the fewest blocks of the stripe. When no node
+ * is left for it in this round it stays out: the stripe is complete with
+ * min_write blocks. With fewer, nodes that failed are tried again after a
+ * pause, though others may still be busy; when none is, those that seem down
+ * are tried too, and a new round begins, until the deadline. */
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
@@ -292,22 +292,51 @@ static bool can_take(const struct put *put, uint32_t node, bool even_down)
            (even_down || io->is_up(io, writer->nodes[node]));
 }
 
-/* The node to try for block `index`: its home, else the first free spare. */
+/* How many blocks of the stripe the failure domain of list entry `node` has, or
+ * is about to get at their assigned nodes. */
+static uint32_t count_in_domain(const struct put *put, uint32_t node)
+{
+    const struct object_writer *writer = put->writer;
+    const struct placement *placement = writer->place.placement;
+    uint32_t zone = placement_zone(placement, writer->nodes[node]);
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < writer->n_blocks && zone != 0; i++) {
+        bool is_sent = ((put->stored | put->running) & 1u << i) != 0;
+
+        if (is_sent || can_take(put, i, false)) {
+            uint32_t holder = writer->nodes[is_sent ? put->nodes[i] : i];
+
+            n += placement_zone(placement, holder) == zone;
+        }
+    }
+    return n;
+}
+
+/* The node to try for block `index`: its assigned node, else the first free
+ * spare of a failure domain with the fewest blocks. */
 static uint32_t choose_node(const struct put *put,
                             uint32_t index,
                             bool even_down)
 {
     const struct object_writer *writer = put->writer;
+    uint32_t best = NO_NODE;
+    uint32_t best_count = UINT32_MAX;
 
     if (can_take(put, index, even_down)) {
         return index;
     }
-    for (uint32_t i = writer->n_blocks; i < writer->n_nodes; i++) {
-        if (can_take(put, i, even_down)) {
-            return i;
+    for (uint32_t i = writer->n_blocks; i < writer->n_nodes && best_count > 0;
+         i++) {
+        uint32_t count =
+            can_take(put, i, even_down) ? count_in_domain(put, i) : UINT32_MAX;
+
+        if (count < best_count) {
+            best = i;
+            best_count = count;
         }
     }
-    return NO_NODE;
+    return best;
 }
 
 /* Start a put of every block that is neither stored nor under way and for which

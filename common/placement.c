@@ -1,5 +1,6 @@
 #include "common/placement.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -15,6 +16,8 @@
 struct placement {
     int refs;         /* atomic */
     uint32_t width;   /* nodes listed per partition */
+    uint32_t *zones;  /* owned: by node id; NULL: none recorded */
+    uint32_t n_zones; /* elements of `zones` */
     uint32_t table[]; /* node ids: [partition][position] */
 };
 
@@ -224,6 +227,32 @@ int placement_decode(const uint32_t *table,
     return 0;
 }
 
+int placement_set_zones(struct placement *placement,
+                        const struct placement_node *nodes,
+                        size_t n_nodes)
+{
+    uint32_t id_max = 0;
+
+    assert(placement->zones == NULL);
+    for (size_t i = 0; i < n_nodes; i++) {
+        id_max = nodes[i].id > id_max ? nodes[i].id : id_max;
+    }
+    placement->zones = calloc((size_t)id_max + 1, sizeof *placement->zones);
+    if (placement->zones == NULL) {
+        return -ENOMEM;
+    }
+    placement->n_zones = id_max + 1;
+    for (size_t i = 0; i < n_nodes; i++) {
+        placement->zones[nodes[i].id] = nodes[i].zone;
+    }
+    return 0;
+}
+
+uint32_t placement_zone(const struct placement *placement, uint32_t node)
+{
+    return node < placement->n_zones ? placement->zones[node] : 0;
+}
+
 struct placement *placement_ref(struct placement *placement)
 {
     (void)__atomic_fetch_add(&placement->refs, 1, __ATOMIC_RELAXED);
@@ -234,6 +263,7 @@ void placement_unref(struct placement *placement)
 {
     if (placement != NULL &&
         __atomic_sub_fetch(&placement->refs, 1, __ATOMIC_ACQ_REL) == 0) {
+        free(placement->zones);
         free(placement);
     }
 }

@@ -62,6 +62,17 @@ MUST_CHECK int placement_decode(const uint32_t *table,
                                 uint32_t width,
                                 struct placement **ret_placement);
 
+/* Record the failure domain (`zone`) of each node, for writers that choose a
+ * spare. Call it at most once, before other threads can see the placement.
+ * `nodes` are valid. Errors: -ENOMEM */
+MUST_CHECK int placement_set_zones(struct placement *placement,
+                                   const struct placement_node *nodes,
+                                   size_t n_nodes);
+
+/* The failure domain that was recorded for the node; 0 if the node is a domain
+ * of its own or none was recorded. */
+uint32_t placement_zone(const struct placement *placement, uint32_t node);
+
 struct placement *placement_ref(struct placement *placement);
 void placement_unref(struct placement *placement); /* NULL is allowed */
 

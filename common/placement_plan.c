@@ -19,7 +19,10 @@
  * 3. settle  entries of nodes above their share go to nodes below it
  *
  * In a table that was there before an entry is data that must move: it changes
- * only for the sake of shares of all positions together. */
+ * only for the sake of shares of all positions together. A node of the old list
+ * takes another position of that list only if no other node can: its block of
+ * the old position would be where readers search last, and where mounts of
+ * older releases do not search at all. */
 #include "common/placement_plan.h"
 
 #include <assert.h>
@@ -50,6 +53,7 @@ struct plan {
     int32_t *count;      /* owned: [position][node] rows that it holds */
     int32_t *total_lack; /* owned: [node] target less count, of all positions */
     uint16_t *cells;     /* owned: [row][position] index of a node, or NONE */
+    const uint32_t *old; /* borrowed: the table before the change */
     bool is_new;         /* the old table has none of the nodes */
     bool *is_joining;    /* owned: of each node: the old table has it nowhere */
     bool *is_off;        /* owned: of each node: far from its share of all
@@ -322,6 +326,22 @@ static uint32_t find_in_row(const struct plan *plan,
     return position;
 }
 
+/* Whether the old table has the node at another position of the row. */
+static bool was_elsewhere(const struct plan *plan,
+                          uint32_t row,
+                          uint32_t position,
+                          uint32_t node)
+{
+    const uint32_t *list = plan->old + (size_t)row * plan->width;
+
+    for (uint32_t p = 0; p < plan->width && !plan->is_new; p++) {
+        if (p != position && list[p] == plan->nodes[node].id) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Whether another position of the same round is in the zone. */
 static bool round_has_zone(const struct plan *plan,
                            uint32_t row,
@@ -345,6 +365,7 @@ static void keep(struct plan *plan, const uint32_t *table)
     uint32_t n_joining = 0;
     uint16_t index_of[UINT16_MAX + 1];
 
+    plan->old = table;
     memset(index_of, 0xff, sizeof index_of);
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         index_of[plan->nodes[i].id] = (uint16_t)i;
@@ -431,13 +452,21 @@ static uint16_t draw_ball(struct plan *plan,
     }
 }
 
+/* Which nodes may take a position; each includes those before it. */
+enum reach {
+    REACH_OUTSIDE, /* those that are in neither the old nor the new list */
+    REACH_DROPPED, /* those that have lost another position of the list */
+    REACH_LATER    /* those that hold a position of a later round */
+};
+
 /* Choose a node for a position: by lot, or, when no node lacks anything there,
  * the one least above its share. NONE when no node may take the position. */
 static uint16_t draw(struct plan *plan,
                      uint32_t row,
                      uint32_t position,
-                     bool from_later)
+                     enum reach reach)
 {
+    bool from_later = reach == REACH_LATER;
     uint16_t candidates[PLACEMENT_NODES_MAX];
     uint32_t n = 0;
     uint64_t urn = 0;
@@ -447,7 +476,8 @@ static uint16_t draw(struct plan *plan,
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         int32_t rows = wish(plan, position, i);
 
-        if (plan->node_mark[i] || plan->zone_mark[plan->zone[i]]) {
+        if (plan->node_mark[i] || plan->zone_mark[plan->zone[i]] ||
+            (reach == REACH_OUTSIDE && was_elsewhere(plan, row, position, i))) {
             continue;
         }
         if (rows > 0) {
@@ -473,9 +503,12 @@ static void fill(struct plan *plan)
             if (row_cells(plan, row)[p] != NONE) {
                 continue;
             }
-            node = draw(plan, row, p, false);
+            node = draw(plan, row, p, REACH_OUTSIDE);
             if (node == NONE) {
-                node = draw(plan, row, p, true);
+                node = draw(plan, row, p, REACH_DROPPED);
+            }
+            if (node == NONE) {
+                node = draw(plan, row, p, REACH_LATER);
                 assert(node != NONE);
                 put_cell(plan, row, find_in_row(plan, row, node), NONE);
             }
@@ -497,6 +530,9 @@ static bool can_receive(struct plan *plan,
     uint16_t holder = row_cells(plan, row)[position];
     uint32_t place = find_in_row(plan, row, node);
 
+    if (was_elsewhere(plan, row, position, node)) {
+        return false;
+    }
     if (place < plan->width) {
         if (place <= position || lack(plan, place, node) >= 0) {
             return false;

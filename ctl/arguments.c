@@ -478,6 +478,7 @@ static const struct command_name names[] = {
     { "", "restore", COMMAND_RESTORE },
     { "", "identity", COMMAND_IDENTITY },
     { "cluster", "create", COMMAND_CLUSTER_CREATE },
+    { "cluster", "spread", COMMAND_CLUSTER_SPREAD },
     { "client", "list", COMMAND_CLIENT_LIST },
     { "client", "add", COMMAND_CLIENT_ADD },
     { "client", "renew", COMMAND_CLIENT_RENEW },

@@ -32,6 +32,7 @@ enum command {
     COMMAND_CLIENT_LIMIT,
     COMMAND_CLIENT_REMOVE,
     COMMAND_CLUSTER_CREATE,
+    COMMAND_CLUSTER_SPREAD,
     COMMAND_IDENTITY,
     COMMAND_RECOVER, /* its arguments are those of gabion-storaged --recover */
     COMMAND_EXTRACT, /* likewise */

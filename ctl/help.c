@@ -32,6 +32,8 @@ static const char overview[] =
     "\n"
     "Growing and shrinking, while all mounts work on:\n"
     "  node list | add | token | join | weight | drain | remove | dead\n"
+    "  cluster spread\n"
+    "             spread the data of an older cluster over its hosts\n"
     "\n"
     "How files are stored, by their paths on a mount:\n"
     "  policy     show or set the policy of a directory or file\n"
@@ -220,6 +222,7 @@ static const char repair_page[] =
 
 static const char create_page[] =
     "gabion cluster create DIR ADDRESS...\n"
+    "gabion cluster spread --cluster HOST [--json]\n"
     "gabion identity node/ID|admin/NAME FILE --authority FILE\n"
     "\n"
     "Who is part of a cluster shows an identity: a file with a key, and a certificate\n"
@@ -231,6 +234,9 @@ static const char create_page[] =
     "                  cluster.conf, authority.pem, admin.pem for whoever looks after\n"
     "                  it, node-1.pem and storaged-1.conf. What the other machines have\n"
     "                  to do is told, with a join token for each: gabion node --help\n"
+    "  cluster spread  spread blocks and metadata replicas over the hosts, online. New\n"
+    "                  clusters are spread from the start; gabion status warns if one\n"
+    "                  is not. gabion rebalance waits until the blocks have moved\n"
     "  identity        make one for another administrator, or for a node that does not\n"
     "                  join by a token. It is valid for ten years\n"
     "\n"
@@ -238,7 +244,7 @@ static const char create_page[] =
     "and to renew certificates; who would rather keep it where no node is takes it, and\n"
     "the line `authority` in storaged-1.conf, away, and makes all identities by hand.\n"
     "\n"
-    "Exit status: 0 done; 1 it cannot be done; 3 wrong usage.\n"
+    "Exit status: 0 done; 1 it cannot be done; 2 no answer; 3 wrong usage.\n"
     "\n"
     "Examples:\n"
     "  gabion cluster create /etc/gabion host1 host2 host3 host4 host5 host6\n"
@@ -335,7 +341,8 @@ static const char node_page[] =
     "            new       added, and not started yet\n"
     "  add     add a node, and say how to start it. Once it is there it gets its\n"
     "          share of the data. Nodes of one zone may fail together: an object's\n"
-    "          blocks go to different zones, if there are enough\n"
+    "          blocks go to different zones, if there are enough. Without --zone\n"
+    "          the host part of ADDRESS serves as the zone\n"
     "  token   make a join token, by which a machine becomes this node. It can be used\n"
     "          once, within a day or --valid, which ends all that were made before it\n"
     "  join    make this machine a node, or give it a new certificate. HOST is the node\n"
@@ -394,6 +401,7 @@ const char *help_text(enum command about)
     case COMMAND_CLIENT_REMOVE:
         return client_page;
     case COMMAND_CLUSTER_CREATE:
+    case COMMAND_CLUSTER_SPREAD:
     case COMMAND_IDENTITY:
         return create_page;
     case COMMAND_NODE_ADD:

@@ -183,6 +183,8 @@ static int change_node(struct rpc_client *rpc,
 
     if (arguments->command == COMMAND_NODE_WEIGHT) {
         wish.change = GABION__NODE_CHANGE__NODE_WEIGHT;
+    } else if (arguments->command == COMMAND_CLUSTER_SPREAD) {
+        wish.change = GABION__NODE_CHANGE__NODE_SPREAD;
     } else if (arguments->command == COMMAND_NODE_REMOVE) {
         wish.change = GABION__NODE_CHANGE__NODE_REMOVE;
     } else {

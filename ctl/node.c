@@ -153,6 +153,22 @@ static const char *changed_text(Gabion__NodeChange change)
     }
 }
 
+static void print_changed(const struct node_wish *wish, bool json, FILE *file)
+{
+    if (wish->change == GABION__NODE_CHANGE__NODE_SPREAD) {
+        (void)fputs(json ? "{\"spread\":true}\n"
+                         : "Blocks and metadata replicas are assigned by host, "
+                           "and move in the background.\n'gabion rebalance' "
+                           "waits until all blocks have moved.\n",
+                    file);
+    } else if (json) {
+        print_json(wish->node, file);
+    } else {
+        (void)fprintf(file, "node %" PRIu32 " %s.\n", wish->node,
+                      changed_text(wish->change));
+    }
+}
+
 int node_change(struct rpc_client *rpc,
                 const struct cluster_map *map,
                 const struct node_wish *wish,
@@ -181,12 +197,7 @@ int node_change(struct rpc_client *rpc,
         rc = map_change(&call, &reply, msg);
     }
     if (rc == 0) {
-        if (json) {
-            print_json(wish->node, file);
-        } else {
-            (void)fprintf(file, "node %" PRIu32 " %s.\n", wish->node,
-                          changed_text(wish->change));
-        }
+        print_changed(wish, json, file);
         protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc;

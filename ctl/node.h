@@ -45,8 +45,9 @@ struct node_wish {
     uint32_t weight; /* for NODE_WEIGHT */
 };
 
-/* Drain a node, give it another weight, remove it. Errors: likewise; -ENOSPC
- * the others are too few or too full */
+/* Drain a node, give it another weight, remove it; or, with NODE_SPREAD, spread
+ * the data of all nodes over the hosts. Errors: likewise; -ENOSPC the others
+ * are too few or too full */
 MUST_CHECK int node_change(struct rpc_client *rpc,
                            const struct cluster_map *map,
                            const struct node_wish *wish,

@@ -1,6 +1,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "ctl/host_tolerance.h"
 #include "ctl/json.h"
 #include "ctl/node.h"
 #include "ctl/size_text.h"
@@ -117,6 +118,7 @@ void status_print(const struct cluster_status *status, FILE *file)
         print_shard(status, &status->shards[i], file);
     }
     status_print_warnings(status, file);
+    host_tolerance_print(status, file);
     status_print_repair(status, file); /* last: what matters most */
 }
 
@@ -207,6 +209,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     (void)fputs("],", file);
     status_print_repair_json(&status->repair, file);
     (void)fputc(',', file);
+    host_tolerance_print_json(status, file);
     status_print_warnings_json(status, file);
     (void)fputs(",\"shards\":[", file);
     for (size_t i = 0; i < status->n_shards; i++) {

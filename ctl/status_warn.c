@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "ctl/host_tolerance.h"
 #include "ctl/json.h"
 #include "ctl/status.h"
 
@@ -108,6 +109,9 @@ static void find_warnings(const struct cluster_status *status,
     int64_t now_s = clock_real_ns() / 1000000000;
 
     free(offsets);
+    if (host_tolerance_needs_spread(status->map)) {
+        tell(&(struct errmsg){ HOST_TOLERANCE_WARNING }, context);
+    }
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], tell, context);
         check_certificate(&status->nodes[i], now_s, tell, context);

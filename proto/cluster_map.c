@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/mix64.h"
+#include "proto/failure_domain.h"
 #include "proto/validate.h"
 
 static int compare_nodes(const void *a, const void *b)
@@ -127,6 +128,20 @@ static int decode_shards(const Gabion__ClusterMap *message,
     return 0;
 }
 
+static int decode_placement(const Gabion__ClusterMap *message,
+                            struct cluster_map *map)
+{
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    int rc = placement_decode(message->placement, message->placement_width,
+                              &map->placement);
+
+    if (rc != 0) {
+        return rc;
+    }
+    failure_domain_list(message, nodes);
+    return placement_set_zones(map->placement, nodes, message->n_node);
+}
+
 static uint64_t compute_layout(const struct cluster_map *map)
 {
     const uint32_t *list = placement_table(map->placement);
@@ -186,8 +201,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
         rc = decode_clients(message, map);
     }
     if (rc == 0) {
-        rc = placement_decode(message->placement, message->placement_width,
-                              &map->placement);
+        rc = decode_placement(message, map);
     }
     if (rc != 0) {
         cluster_map_unref(map);

@@ -21,11 +21,13 @@
  *
  *   [node 1]                    one section for each node
  *   address = host:port
- *   zone = 0                    failure domain; 0: the node is its own
+ *   zone = 0                    failure domain; 0: the node's host
  *   weight = 100
  *
  * The placement and the nodes of the shards are computed; every node of the
- * cluster computes the same. */
+ * cluster computes the same. This computation ignores hosts and must not
+ * change: nodes of all releases compare checksums of its result. Hosts are
+ * taken into account when the cluster forms (storaged/formation.h). */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -19,7 +19,7 @@ foreach g : generated
 endforeach
 
 proto_sources = []
-foreach f : ['birth', 'validate', 'validate_map', 'validate_crossings', 'validate_repair', 'validate_txn', 'validate_realm', 'validate_find', 'block_client', 'cluster_map', 'cluster_map_load', 'cluster_space', 'shard_plan', 'map_follow', 'cluster_client', 'join_address', 'leader_call', 'renewal', 'key_client']
+foreach f : ['birth', 'validate', 'validate_map', 'validate_crossings', 'validate_repair', 'validate_txn', 'validate_realm', 'validate_find', 'block_client', 'cluster_map', 'cluster_map_load', 'cluster_space', 'failure_domain', 'shard_plan', 'map_follow', 'cluster_client', 'join_address', 'leader_call', 'renewal', 'key_client']
   if fs.exists(f + '.c')
     proto_sources += f + '.c'
   endif

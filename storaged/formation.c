@@ -43,6 +43,7 @@ struct peer {
     struct rpc_peer *rpc; /* borrowed */
     struct rpc_call call;
     bool has_chosen_ours;   /* once told, true for ever */
+    bool by_host;           /* as in its last HelloReply */
     enum trouble trouble;   /* in this round */
     enum trouble told;      /* what the log has said */
     struct founder founder; /* when there is no trouble, or NO_CHOICE */
@@ -210,6 +211,7 @@ static void handle_hello(struct rpc_request *rpc, void *context)
     if (reply.error == 0) {
         reply.self = &self;
         reply.conf = formation->conf;
+        reply.by_host = formation->choice == NULL || formation->choice->by_host;
     }
     if (reply.error == 0 && formation->choice != NULL) {
         reply.chosen = formation->choice->founder;
@@ -245,10 +247,18 @@ static enum trouble choose_again(struct formation *formation,
         }
     }
     if (founders != NULL) {
-        (void)keep(formation, formation_choice_new(map, founders));
+        (void)keep(formation,
+                   formation_choice_new(map, founders, reply->by_host));
         free(founders);
     }
     return NO_TROUBLE;
+}
+
+static bool is_same_choice(const Gabion__Formation *choice,
+                           const Gabion__HelloReply *reply)
+{
+    return !choice->by_host == !reply->by_host &&
+           formation_is_same(choice, reply->chosen, reply->n_chosen);
 }
 
 /* A peer says that its list is agreed. */
@@ -268,7 +278,7 @@ static enum trouble take_agreement(struct formation *formation,
     if (formation->choice == NULL) {
         return trouble;
     }
-    if (!formation_is_same(formation->choice, reply->chosen, reply->n_chosen)) {
+    if (!is_same_choice(formation->choice, reply)) {
         return OTHER_CHOICE; /* never, if all have kept to the rules */
     }
     agree(formation);
@@ -293,8 +303,7 @@ static enum trouble compare_choice(const struct formation *formation,
                    : OTHER_CHOICE;
     }
     if (reply->n_chosen > 0) {
-        peer->has_chosen_ours =
-            formation_is_same(choice, reply->chosen, reply->n_chosen);
+        peer->has_chosen_ours = is_same_choice(choice, reply);
         return peer->has_chosen_ours ? NO_TROUBLE : OTHER_CHOICE;
     }
     founder = formation_find(choice->founder, choice->n_founder, peer->node);
@@ -331,6 +340,7 @@ static enum trouble judge_reply(struct formation *formation,
     peer->founder = (struct founder){ .node = self->node,
                                       .incarnation = self->incarnation,
                                       .started_ns = self->started_ns };
+    peer->by_host = reply->by_host;
     return compare_choice(formation, peer, reply);
 }
 
@@ -393,6 +403,7 @@ static void judge_peer(struct formation *formation, struct peer *peer)
     if (is_self && peer->trouble != DOUBLE_NODE) {
         peer->trouble = NO_TROUBLE;
         peer->founder = formation->self;
+        peer->by_host = true;
         peer->has_chosen_ours = formation->choice != NULL;
     }
 }
@@ -401,14 +412,17 @@ static void choose(struct formation *formation)
 {
     size_t n = formation->map->n_nodes;
     struct founder *founders = calloc(n + 1, sizeof *founders);
+    bool by_host = true;
 
     if (founders == NULL) {
         return;
     }
     for (size_t i = 0; i < n; i++) {
         founders[i] = formation->peers[i].founder;
+        by_host = by_host && formation->peers[i].by_host;
     }
-    (void)keep(formation, formation_choice_new(formation->map, founders));
+    (void)keep(formation,
+               formation_choice_new(formation->map, founders, by_host));
     free(founders);
 }
 

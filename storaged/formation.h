@@ -13,6 +13,9 @@
  *      └─────────────────────────────┴──► JOINING
  *        a peer says that a list without this directory is agreed
  *
+ * The choice includes whether the first map is placed by host. It is if all
+ * founders support that, so that nodes of different releases form one cluster.
+ *
  * A node that is JOINING has been given an empty disk, or has come later. It
  * waits until the cluster map says that it has replicas.
  *

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "proto/failure_domain.h"
 #include "storaged/raft/replica_id.h"
 #include "storaged/state_file.h"
 
@@ -59,7 +60,8 @@ static int number_replicas(Gabion__Formation *choice)
 }
 
 Gabion__Formation *formation_choice_new(const struct cluster_map *map,
-                                        const struct founder *founders)
+                                        const struct founder *founders,
+                                        bool by_host)
 {
     Gabion__Formation *choice = malloc(sizeof *choice);
 
@@ -68,8 +70,10 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
     }
     gabion__formation__init(choice);
     choice->cluster = map->id;
+    choice->by_host = by_host;
     choice->map = cluster_map_encode(map);
     if (choice->map == NULL ||
+        (by_host && failure_domain_place_new(choice->map) != 0) ||
         add_founders(choice, founders, map->n_nodes) != 0 ||
         number_replicas(choice) != 0) {
         gabion__formation__free_unpacked(choice, NULL);

@@ -17,10 +17,12 @@ struct founder {
 };
 
 /* A choice of `founders`, one for each node of `map` in its order, with the ids
- * of the first replicas; NULL when out of memory. Free with
+ * of the first replicas. With `by_host`, blocks and replicas are placed by
+ * failure domain (proto/failure_domain.h). NULL when out of memory. Free with
  * gabion__formation__free_unpacked(choice, NULL). */
 Gabion__Formation *formation_choice_new(const struct cluster_map *map,
-                                        const struct founder *founders);
+                                        const struct founder *founders,
+                                        bool by_host);
 
 /* A copy, or NULL when out of memory. */
 Gabion__Formation *formation_copy(const Gabion__Formation *formation);

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 
 #include "common/placement.h"
+#include "proto/failure_domain.h"
 
 int map_edit_new_id(uint64_t *ret_id)
 {
@@ -172,13 +173,41 @@ int map_edit_remove(Gabion__ClusterMap *map, uint32_t node)
     return 0;
 }
 
+/* The place that a replica on `node` takes in the shard: its own, else that of
+ * a replica in the same failure domain, else the last one. The domain thus
+ * never gets more than its share, and map_spread() leaves the replica alone. */
+static size_t find_place(const Gabion__ClusterMap *map,
+                         const Gabion__Shard *shard,
+                         uint32_t node)
+{
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    size_t place = shard->n_replica - 1;
+    uint32_t zone = 0;
+
+    failure_domain_list(map, nodes);
+    for (size_t i = 0; i < map->n_node; i++) {
+        zone = nodes[i].id == node ? nodes[i].zone : zone;
+    }
+    for (size_t i = 0; i < shard->n_replica; i++) {
+        if (shard->replica[i] == node) {
+            return i;
+        }
+        for (size_t j = 0; j < map->n_node && zone != 0; j++) {
+            if (nodes[j].id == shard->replica[i] && nodes[j].zone == zone) {
+                place = i;
+            }
+        }
+    }
+    return place;
+}
+
 int map_edit_reclaim(Gabion__ClusterMap *map,
                      uint32_t shard,
                      uint32_t node,
                      uint64_t id)
 {
     Gabion__Shard *found = shard < map->n_shard ? map->shard[shard] : NULL;
-    size_t place = 0;
+    size_t place;
     int rc = 0;
 
     if (found == NULL || id == 0 || found->n_replica_id != found->n_replica) {
@@ -187,9 +216,7 @@ int map_edit_reclaim(Gabion__ClusterMap *map,
     if (find_node(map, node) == NULL) {
         return -ENOENT;
     }
-    while (place + 1 < found->n_replica && found->replica[place] != node) {
-        place++; /* the last one, if the node has no place */
-    }
+    place = find_place(map, found, node);
     if (found->replica[place] == node && found->replica_id[place] == id) {
         return -EALREADY;
     }

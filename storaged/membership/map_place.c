@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/policy.h"
+#include "proto/failure_domain.h"
 #include "storaged/membership/map_spread.h"
 
 static bool is_usable(const Gabion__Node *node)
@@ -55,17 +56,20 @@ bool map_place_is_due(const Gabion__ClusterMap *map)
 
 /* The nodes as the placement must know them: all that may have blocks. */
 static size_t list_nodes(const Gabion__ClusterMap *map,
+                         bool by_host,
                          struct placement_node *nodes)
 {
     size_t n = 0;
 
+    failure_domain_list(map, nodes);
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
+        uint32_t zone = by_host ? nodes[i].zone : node->zone;
 
         if (node->incarnation != 0) {
             nodes[n++] = (struct placement_node){
                 .id = node->id,
-                .zone = node->zone,
+                .zone = zone,
                 .weight = is_usable(node) ? node->weight : 0,
             };
         }
@@ -98,10 +102,10 @@ static int take_over(Gabion__ClusterMap *map, const struct placement *placement)
     return 0;
 }
 
-int map_place(Gabion__ClusterMap *map)
+static int place(Gabion__ClusterMap *map, bool by_host)
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
-    size_t n_nodes = list_nodes(map, nodes);
+    size_t n_nodes = list_nodes(map, by_host, nodes);
     struct placement *old = NULL;
     struct placement *new = NULL;
     int rc = n_nodes < count_homes(map)
@@ -117,6 +121,16 @@ int map_place(Gabion__ClusterMap *map)
     placement_unref(old);
     placement_unref(new);
     return rc;
+}
+
+int map_place(Gabion__ClusterMap *map)
+{
+    return place(map, failure_domain_is_spread(map));
+}
+
+int map_place_by_host(Gabion__ClusterMap *map)
+{
+    return failure_domain_is_spread(map) ? -EALREADY : place(map, true);
 }
 
 int map_place_admit(Gabion__ClusterMap *map,

@@ -17,10 +17,18 @@ size_t map_place_count_usable(const Gabion__ClusterMap *map);
  * the homes, for they may have blocks that have not moved yet. Makes the map
  * the next version.
  *
+ * A placement that is spread over the hosts stays so. One that is not keeps
+ * ignoring hosts until map_place_by_host(), which moves much of the data.
+ *
  * Errors: -ENOSPC fewer nodes may have blocks than the default policy needs:
  * the placement is as it was, and a node that is dead may come back -EALREADY
  * nothing changes; -ENOMEM */
 MUST_CHECK int map_place(Gabion__ClusterMap *map);
+
+/* Spread the blocks over the failure domains (proto/failure_domain.h). Makes
+ * the map the next version. Errors: -EALREADY they are spread; -ENOSPC fewer
+ * nodes are usable than the default policy needs; -ENOMEM */
+MUST_CHECK int map_place_by_host(Gabion__ClusterMap *map);
 
 /* Have homes for each block of a policy (common/policy.h) that is to be used.
  * Blocks that are at home stay there. Makes the map the next version.

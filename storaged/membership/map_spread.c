@@ -5,11 +5,13 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "proto/failure_domain.h"
 #include "storaged/membership/map_edit.h"
 
 /* A node and what it has. */
 struct holder {
     const Gabion__Node *node; /* borrowed */
+    uint32_t zone;            /* its failure domain; 0: it is its own */
     bool is_usable;
     uint32_t n_led;      /* shards that prefer it as their leader */
     uint32_t n_replicas; /* shards that it replicates */
@@ -38,6 +40,9 @@ static struct holder *find(const struct spread *spread, uint32_t node)
 
 static int begin(struct spread *spread, Gabion__ClusterMap *map)
 {
+    struct placement_node domains[PLACEMENT_NODES_MAX];
+
+    failure_domain_list(map, domains);
     spread->map = map;
     spread->holders = calloc(map->n_node, sizeof *spread->holders);
     if (spread->holders == NULL) {
@@ -47,6 +52,7 @@ static int begin(struct spread *spread, Gabion__ClusterMap *map)
         const Gabion__Node *node = map->node[i];
 
         spread->holders[i].node = node;
+        spread->holders[i].zone = domains[i].zone;
         spread->holders[i].is_usable =
             !node->dead && !node->draining && node->incarnation != 0;
         spread->n_usable += spread->holders[i].is_usable;
@@ -78,8 +84,8 @@ static void look_at(struct spread *spread, const Gabion__Shard *shard)
         for (size_t i = 0; i < n; i++) {
             struct holder *holder = &spread->holders[i];
 
-            holder->n_in_zone += member->is_usable && holder->node->zone != 0 &&
-                                 holder->node->zone == member->node->zone;
+            holder->n_in_zone += member->is_usable && holder->zone != 0 &&
+                                 holder->zone == member->zone;
         }
     }
 }
@@ -203,9 +209,51 @@ static int append(struct spread *spread, Gabion__Shard *shard)
     return rc;
 }
 
+/* The place of the replica to move out of the fullest failure domain: that on
+ * the node with the most replicas, and not the preferred leader. The shard has
+ * been examined by look_at(), and has at least two replicas. */
+static size_t most_crowded(const struct spread *spread,
+                           const Gabion__Shard *shard)
+{
+    size_t worst = 1;
+
+    for (size_t i = 2; i < shard->n_replica; i++) {
+        if (is_better(find(spread, shard->replica[worst]),
+                      find(spread, shard->replica[i]), false)) {
+            worst = i;
+        }
+    }
+    return worst;
+}
+
+/* Move replicas while one failure domain has at least two more than another
+ * domain with a free node. */
+static int even_out(struct spread *spread, Gabion__Shard *shard)
+{
+    int rc = 0;
+
+    while (rc == 0 && shard->n_replica > 1) {
+        struct holder *old;
+        struct holder *new;
+        size_t place;
+
+        look_at(spread, shard);
+        place = most_crowded(spread, shard);
+        old = find(spread, shard->replica[place]);
+        new = choose(spread, false);
+        if (new == NULL || old->n_in_zone < new->n_in_zone + 2) {
+            break;
+        }
+        old->n_replicas--;
+        rc = put(spread, shard, place, new);
+    }
+    return rc;
+}
+
 int map_spread(Gabion__ClusterMap *map)
 {
     struct spread spread = { 0 };
+    bool by_host = failure_domain_is_spread(map);
     int rc = begin(&spread, map);
 
     for (size_t i = 0; i < map->n_shard && rc == 0; i++) {
@@ -217,6 +265,9 @@ int map_spread(Gabion__ClusterMap *map)
         rc = replace_leaving(&spread, shard);
         if (rc == 0 && target(&spread, shard) > shard->n_replica) {
             rc = append(&spread, shard);
+        }
+        if (rc == 0 && by_host) {
+            rc = even_out(&spread, shard);
         }
     }
     free(spread.holders);

@@ -1,6 +1,10 @@
 /* Which nodes shall have the replicas of the metadata shards when nodes have
  * been added or given up: as few moves as can be, in distinct zones as far as
- * there are zones, to the nodes that have least for their weight. */
+ * there are zones, to the nodes that have least for their weight.
+ *
+ * A zone here is a failure domain (proto/failure_domain.h). Once the blocks are
+ * spread over the domains, replicas also move from a domain that has more than
+ * its share to one that was added or has returned. */
 #pragma once
 
 #include "common/err.h"

@@ -104,6 +104,19 @@ static int remove_node(Gabion__ClusterMap *map,
     return rc == 0 ? map_place(map) : rc;
 }
 
+static int spread(Gabion__ClusterMap *map, struct errmsg *msg)
+{
+    int rc = map_place_by_host(map);
+
+    if (rc == -ENOSPC) {
+        errmsg_set(msg,
+                   "only %zu nodes are usable, too few for the default "
+                   "policy: start or add nodes first",
+                   map_place_count_usable(map));
+    }
+    return rc == 0 ? map_rearrange(map) : rc;
+}
+
 int node_change_apply(Gabion__ClusterMap *map,
                       const Gabion__ChangeNodeRequest *request,
                       struct errmsg *msg)
@@ -123,6 +136,9 @@ int node_change_apply(Gabion__ClusterMap *map,
         break;
     case GABION__NODE_CHANGE__NODE_REMOVE:
         rc = remove_node(map, request->node, msg);
+        break;
+    case GABION__NODE_CHANGE__NODE_SPREAD:
+        rc = spread(map, msg);
         break;
     default:
         errmsg_set(msg, "this node does not know such a change: upgrade it");

@@ -312,7 +312,9 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
     struct errmsg msg = { "" };
     int rc = change_node(planner, request, &msg);
 
-    if (rc == 0) {
+    if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_SPREAD) {
+        log_info("blocks and replicas are assigned by failure domain");
+    } else if (rc == 0) {
         log_info("a node %s node=%" PRIu32, words[request->change],
                  request->node);
     }

@@ -91,7 +91,7 @@ static size_t sample_formation(uint8_t *ret_data)
     for (size_t i = 0; i < map->n_nodes; i++) {
         founders[i] = (struct founder){ map->nodes[i].id, fuzz_draw() | 1, 1 };
     }
-    choice = formation_choice_new(map, founders);
+    choice = formation_choice_new(map, founders, false);
     size = gabion__formation__pack(choice, ret_data);
     gabion__formation__free_unpacked(choice, NULL);
     gabion__cluster_map__free_unpacked(sample, NULL);

@@ -44,6 +44,7 @@ unit_tests = {
   'extent_map': [],
   'extract': ['block_fixture.c'],
   'feature_level': ['node_world.c'],
+  'failure_domain': [],
   'fence': ['valid_op.c'],
   'file': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'file_change': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],

@@ -57,6 +57,26 @@ START_TEST(a_write_uses_a_spare_for_a_bad_home)
 }
 END_TEST
 
+START_TEST(a_write_chooses_a_spare_in_the_domain_with_the_fewest_blocks)
+{
+    static const uint32_t zones[] = { 1, 2, 3, 1, 2, 3, 1, 3, 2 };
+    struct cluster *c = new_cluster(9, &ec42);
+    struct placement_node nodes[9];
+    struct block_key key = { { 0, 0 }, 0, _i == 0 ? 1 : 4 };
+
+    begin_object(c, STRIPE);
+    for (size_t i = 0; i < 9; i++) {
+        nodes[i] = (struct placement_node){ c->nodes[i], zones[i], 100 };
+    }
+    ck_assert_int_eq(placement_set_zones(c->placement, nodes, 9), 0);
+    block_fake_set_mode(c->fake, c->nodes[key.index], FAKE_DOWN);
+    put_all(c);
+    key.object = c->info.id;
+    ck_assert(block_fake_has(c->fake, c->nodes[8], &key));
+    free_cluster(c);
+}
+END_TEST
+
 /* Of the same nodes, with each list the other way round. */
 static struct placement *reversed(const struct placement *placement)
 {
@@ -74,6 +94,20 @@ static struct placement *reversed(const struct placement *placement)
     free(table);
     return result;
 }
+
+START_TEST(blocks_are_found_on_the_nodes_assigned_to_other_blocks)
+{
+    struct cluster *c = new_cluster(6 + (uint32_t)_i, &ec42);
+    struct placement *other = reversed(c->placement);
+
+    write_object(c, STRIPE);
+    objio_set_placement(c->objio, other, LAYOUT + 1);
+    block_fake_set_mode(c->fake, c->nodes[2], FAKE_DOWN);
+    expect_readable(c);
+    placement_unref(other);
+    free_cluster(c);
+}
+END_TEST
 
 START_TEST(an_object_keeps_the_placement_that_it_was_begun_with)
 {
@@ -354,6 +388,11 @@ int main(void)
     tcase_set_timeout(writes, 60);
     tcase_add_loop_test(
         writes, a_write_with_one_of_six_down_records_the_missing_block, 0, 2);
+    tcase_add_loop_test(
+        writes, a_write_chooses_a_spare_in_the_domain_with_the_fewest_blocks, 0,
+        2);
+    tcase_add_loop_test(
+        writes, blocks_are_found_on_the_nodes_assigned_to_other_blocks, 0, 2);
     tcase_add_loop_test(writes, a_write_uses_a_spare_for_a_bad_home, 0, 4);
     tcase_add_test(writes,
                    an_object_keeps_the_placement_that_it_was_begun_with);
