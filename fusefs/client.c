@@ -74,6 +74,14 @@ static void unanswered(void *context, uint32_t shard)
     share_keeper_doubt(client->shares, shard);
 }
 
+/* session_config.is_fenced */
+static bool is_fenced(void *context, const Gabion__Op *op)
+{
+    struct client *client = context;
+
+    return client->locks != NULL && file_locks_is_fenced(client->locks, op);
+}
+
 /* session_config.settle */
 static int settle(void *context, uint64_t ino)
 {
@@ -228,6 +236,7 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .lost = lost,
         .attached = attached,
         .unanswered = unanswered,
+        .is_fenced = is_fenced,
         .context = client,
         .ops_max = &client->ops_max,
     };
@@ -331,6 +340,7 @@ static int open_locks(struct client *client)
     const struct file_locks_config config = { .meta = client->meta,
                                               .session = client->session,
                                               .leases = client->leases,
+                                              .files = client->files,
                                               .inodes = client->inodes };
 
     return file_locks_new(&config, &client->locks);

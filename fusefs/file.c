@@ -198,7 +198,9 @@ uint64_t file_size_locked(const struct file *file)
 {
     uint64_t size = file->attr_known ? file->attr.size : 0;
 
-    size = size > file->flushing.end ? size : file->flushing.end;
+    if (!file->flushing.is_fenced && file->flushing.end > size) {
+        size = file->flushing.end;
+    }
     return size > file->active.end ? size : file->active.end;
 }
 
@@ -217,6 +219,45 @@ void file_set_attr_locked(struct file *file, const struct file_attr *attr)
         file->attr = *attr;
         file->attr_known = true;
     }
+}
+
+/* Holes count as data, so that the layout need not be known. The rest of the
+ * last block counts because the kernel reads whole pages: an unreadable append
+ * there would make the bytes before it unreadable too. */
+bool file_replaces_locked(const struct file *file, uint64_t offset)
+{
+    return !file->attr_known || offset < file->truncated_size ||
+           (file->attr.allocated > 0 &&
+            offset - offset % FILE_BLOCK_SIZE < file->attr.size);
+}
+
+static void set_late(struct pending *pending, const struct file_attr *attr)
+{
+    if (!pending->basis.is_late && !pending_is_empty(pending)) {
+        pending->basis =
+            (struct file_basis){ .is_late = true,
+                                 .data_version = attr->data_version,
+                                 .mtime_ns = attr->mtime_ns };
+    }
+}
+
+void file_set_late_locked(struct file *file)
+{
+    if (file->attr_known) {
+        set_late(&file->active, &file->attr);
+        set_late(&file->flushing, &file->attr);
+    }
+}
+
+bool file_check_losses(struct file *file, uint64_t *n_seen)
+{
+    bool has_lost;
+
+    (void)pthread_mutex_lock(&file->lock);
+    has_lost = *n_seen != file->n_losses;
+    *n_seen = file->n_losses;
+    (void)pthread_mutex_unlock(&file->lock);
+    return has_lost;
 }
 
 void file_created(struct file *file, const struct file_attr *attr)
@@ -272,7 +313,7 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
     if (file->attr_known && file->attr.data_version > attr->data_version) {
         *attr = file->attr;
     }
-    if (file->flushing.end > attr->size) {
+    if (!file->flushing.is_fenced && file->flushing.end > attr->size) {
         attr->size = file->flushing.end;
     }
     if (file->active.end > attr->size) {
@@ -322,9 +363,15 @@ void file_held(struct file *file, struct file_set *ret_set)
 
 void file_mtime_was_set(struct file *file)
 {
+    int rc;
+
     /* A commit on its way carries an mtime that must arrive before. */
     (void)pthread_mutex_lock(&file->flush_lock);
+    rc = file_resolve_held(file);
     (void)pthread_mutex_lock(&file->lock);
+    if (rc != 0) {
+        file->flushing.mtime_ns = 0;
+    }
     file->active.mtime_ns = 0;
     (void)pthread_mutex_unlock(&file->lock);
     (void)pthread_mutex_unlock(&file->flush_lock);

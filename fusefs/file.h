@@ -73,9 +73,9 @@ struct layout {
 
 /* What written bytes are based on: the file as this mount knew it. */
 struct file_basis {
-    bool is_late; /* written before the session was lost: not to replace what
-                     others have written since */
-    bool is_copy; /* of what it had at data_version: -ESTALE if that is over */
+    bool is_late;    /* written before the session was lost: not to replace what
+                        others have written since */
+    bool must_match; /* -ESTALE unless the file still has data_version */
     uint64_t data_version; /* UINT64_MAX: nothing was known of the file */
     int64_t mtime_ns;
 };
@@ -99,7 +99,11 @@ struct file_commit {
     size_t n_objects;
     const struct file_write *writes;
     size_t n_writes;
-    uint64_t moment; /* changes of names up to this one go before it */
+    uint64_t moment;  /* changes of names up to this one go before it */
+    uint64_t session; /* the only one to send it under; 0: the current one */
+    /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
+     * have been applied (commit_ticket.h). */
+    struct commit_ticket **ret_ticket;
 };
 
 /* Whose extents become whose; both of one shard. */
@@ -118,6 +122,9 @@ struct file_meta {
      * Files of different pools share neither commits nor objects: a shard
      * counts by itself what refers to an object. */
     uint32_t (*pool)(const struct file_meta *meta, uint64_t ino);
+    /* The number of the mount's session. file_store_lose() is called before it
+     * changes. Does not wait. */
+    uint64_t (*session)(struct file_meta *meta);
     /* The last change of names that programs have made: a moment, see
      * file_order.c. Does not wait, nor do the next two. */
     uint64_t (*now)(struct file_meta *meta);
@@ -297,10 +304,17 @@ MUST_CHECK int file_show(struct file *file);
  * could not be committed lately. */
 MUST_CHECK int file_close(struct file *file);
 
-/* fsync(2): flush, and everything of this file durable. Due before rename(2)
- * over another file, too: what the name will expose must be as durable as the
- * rename. */
+/* fsync(2): flush, and everything of this file durable. */
 MUST_CHECK int file_fsync(struct file *file);
+
+/* file_fsync() before the file's data replaces other data, as by rename(2).
+ * Fails with -EIO for as long as the file refers to blocks that are known to be
+ * lost, even if that has been reported. */
+MUST_CHECK int file_sync_to_replace(struct file *file);
+
+/* Whether written data has been lost since the last call with this counter, so
+ * that each descriptor's fsync(2) can report it. Updates `*n_seen`. */
+bool file_check_losses(struct file *file, uint64_t *n_seen);
 
 /* Move to an object what file_fsync() has committed inline, if it is much; or,
  * when a handle `is_closed`, more than a small file has. Nothing is lost

@@ -5,6 +5,7 @@
  * change removed is gone from it. */
 #include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "fusefs/file_impl.h"
@@ -40,6 +41,10 @@ static int changed_locked(struct file *file,
     bool is_expected = false;
     int rc = 0;
 
+    if (from < to && file->attr.allocated > 0 &&
+        file->attr.size > file->truncated_size) {
+        file->truncated_size = file->attr.size;
+    }
     if (from < to) {
         rc = pending_forget(&file->active, from, to);
     }
@@ -77,7 +82,10 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
         return rc;
     }
     (void)pthread_mutex_lock(&file->flush_lock);
-    rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
+    rc = file_resolve_held(file);
+    if (rc == 0) {
+        rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
+    }
     if (rc == 0) {
         (void)pthread_mutex_lock(&file->lock);
         rc = changed_locked(file, size, UINT64_MAX, &attr);
@@ -108,7 +116,10 @@ int file_allocate(struct file *file,
         return rc;
     }
     (void)pthread_mutex_lock(&file->flush_lock);
-    rc = meta->allocate(meta, file->ino, offset, length, how, &attr);
+    rc = file_resolve_held(file);
+    if (rc == 0) {
+        rc = meta->allocate(meta, file->ino, offset, length, how, &attr);
+    }
     if (rc == 0) {
         (void)pthread_mutex_lock(&file->lock);
         rc = changed_locked(file, offset,
@@ -176,6 +187,28 @@ static int flush_first(struct file *file)
     return rc;
 }
 
+static bool replaces(struct file *file, uint64_t offset)
+{
+    bool is_replacing;
+
+    (void)pthread_mutex_lock(&file->lock);
+    is_replacing = file_replaces_locked(file, offset);
+    (void)pthread_mutex_unlock(&file->lock);
+    return is_replacing;
+}
+
+/* Whether the range may contain data. Shared extents must not overwrite any:
+ * another mount may have written the source, and only that mount knows whether
+ * the blocks are durable. A copy is as safe as any other overwrite. */
+static bool may_have_data(struct file *file, uint64_t offset, uint64_t length)
+{
+    uint64_t found = 0;
+    int rc = replaces(file, offset) ? file_seek(file, offset, SEEK_DATA, &found)
+                                    : -ENXIO;
+
+    return rc == 0 ? found - offset < length : rc != -ENXIO;
+}
+
 static int share_extents(struct file *source,
                          uint64_t source_offset,
                          struct file *file,
@@ -189,6 +222,9 @@ static int share_extents(struct file *source,
 
     if (rc == 0) {
         rc = flush_first(source);
+    }
+    if (rc == 0 && replaces(file, offset)) {
+        rc = unsynced_sync_strict(file->store->unsynced, source->ino);
     }
     if (rc != 0) {
         return rc;
@@ -250,7 +286,8 @@ int file_clone(struct file *source,
     if (length > FILE_SIZE_MAX - offset) {
         length = FILE_SIZE_MAX - offset;
     }
-    if (can_share(source, file) && !is_small(source)) {
+    if (can_share(source, file) && !is_small(source) &&
+        !may_have_data(file, offset, length)) {
         rc = share_extents(source, source_offset, file, offset, length,
                            ret_length);
     }

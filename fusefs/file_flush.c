@@ -9,6 +9,9 @@
 #define BATCH_EXTENTS_MAX 16384u
 #define BATCH_INLINE_MAX  (1u << 20)
 
+/* Attempts of one flush: the file may have changed, and the session too. */
+#define ATTEMPTS_MAX 3u
+
 static bool is_gone(int rc)
 {
     return rc == -ENOENT || rc == -ESTALE;
@@ -27,34 +30,39 @@ static int to_tell(int rc)
 }
 
 /* Flush the items, and remember whether that can be done at this time. */
-static int run(struct file_store *store,
-               struct flush_item *items,
-               size_t n,
-               enum flush_how how)
+static void run(struct file_store *store,
+                struct flush_item *items,
+                size_t n,
+                enum flush_how how)
 {
-    int rc = flush_batch_run(store, items, n, how);
-
+    flush_batch_run(store, items, n, how);
     for (size_t i = 0; i < n; i++) {
-        if (items[i].is_taken && !items[i].is_dropped) {
+        int rc = items[i].rc;
+
+        if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
             __atomic_store_n(&store->is_in_trouble,
-                             items[i].rc != 0 && !is_gone(items[i].rc),
+                             rc != 0 && rc != -ERESTART && !is_gone(rc),
                              __ATOMIC_RELAXED);
         }
     }
-    return rc;
 }
 
 /* As file_flush_held(), with the shard's own errors. */
 static int flush_one(struct file *file, enum flush_how how)
 {
-    struct flush_item item = { .file = file };
-    int sync_rc = run(file->store, &item, 1, how);
+    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+        struct flush_item item = { .file = file, .must_sync = i > 0 };
 
-    if (item.is_clean) {
-        /* Not the last one: the caller has its own. */
-        file_put(file);
+        run(file->store, &item, 1, how);
+        if (item.is_clean) {
+            /* Not the last one: the caller has its own. */
+            file_put(file);
+        }
+        if (item.rc != -ERESTART) {
+            return item.rc;
+        }
     }
-    return item.rc != 0 ? item.rc : sync_rc;
+    return -EIO;
 }
 
 int file_flush_held(struct file *file, enum flush_how how)
@@ -82,13 +90,14 @@ static int flush_batch(struct file_store *store,
                        enum flush_how how,
                        bool note)
 {
-    int first_rc = run(store, items, n, how);
+    int first_rc = 0;
 
+    run(store, items, n, how);
     for (size_t i = 0; i < n; i++) {
         struct file *file = items[i].file;
         int rc = items[i].rc;
 
-        if (n > 1 && is_gone(rc)) {
+        if (rc == -ERESTART || (n > 1 && is_gone(rc))) {
             /* Of whom the shard said so is not known: one by one. */
             rc = flush_one(file, how);
         }
@@ -351,5 +360,19 @@ int file_fsync(struct file *file)
     }
     file_fold(file, false);
     /* And the blocks that were committed without. */
-    return unsynced_sync(file->store->unsynced, file->ino);
+    rc = unsynced_sync(file->store->unsynced, file->ino);
+    if (rc == -EIO) {
+        (void)pthread_mutex_lock(&file->lock);
+        file->n_losses++;
+        (void)pthread_mutex_unlock(&file->lock);
+    }
+    return rc;
+}
+
+int file_sync_to_replace(struct file *file)
+{
+    int rc = file_fsync(file);
+
+    return rc != 0 ? rc
+                   : unsynced_sync_strict(file->store->unsynced, file->ino);
 }

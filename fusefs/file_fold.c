@@ -94,16 +94,6 @@ static int copy_locked(struct file *file, struct fold *fold)
     return rc;
 }
 
-static int store(struct log_object *object)
-{
-    int rc;
-
-    log_object_seal(object);
-    log_object_push(object, true);
-    rc = log_object_wait(object);
-    return rc != 0 ? rc : log_object_sync(object);
-}
-
 /* Errors: -ESTALE the file has changed */
 static int commit(struct file *file, struct fold *fold)
 {
@@ -113,7 +103,7 @@ static int commit(struct file *file, struct fold *fold)
         .ino = file->ino,
         .extents = fold->extents,
         .n_extents = fold->n_extents,
-        .basis = { .is_copy = true, .data_version = fold->version },
+        .basis = { .must_match = true, .data_version = fold->version },
     };
     const struct file_commit what = {
         .objects = &info,
@@ -149,7 +139,7 @@ static int fold_held(struct file *file, struct fold *fold)
     if (rc != 0 || fold->object == NULL) {
         return rc;
     }
-    rc = store(fold->object);
+    rc = log_object_store(fold->object);
     return rc != 0 ? rc : commit(file, fold);
 }
 

@@ -3,7 +3,7 @@
  * A byte of a file is, newest first, in `active` (written lately), in
  * `flushing` (being committed right now), or in `layout` (committed). A flush
  * moves active to flushing, stores and commits it and lays it over the layout;
- * when that fails it goes back beneath active.
+ * file_outcome.c describes what happens when that fails.
  *
  * Locks, in their order: a file's flush_lock (one flush, truncation, clone...
  * at a time), a file's lock (all else of it), the store's lock, then those of
@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fusefs/commit_ticket.h"
 #include "fusefs/extent_map.h"
 #include "fusefs/file.h"
 #include "fusefs/io_pool.h"
@@ -57,7 +58,9 @@ struct file {
     uint64_t since; /* moment of the oldest that is pending, or MOMENT_NEVER;
                        changed under the store's lock and the file's */
 
-    pthread_mutex_t flush_lock; /* see the head of this file */
+    pthread_mutex_t flush_lock;   /* see the head of this file; guards these: */
+    struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
+    uint64_t ticket_version;      /* data version known when that was sent */
 
     pthread_mutex_t lock;     /* guards all below */
     pthread_cond_t changed;   /* is_loading ended */
@@ -74,6 +77,11 @@ struct file {
     uint64_t removed_at;      /* see file_store_discard(); or MOMENT_NEVER */
     int64_t fold_after_ms;    /* not earlier, clock_mono_ms() */
     uint64_t fetched_size;    /* of the file, when layout was fetched */
+    uint64_t truncated_size;  /* largest size it was truncated from here */
+    uint64_t n_losses;        /* see file_check_losses() */
+    unsigned n_changes;       /* see file_begin_change() */
+    bool is_fenced;           /* see file_is_fenced() */
+    bool has_failed;          /* the last flush did */
     bool layout_valid;        /* layout is whole */
     bool layout_sure;    /* it was loaded once, and no change guessed since */
     bool is_synced_here; /* in small writes: this mount sees to its folding */
@@ -151,6 +159,36 @@ int file_take_error_locked(struct file *file);
 
 /* The shard said this of the file, in answer to a change made by this mount. */
 void file_set_attr_locked(struct file *file, const struct file_attr *attr);
+
+/* Whether data written at `offset` must be durable before it is committed,
+ * because its loss would take durable data with it. */
+bool file_replaces_locked(const struct file *file, uint64_t offset);
+
+/* Let what is pending be committed only if no other mount writes first. */
+void file_set_late_locked(struct file *file);
+
+/* file_outcome.c ------------------------------------------------------------
+ */
+
+/* If the file's last commit is in doubt, find out its outcome and act on it.
+ * Must precede every other change at the shard; flush_lock is held. Errors: of
+ * commit_ticket_resolve() and file_meta.commit(); it stays in doubt then */
+MUST_CHECK int file_resolve_held(struct file *file);
+
+/* Put `flushing` back beneath `active`, to be sent again. */
+void file_redirty_locked(struct file *file);
+
+/* Release `flushing` and its ticket; flush_lock is held too. */
+void file_end_flush_locked(struct file *file);
+
+/* The file has `attr` after a commit of this mount. Late data that is still
+ * pending must not mistake that commit for another mount's write. */
+void file_rebase_locked(struct file *file, const struct file_attr *attr);
+
+/* Log and count that `size` bytes of written data are discarded. */
+void file_discarded_locked(struct file *file,
+                           uint64_t size,
+                           const char *reason);
 
 /* file_layout.c -------------------------------------------------------------
  */

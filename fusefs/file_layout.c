@@ -252,6 +252,7 @@ void file_committed(struct file *file,
             file_drop_layout_locked(file);
         }
     }
+    file_rebase_locked(file, attr);
     file_set_attr_locked(file, attr);
     (void)pthread_mutex_unlock(&file->lock);
 }
@@ -328,7 +329,8 @@ void file_find_locked(const struct file *file,
 {
     memset(ret_piece, 0, sizeof *ret_piece);
     if (!find_pending(&file->active, offset, &end, ret_piece) &&
-        !find_pending(&file->flushing, offset, &end, ret_piece)) {
+        (file->flushing.is_fenced ||
+         !find_pending(&file->flushing, offset, &end, ret_piece))) {
         find_committed(file, offset, &end, ret_piece);
     }
     ret_piece->length = end - offset;

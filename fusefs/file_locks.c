@@ -2,7 +2,6 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 #include "fusefs/file_locks_internal.h"
 
 /* --------------------------------------------------------------- give back */
@@ -60,6 +59,7 @@ void file_locks_give(struct file_locks *locks, uint64_t ino, uint64_t owner)
         held_give_locked(locks, ino, owner, false);
         held_tidy_locked(locks, ino);
     }
+    lost_locks_close_locked(locks, ino, owner, NULL);
     (void)pthread_mutex_unlock(&locks->lock);
 }
 
@@ -101,6 +101,7 @@ bool file_locks_begin_close(struct file_locks *locks,
     }
     (void)pthread_mutex_lock(&locks->lock);
     (void)drop_own_locked(locks, ino, holder);
+    lost_locks_close_locked(locks, ino, 0, holder);
     for (struct held *held = *held_bucket(locks, ino); held != NULL;
          held = held->next) {
         held->is_giving = held->is_giving || held->holder == holder;
@@ -131,6 +132,7 @@ void file_locks_close(struct file_locks *locks,
         locks->n_owed++;
         held_settle_locked(locks, held);
     }
+    lost_locks_close_locked(locks, ino, 0, holder);
     held_tidy_locked(locks, ino);
     (void)pthread_mutex_unlock(&locks->lock);
 }
@@ -334,12 +336,6 @@ int file_locks_find(struct file_locks *locks,
 
 /* -------------------------------------------------------------------- life */
 
-void file_lock_holder_lose(struct file_lock_holder *holder, uint64_t ino)
-{
-    __atomic_store_n(&holder->is_lost, true, __ATOMIC_RELEASE);
-    log_warn("a program has lost its lock ino=%#llx", (unsigned long long)ino);
-}
-
 void file_locks_lose(struct file_locks *locks)
 {
     (void)pthread_mutex_lock(&locks->lock);
@@ -347,7 +343,11 @@ void file_locks_lose(struct file_locks *locks)
         for (struct held *held = locks->buckets[i]; held != NULL;
              held = held->next) {
             if (held->is_held && held->holder != NULL) {
-                file_lock_holder_lose(held->holder, held->ino);
+                const Gabion__LockFile lock = { .ino = held->ino,
+                                                .owner = held->owner,
+                                                .whole = held->whole };
+
+                lost_locks_add_locked(locks, &lock, held->holder);
             }
             held->is_held = false;
         }
@@ -419,6 +419,7 @@ void file_locks_free(struct file_locks *locks)
     }
     file_locks_stop(locks);
     own_locks_free(locks);
+    lost_locks_free(locks);
     for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
         while (locks->buckets[i] != NULL) {
             struct held *held = locks->buckets[i];

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "fusefs/file.h"
 #include "fusefs/inode.h"
 #include "fusefs/leases.h"
 #include "fusefs/meta_client.h"
@@ -31,7 +32,8 @@ struct file_locks;
 struct file_locks_config {
     struct meta_client *meta;
     struct session *session;
-    struct leases *leases; /* NULL: every lock is the shard's business */
+    struct leases *leases;    /* NULL: every lock is the shard's business */
+    struct file_store *files; /* to be fenced; may be NULL */
     struct inode_table *inodes;
 };
 
@@ -143,3 +145,16 @@ void file_locks_lose(struct file_locks *locks);
 MUST_CHECK int file_locks_check(struct file_locks *locks,
                                 uint64_t ino,
                                 const struct file_lock_holder *holder);
+
+/* Before a request changes the file: whether a lost lock fences it. `holder` is
+ * the request's descriptor, or NULL. `is_writeback`: the request writes dirty
+ * pages, which may belong to any descriptor. Makes no RPC, but may wait briefly
+ * for a close. Errors: -EIO */
+MUST_CHECK int file_locks_check_change(struct file_locks *locks,
+                                       uint64_t ino,
+                                       const struct file_lock_holder *holder,
+                                       bool is_writeback);
+
+/* session_config.is_fenced: whether the op changes a file whose lock has
+ * expired since the request was admitted. */
+bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op);

@@ -41,14 +41,30 @@ struct file_locks {
     size_t n_own;
     size_t n_owed;                /* of `buckets`: held by nobody */
     struct file_lock_wait *waits; /* in the order of their coming */
+    struct lost_lock *lost;       /* owned: see lost_locks.c */
+    size_t n_lost;                /* atomic: entries of `lost` */
     bool is_stopped;              /* the keeper ends */
 };
 
-/* file_locks.c ---------------------------------------------------------------
+/* lost_locks.c ---------------------------------------------------------------
  */
 
-/* The holder has lost a lock of the file. */
-void file_lock_holder_lose(struct file_lock_holder *holder, uint64_t ino);
+/* The file of the inode, counted, or NULL. */
+struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino);
+
+/* The holder's lock has expired: fence the file. */
+void lost_locks_add_locked(struct file_locks *locks,
+                           const Gabion__LockFile *lock,
+                           struct file_lock_holder *holder);
+
+/* Forget the lost locks of the file that a close releases: all of `holder`, or
+ * if that is NULL, the fcntl(2) locks of `owner`. */
+void lost_locks_close_locked(struct file_locks *locks,
+                             uint64_t ino,
+                             uint64_t owner,
+                             const struct file_lock_holder *holder);
+
+void lost_locks_free(struct file_locks *locks);
 
 /* held_locks.c ---------------------------------------------------------------
  */

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/inline_cipher.h"
+#include "fusefs/commit_ticket.h"
 #include "fusefs/wire.h"
 #include "proto/ino.h"
 
@@ -48,6 +49,11 @@ static uint64_t reach(struct file_meta *base, uint64_t ino, uint64_t first)
 static uint64_t last_change(struct file_meta *base, uint64_t ino, uint64_t last)
 {
     return session_last_about(of(base)->session, ino, last);
+}
+
+static uint64_t current_session(struct file_meta *base)
+{
+    return session_number(of(base)->session);
 }
 
 static uint64_t now(struct file_meta *base)
@@ -338,7 +344,7 @@ static void fill_files(struct commit *commit,
         to->mtime_ns = writes[i].mtime_ns;
         to->ctime_ns = writes[i].set.ctime_ns;
         to->is_late = writes[i].basis.is_late;
-        to->is_copy = writes[i].basis.is_copy;
+        to->is_copy = writes[i].basis.must_match;
         to->known_version = writes[i].basis.data_version;
         to->known_mtime_ns = writes[i].basis.mtime_ns;
         to->extent = &commit->extent_list[next];
@@ -419,23 +425,51 @@ static int encrypt_inline(struct key_ring *keys,
     return rc;
 }
 
+/* Submit the op of a commit, and hand out a ticket if it ends in doubt. */
+static int submit_with_ticket(struct file_meta_rpc *meta,
+                              const struct file_commit *what,
+                              Gabion__Op *op,
+                              struct session_result *ret_result)
+{
+    uint32_t shard = meta_client_shard(meta->meta, what->writes[0].ino);
+    struct commit_ticket *ticket = NULL;
+    int rc = 0;
+
+    op->session = what->session;
+    if (what->ret_ticket != NULL) {
+        rc = commit_ticket_new(meta->session, shard, what->session, &ticket);
+    }
+    if (rc == 0) {
+        rc = session_submit_writes(meta->session, op, what->moment, ret_result);
+    }
+    /* -ESTALE is the result of the op itself. Other errors may only be those of
+     * the last attempt to send it. */
+    if (ticket != NULL && rc != 0 && rc != -ESTALE && op->sequence != 0) {
+        commit_ticket_set_in_doubt(ticket, op->sequence);
+        *what->ret_ticket = ticket;
+    } else {
+        commit_ticket_unref(ticket);
+    }
+    return rc;
+}
+
 static int submit_commit(struct file_meta_rpc *meta,
                          struct commit *commit,
-                         size_t n,
-                         uint64_t last,
+                         const struct file_commit *what,
                          struct file_attr *ret_attrs)
 {
     Gabion__Op op = GABION__OP__INIT;
-    struct session_result result;
+    struct session_result result = { NULL, NULL };
+    size_t n = what->n_writes;
     int rc;
 
     op.body_case = GABION__OP__BODY_COMMIT_WRITES;
     op.commit_writes = &commit->body;
     for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
-        inode_change_begin_before(meta->inodes, commit->files[i].ino, last,
-                                  &commit->changes[i]);
+        inode_change_begin_before(meta->inodes, commit->files[i].ino,
+                                  what->moment, &commit->changes[i]);
     }
-    rc = session_submit_writes(meta->session, &op, last, &result);
+    rc = submit_with_ticket(meta, what, &op, &result);
     for (size_t i = 0; i < n; i++) {
         const Gabion__Attr *attr =
             session_result_attr(&result, commit->files[i].ino);
@@ -465,7 +499,7 @@ static int commit(struct file_meta *base,
         rc = encrypt_inline(meta->keys, &commit, what->writes, n);
     }
     if (rc == 0 && n > 0) {
-        rc = submit_commit(meta, &commit, n, what->moment, ret_attrs);
+        rc = submit_commit(meta, &commit, what, ret_attrs);
     }
     commit_free(&commit);
     return rc;
@@ -575,6 +609,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.pool = pool_of;
     meta->base.reach = reach;
     meta->base.last_change = last_change;
+    meta->base.session = current_session;
     meta->base.now = now;
     meta->base.get_layout = get_layout;
     meta->base.commit = commit;

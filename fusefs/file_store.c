@@ -432,16 +432,6 @@ static uint64_t count_pending(struct file_store *store)
     return sum;
 }
 
-static void make_late(struct pending *pending, const struct file_attr *attr)
-{
-    if (!pending->basis.is_late && !pending_is_empty(pending)) {
-        pending->basis =
-            (struct file_basis){ .is_late = true,
-                                 .data_version = attr->data_version,
-                                 .mtime_ns = attr->mtime_ns };
-    }
-}
-
 void file_store_lose(struct file_store *store)
 {
     struct file **files;
@@ -454,10 +444,7 @@ void file_store_lose(struct file_store *store)
     }
     for (size_t i = 0; i < n; i++) {
         (void)pthread_mutex_lock(&files[i]->lock);
-        if (files[i]->attr_known) {
-            make_late(&files[i]->active, &files[i]->attr);
-            make_late(&files[i]->flushing, &files[i]->attr);
-        }
+        file_set_late_locked(files[i]);
         (void)pthread_mutex_unlock(&files[i]->lock);
         file_put(files[i]);
     }
@@ -513,6 +500,7 @@ static void drop_pending(struct file *file)
     (void)pthread_mutex_lock(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
     stripe_log_seal(&file->log);
+    file_end_flush_locked(file);
     dropped = file->active;
     memset(&file->active, 0, sizeof file->active);
     was_dirty = file_take_dirty_locked(file);

@@ -216,6 +216,9 @@ static int try_write(struct file *file, struct request *request, bool append_to)
     uint64_t end;
     int rc;
 
+    if (file->is_fenced) {
+        return -EIO;
+    }
     if (append_to) {
         if (!file->attr_known) {
             return NEED_LAYOUT;

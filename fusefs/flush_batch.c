@@ -2,12 +2,11 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/log.h"
 #include "common/policy.h"
+#include "fusefs/log_copy.h"
 
 /* Objects up to this size are packed, up to that many bytes together. */
 #define PACK_OBJECT_MAX (256u << 10)
@@ -20,12 +19,13 @@
 
 /* An object that a file of the batch wrote to, or the pack. */
 struct flush_object {
-    struct log_object *log; /* borrowed from the file's generation */
-    size_t item;            /* whose; of the pack: n_items */
-    bool is_live;           /* extents refer to it */
-    bool is_packed;         /* its bytes are committed as part of the pack */
-    uint64_t pack_offset;   /* of its bytes in the pack */
-    uint32_t info_index;    /* in the commit's objects, or NO_INDEX */
+    struct log_object *log;  /* borrowed: the file's, or `copy` */
+    struct log_object *copy; /* counted: committed in its place; or NULL */
+    size_t item;             /* whose; of the pack: n_items */
+    bool is_live;            /* extents refer to it */
+    bool is_packed;          /* its bytes are committed as part of the pack */
+    uint64_t pack_offset;    /* of its bytes in the pack */
+    uint32_t info_index;     /* in the commit's objects, or NO_INDEX */
 };
 
 struct flush {
@@ -43,10 +43,11 @@ struct flush {
     struct source **sources; /* owned, each borrowed: of the extents; NULL for
                                 inline ones */
     size_t n_extents, extents_max;
-    struct object_info *infos; /* owned: objects to be committed */
-    size_t n_infos;            /* at most n_objects */
-    bool replaces;             /* committed bytes of some file */
-    uint64_t moment;           /* see struct file_commit */
+    struct object_info *infos;    /* owned: objects to be committed */
+    size_t n_infos;               /* at most n_objects */
+    uint64_t moment;              /* see struct file_commit */
+    uint64_t session;             /* under which the data was taken */
+    struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
 };
 
 /* ---------------------------------------------------------------- 1. taking */
@@ -96,15 +97,27 @@ static struct flush_object *object_of(struct flush *flush,
     return &flush->objects[index];
 }
 
-/* Whether pending bytes take the place of committed ones, which may be durable.
- * Holes count too: the layout need not be known here. */
-static bool replaces_locked(const struct file *file)
+/* Decide whether the taken data must be synced, and under which condition the
+ * shard may apply it. Both follow from the same view of the file. */
+static void choose_basis_locked(const struct flush *flush,
+                                struct flush_item *item)
 {
+    struct file *file = item->file;
     struct map_extent first;
 
-    return extent_map_find(&file->flushing.map, 0, &first) &&
-           (!file->attr_known ||
-            (file->attr.allocated > 0 && first.offset < file->attr.size));
+    item->basis = file->flushing.basis;
+    if (extent_map_find(&file->flushing.map, 0, &first)) {
+        item->must_sync = item->must_sync || flush->how != FLUSH_COMMIT ||
+                          item->basis.is_late ||
+                          file_replaces_locked(file, first.offset);
+        item->basis.must_match = !item->must_sync;
+    }
+    file->ticket_version = file->attr_known ? file->attr.data_version : 0;
+    if (!item->basis.is_late) {
+        item->basis.data_version =
+            file->attr_known ? file->attr.data_version : UINT64_MAX;
+        item->basis.mtime_ns = file->attr.mtime_ns;
+    }
 }
 
 /* The bytes of the only object that is being flushed, if they are to go inline;
@@ -130,7 +143,7 @@ static void take(struct flush *flush, size_t index)
     struct file *file = item->file;
 
     (void)pthread_mutex_lock(&file->lock);
-    item->is_taken = !pending_is_empty(&file->active);
+    item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         stripe_log_seal(&file->log);
         file->flushing = file->active;
@@ -139,7 +152,7 @@ static void take(struct flush *flush, size_t index)
         file->is_flushing = true;
         file->is_new = false;
         file_restart_age_locked(file);
-        flush->replaces = flush->replaces || replaces_locked(file);
+        choose_basis_locked(flush, item);
         item->inline_data =
             flush->how == FLUSH_INLINE ? choose_inline_locked(file) : NULL;
     }
@@ -287,24 +300,51 @@ static void wait_objects(struct flush *flush)
     }
 }
 
-/* Make the blocks durable. Returns the first error; it does not keep the bytes
- * from being committed, only the caller from calling them durable. After it the
- * others would most likely wait as long for nothing. */
-static int sync_objects(struct flush *flush)
+/* Sync the object, or send it again if nodes have lost blocks of it. Nodes that
+ * were unreachable may never return, so a later flush sends it again too. */
+static int make_durable(struct flush_object *object)
 {
-    int rc = 0;
+    int rc = log_object_has_sync_failed(object->log)
+                 ? -EIO
+                 : log_object_sync(object->log);
 
-    for (size_t i = 0; i < flush->n_objects && rc == 0; i++) {
-        struct flush_object *object = &flush->objects[i];
-        bool is_pack = object->item == flush->n_items;
-
-        if (is_pack ? flush->pack_rc == 0
-                    : object->is_live && !object->is_packed &&
-                          flush->items[object->item].rc == 0) {
-            rc = log_object_sync(object->log);
-        }
+    if (rc == -EIO) {
+        rc = log_copy_new(object->log, &object->copy);
+    }
+    if (object->copy != NULL) {
+        object->log = object->copy;
     }
     return rc;
+}
+
+/* Sync the objects of the items that need it; an item whose sync fails is not
+ * committed. */
+static void sync_objects(struct flush *flush)
+{
+    int away_rc = 0; /* the other syncs would wait as long in vain */
+
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct flush_object *object = &flush->objects[i];
+        struct flush_item *item =
+            object->is_live ? &flush->items[object->item] : NULL;
+        int rc = away_rc;
+
+        if (item == NULL || !item->must_sync || item->rc != 0) {
+            continue;
+        }
+        if (rc == 0) {
+            rc = object->is_packed ? log_object_sync(flush->pack)
+                                   : make_durable(object);
+        }
+        away_rc = file_is_away(rc) ? rc : 0;
+        if (rc != 0 && object->is_packed) {
+            fail_packed(flush, rc); /* the files still have their bytes */
+        }
+        if (rc == -ESTALE) {
+            item->loss = "nodes lost the blocks before they were synced";
+        }
+        item->rc = rc;
+    }
 }
 
 /* ------------------------------------------------------------ 3. committing */
@@ -470,16 +510,15 @@ static void note_unsynced(struct flush *flush,
     }
 }
 
-/* Go on from what the commit has named: it is known to the shard, and may not
- * be durable yet. */
+/* Go on from what the commit has named: the shard knows it, or may know it if
+ * the commit is in doubt, and it may not be durable yet. */
 static void objects_committed(struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
         size_t item = object->item;
 
-        if (item == flush->n_items) {
-            log_object_set_committed(object->log);
+        if (item == flush->n_items || flush->items[item].rc != 0) {
             continue;
         }
         if (object->is_packed) {
@@ -492,22 +531,6 @@ static void objects_committed(struct flush *flush)
             }
         }
     }
-}
-
-/* What the file's pending bytes are based on: the file as it is known now,
- * unless they are late already. */
-static struct file_basis basis_of(struct file *file)
-{
-    struct file_basis basis = file->flushing.basis;
-
-    (void)pthread_mutex_lock(&file->lock);
-    if (!basis.is_late) {
-        basis.data_version =
-            file->attr_known ? file->attr.data_version : UINT64_MAX;
-        basis.mtime_ns = file->attr.mtime_ns;
-    }
-    (void)pthread_mutex_unlock(&file->lock);
-    return basis;
 }
 
 static int call_commit(struct flush *flush,
@@ -528,7 +551,7 @@ static int call_commit(struct flush *flush,
         writes[i].end = committing[i]->is_dropped ? 0 : pending->end;
         writes[i].mtime_ns = pending->mtime_ns;
         writes[i].set = pending->set;
-        writes[i].basis = basis_of(committing[i]->file);
+        writes[i].basis = committing[i]->basis;
         writes[i].is_encrypted =
             policy_is_encrypted(file_policy(committing[i]->file));
     }
@@ -538,20 +561,34 @@ static int call_commit(struct flush *flush,
                                                  .n_objects = flush->n_infos,
                                                  .writes = writes,
                                                  .n_writes = n,
-                                                 .moment = flush->moment },
+                                                 .moment = flush->moment,
+                                                 .session = flush->session,
+                                                 .ret_ticket = &flush->ticket },
                           attrs);
     }
-    if (rc == 0) {
+    if (rc == 0 || flush->ticket != NULL) {
         objects_committed(flush);
-        for (size_t i = 0; i < n; i++) {
-            file_committed(committing[i]->file, &writes[i],
-                           flush->sources + committing[i]->first_extent,
-                           &attrs[i]);
-        }
+    }
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        file_committed(committing[i]->file, &writes[i],
+                       flush->sources + committing[i]->first_extent, &attrs[i]);
     }
     free(writes);
     free(attrs);
     return rc;
+}
+
+static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
+{
+    struct file_meta *meta = flush->store->config.meta;
+    bool is_restart = rc == -ESTALE
+                          ? flush->n_items == 1 && item->basis.must_match
+                          : meta->session(meta) != flush->session;
+
+    item->rc = is_restart ? -ERESTART : rc;
+    if (flush->ticket != NULL) {
+        item->file->ticket = commit_ticket_ref(flush->ticket);
+    }
 }
 
 static void commit(struct flush *flush)
@@ -577,8 +614,8 @@ static void commit(struct flush *flush)
     if (n > 0) {
         int rc = call_commit(flush, committing, n);
 
-        for (size_t i = 0; i < n; i++) {
-            fail_item(committing[i], rc);
+        for (size_t i = 0; i < n && rc != 0; i++) {
+            fail_commit(flush, committing[i], rc);
         }
     }
     free(committing);
@@ -586,36 +623,50 @@ static void commit(struct flush *flush)
 
 /* -------------------------------------------------------------- 4. settling */
 
-/* The bytes can never be committed: the file is gone, or the shard has given up
- * their objects, because they came so late. */
+/* The bytes can never be committed: the file is gone, or their blocks are, or
+ * they came too late. */
 static bool is_hopeless(int rc)
 {
     return rc == -ENOENT || rc == -ESTALE;
+}
+
+/* The taken data has not been committed, and is not in doubt. */
+static void settle_failed_locked(const struct flush *flush,
+                                 struct flush_item *item)
+{
+    struct file *file = item->file;
+    uint64_t size = pending_bytes(&file->flushing);
+
+    if (file->flushing.is_fenced) {
+        file_discarded_locked(file, size, "lock expired");
+        file->lost_error = -EIO;
+    } else if (!is_hopeless(item->rc) || flush->n_items > 1) {
+        file_redirty_locked(file);
+    } else if (item->rc == -ESTALE) {
+        file_discarded_locked(file, size,
+                              item->loss != NULL
+                                  ? item->loss
+                                  : "the shard refused them as too late");
+    }
 }
 
 static void settle(struct flush *flush, struct flush_item *item)
 {
     struct file *file = item->file;
 
-    if (item->rc == -ESTALE && flush->n_items == 1) {
-        log_error("bytes written long ago are lost, the cluster has given them "
-                  "up before it could be reached ino=%" PRIu64
-                  " bytes=%" PRIu64,
-                  file->ino, pending_bytes(&file->flushing));
-    }
     (void)pthread_mutex_lock(&file->lock);
-    if (item->rc != 0 && (!is_hopeless(item->rc) || flush->n_items > 1)) {
-        if (pending_merge_older(&file->active, &file->flushing) != 0) {
-            file->lost_error = -ENOMEM;
-        }
-        file->active_since = file->since;
-        file_restart_age_locked(file);
-    } else if (item->is_taken && item->rc == 0) {
+    file->has_failed = item->rc != 0;
+    if (file->ticket != NULL) {
+        (void)pthread_mutex_unlock(&file->lock);
+        return;
+    }
+    if (item->rc != 0) {
+        settle_failed_locked(flush, item);
+    } else if (item->is_taken) {
         /* What could not be stored before is stored now. */
         __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
     }
-    pending_clear(&file->flushing);
-    file->is_flushing = false;
+    file_end_flush_locked(file);
     if (pending_is_empty(&file->active)) {
         item->is_clean = file_take_dirty_locked(file);
     } else {
@@ -626,6 +677,10 @@ static void settle(struct flush *flush, struct flush_item *item)
 
 static void clean_up(struct flush *flush)
 {
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        log_object_unref(flush->objects[i].copy);
+    }
+    commit_ticket_unref(flush->ticket);
     log_object_unref(flush->pack);
     free(flush->objects);
     free(flush->extents);
@@ -633,19 +688,38 @@ static void clean_up(struct flush *flush)
     free(flush->infos);
 }
 
-int flush_batch_run(struct file_store *store,
-                    struct flush_item *items,
-                    size_t n,
-                    enum flush_how how)
+/* Resolve earlier commits that are in doubt. A file whose commit stays in doubt
+ * is left out of the batch. */
+static void resolve(struct flush_item *items, size_t n)
 {
+    int rc = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (items[i].file->ticket != NULL) {
+            rc = rc != 0 ? rc : file_resolve_held(items[i].file);
+            items[i].rc = rc;
+        }
+    }
+}
+
+void flush_batch_run(struct file_store *store,
+                     struct flush_item *items,
+                     size_t n,
+                     enum flush_how how)
+{
+    struct file_meta *meta = store->config.meta;
     struct flush batch = {
         .store = store, .how = how, .items = items, .n_items = n
     };
     struct flush *flush = &batch;
-    uint64_t now = store->config.meta->now(store->config.meta);
     bool is_any_taken = false;
-    int sync_rc = 0;
+    uint64_t now;
 
+    resolve(items, n);
+    now = meta->now(meta);
+    /* Before the data is taken: if the session is lost from here on, the data
+     * is not sent under the next one without another look at it. */
+    flush->session = meta->session(meta);
     for (size_t i = 0; i < flush->n_items; i++) {
         take(flush, i);
         is_any_taken = is_any_taken || items[i].is_taken;
@@ -659,13 +733,10 @@ int flush_batch_run(struct file_store *store,
     }
     push_objects(flush);
     wait_objects(flush);
-    if (flush->how != FLUSH_COMMIT || flush->replaces) {
-        sync_rc = sync_objects(flush);
-    }
+    sync_objects(flush);
     commit(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
         settle(flush, &flush->items[i]);
     }
     clean_up(flush);
-    return how == FLUSH_COMMIT ? 0 : sync_rc;
 }

@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "fusefs/file_fence.h"
 #include "fusefs/file_locks_internal.h"
 
 /* Before a shard is told again that a lock is given back. */
@@ -115,9 +116,14 @@ void held_give_locked(struct file_locks *locks,
                       bool whole)
 {
     Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
+    struct file *file = file_locks_find_file(locks, ino);
     struct file_lock_view unused;
     int rc;
 
+    if (file != NULL) {
+        file_unlocked(file);
+        file_put(file);
+    }
     lock.ino = ino;
     lock.owner = owner;
     lock.whole = whole;

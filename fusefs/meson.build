@@ -3,6 +3,7 @@ foreach f : [
   # The bytes of files.
   'file', 'file_store', 'file_read', 'file_write', 'file_flush', 'file_fold', 'file_order', 'file_change', 'file_layout',
   'extent_map', 'source', 'stripe_log', 'write_memory', 'unsynced', 'pending', 'fetch', 'flush_batch',
+  'file_outcome', 'log_copy', 'file_fence', 'commit_ticket', 'lost_locks', 'ops_fence',
   'read_cache', 'readahead', 'io_pool',
   # Names, attributes, the session, and FUSE.
   'meta_client', 'meta_call', 'shard_routes', 'map_watch', 'own_identity', 'sequence_window', 'session', 'session_keeper', 'session_numbers', 'session_queue', 'session_defer', 'session_mark', 'own_dirs', 'leases', 'lease_changes', 'lease_keeper', 'lease_spares', 'lease_writeback', 'lock_ranges', 'own_locks', 'held_locks', 'lock_keeper', 'file_locks', 'dir_slot', 'inode', 'inode_own', 'inode_share', 'share_keeper', 'layout_ahead', 'inode_read', 'inode_xattr', 'inode_file', 'name_hints', 'dir_page', 'dir_ahead', 'file_meta', 'statfs', 'policies', 'mount_keys', 'confines', 'read_times', 'client', 'client_metrics',

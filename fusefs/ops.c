@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "fusefs/inflight.h"
+#include "fusefs/ops_fence.h"
 #include "fusefs/wire.h"
 #include "proto/validate.h"
 
@@ -583,7 +584,7 @@ const struct fuse_lowlevel_ops ops_table = {
     .forget = ops_forget,
     .forget_multi = ops_forget_multi,
     .getattr = ops_getattr,
-    .setattr = ops_setattr,
+    .setattr = ops_fence_setattr,
     .readlink = ops_readlink,
     .mknod = ops_mknod,
     .mkdir = ops_mkdir,
@@ -592,10 +593,10 @@ const struct fuse_lowlevel_ops ops_table = {
     .symlink = ops_symlink,
     .rename = ops_rename,
     .link = ops_link,
-    .open = ops_open,
+    .open = ops_fence_open,
     .create = ops_create_file,
     .read = ops_read,
-    .write = ops_write,
+    .write = ops_fence_write,
     .flush = ops_flush,
     .release = ops_release,
     .fsync = ops_fsync,
@@ -605,14 +606,14 @@ const struct fuse_lowlevel_ops ops_table = {
     .fsyncdir = ops_fsyncdir,
     .releasedir = ops_releasedir,
     .statfs = ops_statfs,
-    .setxattr = ops_setxattr,
+    .setxattr = ops_fence_setxattr,
     .getxattr = ops_getxattr,
     .listxattr = ops_listxattr,
-    .removexattr = ops_removexattr,
+    .removexattr = ops_fence_removexattr,
     .getlk = ops_getlk,
     .setlk = ops_setlk,
     .flock = ops_flock,
-    .fallocate = ops_fallocate,
+    .fallocate = ops_fence_fallocate,
     .lseek = ops_lseek,
-    .copy_file_range = ops_copy_file_range,
+    .copy_file_range = ops_fence_copy_file_range,
 };

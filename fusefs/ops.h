@@ -30,6 +30,7 @@ struct handle {
                              but not with its flushes */
     bool is_direct;       /* the kernel keeps no pages for it */
     uint64_t losses_told; /* for leases_sync() */
+    uint64_t file_losses; /* for file_check_losses() */
     struct file_lock_holder locks;
 };
 

@@ -57,6 +57,7 @@ static int new_handle(const struct client *client,
         free(handle);
         return rc;
     }
+    (void)file_check_losses(handle->file, &handle->file_losses);
     *ret_handle = handle;
     return 0;
 }
@@ -332,7 +333,16 @@ static int sync_handle(struct client *client, struct handle *handle)
 {
     int rc = leases_sync(client->leases, &handle->losses_told);
 
-    return rc != 0 ? rc : file_fsync(handle->file);
+    if (rc == 0) {
+        rc = file_fsync(handle->file);
+    }
+    if (file_check_losses(handle->file, &handle->file_losses)) {
+        return -EIO;
+    }
+    return rc != 0
+               ? rc
+               : file_locks_check(client->locks, inode_number(handle->inode),
+                                  &handle->locks);
 }
 
 static bool is_synchronous(const struct client *client,

@@ -101,12 +101,21 @@ void ops_copy_file_range(fuse_req_t req,
 {
     const struct handle *in = ops_handle(fi_in);
     const struct handle *out = ops_handle(fi_out);
+    struct client *client = ops_begin(req);
     uint64_t copied = 0;
+    Gabion__Attr attr;
     int rc = flags != 0 ? -EINVAL : 0;
 
     (void)node_in;
     (void)node_out;
-    (void)ops_begin(req);
+    if (rc == 0) {
+        rc = file_locks_check(client->locks, inode_number(in->inode),
+                              &in->locks);
+    }
+    if (rc == 0) {
+        /* file_clone() must know whether it replaces data. */
+        rc = ops_get_attr(client, out->inode, false, &attr);
+    }
     if (rc == 0) {
         rc = ops_kill_priv(req, out->inode, !ops_is_privileged(req));
     }

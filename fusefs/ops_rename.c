@@ -191,7 +191,7 @@ static int sync_source(struct client *client, uint64_t ino)
     }
     rc = inode_open(inode, true, &file);
     if (rc == 0) {
-        rc = file_fsync(file);
+        rc = file_sync_to_replace(file);
         file_fold(file, true);
         inode_close(inode);
     }
@@ -251,6 +251,27 @@ static int rename_and_replace(struct client *client, struct rename *rename)
     return rc != 0 ? rc : submit_rename(client, rename, 0);
 }
 
+/* Each of the two files replaces the other. */
+static int exchange(struct client *client, struct rename *rename)
+{
+    struct rename back = { .parent = rename->new_parent,
+                           .name = rename->new_name,
+                           .source = rename->target };
+    struct rename *both[] = { rename, &back };
+    int rc = 0;
+
+    for (size_t i = 0; i < 2 && rc == 0; i++) {
+        bool is_regular = false;
+
+        rc = find_source(client, both[i], &is_regular);
+        if (rc == 0 && is_regular) {
+            rc = sync_source(client, both[i]->source);
+        }
+    }
+    rename->target = back.source;
+    return rc != 0 ? rc : submit_rename(client, rename, FLAG_EXCHANGE);
+}
+
 static int do_rename(struct client *client,
                      struct rename *rename,
                      unsigned flags)
@@ -292,7 +313,8 @@ static int do_rename(struct client *client,
     if (flags == 0) {
         return rename_and_replace(client, rename);
     }
-    return submit_rename(client, rename, flags);
+    return flags == FLAG_EXCHANGE ? exchange(client, rename)
+                                  : submit_rename(client, rename, flags);
 }
 
 /* overlayfs asks for this when it moves what its lower layers have, too: from

@@ -203,7 +203,7 @@ void own_locks_lose_locked(struct file_locks *locks)
 
             for (const struct lock_range *range = file->ranges; range != NULL;
                  range = range->next) {
-                file_lock_holder_lose(range->holder, file->ino);
+                lost_locks_add_locked(locks, &range->lock, range->holder);
             }
             if (file->is_changing) {
                 place = &file->next;

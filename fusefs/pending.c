@@ -24,6 +24,15 @@ void pending_clear(struct pending *pending)
     memset(pending, 0, sizeof *pending);
 }
 
+void pending_discard(struct pending *pending)
+{
+    extent_map_clear(&pending->map);
+    buf_unref(pending->small);
+    *pending = (struct pending){ .objects = pending->objects,
+                                 .n_objects = pending->n_objects,
+                                 .objects_max = pending->objects_max };
+}
+
 uint64_t pending_bytes(const struct pending *pending)
 {
     uint64_t bytes = pending->map.bytes;

@@ -29,10 +29,15 @@ struct pending {
     int64_t mtime_ns; /* of the last write, or set since; 0: leave it alone */
     struct file_set set;     /* its mtime is the one above */
     struct file_basis basis; /* when some of it is late */
+    bool is_fenced;          /* its lock has expired: never to be sent again */
 };
 
 bool pending_is_empty(const struct pending *pending);
 void pending_clear(struct pending *pending);
+
+/* Drop all data and attributes, but keep the objects, whose stripes may be in
+ * flight. */
+void pending_discard(struct pending *pending);
 
 /* Bytes that have yet to be committed. */
 uint64_t pending_bytes(const struct pending *pending);

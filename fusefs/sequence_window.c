@@ -56,8 +56,18 @@ void sequence_window_give_up(struct sequence_window *window, uint64_t sequence)
     sequence_window_end(window, sequence);
 }
 
+void sequence_window_hold(struct sequence_window *window, uint64_t sequence)
+{
+    assert(sequence == 0 || sequence > sequence_window_acked(window));
+    window->held = sequence;
+    forget_acked(window);
+}
+
 uint64_t sequence_window_acked(const struct sequence_window *window)
 {
-    return window->n_in_flight > 0 ? window->in_flight[0] - 1
-                                   : window->next - 1;
+    uint64_t first =
+        window->n_in_flight > 0 ? window->in_flight[0] : window->next;
+
+    return (window->held != 0 && window->held < first ? window->held : first) -
+           1;
 }

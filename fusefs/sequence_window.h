@@ -26,6 +26,7 @@ struct sequence_window {
     uint64_t in_flight[SEQUENCE_WINDOW_SIZE]; /* ascending */
     size_t n_in_flight;
     uint64_t given_up[SEQUENCE_WINDOW_SIZE]; /* above the acked mark */
+    uint64_t held;                           /* see sequence_window_hold() */
     size_t n_given_up; /* with n_in_flight at most SEQUENCE_WINDOW_SIZE */
 };
 
@@ -43,5 +44,9 @@ void sequence_window_end(struct sequence_window *window, uint64_t sequence);
  * applied until the shard hears of this. */
 void sequence_window_give_up(struct sequence_window *window, uint64_t sequence);
 
-/* Highest number up to which nothing is in flight; 0 at the start. */
+/* Keep the mark below `sequence`, so that the shard keeps the results from
+ * there on even if their ops have ended. 0 releases the mark. */
+void sequence_window_hold(struct sequence_window *window, uint64_t sequence);
+
+/* Highest number up to which nothing is in flight or held; 0 at the start. */
 uint64_t sequence_window_acked(const struct sequence_window *window);

@@ -92,9 +92,14 @@ static void number_ops_locked(struct session_shard *shard,
     submission->n_ops = n;
 }
 
+static bool is_commit(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+}
+
 /* Give the ops their places in the session at the shard. `*ret_attached` false:
  * the session is not known there (any more). Errors: -ETIMEDOUT so many are
- * under way that there is none */
+ * under way that there is none; -EIO a commit is bound to another session */
 static int begin_ops(struct session *session,
                      struct meta_submission *submission,
                      int64_t deadline_ms,
@@ -102,12 +107,16 @@ static int begin_ops(struct session *session,
                      bool *ret_attached)
 {
     struct session_shard *shard = &session->shards[submission->shard];
+    const Gabion__Op *op = submission->ops[0];
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
     while (rc == 0 && shard->number == session->number &&
            sequence_window_is_full(&shard->window)) {
         rc = wait_for_room_locked(session, deadline_ms);
+    }
+    if (is_commit(op) && op->session != 0 && op->session != session->number) {
+        rc = -EIO;
     }
     *ret_attached = shard->number == session->number;
     if (rc == 0 && *ret_attached) {
@@ -172,7 +181,11 @@ static int submit_once(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    rc = meta_client_submit(session->meta, submission, &ret_result->reply);
+    rc =
+        session->is_fenced != NULL &&
+                session->is_fenced(session->context, submission->ops[0])
+            ? -EIO
+            : meta_client_submit(session->meta, submission, &ret_result->reply);
     end_ops(session, submission, rc);
     if (rc != 0) {
         return rc;
@@ -425,18 +438,8 @@ static int replace_if_lost(struct session *session,
     return session_renew(session, number);
 }
 
-/* The op goes to the shard for another session than it was made for: others may
- * have written to its files meanwhile. */
-static void make_late(const Gabion__Op *op)
-{
-    for (size_t i = 0; op->body_case == GABION__OP__BODY_COMMIT_WRITES &&
-                       i < op->commit_writes->n_file;
-         i++) {
-        op->commit_writes->file[i]->is_late = true;
-    }
-}
-
-/* Once more for a new session, if the shard has forgotten this one. */
+/* Once more for a new session, if the shard has forgotten this one. Not so a
+ * commit: whether its data is still valid is for its caller to decide. */
 static int submit(struct session *session,
                   struct meta_submission *submission,
                   struct session_result *ret_result)
@@ -451,10 +454,9 @@ static int submit(struct session *session,
     if (rc == -EEXIST) {
         return -ESTALE; /* what the op is about, not the session */
     }
-    if (rc != 0 || submission->attempts > 1) {
+    if (rc != 0 || submission->attempts > 1 || is_commit(op)) {
         return -EIO;
     }
-    make_late(op);
     rc = submit_once(session, submission, ret_result);
     return rc == -ESTALE ? -EIO : rc;
 }
@@ -609,6 +611,7 @@ static int new_session(const struct session_config *config,
     session->lost = config->lost;
     session->attached = config->attached;
     session->unanswered = config->unanswered;
+    session->is_fenced = config->is_fenced;
     session->ops_max = config->ops_max;
     session->context = config->context;
     session->host = strdup(config->host);

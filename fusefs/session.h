@@ -59,6 +59,9 @@ struct session_config {
                      int64_t since_ms);
     /* An op has been given up without an answer of the shard. May be NULL. */
     void (*unanswered)(void *context, uint32_t shard);
+    /* Whether the op must fail with -EIO because a lock has expired. Called
+     * after the op has been given its session. May be NULL. */
+    bool (*is_fenced)(void *context, const Gabion__Op *op);
     void *context; /* borrowed, for all */
     /* Borrowed, atomic: calls a second that the cluster lets this client make;
      * 0 any number. No more are deferred at a shard, so that what waits for
@@ -121,7 +124,9 @@ MUST_CHECK int session_submit_along(struct session *session,
 
 /* As session_submit(), for a CommitWrites, of files of one shard. What has been
  * deferred there up to `last` (session_last_deferred()) goes before it, the end
- * of that in the same message: see session_reach(). */
+ * of that in the same message: see session_reach(). The op is sent under one
+ * session only, `op->session` unless that is 0; if that is lost: -EIO. Its
+ * sequence stays 0 if it has not been sent. */
 MUST_CHECK int session_submit_writes(struct session *session,
                                      Gabion__Op *op,
                                      uint64_t last,

@@ -19,6 +19,7 @@ struct session_shard {
     /* Guarded by the session's lock. */
     uint64_t number; /* attached under this number of the session; 0: never */
     struct sequence_window window;
+    struct commit_ticket *tickets; /* borrowed: the unresolved ones */
     struct ino_range numbers;
     struct ino_range spare; /* the range after it */
     bool is_refilling;      /* somebody is fetching a range */
@@ -91,6 +92,7 @@ struct session {
                      uint64_t number,
                      int64_t since_ms);
     void (*unanswered)(void *context, uint32_t shard);
+    bool (*is_fenced)(void *context, const Gabion__Op *op);
     void *context;           /* borrowed, for all */
     const uint32_t *ops_max; /* borrowed, see session_config */
     char *host;              /* owned */

@@ -290,6 +290,9 @@ size_t session_queue_put_locked(struct session *session,
         place++;
     }
     insert_locked(session, shard, before, op);
+    if (op->op->session != 0) {
+        op->number = op->op->session; /* see session_submit_writes() */
+    }
     return place;
 }
 

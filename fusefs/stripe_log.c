@@ -47,6 +47,7 @@ struct log_object {
     size_t n_unstored;            /* stripes not STORED */
     bool sealed;                  /* no appends any more */
     bool is_synced;               /* all that is stored is durable */
+    bool has_sync_failed;         /* atomic */
     bool committed;               /* the shard knows it */
     uint32_t tag;                 /* see log_object_set_tag() */
     void (*failed)(void *context, int rc); /* see log_object_new() */
@@ -560,6 +561,7 @@ int log_object_sync(struct log_object *object)
     (void)pthread_mutex_lock(&object->sync_lock);
     if (!log_object_is_synced(object)) {
         rc = object_writer_sync(object->writer);
+        __atomic_store_n(&object->has_sync_failed, rc != 0, __ATOMIC_RELAXED);
         if (rc == 0) {
             (void)pthread_mutex_lock(&object->lock);
             object->is_synced = true;
@@ -580,6 +582,21 @@ bool log_object_is_synced(struct log_object *object)
     is_synced = object->is_synced;
     (void)pthread_mutex_unlock(&object->lock);
     return is_synced;
+}
+
+bool log_object_has_sync_failed(struct log_object *object)
+{
+    return __atomic_load_n(&object->has_sync_failed, __ATOMIC_RELAXED);
+}
+
+int log_object_store(struct log_object *object)
+{
+    int rc;
+
+    log_object_seal(object);
+    log_object_push(object, true);
+    rc = log_object_wait(object);
+    return rc != 0 ? rc : log_object_sync(object);
 }
 
 bool log_object_info(struct log_object *object, struct object_info *ret_info)

@@ -107,6 +107,13 @@ void log_object_set_committed(struct log_object *object);
 MUST_CHECK int log_object_sync(struct log_object *object);
 bool log_object_is_synced(struct log_object *object);
 
+/* Whether the last log_object_sync() has failed. */
+bool log_object_has_sync_failed(struct log_object *object);
+
+/* Seal, store and sync the object. Errors: of log_object_wait() and
+ * log_object_sync(). */
+MUST_CHECK int log_object_store(struct log_object *object);
+
 /* As a reader must know it now. False: the object is not committed, so do not
  * cache what is read from it. */
 bool log_object_info(struct log_object *object, struct object_info *ret_info);

@@ -12,6 +12,9 @@
  * to those who ask for it. */
 #define TRIES_MAX 10u
 
+/* `tries` of an entry whose loss has been reported. */
+#define TRIES_REPORTED (TRIES_MAX + 1)
+
 struct entry {
     struct entry *next;        /* NULL: the last */
     uint64_t ino;              /* of the file */
@@ -242,6 +245,18 @@ static void forget(struct unsynced *list, const struct todo *todo)
     (void)pthread_mutex_unlock(&list->lock);
 }
 
+static void mark_reported(struct unsynced *list, const struct todo *todo)
+{
+    struct entry **at;
+
+    (void)pthread_mutex_lock(&list->lock);
+    at = find_locked(list, todo->ino, todo->object);
+    if (*at != NULL) {
+        (*at)->tries = TRIES_REPORTED;
+    }
+    (void)pthread_mutex_unlock(&list->lock);
+}
+
 /* Count a failure. True: that was the last try. */
 static bool count_try(struct unsynced *list, const struct todo *todo)
 {
@@ -308,22 +323,34 @@ static void free_todos(struct todo *todos, size_t n)
     free(todos);
 }
 
-int unsynced_sync(struct unsynced *list, uint64_t ino)
+static int sync_and_report(struct unsynced *list,
+                           uint64_t ino,
+                           unsigned tries_max)
 {
     struct todo *todos = NULL;
     size_t n = 0;
     size_t failed = 0;
-    int rc = collect(list, ino, INT64_MAX, UINT_MAX, &todos, &n);
+    int rc = collect(list, ino, INT64_MAX, tries_max, &todos, &n);
 
     if (rc != 0) {
         return rc;
     }
     rc = sync_all(list, todos, n, &failed);
     if (rc == -EIO) {
-        forget(list, &todos[failed]); /* the caller is told */
+        mark_reported(list, &todos[failed]);
     }
     free_todos(todos, n);
     return rc;
+}
+
+int unsynced_sync(struct unsynced *list, uint64_t ino)
+{
+    return sync_and_report(list, ino, TRIES_REPORTED);
+}
+
+int unsynced_sync_strict(struct unsynced *list, uint64_t ino)
+{
+    return sync_and_report(list, ino, UINT_MAX);
 }
 
 int unsynced_write_back(struct unsynced *list, int64_t before_ms)

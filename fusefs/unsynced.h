@@ -40,7 +40,11 @@ MUST_CHECK int unsynced_share(struct unsynced *list,
  * Errors: as object_writer_sync(); those of get_layout(); -ENOMEM */
 MUST_CHECK int unsynced_sync(struct unsynced *list, uint64_t ino);
 
-/* The same for what was added before `before_ms` of clock_mono_ms(), with
- * nobody to be told: what fails stays for an unsynced_sync(), and after many
- * times -EIO is not tried again until then. */
+/* As unsynced_sync(), but also fails for objects whose loss has been reported
+ * before, as long as the file refers to them. */
+MUST_CHECK int unsynced_sync_strict(struct unsynced *list, uint64_t ino);
+
+/* As unsynced_sync(), for what was added before `before_ms` of clock_mono_ms(),
+ * with nobody to be told: what fails stays for an unsynced_sync(), and after
+ * many times -EIO is not tried again until then. */
 MUST_CHECK int unsynced_write_back(struct unsynced *list, int64_t before_ms);

@@ -1,5 +1,7 @@
 /* The way from mounts to shards_sim.h, in place of fusefs/meta_call.c and
  * fusefs/shard_routes.c. */
+#include "tests/unit/calls_sim.h"
+
 #include <errno.h>
 
 #include "tests/unit/shards_sim.h"
@@ -13,6 +15,52 @@ static void travel(void)
         thread_sim_sleep_ms(
             (int64_t)thread_sim_random(thread_sim_random(32) == 0 ? 200 : 3));
     }
+}
+
+/* A meta_client begins with its meta_caller. */
+static const void *faulty_caller;
+static enum calls_sim_fault current_fault;
+
+void calls_sim_set_fault(const struct meta_client *client,
+                         enum calls_sim_fault fault)
+{
+    faulty_caller = client;
+    current_fault = fault;
+}
+
+static bool has_commit(const Gabion__SubmitRequest *request)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        has =
+            has || request->op[i]->body_case == GABION__OP__BODY_COMMIT_WRITES;
+    }
+    return has;
+}
+
+/* shards_sim_serve() behind the fault. Errors also: -EREMCHG for a timeout */
+static int serve(const struct meta_caller *caller,
+                 const struct meta_call *call,
+                 ProtobufCMessage **ret_reply)
+{
+    enum calls_sim_fault fault =
+        caller == faulty_caller ? current_fault : CALLS_SIM_NONE;
+    bool is_submit =
+        call->request->descriptor == &gabion__submit_request__descriptor;
+    int rc;
+
+    if (fault == CALLS_SIM_PARTITION ||
+        (fault == CALLS_SIM_LOSE_COMMITS && is_submit &&
+         has_commit((const void *)call->request))) {
+        return -EREMCHG;
+    }
+    rc = shards_sim_serve(call, ret_reply);
+    if (rc == 0 && fault == CALLS_SIM_LOSE_RESULTS && is_submit) {
+        protobuf_c_message_free_unpacked(*ret_reply, NULL);
+        return -EREMCHG;
+    }
+    return rc;
 }
 
 /* ----------------------------------------------------------- in their place */
@@ -46,7 +94,7 @@ int __wrap_meta_call_run(struct meta_caller *caller,
 
         call->attempts++;
         travel();
-        rc = shards_sim_serve(call, ret_reply);
+        rc = serve(caller, call, ret_reply);
         if (shards_sim_loses(call)) {
             if (rc == 0) {
                 protobuf_c_message_free_unpacked(*ret_reply, NULL);
@@ -72,7 +120,6 @@ void __wrap_meta_call_scatter(struct meta_caller *caller,
 {
     size_t n_left = n;
 
-    (void)caller;
     for (size_t i = 0; i < n; i++) {
         shots[i].is_done = false;
     }
@@ -83,7 +130,7 @@ void __wrap_meta_call_scatter(struct meta_caller *caller,
             }
             travel();
             shots[i].reply = NULL;
-            shots[i].rc = shards_sim_serve(&shots[i].call, &shots[i].reply);
+            shots[i].rc = serve(caller, &shots[i].call, &shots[i].reply);
             shots[i].is_done = shots[i].rc != -EREMCHG ||
                                thread_sim_now_ns() >= deadline_ms * NS_PER_MS;
             shots[i].rc = shots[i].rc == -EREMCHG ? -ETIMEDOUT : shots[i].rc;

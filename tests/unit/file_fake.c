@@ -207,7 +207,7 @@ static bool is_layout_right(const struct object_info *info)
 static bool is_overtaken(const struct file_fake *fake,
                          const struct file_write *write)
 {
-    return (write->basis.is_late || write->basis.is_copy) &&
+    return (write->basis.is_late || write->basis.must_match) &&
            fake->inodes[write->ino].attr.data_version >
                write->basis.data_version;
 }
@@ -258,7 +258,7 @@ static void apply_write(struct file_fake *fake,
                                    .object_offset = e->object_offset };
 
         if (e->offset < last || e->length == 0 ||
-            (e->offset + e->length > write->end && !write->basis.is_copy)) {
+            (e->offset + e->length > write->end && write->end != 0)) {
             fake->counts.n_errors++;
         }
         last = e->offset + e->length;
@@ -319,6 +319,11 @@ static uint32_t shard_of(const struct file_meta *meta, uint64_t ino)
         ((const struct fake_mount *)meta)->fake->config.n_shards;
 
     return n_shards > 0 ? (uint32_t)(ino % n_shards) : 0;
+}
+
+static uint64_t session(struct file_meta *meta)
+{
+    return ((struct fake_mount *)meta)->session;
 }
 
 static uint64_t now(struct file_meta *meta)
@@ -593,11 +598,13 @@ static struct file_store *open_mount(struct file_fake *fake, unsigned index)
     if (mount->store != NULL) {
         return mount->store;
     }
+    config.writeback_ms = fake->config.writeback_ms;
     mount->fake = fake;
     mount->session = index + 1;
     mount->meta.pool = shard_of;
     mount->meta.reach = reach;
     mount->meta.last_change = last_change;
+    mount->meta.session = session;
     mount->meta.now = now;
     mount->meta.get_layout = get_layout;
     mount->meta.commit = commit;

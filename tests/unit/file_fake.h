@@ -16,9 +16,10 @@ struct file_fake;
 struct file_fake_config {
     const struct objio_policy *policy; /* borrowed */
     uint64_t cache_size;
-    uint64_t n_shards;  /* inode i is of shard i % n_shards; 0: one shard */
-    bool discard;       /* nodes forget what is put: for measuring */
-    int64_t timeout_ms; /* of the objio; 0: 20 s */
+    uint64_t n_shards;    /* inode i is of shard i % n_shards; 0: one shard */
+    bool discard;         /* nodes forget what is put: for measuring */
+    int64_t timeout_ms;   /* of the objio; 0: 20 s */
+    int64_t writeback_ms; /* as in struct file_store_config */
 };
 
 /* Never fails: asserts. */
@@ -31,8 +32,10 @@ struct file_store *file_fake_second_store(struct file_fake *fake);
 
 enum file_fake_mode {
     FAKE_OK,
-    FAKE_GONE, /* refuses everything; is_up knows */
-    FAKE_NOSPC /* puts fail with -ENOSPC */
+    FAKE_GONE,    /* refuses everything; is_up knows */
+    FAKE_NOSPC,   /* puts fail with -ENOSPC */
+    FAKE_FORGETS, /* loses power at its next sync, then is FAKE_OK */
+    FAKE_NOSYNC,  /* syncs fail with -EHOSTUNREACH */
 };
 void file_fake_set_node(struct file_fake *fake,
                         uint32_t node,

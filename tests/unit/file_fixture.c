@@ -10,12 +10,13 @@ struct file_fake *fake;
 uint8_t *bytes;
 uint8_t *buffer;
 
-static void start(int64_t timeout_ms, uint64_t n_shards)
+static void start(int64_t timeout_ms, uint64_t n_shards, int64_t writeback_ms)
 {
     struct file_fake_config config = { .policy = &ec42,
                                        .cache_size = CACHE,
                                        .n_shards = n_shards,
-                                       .timeout_ms = timeout_ms };
+                                       .timeout_ms = timeout_ms,
+                                       .writeback_ms = writeback_ms };
 
     fake = file_fake_new(&config);
     bytes = malloc(8 * MIB);
@@ -30,22 +31,27 @@ static void start(int64_t timeout_ms, uint64_t n_shards)
 
 void setup(void)
 {
-    start(0, 1);
+    start(0, 1, 0);
 }
 
 void setup_impatient(void)
 {
-    start(50, 1);
+    start(50, 1, 0);
 }
 
 void setup_slow(void)
 {
-    start(SLOW_MS, 1);
+    start(SLOW_MS, 1, 0);
 }
 
 void setup_shards(void)
 {
-    start(0, N_SHARDS);
+    start(0, N_SHARDS, 0);
+}
+
+void setup_without_writeback(void)
+{
+    start(0, 1, INT32_MAX);
 }
 
 static void teardown(void)

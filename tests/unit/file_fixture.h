@@ -37,6 +37,9 @@ void setup_impatient(void);
 void setup_slow(void);
 void setup_shards(void);
 
+/* As setup(), but the background commits nothing. */
+void setup_without_writeback(void);
+
 /* A case of the suite in which each test has such a world of its own. */
 TCase *new_case(Suite *suite, const char *name, void (*fixture)(void));
 

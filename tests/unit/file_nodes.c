@@ -129,6 +129,36 @@ static void sync_node(struct file_nodes *nodes, uint32_t node)
     }
 }
 
+/* `id` NULL: all blocks that are not synced, on `node` unless that is 0. */
+static void delete_locked(struct file_nodes *nodes,
+                          const struct object_id *id,
+                          uint32_t node)
+{
+    for (size_t i = 0; i < N_BUCKETS; i++) {
+        struct block **at = &nodes->buckets[i];
+
+        while (*at != NULL) {
+            struct block *block = *at;
+
+            if (id != NULL
+                    ? object_id_compare(&block->key.object, id) == 0
+                    : !block->is_synced && (node == 0 || block->node == node)) {
+                *at = block->next;
+                free(block);
+            } else {
+                at = &block->next;
+            }
+        }
+    }
+}
+
+static void lose_power(struct file_nodes *nodes, uint32_t node)
+{
+    delete_locked(nodes, NULL, node);
+    nodes->n_restarts[node]++;
+    nodes->modes[node] = FAKE_OK;
+}
+
 static void start(struct block_io *io,
                   struct block_queue *block_queue,
                   struct block_op *op)
@@ -137,8 +167,12 @@ static void start(struct block_io *io,
     struct queue *queue = (struct queue *)block_queue;
 
     (void)pthread_mutex_lock(&nodes->lock);
+    if (nodes->modes[op->node] == FAKE_FORGETS && op->type == BLOCK_SYNC) {
+        lose_power(nodes, op->node);
+    }
     op->result_instance = 1 + nodes->n_restarts[op->node];
-    if (nodes->modes[op->node] == FAKE_GONE) {
+    if (nodes->modes[op->node] == FAKE_GONE ||
+        (nodes->modes[op->node] == FAKE_NOSYNC && op->type == BLOCK_SYNC)) {
         op->rc = -EHOSTUNREACH;
     } else if (op->type == BLOCK_PUT) {
         op->rc = put_block(nodes, op);
@@ -209,30 +243,10 @@ static struct block_queue *get_queue(struct block_io *io)
     return (struct block_queue *)queue;
 }
 
-/* NULL: all that are not synced */
-static void delete_locked(struct file_nodes *nodes, const struct object_id *id)
-{
-    for (size_t i = 0; i < N_BUCKETS; i++) {
-        struct block **at = &nodes->buckets[i];
-
-        while (*at != NULL) {
-            struct block *block = *at;
-
-            if (id != NULL ? object_id_compare(&block->key.object, id) == 0
-                           : !block->is_synced) {
-                *at = block->next;
-                free(block);
-            } else {
-                at = &block->next;
-            }
-        }
-    }
-}
-
 void file_nodes_delete(struct file_nodes *nodes, const struct object_id *id)
 {
     (void)pthread_mutex_lock(&nodes->lock);
-    delete_locked(nodes, id);
+    delete_locked(nodes, id, 0);
     (void)pthread_mutex_unlock(&nodes->lock);
 }
 
@@ -249,7 +263,7 @@ void file_nodes_restart(struct file_nodes *nodes, bool lose)
 {
     (void)pthread_mutex_lock(&nodes->lock);
     if (lose) {
-        delete_locked(nodes, NULL);
+        delete_locked(nodes, NULL, 0);
     }
     for (uint32_t i = 1; i <= FAKE_FILE_NODES; i++) {
         nodes->n_restarts[i]++;

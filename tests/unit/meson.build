@@ -48,6 +48,7 @@ unit_tests = {
   'fence': ['valid_op.c'],
   'file': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'file_change': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
+  'file_durable': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'file_flush': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'group_step': [],
   'file_fold': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
@@ -89,6 +90,7 @@ unit_tests = {
   'metadata': ['metadata_mounts.c', 'metadata_world.c', 'cut_links.c'],
   'metadata_faults': ['metadata_mounts.c', 'metadata_world.c', 'cut_links.c'],
   'metrics': [],
+  'mount_fencing': ['file_nodes.c', 'mount_sim.c', 'calls_sim.c', 'shards_sim.c', 'shares_sim.c', 'thread_sim.c'],
   'mount_order': ['file_nodes.c', 'mount_sim.c', 'calls_sim.c', 'shards_sim.c', 'shares_sim.c', 'thread_sim.c'],
   'mount_sim': ['file_nodes.c', 'mount_sim.c', 'calls_sim.c', 'shards_sim.c', 'shares_sim.c', 'thread_sim.c'],
   'mountpoint': [],
@@ -166,6 +168,7 @@ wrapped = {
   'shard_sim': ['apply_entry', 'meta_db_checkpoint', 'meta_db_sync', 'raft_group_snapshot'],
   'tree_copy': ['fchownat'],
 }
+wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 
 # What several tests share is compiled once.

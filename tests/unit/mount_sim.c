@@ -14,6 +14,7 @@
 #include "fusefs/ops.h"
 #include "proto/cluster_client.h"
 #include "tests/unit/file_nodes.h"
+#include "tests/unit/mount_sim_request.h"
 #include "tests/unit/thread_sim.h"
 
 #define LOCKS 64u  /* of directories, by hash */
@@ -27,19 +28,6 @@ struct mount_sim {
     pthread_mutex_t locks[LOCKS];
     fuse_ino_t held[HELD]; /* each looked up once */
     fuse_ino_t current;    /* see mount_sim_chdir() */
-};
-
-/* What a reply brings. */
-struct fuse_req {
-    struct ops_context *context; /* borrowed */
-    struct fuse_ctx caller;
-    bool is_replied;
-    int error; /* positive */
-    struct fuse_entry_param entry;
-    struct fuse_file_info file;
-    struct stat stat;
-    void *data; /* owned */
-    size_t size;
 };
 
 /* -------------------------------------------------- in the place of libfuse */
@@ -250,13 +238,12 @@ int __wrap_map_watch_new(struct rpc_client *rpc,
 /* ------------------------------------------------------------------ requests
  */
 
-static struct fuse_req begin(struct mount_sim *mount)
+struct fuse_req mount_sim_begin(struct mount_sim *mount)
 {
     return (struct fuse_req){ .context = &mount->context, .caller.pid = 1 };
 }
 
-/* The request's error, negative. */
-static int end(struct fuse_req *req)
+int mount_sim_end(struct fuse_req *req)
 {
     assert(req->is_replied);
     free(req->data);
@@ -282,11 +269,11 @@ static int look_up(struct mount_sim *mount,
                    const char *name,
                    fuse_ino_t *ret_node)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     int rc;
 
     ops_table.lookup(&req, parent, name);
-    rc = end(&req);
+    rc = mount_sim_end(&req);
     if (rc == 0) {
         *ret_node = req.entry.ino;
         hold(mount, *ret_node);
@@ -360,7 +347,7 @@ static int create(struct mount_sim *mount,
                   const char *path,
                   struct fuse_file_info *ret_file)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t parent;
     fuse_ino_t node;
     const char *name;
@@ -374,7 +361,7 @@ static int create(struct mount_sim *mount,
     if (rc == -ENOENT) {
         req.file.flags = O_CREAT | O_EXCL | O_WRONLY;
         ops_table.create(&req, parent, name, S_IFREG | 0644, &req.file);
-        rc = end(&req);
+        rc = mount_sim_end(&req);
     } else if (rc == 0) {
         rc = -EEXIST;
     }
@@ -391,36 +378,36 @@ static int open_once(struct mount_sim *mount,
                      int flags,
                      struct fuse_file_info *ret_file)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t node;
     int rc = find(mount, path, &node);
 
     if (rc == 0) {
         req.file.flags = flags;
         ops_table.open(&req, node, &req.file);
-        rc = end(&req);
+        rc = mount_sim_end(&req);
         *ret_file = req.file;
     }
     return rc;
 }
 
-static int open_file(struct mount_sim *mount,
-                     const char *path,
-                     int flags,
-                     struct fuse_file_info *ret_file)
+int mount_sim_open(struct mount_sim *mount,
+                   const char *path,
+                   int flags,
+                   struct fuse_file_info *ret_file)
 {
     AGAIN_IF_STALE(open_once(mount, path, flags, ret_file));
 }
 
-static int close_file(struct mount_sim *mount, struct fuse_file_info *file)
+int mount_sim_close(struct mount_sim *mount, struct fuse_file_info *file)
 {
-    struct fuse_req flush = begin(mount);
-    struct fuse_req release = begin(mount);
+    struct fuse_req flush = mount_sim_begin(mount);
+    struct fuse_req release = mount_sim_begin(mount);
 
     ops_table.flush(&flush, 0, file);
-    (void)end(&flush);
+    (void)mount_sim_end(&flush);
     ops_table.release(&release, 0, file);
-    (void)end(&release);
+    (void)mount_sim_end(&release);
     return -flush.error;
 }
 
@@ -434,26 +421,26 @@ int mount_sim_write(struct mount_sim *mount,
     struct fuse_file_info file;
     int close_rc;
     int rc = is_new ? create(mount, path, &file)
-                    : open_file(mount, path, O_TRUNC | O_WRONLY, &file);
+                    : mount_sim_open(mount, path, O_TRUNC | O_WRONLY, &file);
 
     if (rc != 0) {
         return rc;
     }
     for (size_t i = 0; rc == 0 && i < size; i += PIECE) {
-        struct fuse_req req = begin(mount);
+        struct fuse_req req = mount_sim_begin(mount);
         size_t length = size - i < PIECE ? size - i : PIECE;
 
         ops_table.write(&req, 0, (const char *)data + i, length, (off_t)i,
                         &file);
-        rc = end(&req);
+        rc = mount_sim_end(&req);
     }
     if (rc == 0 && sync) {
-        struct fuse_req req = begin(mount);
+        struct fuse_req req = mount_sim_begin(mount);
 
         ops_table.fsync(&req, 0, 0, &file);
-        rc = end(&req);
+        rc = mount_sim_end(&req);
     }
-    close_rc = close_file(mount, &file);
+    close_rc = mount_sim_close(mount, &file);
     return rc != 0 ? rc : close_rc;
 }
 
@@ -461,11 +448,11 @@ static int get_attr(struct mount_sim *mount,
                     fuse_ino_t node,
                     struct stat *ret_stat)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
 
     ops_table.getattr(&req, node, NULL);
     *ret_stat = req.stat;
-    return end(&req);
+    return mount_sim_end(&req);
 }
 
 int mount_sim_read(struct mount_sim *mount,
@@ -475,8 +462,8 @@ int mount_sim_read(struct mount_sim *mount,
                    struct stat *ret_stat)
 {
     struct fuse_file_info file;
-    struct fuse_req req = begin(mount);
-    int rc = open_file(mount, path, O_RDONLY, &file);
+    struct fuse_req req = mount_sim_begin(mount);
+    int rc = mount_sim_open(mount, path, O_RDONLY, &file);
 
     if (rc != 0) {
         return rc;
@@ -486,7 +473,7 @@ int mount_sim_read(struct mount_sim *mount,
         memcpy(data, req.data, req.size);
         *size = req.size;
     }
-    rc = end(&req);
+    rc = mount_sim_end(&req);
     if (rc == 0) {
         const struct handle *handle = ops_handle(&file);
 
@@ -494,7 +481,7 @@ int mount_sim_read(struct mount_sim *mount,
             mount, ops_node(mount->context.client, inode_number(handle->inode)),
             ret_stat);
     }
-    (void)close_file(mount, &file);
+    (void)mount_sim_close(mount, &file);
     return rc;
 }
 
@@ -502,7 +489,7 @@ int mount_sim_read(struct mount_sim *mount,
 
 static int mkdir_once(struct mount_sim *mount, const char *path)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t parent;
     const char *name;
     int rc = walk(mount, path, &parent, &name);
@@ -512,7 +499,7 @@ static int mkdir_once(struct mount_sim *mount, const char *path)
     }
     (void)pthread_mutex_lock(lock_of(mount, parent));
     ops_table.mkdir(&req, parent, name, 0755);
-    rc = end(&req);
+    rc = mount_sim_end(&req);
     (void)pthread_mutex_unlock(lock_of(mount, parent));
     if (rc == 0) {
         hold(mount, req.entry.ino);
@@ -529,7 +516,7 @@ static int link_once(struct mount_sim *mount,
                      const char *path,
                      const char *new_path)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t node;
     fuse_ino_t parent = 0;
     const char *name = NULL;
@@ -543,7 +530,7 @@ static int link_once(struct mount_sim *mount,
     }
     (void)pthread_mutex_lock(lock_of(mount, parent));
     ops_table.link(&req, node, parent, name);
-    rc = end(&req);
+    rc = mount_sim_end(&req);
     (void)pthread_mutex_unlock(lock_of(mount, parent));
     if (rc == 0) {
         hold(mount, req.entry.ino);
@@ -562,7 +549,7 @@ static int remove_once(struct mount_sim *mount,
                        const char *path,
                        bool is_directory)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t parent;
     const char *name;
     int rc = walk(mount, path, &parent, &name);
@@ -572,7 +559,7 @@ static int remove_once(struct mount_sim *mount,
     }
     (void)pthread_mutex_lock(lock_of(mount, parent));
     (is_directory ? ops_table.rmdir : ops_table.unlink)(&req, parent, name);
-    rc = end(&req);
+    rc = mount_sim_end(&req);
     (void)pthread_mutex_unlock(lock_of(mount, parent));
     return rc;
 }
@@ -588,7 +575,7 @@ static int rename_once(struct mount_sim *mount,
                        const char *path,
                        const char *new_path)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t parents[2];
     const char *names[2];
     pthread_mutex_t *first;
@@ -609,7 +596,7 @@ static int rename_once(struct mount_sim *mount,
         (void)pthread_mutex_lock(first < second ? second : first);
     }
     ops_table.rename(&req, parents[0], names[0], parents[1], names[1], 0);
-    rc = end(&req);
+    rc = mount_sim_end(&req);
     if (first != second) {
         (void)pthread_mutex_unlock(second);
     }
@@ -627,14 +614,14 @@ int mount_sim_rename(struct mount_sim *mount,
 
 static int chmod_once(struct mount_sim *mount, const char *path, mode_t mode)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     struct stat stat = { .st_mode = mode };
     fuse_ino_t node;
     int rc = find(mount, path, &node);
 
     if (rc == 0) {
         ops_table.setattr(&req, node, &stat, FUSE_SET_ATTR_MODE, NULL);
-        rc = end(&req);
+        rc = mount_sim_end(&req);
     }
     return rc;
 }
@@ -668,7 +655,7 @@ static int list_page(struct mount_sim *mount,
                      void (*entry)(void *context, const char *name),
                      void *context)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     const struct listed *listed;
 
     ops_table.readdir(&req, 0, 4096, (off_t)*cookie, file);
@@ -681,20 +668,20 @@ static int list_page(struct mount_sim *mount,
             entry(context, listed[i].name);
         }
     }
-    return end(&req);
+    return mount_sim_end(&req);
 }
 
 static int open_dir(struct mount_sim *mount,
                     const char *path,
                     struct fuse_file_info *ret_file)
 {
-    struct fuse_req req = begin(mount);
+    struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t node;
     int rc = find(mount, path, &node);
 
     if (rc == 0) {
         ops_table.opendir(&req, node, &req.file);
-        rc = end(&req);
+        rc = mount_sim_end(&req);
         *ret_file = req.file;
     }
     return rc;
@@ -713,7 +700,7 @@ int mount_sim_list(struct mount_sim *mount,
                    void *context)
 {
     struct fuse_file_info file;
-    struct fuse_req release = begin(mount);
+    struct fuse_req release = mount_sim_begin(mount);
     uint64_t cookie = 0;
     bool is_end = false;
     int rc = open_dir_again(mount, path, &file);
@@ -725,7 +712,7 @@ int mount_sim_list(struct mount_sim *mount,
         rc = list_page(mount, &file, &cookie, &is_end, entry, context);
     }
     ops_table.releasedir(&release, 0, &file);
-    (void)end(&release);
+    (void)mount_sim_end(&release);
     return rc;
 }
 

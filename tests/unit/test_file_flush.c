@@ -365,7 +365,8 @@ START_TEST(who_gives_back_a_lock_leaves_errors_to_who_writes)
     struct file *file = create_file(INO);
 
     ck_assert_int_eq(write_at(file, 0, 30000), 0);
-    file_fake_fail_commits(fake, 1, -ESTALE, false);
+    /* The first refusal could mean that the file has changed. */
+    file_fake_fail_commits(fake, 2, -ESTALE, false);
     ck_assert_int_eq(file_show(file), -EIO);
     ck_assert_int_eq(file_show(file), 0);
     ck_assert_int_eq(file_fsync(file), -EIO);

@@ -1,0 +1,16 @@
+/* The FUSE operations that change a file, with lock fencing around them.
+ *
+ * Each fails with EIO if the file is fenced by a lost lock (lost_locks.c).
+ * Otherwise it calls the operation of ops.h that has the same name, bracketed
+ * as file_fence.h requires. */
+#pragma once
+
+#include "fusefs/ops.h"
+
+__typeof__(ops_open) ops_fence_open;
+__typeof__(ops_write) ops_fence_write;
+__typeof__(ops_setattr) ops_fence_setattr;
+__typeof__(ops_setxattr) ops_fence_setxattr;
+__typeof__(ops_removexattr) ops_fence_removexattr;
+__typeof__(ops_fallocate) ops_fence_fallocate;
+__typeof__(ops_copy_file_range) ops_fence_copy_file_range;
