@@ -20,6 +20,7 @@ STATES = ("running", "stopped")
 # How long status may stay healthy before a scrub has found the damage: many scrub periods.
 DETECT_SECONDS = 20
 REPAIR_SECONDS = 60
+RESTARTS_MAX = 4
 
 # Files that hold no data and that every start creates again. They need no repair before that.
 DISPOSABLE = ("lock", "-shm")
@@ -60,6 +61,7 @@ class Trial:
         self._random.shuffle(followers)
         node = leader if self._case.role == "leader" else followers[0]
 
+        node.exits.clear()
         path = await self._inflict(node, [copies[node], cluster.first_copies])
         if path is None:
             await cluster.admin.wait_healthy()
@@ -133,7 +135,7 @@ class Trial:
                 and self._case.damage in ("truncate", "delete", "older"))
 
     async def _health_problem(self, node: Node) -> str | None:
-        if node.has_given_up():
+        if node.has_given_up() or len(node.exits) > RESTARTS_MAX:
             raise Failure(f"the node stays down: {node.last_log_line()}")
         return await self._cluster.admin.health_problem()
 
