@@ -21,7 +21,7 @@ class Admin:
         _, output = await self.call("status", "--json")
         for line in output.splitlines():
             if line.startswith("{"):
-                return json.loads(line)
+                return dict(json.loads(line))
         raise Failure(f"gabion status: {output.strip()}")
 
     async def health_problem(self) -> str | None:

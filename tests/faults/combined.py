@@ -73,9 +73,9 @@ class CombinedTest:
 
     def keep_logs(self) -> None:
         shutil.copytree(self._histories, self._options.logs, dirs_exist_ok=True)
-        for process in [s.node for s in self._servers] + [c.mount for c in self._clients]:
-            if process.log.exists():
-                shutil.copyfile(process.log, self._options.logs / f"{process.name}.log")
+        for log in [s.node.log for s in self._servers] + [c.mount.log for c in self._clients]:
+            if log.exists():
+                shutil.copyfile(log, self._options.logs / f"{log.parent.name}.log")
 
     async def _run_round(self, name: str, n_faults: int) -> None:
         random = Random(f"{self._options.seed} {name}")

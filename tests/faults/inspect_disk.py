@@ -19,7 +19,7 @@ FILE_TABLES = ("inode", "dentry", "symlink", "xattr", "extent", "object")
 
 def stored_blocks(data: Path) -> set[bytes]:
     """Return a digest of each block record with an intact header, independent of its location."""
-    blocks = set()
+    blocks: set[bytes] = set()
     for path in data.glob("blocks/segments/*.seg"):
         with contextlib.suppress(FileNotFoundError):
             blocks.update(_segment_blocks(path.read_bytes()))

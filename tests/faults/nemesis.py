@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import signal
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from random import Random
 
 from . import damage
@@ -68,7 +68,7 @@ class Nemesis:
                         faults.create_task(self._inject(kind, self._random.choice(targets)))
                         break
 
-    def _targets(self, kind: str) -> list[Server] | list[Client] | list[None]:
+    def _targets(self, kind: str) -> Sequence[Server | Client | None]:
         if kind in CLIENT_FAULTS:
             return [client for client in self._clients if client not in self._faulty]
         if kind not in SERVER_FAULTS:

@@ -89,8 +89,8 @@ class Sweep:
     def _keep_logs(self, case: Case, cluster: SweepCluster) -> None:
         directory = self._options.logs / str(case).replace("/", "_")
         directory.mkdir(parents=True, exist_ok=True)
-        for process in (*cluster.nodes, cluster.mount):
-            shutil.copyfile(process.log, directory / f"{process.name}.log")
+        for log in cluster.directory.glob("*/log"):
+            shutil.copyfile(log, directory / f"{log.parent.name}.log")
 
 
 def _is_selected(case: Case, patterns: list[str]) -> bool:

@@ -62,10 +62,11 @@ class Trial:
         node = leader if self._case.role == "leader" else followers[0]
 
         node.exits.clear()
-        path = await self._inflict(node, [copies[node], cluster.first_copies])
-        if path is None:
+        damaged = await self._inflict(node, [copies[node], cluster.first_copies])
+        if damaged is None:
             await cluster.admin.wait_healthy()
             return False
+        path = damaged
         await asyncio.gather(cluster.verify_files(), self._watch_repair(node, path, followers[1]))
         if self._case.state == "running":
             # Open descriptors and caches can hide damage for as long as the process lives.

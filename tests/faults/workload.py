@@ -83,8 +83,9 @@ class Program:
 
     def locks(self) -> None:
         """Read and change a shared file under an exclusive lock."""
-        lock = self._random.choice((fcntl.lockf, fcntl.flock))
-        change = self._new_change(f"locks/{lock.__name__}{self._generation()}")
+        call = self._random.choice(("lockf", "flock"))
+        lock = getattr(fcntl, call)
+        change = self._new_change(f"locks/{call}{self._generation()}")
         with contextlib.suppress(OSError), contextlib.ExitStack() as close:
             fd = os.open(self._directory / change.file, os.O_RDWR | os.O_CREAT, 0o644)
             close.callback(_call, "close", fd)

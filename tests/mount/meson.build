@@ -15,6 +15,15 @@ foreach t : [['tree', 900], ['rewrite', 1200], ['grow', 1200], ['controller', 90
     depends: [fail_disk, read_register, trespass, expire_identity], suite: 'mount', timeout: t[1])
 endforeach
 
+# See docs/fault-testing.md. scripts/soak runs the long forms, from fresh seeds.
+skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_library('dl', required: false))
+foreach name : ['combined_faults', 'damage_sweep']
+  test(name, files(name + '.sh'), args: [meson.project_build_root()], env: {'SEED': '1'},
+    depends: skew_clock, suite: 'mount', timeout: 600)
+endforeach
+test('fault_checker', find_program('python3'), args: ['-B', '-m', 'unittest', 'faults.test_checker'],
+  workdir: meson.project_source_root() / 'tests', suite: 'unit')
+
 # From the previous release, which is built first.
 test('previous', files('upgrade.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 3600)

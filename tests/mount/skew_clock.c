@@ -38,35 +38,46 @@ static int find_program(struct dl_phdr_info *info, size_t size, void *context)
     return 1;
 }
 
-__attribute__((constructor)) static void initialize(void)
+static const int64_t *map_skew(void)
 {
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
     const char *path = getenv("GABION_TEST_CLOCK_SKEW");
     int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    void *mapping = mmap(NULL, sizeof *skew_s, PROT_READ, MAP_SHARED, fd, 0);
+    void *mapping;
+
+    if (fd < 0) {
+        return NULL;
+    }
+    mapping = mmap(NULL, sizeof *skew_s, PROT_READ, MAP_SHARED, fd, 0);
+    (void)close(fd);
+    return mapping != MAP_FAILED ? mapping : NULL;
+}
+
+__attribute__((constructor)) static void initialize(void)
+{
     void *symbol = dlsym(RTLD_NEXT, "clock_gettime");
 
-    if (mapping == MAP_FAILED || symbol == NULL) {
+    skew_s = map_skew();
+    if (skew_s == NULL || symbol == NULL) {
         abort();
     }
-    (void)close(fd);
-    skew_s = mapping;
     memcpy(&true_clock_gettime, &symbol, sizeof symbol);
     (void)dl_iterate_phdr(find_program, NULL);
 }
 
 __attribute__((visibility("default"))) int clock_gettime(clockid_t id,
-                                                         struct timespec *now)
+                                                         struct timespec *tp)
 {
     uintptr_t caller = (uintptr_t)__builtin_return_address(0);
     int rc;
 
     if (true_clock_gettime == NULL) { /* in the constructor of a library */
-        return (int)syscall(SYS_clock_gettime, id, now);
+        return (int)syscall(SYS_clock_gettime, id, tp);
     }
-    rc = true_clock_gettime(id, now);
+    rc = true_clock_gettime(id, tp);
     if (rc == 0 && id == CLOCK_REALTIME && caller >= program_start &&
         caller < program_end) {
-        now->tv_sec += *skew_s;
+        tp->tv_sec += *skew_s;
     }
     return rc;
 }
