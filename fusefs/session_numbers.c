@@ -1,8 +1,12 @@
 /* The numbers that a session gives to new inodes and objects. */
 #include <errno.h>
+#include <sys/random.h>
 
 #include "fusefs/session_impl.h"
 #include "proto/ino.h"
+
+/* A restore or a recovery advances session numbers at least this far. */
+#define SESSION_AFTER_RESTORE (UINT64_C(1) << 32)
 
 static int reserve_range(struct session *session,
                          uint32_t index,
@@ -88,11 +92,29 @@ int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
     return rc;
 }
 
+/* The value from which a session counts its objects. After a restore, session
+ * numbers are unique only with high probability. The count then starts at a
+ * random value, because a repeated object id repeats an AES-CTR key stream. */
+static uint64_t first_serial(uint64_t number)
+{
+    uint64_t random = 0;
+
+    if (number >= SESSION_AFTER_RESTORE) {
+        /* Does not fail for so few bytes once the kernel has entropy. */
+        (void)getrandom(&random, sizeof random, 0);
+    }
+    /* The upper half of the range is left for counting. */
+    return random >> (OBJECT_SHARD_BITS + 1);
+}
+
 void session_new_object(struct session *session,
                         uint32_t shard,
                         struct object_id *ret_id)
 {
     (void)pthread_mutex_lock(&session->lock);
+    if (session->serial == 0) {
+        session->serial = first_serial(session->number);
+    }
     ret_id->session = session->number;
     ret_id->serial = object_serial(shard, ++session->serial);
     (void)pthread_mutex_unlock(&session->lock);

@@ -18,11 +18,15 @@
 #include "storaged/raft/raft_log.h"
 #include "storaged/state_file.h"
 
-/* The new map is to be newer than any that a node may have saved, so that its
- * version also counts the restores; and the terms of the new replicas above
- * those of any that is left somewhere. */
-#define VERSION_LEAP ((uint64_t)1 << 32)
-#define TERM         ((uint64_t)1 << 40)
+/* The version of the new map exceeds the newest one known here by more changes
+ * than the other nodes can have seen. */
+#define VERSION_GAP ((uint64_t)1 << 20)
+
+/* The terms of the new replicas exceed those of any replica that is left. */
+#define TERM ((uint64_t)1 << 40)
+
+/* In the data directory: a Gabion__RestoreRecord. */
+#define RECORD "restored"
 
 /* A restore under way. */
 struct work {
@@ -33,7 +37,8 @@ struct work {
     char *new_meta;                /* owned: in `dir` */
     uint64_t next_session;         /* of the backup's shard 0 */
     Gabion__ClusterMap *map;       /* owned: the new one */
-    uint64_t n_restores;           /* since the backup, with this one */
+    struct meta_restore shards;    /* for each shard's database */
+    struct meta_ids highest;       /* at which their counters start */
     struct errmsg *msg;
 };
 
@@ -145,25 +150,58 @@ static int publish(struct work *work)
     return fail(work, rc, work->meta);
 }
 
-/* ------------------------------------------------------------- cluster map */
+/* ------------------------------------------------------------- state files */
 
-/* The newest map that this node has known: it knows of nodes and clients that
- * came and went after the backup. NULL: there is none. */
-static Gabion__ClusterMap *load_saved(const struct work *work)
+/* A message in the data directory, or NULL if it is missing or damaged. */
+static void *load_state(const struct work *work,
+                        const char *name,
+                        const ProtobufCMessageDescriptor *type)
 {
     int fd = open(work->restore->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     ProtobufCMessage *message = NULL;
     struct errmsg why = { "" };
-    int rc = fd >= 0
-                 ? state_file_load(fd, "map", &gabion__cluster_map__descriptor,
-                                   &message, &why)
-                 : -errno;
+    int rc = fd >= 0 ? state_file_load(fd, name, type, &message, &why) : -errno;
 
     if (fd >= 0) {
         (void)close(fd);
     }
-    return rc == 0 ? (Gabion__ClusterMap *)message : NULL;
+    return rc == 0 ? message : NULL;
 }
+
+/* Where the last restore on this node started the counters, if that is known.
+ */
+static struct meta_ids load_record(const struct work *work)
+{
+    Gabion__RestoreRecord *record =
+        load_state(work, RECORD, &gabion__restore_record__descriptor);
+    struct meta_ids ids = { 0 };
+
+    if (record != NULL) {
+        ids = (struct meta_ids){ .sequence = record->sequence,
+                                 .session = record->session,
+                                 .object = record->object };
+        gabion__restore_record__free_unpacked(record, NULL);
+    }
+    return ids;
+}
+
+static int save_record(struct work *work)
+{
+    Gabion__RestoreRecord record = GABION__RESTORE_RECORD__INIT;
+    int fd = open(work->restore->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc;
+
+    record.sequence = work->highest.sequence;
+    record.session = work->highest.session;
+    record.object = work->highest.object;
+    rc = fd >= 0 ? state_file_save(fd, RECORD, &record.base) : -errno;
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return fail(work, rc, work->restore->data);
+}
+
+/* ------------------------------------------------------------- cluster map */
 
 static int read_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
 {
@@ -193,6 +231,18 @@ static const char *address_of(const Gabion__ClusterMap *map, uint32_t node)
     return "";
 }
 
+/* If the saved map is missing, other nodes may hold the map of an earlier
+ * restore that this node knows nothing of. A version that is at least the time
+ * in microseconds exceeds that one too. */
+static uint64_t next_version(uint64_t version)
+{
+    int64_t now_us = clock_real_ns() / 1000;
+
+    version += VERSION_GAP;
+    return now_us > 0 && (uint64_t)now_us > version ? (uint64_t)now_us
+                                                    : version;
+}
+
 /* Give all shards to this node. Errors: -ENOENT the map does not know it */
 static int edit_map(struct work *work)
 {
@@ -210,16 +260,17 @@ static int edit_map(struct work *work)
             rc = map_edit_reclaim(map, i, restore->node, id);
         }
     }
-    map->version += VERSION_LEAP;
+    map->version = next_version(map->version);
     return rc;
 }
 
-/* Shard 0 has the map of the backup's moment. */
+/* Shard 0 has the map of the backup's moment. The map that this node has saved
+ * also knows the nodes and clients that came and went later. */
 static int make_map(struct work *work, struct meta_db *db)
 {
-    Gabion__ClusterMap *saved = load_saved(work);
+    Gabion__ClusterMap *saved =
+        load_state(work, "map", &gabion__cluster_map__descriptor);
     int rc = read_map(db, &work->map);
-    uint64_t n_before = rc == 0 ? work->map->version / VERSION_LEAP : 0;
 
     if (rc == 0 && saved != NULL && saved->id == work->map->id &&
         saved->version > work->map->version) {
@@ -231,13 +282,8 @@ static int make_map(struct work *work, struct meta_db *db)
     if (saved != NULL) {
         gabion__cluster_map__free_unpacked(saved, NULL);
     }
-    if (rc == 0) {
-        rc = edit_map(work);
-    }
-    if (rc == 0) {
-        work->n_restores = work->map->version / VERSION_LEAP - n_before;
-    }
-    return rc;
+    work->shards.map = work->map;
+    return rc == 0 ? edit_map(work) : rc;
 }
 
 /* ---------------------------------------------------------------- databases */
@@ -278,8 +324,7 @@ static int adapt(struct work *work,
         rc = make_map(work, db);
     }
     if (rc == 0) {
-        rc = meta_restore(db, work->map, work->n_restores,
-                          clock_real_ns() + work->restore->keep_ms * 1000000);
+        rc = meta_restore(db, &work->shards, &work->highest);
     }
     if (rc == 0) {
         rc = meta_db_checkpoint(db);
@@ -409,13 +454,19 @@ static int begin(struct work *work)
 static int make_all(struct work *work)
 {
     uint64_t applied[SHARDS_MAX] = { 0 };
-    int rc = 0;
+    int rc = map_edit_new_id(&work->shards.seed);
 
+    work->shards.previous = load_record(work);
+    work->shards.kept_until_ns =
+        clock_real_ns() + work->restore->keep_ms * 1000000;
     for (uint32_t i = 0; i < work->list->n_shard && rc == 0; i++) {
         rc = copy_shard(work, i, &applied[i]);
     }
     if (rc == 0) {
         rc = make_log(work, applied);
+    }
+    if (rc == 0) {
+        rc = save_record(work);
     }
     if (rc == 0) {
         rc = publish(work);

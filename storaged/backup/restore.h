@@ -4,9 +4,9 @@
  * One node gets the only replica of every shard, and a cluster map that says
  * so. When all nodes run again they follow that map, and are given replicas by
  * it. The metadata of the other nodes must be gone, too (metadata_lost.h): a
- * shard that has its majority somewhere would go on there. The node is one that
- * knows the newest map: by it the others take the new one for newer, and
- * numbers that an earlier restore has given do not come again. */
+ * shard that has its majority somewhere would go on there. The node should be
+ * one that has the newest map. Ids do not repeat whichever node it is
+ * (storaged/meta/meta_restore.h). */
 #pragma once
 
 #include <stdint.h>

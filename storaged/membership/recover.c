@@ -17,8 +17,11 @@
 /* The terms of those that are lost, or void, do not come near. */
 #define TERM_LEAP ((uint64_t)1 << 20)
 
-/* More numbers than the lost end of a log has given: inodes have 41 bits. */
-#define NUMBER_LEAP ((uint64_t)1 << 32)
+/* Below feature level 1 all counters advance by one amount, which the 41 bits
+ * of inode numbers limit: a gap that exceeds what the lost end of a log has
+ * used, and a random distance that sets this recovery apart from others. */
+#define LEAP_GAP    ((uint64_t)1 << 32)
+#define LEAP_RANDOM ((uint64_t)1 << 36)
 
 /* ------------------------------------------------------------------- marks */
 
@@ -124,8 +127,12 @@ static int make_leap(const struct log_entry *change,
     Gabion__Op op = GABION__OP__INIT;
     Gabion__Op *ops = &op;
     Gabion__Batch batch = GABION__BATCH__INIT;
+    int rc = map_edit_new_id(&leap.seed);
 
-    leap.by = NUMBER_LEAP;
+    if (rc != 0) {
+        return rc;
+    }
+    leap.by = LEAP_GAP + leap.seed % LEAP_RANDOM;
     op.body_case = GABION__OP__BODY_LEAP;
     op.leap = &leap;
     batch.version = apply_version(&op);

@@ -220,13 +220,7 @@ int apply_reserve_inodes(struct apply *apply, const Gabion__ReserveInodes *op)
 
 int apply_leap(struct apply *apply, const Gabion__Leap *op)
 {
-    struct meta_db *db = apply->db;
-    int rc = meta_leap(db, op->by);
-
-    if (rc == 0 && db->id.shard == 0) {
-        db->counters.next_session += op->by; /* the others hear of them */
-    }
-    return rc;
+    return meta_leap(apply->db, op->by, op->seed);
 }
 
 int apply_free_inode(struct apply *apply,

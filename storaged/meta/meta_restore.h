@@ -1,11 +1,15 @@
-/* Going on with a shard's database that is older than what has happened since:
- * one from a backup.
+/* Continuing from a shard's database that is older than the shard's history:
+ * a backup, or a replica that `gabion recover` has made the only one.
  *
- * Numbers that are never to be used twice, of objects above all, may have been
- * given since, also after an earlier restore of the same backup: they go on far
- * above, each time farther. Blocks that the database does not know may
- * be of files that are younger than it, and wanted when a newer backup is
- * found: they are kept for a while. */
+ * The lost history has used inode numbers, session numbers and object numbers
+ * that the database does not know, and so has every earlier continuation of the
+ * same database. No file that records them is certain to survive, and the clock
+ * may be wrong. Each counter therefore skips a fixed gap and then a random
+ * distance of up to an eighth of its remaining range. docs/unique-ids.md
+ * gives the resulting probabilities.
+ *
+ * Blocks that a restored database does not know may belong to newer files, and
+ * be needed when a newer backup is found. They are kept for a while. */
 #pragma once
 
 #include <stdint.h>
@@ -20,16 +24,40 @@
 MUST_CHECK int meta_restore_sessions(struct meta_db *db,
                                      uint64_t *next_session);
 
-/* `db` has no transactions under way and no sessions. `map` is put into that of
- * shard 0 (others: ignored). `n_restores`: how many there have been since the
- * backup, with this one; from 1. Errors: -EOVERFLOW too many; -EIO, -ENOSPC,
- * -EBADMSG, -ENOMEM: the database is as it was */
-MUST_CHECK int meta_restore(struct meta_db *db,
-                            const Gabion__ClusterMap *map,
-                            uint64_t n_restores,
-                            int64_t kept_until_ns);
+/* Values of the counters that must never repeat. */
+struct meta_ids {
+    uint64_t sequence; /* of inode numbers */
+    uint64_t session;
+    uint64_t object; /* of objects that the shard creates */
+};
 
-/* Give only numbers from now on that are higher by so much than the next ones
- * would be: of inodes, of objects that the shard makes, of orphans and of
- * transactions. In a transaction. Errors: -EOVERFLOW there are none */
-MUST_CHECK int meta_leap(struct meta_db *db, uint64_t by);
+/* What all shards of one restore have in common. */
+struct meta_restore {
+    const Gabion__ClusterMap *map; /* borrowed: stored in shard 0 */
+    int64_t kept_until_ns;         /* unknown blocks are kept until then */
+    uint64_t seed;                 /* random; selects the distances */
+    struct meta_ids previous; /* where an earlier restore started the counters,
+                                 which skip from there if they can; or zeros */
+};
+
+/* Prepare the database of a backup for service. `db` has no open transaction
+ * and no sessions. Each member of `*highest` is raised to the new value of its
+ * counter. The session counter is the same in all shards of a restore.
+ *
+ * Errors, after which the database is unchanged:
+ *         -EOVERFLOW  A counter has no room left.
+ *         -EIO, -ENOSPC, -EBADMSG, -ENOMEM */
+MUST_CHECK int meta_restore(struct meta_db *db,
+                            const struct meta_restore *restore,
+                            struct meta_ids *highest);
+
+/* Apply a Leap op, inside a transaction: advance the counters of inodes,
+ * objects, orphans and transactions, and in shard 0 that of sessions. The other
+ * shards learn of session numbers from the mounts.
+ *
+ * They advance by `by`. A `seed` other than 0 selects random distances instead
+ * once the database has FEATURE_LEVEL_INTEGRITY; replicas of older releases
+ * would apply the op differently.
+ *
+ * Errors: -EOVERFLOW  A counter has no room left; nothing has changed. */
+MUST_CHECK int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed);

@@ -147,7 +147,7 @@ static int open_session(struct meta_fake *fake,
     assert(op->sequence == 1);
     if (shard == &fake->shards[0]) {
         assert(op->session == 0);
-        shard->attached = 101 + shard->n_attached++;
+        shard->attached = UINT64_C(101) + shard->n_attached++;
         result->ino = shard->attached;
         return 0;
     }

@@ -1,5 +1,6 @@
 /* Backups that come back, one of them more than once. */
 #include <fcntl.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -10,6 +11,11 @@
 #include "storaged/backup/backup_list.h"
 #include "storaged/backup/restore.h"
 #include "storaged/extract/file_copy.h"
+#include "storaged/membership/recover.h"
+#include "storaged/meta/meta_db_internal.h"
+#include "storaged/meta/meta_restore.h"
+#include "storaged/metadata_found.h"
+#include "storaged/raft/raft_log.h"
 #include "storaged/state_file.h"
 #include "tests/run_suite.h"
 #include "tests/unit/host_dirs.h"
@@ -23,6 +29,7 @@ struct numbers {
     int64_t sequence;
     int64_t session;
     int64_t object;
+    int64_t version; /* of the cluster map */
 };
 
 /* The fixture's database, with a first map, is the only shard of the backup. */
@@ -78,7 +85,7 @@ static void save_map(sqlite3_stmt *row)
 }
 
 /* Restore, run for a moment, and lose the metadata again. */
-static struct numbers restore(void)
+static struct numbers restore(bool saves_map)
 {
     const struct restore what = { .backup = backup,
                                   .data = data_dir(0),
@@ -97,14 +104,17 @@ static struct numbers restore(void)
     ck_assert_int_eq(
         sqlite3_prepare_v2(db,
                            "SELECT next_sequence, next_session, next_object,"
-                           " map FROM counter, cluster_map",
+                           " map, version FROM counter, cluster_map",
                            -1, &row, NULL),
         SQLITE_OK);
     ck_assert_int_eq(sqlite3_step(row), SQLITE_ROW);
     numbers = (struct numbers){ sqlite3_column_int64(row, 0),
                                 sqlite3_column_int64(row, 1),
-                                sqlite3_column_int64(row, 2) };
-    save_map(row);
+                                sqlite3_column_int64(row, 2), 0 };
+    numbers.version = sqlite3_column_int64(row, 4);
+    if (saves_map) {
+        save_map(row);
+    }
     ck_assert_int_eq(sqlite3_finalize(row), SQLITE_OK);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
     free(path);
@@ -112,18 +122,124 @@ static struct numbers restore(void)
     return numbers;
 }
 
+/* With the saved map, and without it. */
 START_TEST(a_backup_goes_on_with_other_numbers_each_time)
 {
     struct numbers before = { 0 };
 
     for (int i = 0; i < 3; i++) {
-        struct numbers numbers = restore();
+        struct numbers numbers = restore(_i == 0);
 
         ck_assert_int_gt(numbers.sequence, before.sequence + 1000000000);
         ck_assert_int_gt(numbers.session, before.session + 1000000000);
         ck_assert_int_gt(numbers.object, before.object + 1000000000);
+        ck_assert_int_gt(numbers.version, before.version);
         before = numbers;
     }
+}
+END_TEST
+
+/* Two sets of counters are well apart. The chance that any two in these tests
+ * are not is below 10^-6. */
+static void expect_apart(const struct numbers *a, const struct numbers *b)
+{
+    ck_assert_int_gt(llabs(a->sequence - b->sequence), 100);
+    ck_assert_int_gt(llabs(a->session - b->session), 10000);
+    ck_assert_int_gt(llabs(a->object - b->object), 1000000);
+}
+
+/* From an empty data directory each time, and with all files kept. */
+START_TEST(a_backup_can_be_restored_again_and_again)
+{
+    struct numbers all[36];
+
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+        all[i] = restore(true);
+        for (size_t j = 0; j < i; j++) {
+            expect_apart(&all[i], &all[j]);
+        }
+        if (_i == 0) {
+            run("find %s -mindepth 1 -delete", data_dir(0));
+        }
+    }
+}
+END_TEST
+
+/* The op that `gabion recover` appends to a log of one entry. */
+static Gabion__Batch *recover_once(void)
+{
+    struct recover what = { .dir = data_dir(0),
+                            .cluster = FIXTURE_CLUSTER,
+                            .node = 1,
+                            .shards = "0",
+                            .file = tmpfile() };
+    struct raft_saved saved = { .replica = 7, .term = 1 };
+    struct raft_pointer snapshot = { .index = 1,
+                                     .term = 1,
+                                     .members_index = 1 };
+    struct raft_write write = { .serial = 1, .snapshot = &snapshot };
+    char *path = metadata_log_path(what.dir);
+    struct errmsg msg = { "" };
+    struct raft_log *log;
+    Gabion__Batch *batch;
+
+    snapshot.members.n = 1;
+    snapshot.members.member[0] = (struct raft_member){ 7, 1, MEMBER_VOTER };
+    ck_assert_int_eq(raft_log_create(path, FIXTURE_CLUSTER, &msg), 0);
+    ck_assert_int_eq(raft_log_open(path, FIXTURE_CLUSTER, &log, &msg), 0);
+    ck_assert_int_eq(raft_log_begin(log), 0);
+    ck_assert_int_eq(raft_log_add(log, 0, &saved), 0);
+    ck_assert_int_eq(raft_log_write(log, 0, &write), 0);
+    ck_assert_int_eq(raft_log_commit(log), 0);
+    raft_log_close(log);
+    ck_assert_msg(recover_run(&what, &msg) == 0, "%s", msg.text);
+    ck_assert_int_eq(raft_log_open(path, FIXTURE_CLUSTER, &log, &msg), 0);
+    ck_assert_int_eq(raft_log_load(log, 0, &saved, &msg), 0);
+    ck_assert_uint_eq(saved.n_entries, 2);
+    batch = gabion__batch__unpack(NULL, saved.entries[1].data->size,
+                                  saved.entries[1].data->data);
+    ck_assert_ptr_nonnull(batch);
+    raft_saved_close(&saved);
+    raft_log_close(log);
+    ck_assert_int_eq(fclose(what.file), 0);
+    free(path);
+    run("find %s -mindepth 1 -delete", data_dir(0));
+    return batch;
+}
+
+/* The counters after the op, applied to the fixture's database and undone. */
+static struct numbers try_leap(const Gabion__Leap *leap, uint32_t level)
+{
+    const struct meta_counters *counters = &f.db->counters;
+    struct numbers numbers;
+
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    ck_assert_int_eq(meta_migrate(f.db, level), 0);
+    ck_assert_int_eq(meta_leap(f.db, leap->by, leap->seed), 0);
+    numbers = (struct numbers){ (int64_t)counters->next_sequence,
+                                (int64_t)counters->next_session,
+                                (int64_t)counters->next_object, 0 };
+    meta_db_rollback(f.db);
+    return numbers;
+}
+
+START_TEST(recoveries_of_equal_replicas_continue_with_different_numbers)
+{
+    Gabion__Batch *first = recover_once();
+    Gabion__Batch *second = recover_once();
+    const Gabion__Leap *leap = first->op[0]->leap;
+    struct numbers a = try_leap(leap, FEATURE_LEVEL_INTEGRITY);
+    struct numbers b = try_leap(second->op[0]->leap, FEATURE_LEVEL_INTEGRITY);
+
+    expect_apart(&a, &b);
+    /* At the base level the op means what it means to older releases. */
+    a = try_leap(leap, FEATURE_LEVEL_BASE);
+    ck_assert_uint_eq(a.sequence, f.db->counters.next_sequence + leap->by);
+    ck_assert_uint_eq(a.session, f.db->counters.next_session + leap->by);
+    ck_assert_uint_eq(a.object, f.db->counters.next_object + leap->by);
+    ck_assert_uint_ne(leap->by, second->op[0]->leap->by);
+    gabion__batch__free_unpacked(first, NULL);
+    gabion__batch__free_unpacked(second, NULL);
 }
 END_TEST
 
@@ -133,7 +249,12 @@ int main(void)
     TCase *tcase = tcase_create("restore");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, a_backup_goes_on_with_other_numbers_each_time);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_loop_test(tcase, a_backup_goes_on_with_other_numbers_each_time, 0,
+                        2);
+    tcase_add_loop_test(tcase, a_backup_can_be_restored_again_and_again, 0, 2);
+    tcase_add_test(
+        tcase, recoveries_of_equal_replicas_continue_with_different_numbers);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

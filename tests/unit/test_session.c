@@ -383,6 +383,28 @@ START_TEST(lost_session_is_replaced_and_the_op_goes_on)
 }
 END_TEST
 
+/* The same number may have been given before a restore. */
+START_TEST(objects_are_counted_from_a_random_value_after_a_restore)
+{
+    struct session_result result;
+    struct object_id first;
+    struct object_id second;
+
+    (void)pthread_mutex_lock(&fake.lock);
+    fake.shards[0].lost_session = 101;
+    fake.shards[0].n_attached = UINT32_MAX - 1;
+    (void)pthread_mutex_unlock(&fake.lock);
+    ck_assert_int_eq(submit_link(&result), 0);
+    session_result_clear(&result);
+    session_new_object(session, 5, &first);
+    session_new_object(session, 5, &second);
+    ck_assert_uint_gt(first.session, UINT32_MAX);
+    ck_assert_uint_eq(object_id_shard(&first), 5);
+    ck_assert_uint_gt(first.serial, object_serial(5, 1000));
+    ck_assert_uint_eq(second.serial, first.serial + 1);
+}
+END_TEST
+
 START_TEST(keeper_notices_that_the_session_is_lost)
 {
     (void)pthread_mutex_lock(&fake.lock);
@@ -686,6 +708,7 @@ int main(void)
         op_without_an_answer_keeps_its_sequence,
         many_threads_share_the_numbers,
         lost_session_is_replaced_and_the_op_goes_on,
+        objects_are_counted_from_a_random_value_after_a_restore,
         keeper_notices_that_the_session_is_lost,
         orphan_is_held_while_it_is_open,
         inode_numbers_are_given_out_once,
