@@ -116,6 +116,13 @@ void clock_cond_init(pthread_cond_t *cond)
     (void)pthread_condattr_destroy(&attr);
 }
 
+/* Whether a wait has timed out only because the process was paused. */
+static bool is_early(int64_t until_ms)
+{
+    return __atomic_load_n(&limit_ns, __ATOMIC_RELAXED) != INT64_MAX &&
+           clock_mono_ms() < until_ms;
+}
+
 bool clock_cond_wait(pthread_cond_t *cond,
                      pthread_mutex_t *lock,
                      int64_t until_ms)
@@ -127,7 +134,7 @@ bool clock_cond_wait(pthread_cond_t *cond,
         return true;
     }
     return pthread_cond_timedwait(cond, lock, &until) != ETIMEDOUT ||
-           clock_mono_ms() < until_ms;
+           is_early(until_ms);
 }
 
 bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms)
@@ -138,6 +145,6 @@ bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms)
         const struct timespec until = clock_system_timespec(until_ms);
 
         rc = pthread_mutex_clocklock(lock, CLOCK_MONOTONIC, &until);
-    } while (rc == ETIMEDOUT && clock_mono_ms() < until_ms);
+    } while (rc == ETIMEDOUT && is_early(until_ms));
     return rc == 0;
 }
