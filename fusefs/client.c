@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fusefs/confines.h"
+#include "fusefs/inode_pages.h"
 #include "proto/cluster_client.h"
 
 /* A program that mounts at boot may be ahead of the nodes, but not for ever. */
@@ -524,6 +525,7 @@ int client_free(struct client *client)
     if (client->meta != NULL) {
         meta_client_stop_retrying(client->meta);
     }
+    inode_pages_join(client->inodes);
     read_times_free(client->reads);
     bye = session_close(client->session);
     if (bye != 0) {

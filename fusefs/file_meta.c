@@ -468,6 +468,7 @@ static int submit_commit(struct file_meta_rpc *meta,
     for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
         inode_change_begin_before(meta->inodes, commit->files[i].ino,
                                   what->moment, &commit->changes[i]);
+        commit->changes[i].has_extents = commit->files[i].n_extent > 0;
     }
     rc = submit_with_ticket(meta, what, &op, &result);
     for (size_t i = 0; i < n; i++) {

@@ -465,15 +465,6 @@ void inode_removal_begin(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-/* The bytes are the kernel's own if this change is the only one since it knew
- * them: versions go up by one with each change. */
-static void follow_version_locked(struct inode *inode, uint64_t data_version)
-{
-    if (inode->has_pages && inode->pages_version + 1 == data_version) {
-        inode->pages_version = data_version;
-    }
-}
-
 void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
 {
     struct inode *inode = change->inode;
@@ -498,7 +489,9 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     if (attr != NULL) {
         inode_set_attr_locked(inode, attr);
         inode->answered = change->began;
-        follow_version_locked(inode, attr->data_version);
+        if (change->has_extents) {
+            inode_pages_committed_locked(inode);
+        }
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
     }
     if (attr == NULL || !is_alone) {
@@ -507,29 +500,4 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     inode->refs--;
     inode_settle_and_unlock(inode, file);
     change->inode = NULL;
-}
-
-bool inode_has_pages(struct inode *inode)
-{
-    bool has_pages;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    has_pages = inode->has_pages;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return has_pages;
-}
-
-bool inode_pages_valid(struct inode *inode,
-                       uint64_t data_version,
-                       bool *ret_changed)
-{
-    bool is_valid;
-
-    (void)pthread_mutex_lock(&inode->table->lock);
-    is_valid = inode->has_pages && inode->pages_version == data_version;
-    *ret_changed = inode->has_pages && !is_valid;
-    inode->has_pages = true;
-    inode->pages_version = data_version;
-    (void)pthread_mutex_unlock(&inode->table->lock);
-    return is_valid;
 }

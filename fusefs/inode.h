@@ -107,6 +107,7 @@ struct inode_change {
     bool is_removal;   /* of a name */
     bool is_commit;    /* by inode_change_begin_before() */
     bool is_overtaken; /* see there */
+    bool has_extents;  /* set by the caller: a commit that stores data */
 };
 
 /* Begin a change of the inode, known here or not: a question asked before must
@@ -137,13 +138,6 @@ void inode_change_begin_before(struct inode_table *table,
 
 /* Whether the kernel may have pages of the file. */
 bool inode_has_pages(struct inode *inode);
-
-/* At open, with the shard's data version: whether the pages that the kernel
- * caches are still those of the file. `*ret_changed`: the kernel knew the file
- * with other bytes, so its attributes are out of date, too. */
-bool inode_pages_valid(struct inode *inode,
-                       uint64_t data_version,
-                       bool *ret_changed);
 
 /* ----------------------------------------------------------- shared leases */
 

@@ -10,6 +10,30 @@
 #define INODE_TRACES 16384u
 
 struct inode_xattr_entry;
+struct pages_waiter;
+struct pages_worker;
+
+/* What the kernel caches of a file: see inode_pages.h. */
+struct inode_pages {
+    struct inode *next_watched;   /* if is_watched */
+    struct inode *next_queued;    /* if is_queued */
+    struct pages_waiter *waiters; /* owned: for the next invalidation */
+    uint64_t version;             /* of the data, if is_cached */
+    uint64_t marked_from;         /* an offset, if is_marked */
+    uint64_t kernel_size;         /* the file size that it was last given */
+    uint64_t resized_version;     /* of the attributes that changed that size */
+    int64_t retry_ms;             /* no revalidation before; clock_mono_ms() */
+    uint32_t n_read_write;        /* handles opened with O_RDWR */
+    uint32_t n_reading;           /* see inode_pages_begin_read() */
+    uint32_t n_scans_stale;       /* scans that have found stale pages */
+    bool was_opened;
+    bool is_cached; /* it may have pages */
+    bool is_marked; /* some are stale, whatever the version */
+    bool is_watched;
+    bool is_queued;
+    bool is_invalidating;
+    bool has_thread; /* that invalidates, and calls the waiters */
+};
 
 /* What is left of inodes that are not in the table, by hash of their numbers:
  * the latest of their stamps. */
@@ -57,16 +81,15 @@ struct inode {
     inode_stamp arrived;        /* when a deferred one last got to its shard */
     inode_stamp answered;   /* before the question or change that told attr */
     uint64_t last_deferred; /* see inode_deferred() */
-    uint64_t pages_version; /* of the pages that the kernel may cache */
     bool is_sure;           /* attr has all that this mount has done */
     bool has_attr;          /* attr has been set at all */
-    bool has_pages;         /* pages_version has been set */
     uint64_t own_epoch;     /* the table's: see inode_own(); else not own */
     uint64_t listed_epoch;  /* own_epoch when the kernel began to keep names */
     bool is_idle;           /* in the list of idle files */
     bool is_read_unsaved; /* read_ns has not been taken by inode_save_read() */
     int64_t read_ns;      /* see inode_read() */
     Gabion__Attr attr;    /* as last heard */
+    struct inode_pages pages;
 };
 
 struct inode_table {
@@ -93,6 +116,7 @@ struct inode_table {
     struct inode_term terms[SHARDS_MAX]; /* by shard */
     uint64_t own_epoch;                  /* of inodes that are own, from 1 */
     int64_t trusted_until_ms;            /* see inode_table_trust() */
+    struct pages_worker *pages_worker;   /* owned; see inode_pages_start() */
 };
 
 /* inode.c -------------------------------------------------------------------
@@ -114,6 +138,17 @@ bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked);
  */
 
 bool inode_is_own_locked(const struct inode *inode);
+
+/* inode_pages.c -------------------------------------------------------------
+ */
+
+bool inode_pages_are_valid_locked(const struct inode *inode);
+
+/* The kernel is about to be given these attributes. */
+void inode_pages_tell_locked(struct inode *inode, const Gabion__Attr *attr);
+
+/* The inode's attributes are the result of a commit of data by this mount. */
+void inode_pages_committed_locked(struct inode *inode);
 
 /* inode_share.c -------------------------------------------------------------
  */

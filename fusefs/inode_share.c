@@ -116,6 +116,10 @@ int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr)
         *attr = inode->attr;
         ms = lease_ms_locked(inode, SHARE_TERM_MS);
     }
+    if (inode->n_open > 0 && !inode_pages_are_valid_locked(inode)) {
+        ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
+    }
+    inode_pages_tell_locked(inode, attr);
     if (ms > 0) {
         inode->attr_told_ms = clock_mono_ms();
     }
@@ -189,13 +193,24 @@ static int invalidate(struct inode_table *table, uint64_t ino)
  * say when they have come. */
 void inode_take_from_kernel(struct inode_table *table, uint64_t ino)
 {
+    int64_t began_ms = clock_mono_ms();
+    struct inode *inode;
+    int rc;
+
     if (!was_told(table, ino, SHARE_TERM_MS + KERNEL_LATE_MS)) {
         return;
     }
-    while (invalidate(table, ino) == -ENOENT &&
+    while ((rc = invalidate(table, ino)) == -ENOENT &&
            was_told(table, ino, KERNEL_LATE_MS)) {
         sleep_until(clock_mono_ms() + 1);
     }
+    /* A needless second invalidation would void a GETATTR in progress. */
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (rc == 0 && inode != NULL && inode->attr_told_ms < began_ms) {
+        inode->attr_told_ms = 0;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
 }
 
 void inode_recall(struct inode_table *table, uint64_t ino)

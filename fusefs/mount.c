@@ -24,8 +24,11 @@
 #include "common/metrics.h"
 #include "common/metrics_http.h"
 #include "fusefs/inflight.h"
+#include "fusefs/inode_pages.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops.h"
+#include "fusefs/ops_append.h"
+#include "fusefs/ops_pages.h"
 
 /* A worker serves one request and may wait for the cluster. There must always
  * be one more to read INTERRUPT and other programs' requests, so the maximum is
@@ -238,6 +241,9 @@ static int attach(struct mount *mount, struct errmsg *msg)
 
     fuse_set_log_func(log_fuse);
     rc = new_session(mount);
+    if (rc == 0) {
+        rc = ops_pages_start(&mount->ops);
+    }
     (void)pthread_mutex_lock(&mount->lock);
     if (rc == 0) {
         rc = mount_session(mount);
@@ -270,6 +276,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
 static void detach(struct mount *mount)
 {
     if (mount->ops.session != NULL) {
+        inode_pages_stop(mount->ops.client->inodes);
         inode_table_set_kernel(mount->ops.client->inodes, NULL, NULL);
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
@@ -349,6 +356,7 @@ static void end_loop(struct mount *mount)
 {
     const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
 
+    inode_pages_stop(mount->ops.client->inodes); /* needs the workers */
     fuse_session_exit(mount->ops.session);
     while (!__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE)) {
         (void)pthread_kill(mount->main_thread, SIGUSR1);
@@ -522,6 +530,7 @@ int mount_run(const struct options *options,
     rc = serve(&mount);
     stop_signal_thread(&mount);
     stop_metrics(&mount);
+    ops_append_stop(&mount.ops);
     file_locks_stop(mount.ops.client->locks); /* its waits are requests */
     detach(&mount);
     if (rc != 0) {

@@ -20,6 +20,8 @@ struct ops_context {
     struct fuse_session *session; /* borrowed: for notifications */
     struct channel channel;
     struct log_limit io_errors; /* failed reads and writes are logged here */
+    struct append_turn *parked_turns; /* owned; of ops_append.c, as the next */
+    bool has_turn_timer;
 };
 
 /* An open regular file: fuse_file_info.fh. */
@@ -28,6 +30,7 @@ struct handle {
     struct file *file;    /* borrowed from inode */
     bool is_writable;     /* the flags of an open come again with its release,
                              but not with its flushes */
+    bool is_read_write;   /* opened with O_RDWR */
     bool is_direct;       /* the kernel keeps no pages for it */
     uint64_t losses_told; /* for leases_sync() */
     uint64_t file_losses; /* for file_check_losses() */
@@ -253,14 +256,6 @@ void ops_fsync(fuse_req_t req,
                fuse_ino_t node,
                int datasync,
                struct fuse_file_info *fi);
-
-/* ops_append.c: write at the end of the file, wherever that is by then on any
- * mount that takes leases. Errors: those of file_write() and file_locks_set();
- * -EINTR */
-MUST_CHECK int ops_append(fuse_req_t req,
-                          struct handle *handle,
-                          const uint8_t *data,
-                          size_t size);
 
 /* ops_lock.c */
 

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "fusefs/inode_pages.h"
 #include "fusefs/ops.h"
 
 #define NS_PER_S INT64_C(1000000000)
@@ -38,6 +39,37 @@ static int stale(int rc)
     return rc == -ENOENT ? -ESTALE : rc;
 }
 
+struct getattr_reply {
+    fuse_req_t req;
+    struct inode *inode; /* borrowed */
+    Gabion__Attr attr;
+};
+
+static void finish_getattr(const void *argument)
+{
+    const struct getattr_reply *reply = argument;
+
+    reply_attr(reply->req, reply->inode, &reply->attr, false);
+}
+
+/* The reply waits until stale pages are gone. A change of size is the
+ * exception: the kernel drops its pages when it sees the new size, whereas
+ * after an invalidation it would ignore the reply and keep the old size. */
+static void reply_before_read(fuse_req_t req,
+                              struct inode *inode,
+                              const Gabion__Attr *attr)
+{
+    const struct getattr_reply reply = { ops_end(req), inode, *attr };
+
+    if (inode_pages_check(inode, attr->data_version) ||
+        inode_pages_are_resized(inode, attr)) {
+        finish_getattr(&reply);
+    } else {
+        inode_pages_sync(inode, finish_getattr, &reply, sizeof reply);
+    }
+}
+
+/* The kernel names a handle when it is about to read or seek. */
 void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
@@ -45,16 +77,23 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     struct inode *inode;
     int rc = inode_get(client->inodes, ops_ino(client, node), &inode);
 
-    (void)fi;
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
     }
+    if (fi != NULL) {
+        inode_pages_begin_read(inode);
+    }
     rc = ops_get_attr(client, inode, false, &attr);
-    if (rc == 0) {
-        reply_attr(req, inode, &attr, false);
-    } else {
+    if (rc != 0) {
         ops_reply_error(req, stale(rc));
+    } else if (fi != NULL) {
+        reply_before_read(req, inode, &attr);
+    } else {
+        reply_attr(req, inode, &attr, false);
+    }
+    if (fi != NULL) {
+        inode_pages_end_read(inode);
     }
     inode_put(inode);
 }
@@ -247,6 +286,30 @@ static int set_attr(fuse_req_t req,
                : ops_get_attr(ops_context(req)->client, inode, false, ret_attr);
 }
 
+struct setattr_request {
+    fuse_req_t req;
+    struct inode *inode; /* borrowed */
+    struct stat stat;
+    int to_set;
+};
+
+static void serve_setattr(const void *argument)
+{
+    const struct setattr_request *set = argument;
+    Gabion__Attr attr;
+    int rc;
+
+    (void)ops_begin(set->req);
+    rc = set_attr(set->req, set->inode, &set->stat, set->to_set, &attr);
+    if (rc == 0) {
+        reply_attr(set->req, set->inode, &attr, true);
+    } else {
+        ops_reply_error(set->req, stale(rc));
+    }
+}
+
+/* Dirty pages of mappings are written back before an mtime is set, or they
+ * would move it later. During a truncation the kernel writes no pages. */
 void ops_setattr(fuse_req_t req,
                  fuse_ino_t node,
                  struct stat *stat,
@@ -254,20 +317,21 @@ void ops_setattr(fuse_req_t req,
                  struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
-    Gabion__Attr attr;
-    struct inode *inode;
-    int rc = inode_get(client->inodes, ops_ino(client, node), &inode);
+    struct setattr_request set = { req, NULL, *stat, to_set };
+    int rc = inode_get(client->inodes, ops_ino(client, node), &set.inode);
 
     (void)fi;
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
     }
-    rc = set_attr(req, inode, stat, to_set, &attr);
-    if (rc == 0) {
-        reply_attr(req, inode, &attr, true);
+    if ((to_set & (FUSE_SET_ATTR_MTIME | FUSE_SET_ATTR_SIZE)) ==
+            FUSE_SET_ATTR_MTIME &&
+        inode_pages_mark_mapped(set.inode)) {
+        (void)ops_end(req);
+        inode_pages_sync(set.inode, serve_setattr, &set, sizeof set);
     } else {
-        ops_reply_error(req, stale(rc));
+        serve_setattr(&set);
     }
-    inode_put(inode);
+    inode_put(set.inode);
 }

@@ -6,20 +6,37 @@
  *
  * That will not do for a file that others keep changing: the kernel ignores
  * attributes that cross a write or an invalidation, and cuts the read for which
- * it has asked at the old size. Such a file is opened for direct I/O. */
+ * it has asked at the old size. Such a file is opened for direct I/O.
+ *
+ * So is a file that is opened for appending. The kernel would cache the data at
+ * its own idea of the end of the file, and split writes at page boundaries. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "fusefs/inode_pages.h"
 #include "fusefs/ops.h"
+#include "fusefs/ops_append.h"
 
 #define LOG_PERIOD_MS 5000
 
 static bool is_writable(const struct fuse_file_info *fi)
 {
     return (fi->flags & O_ACCMODE) != O_RDONLY;
+}
+
+static bool is_read_write(const struct fuse_file_info *fi)
+{
+    return (fi->flags & O_ACCMODE) == O_RDWR;
+}
+
+/* Whether a READ or WRITE passes through the page cache. Only direct I/O names
+ * a lock owner; a handle for direct I/O has pages too once it is mapped. */
+static bool is_cached_io(const struct fuse_file_info *fi)
+{
+    return fi->lock_owner == 0;
 }
 
 /* Data or service lost: say so, but not for each of a flood of requests. */
@@ -76,6 +93,15 @@ static void fill_reply(struct handle *handle,
     fi->keep_cache = keep_cache;
     fi->direct_io = handle->is_direct;
     handle->is_writable = is_writable(fi);
+    handle->is_read_write = is_read_write(fi);
+    inode_pages_open(handle->inode, handle->is_read_write);
+}
+
+/* The kernel has not received the handle. */
+static void undo_reply(struct handle *handle)
+{
+    inode_pages_close(handle->inode, handle->is_read_write);
+    free_handle(handle);
 }
 
 /* Ask the shard for the attributes, or rather for what a reader will want to
@@ -126,14 +152,13 @@ static bool check_pages(fuse_req_t req,
                         struct inode *inode,
                         const Gabion__Attr *attr)
 {
-    bool changed;
-    bool is_valid = inode_pages_valid(inode, attr->data_version, &changed);
+    bool is_valid = inode_pages_check(inode, attr->data_version);
 
-    if (changed) {
+    if (!is_valid) {
         (void)fuse_lowlevel_notify_inval_inode(ops_context(req)->session, node,
                                                -1, 0);
     }
-    return is_valid;
+    return is_valid && inode_has_pages(inode);
 }
 
 /* Of what the kernel reads from its own pages nobody will hear. */
@@ -149,11 +174,19 @@ static void note_cached_read(fuse_req_t req,
     }
 }
 
-/* Direct writes into the middle of a file would cross its mapped pages. */
-static bool may_be_direct(fuse_req_t req, const struct fuse_file_info *fi)
+/* Direct writes into the middle of a file would cross its mapped pages. Before
+ * Linux 6.6 a handle for direct I/O allows no shared mapping, which only one
+ * that is write-only never needs. */
+static bool wants_direct(fuse_req_t req,
+                         const struct fuse_file_info *fi,
+                         bool is_contended)
 {
-    return ops_context(req)->channel.maps_direct &&
-           (!is_writable(fi) || (fi->flags & O_APPEND) != 0);
+    bool maps_direct = ops_context(req)->channel.maps_direct;
+
+    if (!is_writable(fi)) {
+        return maps_direct && is_contended;
+    }
+    return (fi->flags & O_APPEND) != 0 && (maps_direct || !is_read_write(fi));
 }
 
 static int open_handle(fuse_req_t req,
@@ -186,8 +219,11 @@ static int open_handle(fuse_req_t req,
         return rc;
     }
     handle->is_direct =
-        may_be_direct(req, fi) && inode_is_contended(inode, attr.data_version);
+        wants_direct(req, fi, inode_is_contended(inode, attr.data_version));
     fill_reply(handle, fi, keep_cache);
+    if ((fi->flags & O_TRUNC) != 0) {
+        inode_pages_emptied(inode);
+    }
     if (keep_cache) {
         note_cached_read(req, node, inode, fi->flags);
     }
@@ -208,7 +244,7 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     if (rc != 0) {
         ops_reply_error(req, rc);
     } else if (fuse_reply_open(ops_end(req), fi) != 0) {
-        free_handle(ops_handle(fi));
+        undo_reply(ops_handle(fi));
     }
     inode_put(inode);
 }
@@ -225,7 +261,7 @@ static void reply_create(fuse_req_t req,
     inode_lookup_add(inode);
     if (fuse_reply_create(ops_end(req), &entry, fi) != 0) {
         inode_forget(client->inodes, attr->ino, 1);
-        free_handle(ops_handle(fi));
+        undo_reply(ops_handle(fi));
     }
 }
 
@@ -255,7 +291,6 @@ void ops_create_file(fuse_req_t req,
     struct handle *handle;
     Gabion__Attr attr;
     struct inode *inode;
-    bool changed;
     int rc;
 
     body.parent = ops_ino(client, parent);
@@ -273,7 +308,7 @@ void ops_create_file(fuse_req_t req,
     } else {
         file_set_policy(handle->file, attr.policy);
         note_created(handle->file, &attr);
-        (void)inode_pages_valid(inode, attr.data_version, &changed);
+        handle->is_direct = wants_direct(req, fi, false);
         fill_reply(handle, fi, false);
         reply_create(req, inode, &attr, fi);
     }
@@ -282,15 +317,31 @@ void ops_create_file(fuse_req_t req,
 
 /* -------------------------------------------------------------- read, write */
 
-/* Before a read: what the kernel would ask first if it had pages. */
-static int check_direct(struct client *client, const struct handle *handle)
+/* Direct reads and page faults come without a GETATTR, so each READ makes sure
+ * that the file is known as it is now. Under a lease that costs no RPC. */
+static int read_current(struct client *client,
+                        const struct fuse_file_info *fi,
+                        uint64_t offset,
+                        size_t size,
+                        uint8_t *data,
+                        size_t *ret_length)
 {
+    const struct handle *handle = ops_handle(fi);
     Gabion__Attr attr;
-    int rc = handle->is_direct
-                 ? ops_get_attr(client, handle->inode, false, &attr)
-                 : 0;
+    int rc = ops_get_attr(client, handle->inode, false, &attr);
 
-    return rc == -ENOENT ? -ESTALE : rc;
+    if (rc != 0) {
+        return rc == -ENOENT ? -ESTALE : rc;
+    }
+    if (is_cached_io(fi)) {
+        inode_pages_begin_read(handle->inode);
+        inode_pages_fill(handle->inode, attr.data_version);
+    }
+    rc = file_read(handle->file, offset, size, data, ret_length);
+    if (is_cached_io(fi)) {
+        inode_pages_end_read(handle->inode);
+    }
+    return rc;
 }
 
 void ops_read(fuse_req_t req,
@@ -311,10 +362,7 @@ void ops_read(fuse_req_t req,
                                 &handle->locks)
              : -ENOMEM;
     if (rc == 0) {
-        rc = check_direct(client, handle);
-    }
-    if (rc == 0) {
-        rc = file_read(handle->file, (uint64_t)offset, size, data, &length);
+        rc = read_current(client, fi, (uint64_t)offset, size, data, &length);
     }
     if (rc != 0) {
         log_failure(req, "read", handle, rc);
@@ -345,10 +393,82 @@ static int sync_handle(struct client *client, struct handle *handle)
                                   &handle->locks);
 }
 
+/* Pages that come back late have their places already. */
+static bool is_append(const struct fuse_file_info *fi)
+{
+    return (fi->flags & O_APPEND) != 0 && !fi->writepage;
+}
+
 static bool is_synchronous(const struct client *client,
                            const struct fuse_file_info *fi)
 {
     return client->options->sync_data || (fi->flags & (O_SYNC | O_DSYNC)) != 0;
+}
+
+static int write_data(fuse_req_t req,
+                      const struct fuse_file_info *fi,
+                      uint64_t offset,
+                      size_t size,
+                      const uint8_t *data)
+{
+    struct handle *handle = ops_handle(fi);
+
+    if (!is_append(fi)) {
+        return file_write(handle->file, offset, size, data, false);
+    }
+    return ops_append(req, handle, data, size,
+                      ops_append_may_continue(offset, size, is_cached_io(fi)));
+}
+
+struct write_reply {
+    fuse_req_t req;
+    size_t size;
+    const struct handle *appender; /* borrowed; NULL unless it is an append */
+};
+
+static void finish_write(const void *argument)
+{
+    const struct write_reply *reply = argument;
+
+    if (reply->appender != NULL) {
+        ops_append_replying(ops_context(reply->req), reply->appender);
+    }
+    (void)fuse_reply_write(reply->req, reply->size);
+}
+
+/* Whether an append has ended the file elsewhere than the kernel expects. */
+static bool is_misplaced(const struct handle *handle, uint64_t expected_end)
+{
+    struct file_attr attr = { .size = 0 };
+
+    file_overlay_attr(handle->file, &attr);
+    return attr.size != expected_end;
+}
+
+/* A direct write passes by the pages of other handles. They go before the
+ * reply, which lets readers see the zeros behind the old end of the file. The
+ * reply to a cached write cannot wait: it may have a page locked. */
+static void reply_write(fuse_req_t req,
+                        const struct fuse_file_info *fi,
+                        uint64_t offset,
+                        size_t size)
+{
+    const struct handle *handle = ops_handle(fi);
+    const struct write_reply reply = { ops_end(req), size,
+                                       is_append(fi) ? handle : NULL };
+
+    if (is_cached_io(fi) && !fi->writepage) {
+        inode_pages_written(handle->inode);
+    }
+    if (is_append(fi) && is_misplaced(handle, offset + size)) {
+        inode_pages_mark_stale(handle->inode, 0);
+    }
+    if (handle->is_direct && !is_cached_io(fi)) {
+        inode_pages_mark_stale(handle->inode, offset);
+        inode_pages_sync(handle->inode, finish_write, &reply, sizeof reply);
+    } else {
+        finish_write(&reply);
+    }
 }
 
 void ops_write(fuse_req_t req,
@@ -360,8 +480,6 @@ void ops_write(fuse_req_t req,
 {
     struct client *client = ops_begin(req);
     struct handle *handle = ops_handle(fi);
-    /* Pages that come back late have their places already. */
-    bool is_append = (fi->flags & O_APPEND) != 0 && !fi->writepage;
     int rc = file_locks_check(client->locks, inode_number(handle->inode),
                               &handle->locks);
 
@@ -370,19 +488,20 @@ void ops_write(fuse_req_t req,
         rc = ops_kill_priv(req, handle->inode, channel_must_kill_suidgid());
     }
     if (rc == 0) {
-        rc = is_append ? ops_append(req, handle, (const uint8_t *)data, size)
-                       : file_write(handle->file, (uint64_t)offset, size,
-                                    (const uint8_t *)data, false);
+        rc = write_data(req, fi, (uint64_t)offset, size, (const uint8_t *)data);
     }
     if (rc == 0 && is_synchronous(client, fi)) {
         rc = sync_handle(client, handle);
     }
     if (rc != 0) {
         log_failure(req, "write", handle, rc);
+        if (is_append(fi)) {
+            ops_append_close(ops_context(req), handle);
+        }
         ops_reply_error(req, rc);
         return;
     }
-    (void)fuse_reply_write(ops_end(req), size);
+    reply_write(req, fi, (uint64_t)offset, size);
 }
 
 /* --------------------------------------------------- flush, fsync, release */
@@ -445,9 +564,12 @@ void ops_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     uint64_t ino = inode_number(handle->inode);
     struct client *client = ops_begin(req);
     bool has_locks = file_locks_begin_close(client->locks, ino, &handle->locks);
-    int rc = show_at_close(handle, has_locks);
+    int rc;
 
     (void)node;
+    inode_pages_close(handle->inode, handle->is_read_write);
+    rc = show_at_close(handle, has_locks);
+    ops_append_close(ops_context(req), handle);
     if (rc != 0) {
         log_failure(req, "save after close", handle, rc);
     }

@@ -11,13 +11,13 @@
 #include <stdlib.h>
 #include <sys/file.h>
 
+#include "fusefs/inode_pages.h"
 #include "fusefs/ops.h"
 
 /* A request that waits for a lock. */
 struct waiter {
     struct file_lock_wait wait;
     fuse_req_t req;
-    fuse_ino_t node;
     struct inode *inode; /* borrowed: its handle is open as long */
 };
 
@@ -59,29 +59,29 @@ static Gabion__LockFile decode(const struct fuse_file_info *fi,
     return lock;
 }
 
+static void reply_locked(const void *req)
+{
+    ops_reply_error(*(const fuse_req_t *)req, 0);
+}
+
 /* Reply to who set a lock; `view` is as of file_locks_set(). */
 static void reply_lock(fuse_req_t req,
-                       fuse_ino_t node,
                        struct inode *inode,
                        int rc,
                        const struct file_lock_view *view)
 {
-    struct ops_context *context = ops_context(req);
     Gabion__Attr attr;
-    bool changed;
 
     if (rc == -EBUSY) {
         (void)fuse_reply_err(ops_end(req), EAGAIN);
-        return;
-    }
-    if (rc == 0 && view->attr.ino != 0) {
+    } else if (rc == 0 && view->attr.ino != 0) {
         ops_learn(inode, view->asked, &view->attr, &attr);
-        if (!inode_pages_valid(inode, view->attr.data_version, &changed)) {
-            (void)fuse_lowlevel_notify_inval_inode(context->session, node, 0,
-                                                   0);
-        }
+        (void)inode_pages_check(inode, view->attr.data_version);
+        (void)ops_end(req);
+        inode_pages_sync(inode, reply_locked, &req, sizeof(fuse_req_t));
+    } else {
+        ops_reply_error(req, rc);
     }
-    ops_reply_error(req, rc);
 }
 
 /* file_lock_wait.is_given_up: what the keeper asks of shards for this request
@@ -98,13 +98,12 @@ static void wait_done(struct file_lock_wait *wait,
 {
     struct waiter *waiter = (struct waiter *)wait;
 
-    reply_lock(waiter->req, waiter->node, waiter->inode, rc, view);
+    reply_lock(waiter->req, waiter->inode, rc, view);
     free(waiter);
 }
 
 /* Leave the request to the keeper. */
 static void wait_for(fuse_req_t req,
-                     fuse_ino_t node,
                      struct handle *handle,
                      const Gabion__LockFile *lock)
 {
@@ -120,7 +119,6 @@ static void wait_for(fuse_req_t req,
     waiter->wait.is_given_up = is_given_up;
     waiter->wait.done = wait_done;
     waiter->req = ops_end(req);
-    waiter->node = node;
     waiter->inode = handle->inode;
     file_locks_wait(client->locks, &waiter->wait);
 }
@@ -151,7 +149,6 @@ static bool lets_others_in(struct client *client, const Gabion__LockFile *lock)
 }
 
 static void set(fuse_req_t req,
-                fuse_ino_t node,
                 struct handle *handle,
                 const Gabion__LockFile *lock,
                 bool may_wait)
@@ -172,9 +169,9 @@ static void set(fuse_req_t req,
         drop_old(client, handle, lock);
     }
     if (rc == -EBUSY && may_wait) {
-        wait_for(req, node, handle, lock);
+        wait_for(req, handle, lock);
     } else {
-        reply_lock(req, node, handle->inode, rc, &view);
+        reply_lock(req, handle->inode, rc, &view);
     }
 }
 
@@ -186,7 +183,8 @@ void ops_setlk(fuse_req_t req,
 {
     const Gabion__LockFile lock = decode(fi, flock);
 
-    set(req, node, ops_handle(fi), &lock, sleep != 0);
+    (void)node;
+    set(req, ops_handle(fi), &lock, sleep != 0);
 }
 
 void ops_flock(fuse_req_t req,
@@ -198,6 +196,7 @@ void ops_flock(fuse_req_t req,
                                .l_pid = fuse_req_ctx(req)->pid };
     Gabion__LockFile lock = decode(fi, &all);
 
+    (void)node;
     lock.whole = true;
     if ((operation & LOCK_EX) != 0) {
         lock.type = FILE_LOCK_EXCLUSIVE;
@@ -205,7 +204,7 @@ void ops_flock(fuse_req_t req,
         lock.type = FILE_LOCK_SHARED;
     }
     lock.first = lock.type != FILE_LOCK_NONE ? OPS_APPEND_BYTE + 1 : 0;
-    set(req, node, ops_handle(fi), &lock, (operation & LOCK_NB) == 0);
+    set(req, ops_handle(fi), &lock, (operation & LOCK_NB) == 0);
 }
 
 void ops_getlk(fuse_req_t req,

@@ -64,6 +64,7 @@ unit_tests = {
   'journal': [],
   'inflight': [],
   'inode': [],
+  'inode_pages': [],
   'log': [],
   'lock_ranges': ['lock_model.c'],
   'map_edit': [],

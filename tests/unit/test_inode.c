@@ -191,29 +191,6 @@ START_TEST(changes_outlive_being_forgotten)
 }
 END_TEST
 
-START_TEST(pages_stay_valid_through_own_changes_only)
-{
-    Gabion__Attr attr = some_attr(6);
-    struct inode_change change;
-    bool changed;
-
-    ck_assert(!inode_pages_valid(inode, 5, &changed));
-    ck_assert(!changed);
-    ck_assert(inode_pages_valid(inode, 5, &changed));
-    inode_change_begin(table, 7, &change);
-    inode_change_end(&change, &attr);
-    ck_assert(inode_pages_valid(inode, 6, &changed));
-
-    attr.data_version = 8; /* another mount's 7 came in between */
-    inode_change_begin(table, 7, &change);
-    inode_change_end(&change, &attr);
-    ck_assert(!inode_pages_valid(inode, 8, &changed));
-    ck_assert(changed);
-    ck_assert(inode_pages_valid(inode, 8, &changed));
-    inode_put(inode);
-}
-END_TEST
-
 /* An inode_invalidate that counts; the kernel knows the inode the second time.
  */
 static int count_invalidation(void *context, uint64_t ino)
@@ -520,7 +497,6 @@ int main(void)
     tcase_add_test(tcase, overlapping_changes_leave_nothing_fresh);
     tcase_add_test(tcase, change_of_unknown_outcome_leaves_nothing_fresh);
     tcase_add_test(tcase, changes_outlive_being_forgotten);
-    tcase_add_test(tcase, pages_stay_valid_through_own_changes_only);
     tcase_add_test(tcase, attributes_are_fresh_only_under_a_lease);
     tcase_add_test(tcase, a_recall_may_overtake_the_answer_that_it_is_about);
     tcase_add_test(tcase, the_kernel_forgets_attributes_with_their_lease);

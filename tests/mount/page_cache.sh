@@ -1,0 +1,12 @@
+#!/bin/bash
+# The kernel's cached pages follow the changes of other mounts.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+other=$work/other
+
+up_and_mount
+reader=$(mount_pid)
+cluster mount "$other" >/dev/null
+python3 -B "$here/page_cache.py" "$other" "$mnt" "$reader" || fail "stale pages"
+cluster umount "$other"
+cluster umount "$mnt"
