@@ -39,6 +39,7 @@ class CombinedTest:
     def __init__(self, options: argparse.Namespace) -> None:
         self.faults: Counter[str] = Counter()
         self.outcomes: Counter[str] = Counter()
+        self._n_violations = 0
         self._options = options
         self._histories = options.work / "histories"
         self._archive: dict[str, audit.Snapshot] = {}
@@ -61,9 +62,12 @@ class CombinedTest:
             number += 1
             await self._run_round(f"round{number}", n_left)
             print(f"round {number}: {self.faults.total()} faults, {self.outcomes.total()} "
-                  f"operations, no violation, {time.monotonic() - start:.0f} s", flush=True)
+                  f"operations, {self._n_violations} violations, {time.monotonic() - start:.0f} s",
+                  flush=True)
         for name in self._archive:
             await self._verify_archived(name)
+        if self._n_violations:
+            raise Failure(f"{self._n_violations} violations; the first of each file is above")
 
     async def stop(self) -> None:
         for client in self._clients:
@@ -130,9 +134,11 @@ class CombinedTest:
         if problems := checker.check(ops + audit.final_reads(found, ops), crashes):
             (histories / "violations").write_text("\n".join(problems))
             first_by_file = {problem.partition(":")[0]: problem for problem in reversed(problems)}
-            raise Failure(f"{name}: {len(problems)} violations; the first of each file:\n"
-                          + "\n".join(sorted(first_by_file.values())))
-        if n_files := await self._on_mount(audit.remove_unreadable, self._root / name, found):
+            self._n_violations += len(problems)
+            for problem in sorted(first_by_file.values()):
+                print(f"FAIL: {name}/{problem}", flush=True)
+        n_files = await self._on_mount(audit.remove_unreadable, self._root / name, found)
+        if n_files and not problems:
             print(f"{name}: a power cut took unsynced new bytes of {n_files} files, as it may")
         self._archive[name] = found
 

@@ -38,27 +38,25 @@ static int find_program(struct dl_phdr_info *info, size_t size, void *context)
     return 1;
 }
 
-static const int64_t *map_skew(void)
+static void map_skew(void)
 {
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
     const char *path = getenv("GABION_TEST_CLOCK_SKEW");
     int fd = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    void *mapping;
 
     if (fd < 0) {
-        return NULL;
+        abort();
     }
-    mapping = mmap(NULL, sizeof *skew_s, PROT_READ, MAP_SHARED, fd, 0);
+    skew_s = mmap(NULL, sizeof *skew_s, PROT_READ, MAP_SHARED, fd, 0);
     (void)close(fd);
-    return mapping != MAP_FAILED ? mapping : NULL;
 }
 
 __attribute__((constructor)) static void initialize(void)
 {
     void *symbol = dlsym(RTLD_NEXT, "clock_gettime");
 
-    skew_s = map_skew();
-    if (skew_s == NULL || symbol == NULL) {
+    map_skew();
+    if (skew_s == MAP_FAILED || symbol == NULL) {
         abort();
     }
     memcpy(&true_clock_gettime, &symbol, sizeof symbol);
