@@ -20,6 +20,7 @@
 /* See keep_polling(). */
 #define NAP_NS         50000000
 #define KEEPER_POLL_MS 2
+#define RECONNECT_MS   1000
 
 struct rpc_client {
     pthread_key_t thread_queue;  /* struct rpc_queue, owned by its thread */
@@ -29,6 +30,7 @@ struct rpc_client {
     struct metric_table *calls; /* owned */
     uint64_t waits; /* atomic: threads in rpc_queue_wait() now (low half) and
                        how often it was entered (high half) */
+    int64_t reconnecting_until_ms; /* atomic: see keep_polling() */
 
     pthread_mutex_t lock;      /* guards what follows */
     struct identity *identity; /* counted; NULL: plain text */
@@ -58,12 +60,32 @@ static bool nap(struct rpc_client *client, int64_t deadline_ns)
     return is_stopping;
 }
 
+/* Returns whether the client is being freed. */
+static bool poll_until(struct rpc_client *client, int64_t deadline_ms)
+{
+    grpc_event event = grpc_completion_queue_next(
+        client->idle, rpc_deadline(deadline_ms), NULL);
+
+    return event.type == GRPC_QUEUE_SHUTDOWN;
+}
+
+static bool is_reconnecting(const struct rpc_client *client)
+{
+    return clock_mono_ms() <
+           __atomic_load_n(&client->reconnecting_until_ms, __ATOMIC_RELAXED);
+}
+
 /* gRPC moves bytes, connects and answers pings only while some thread polls,
  * and one polling thread serves all. While callers wait on their queues, they
  * poll; a keeper beside them would catch their events and have to wake them,
  * which doubles the cost of a small call. So the keeper naps nearly all of the
  * time: pings have seconds, and who waits for a connection polls. It polls for
- * a moment between its naps, unless somebody has waited since the last one. */
+ * a moment between its naps, unless somebody has waited since the last one.
+ *
+ * Calls to an unreachable peer are the exception: they fail without polling,
+ * and a connection attempt that nobody polls times out. So for RECONNECT_MS
+ * after such a call the keeper polls instead of napping, unless a caller is
+ * waiting at that moment. */
 static void *keep_polling(void *context)
 {
     struct rpc_client *client = context;
@@ -72,16 +94,16 @@ static void *keep_polling(void *context)
 
     while (!is_stopping) {
         uint64_t waits = __atomic_load_n(&client->waits, __ATOMIC_RELAXED);
+        int64_t next_ns = clock_mono_ns() + NAP_NS;
+        bool is_unpolled = (uint32_t)waits == 0;
 
-        if (waits == seen && (uint32_t)waits == 0) {
-            is_stopping =
-                grpc_completion_queue_next(
-                    client->idle,
-                    rpc_deadline(clock_mono_ms() + KEEPER_POLL_MS), NULL)
-                    .type == GRPC_QUEUE_SHUTDOWN;
+        if (is_unpolled && is_reconnecting(client)) {
+            is_stopping = poll_until(client, next_ns / 1000000);
+        } else if (is_unpolled && waits == seen) {
+            is_stopping = poll_until(client, clock_mono_ms() + KEEPER_POLL_MS);
         }
         seen = waits;
-        is_stopping = is_stopping || nap(client, clock_mono_ns() + NAP_NS);
+        is_stopping = is_stopping || nap(client, next_ns);
     }
     return NULL;
 }
@@ -199,6 +221,10 @@ void rpc_client_count(struct rpc_client *client,
                       int64_t duration_ns)
 {
     metric_table_add(client->calls, name, rc, duration_ns);
+    if (rc == -EHOSTUNREACH) {
+        __atomic_store_n(&client->reconnecting_until_ms,
+                         clock_mono_ms() + RECONNECT_MS, __ATOMIC_RELAXED);
+    }
 }
 
 void rpc_client_free(struct rpc_client *client)

@@ -106,6 +106,30 @@ static int serve(void)
     }
 }
 
+/* Calls that fail fast return without polling, so they must not stop the
+ * client's own thread from polling: no connection attempt would complete. */
+START_TEST(a_client_reconnects_while_its_calls_fail_fast)
+{
+    const struct timespec retry_pause = { .tv_nsec = 5000000 };
+    pid_t pid = spawn_server(&peer);
+    int64_t deadline_ms;
+    int rc;
+
+    world_stop(&world); /* its threads would poll for the client */
+    stop_server(pid);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EHOSTUNREACH);
+    ck_assert_int_eq(kill(pid, SIGCONT), 0);
+    deadline_ms = clock_mono_ms() + SOON_MS;
+    do {
+        (void)nanosleep(&retry_pause, NULL);
+        rc = rpc_sync(ORDER_ANSWER, SOON_MS);
+    } while (rc != 0 && clock_mono_ms() < deadline_ms);
+    ck_assert_int_eq(kill(pid, SIGKILL), 0);
+    ck_assert_int_eq(waitpid(pid, NULL, 0), pid);
+    ck_assert_int_eq(rc, 0);
+}
+END_TEST
+
 START_TEST(a_stopped_server_costs_the_deadline_at_most)
 {
     struct buf *buf = buf_new(4 << 20);
@@ -344,6 +368,7 @@ static Suite *suite(void)
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, a_dead_server_fails_fast_and_its_return_is_noticed);
     tcase_add_test(tc, a_peer_counts_as_up_again_after_a_second);
+    tcase_add_test(tc, a_client_reconnects_while_its_calls_fail_fast);
     tcase_add_test(tc, a_stopped_server_costs_the_deadline_at_most);
     tcase_add_test(tc, stop_waits_for_every_answer);
     tcase_add_test(tc, calls_answered_within_the_grace_succeed);
@@ -360,5 +385,8 @@ int main(int argc, char **argv)
     if (argc == 2 && strcmp(argv[1], "serve") == 0) {
         return serve();
     }
+    /* gRPC's backup poller would hide a client that does not poll. */
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
+    (void)setenv("GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS", "0", 1);
     return run_suite(suite());
 }
