@@ -14,6 +14,7 @@
 #include "proto/cluster_map.h"
 #include "storaged/backup/backup_main.h"
 #include "storaged/daemon_options.h"
+#include "storaged/db_files.h"
 #include "storaged/extract/extract.h"
 #include "storaged/gate.h"
 #include "storaged/identity_keeper.h"
@@ -198,6 +199,9 @@ static int recover_node(const struct daemon_options *options,
     int rc =
         superblock_open(options->data, map->id, options->id, &superblock, &msg);
 
+    if (rc == 0) {
+        rc = db_files_convert(options->data, superblock, &msg);
+    }
     if (rc == 0 && asprintf(&dir, "%s/meta", options->data) < 0) {
         dir = NULL;
         rc = -ENOMEM;

@@ -71,7 +71,7 @@ int metadata_fetch(void *context,
         copy.n_peers =
             list_sources(metadata, fetch->id->shard, fetch->node, peers);
         rc = copy_fetch_run(&copy, &applied, msg);
-        if (rc == 0 || is_own_trouble(rc)) {
+        if (rc == 0 || is_own_trouble(rc) || fetch->is_single_attempt) {
             return rc;
         }
         log_warn("no copy of the shard's database yet shard=%" PRIu32

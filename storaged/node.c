@@ -32,6 +32,7 @@
 #include "storaged/block/restore_service.h"
 #include "storaged/cluster_service.h"
 #include "storaged/data_keys.h"
+#include "storaged/db_files.h"
 #include "storaged/formation.h"
 #include "storaged/identity_keeper.h"
 #include "storaged/map_keeper.h"
@@ -61,6 +62,7 @@ struct node {
     uint32_t id;
     struct cluster_map *map;            /* counted */
     struct superblock *superblock;      /* owned */
+    struct db_scrubber *databases;      /* owned */
     struct block_store *store;          /* owned */
     struct block_service *blocks;       /* owned */
     struct rpc_client *rpc;             /* owned */
@@ -349,6 +351,7 @@ static int make_caretaker(struct node *node, const struct node_config *config)
 {
     const struct caretaker_config caretaker = { .store = node->store,
                                                 .blocks = node->blocks,
+                                                .databases = node->databases,
                                                 .rpc = node->rpc,
                                                 .maps = node->maps,
                                                 .cluster = config->map->id,
@@ -497,6 +500,22 @@ static int make_client(struct node *node)
 
 /* ------------------------------------------------------------------- life */
 
+static int check_databases(struct node *node,
+                           const struct node_config *config,
+                           struct errmsg *msg)
+{
+    int rc = db_files_convert(config->data, node->superblock, msg);
+
+    if (rc == 0) {
+        rc = db_files_check_log(config->data, node->superblock, config->map,
+                                config->id, msg);
+    }
+    if (rc == 0) {
+        rc = metadata_lost_heed(node->superblock, msg);
+    }
+    return rc != 0 ? rc : db_scrubber_new(config->data, &node->databases);
+}
+
 static int make_parts(struct node *node,
                       const struct node_config *config,
                       struct errmsg *msg)
@@ -505,7 +524,7 @@ static int make_parts(struct node *node,
                              &node->superblock, msg);
 
     if (rc == 0) {
-        rc = metadata_lost_heed(node->superblock, msg);
+        rc = check_databases(node, config, msg);
     }
     if (rc == 0) {
         rc = make_blocks(node, config, msg);
@@ -689,6 +708,7 @@ void node_free(struct node *node)
     rpc_client_free(node->rpc);
     block_service_free(node->blocks);
     block_store_close(node->store);
+    db_scrubber_free(node->databases);
     superblock_close(node->superblock);
     identity_unref(node->identity);
     cluster_map_unref(node->map);

@@ -14,6 +14,7 @@
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/meta_read.h"
 #include "storaged/meta/meta_restore.h"
+#include "storaged/meta/page_convert.h"
 #include "storaged/metadata_found.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/state_file.h"
@@ -346,6 +347,9 @@ static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
 
     if (rc == 0) {
         rc = check_copy(work, shard, to);
+    }
+    if (rc == 0) {
+        rc = page_convert_shard_copy(to);
     }
     if (rc == 0) {
         rc = adapt(work, shard, to, ret_applied);

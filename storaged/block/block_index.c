@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "storaged/block/block_index_internal.h"
+#include "storaged/meta/page_seal.h"
+#include "storaged/meta/page_vfs.h"
 
 /* Kept in PRAGMA user_version. */
 #define FORMAT 2
@@ -169,7 +171,8 @@ int index_run_row(sqlite3_stmt *statement, struct index_row *ret_row)
 int index_connect(const char *path, int flags, sqlite3 **ret_db)
 {
     sqlite3 *db = NULL;
-    int rc = sqlite3_open_v2(path, &db, flags | SQLITE_OPEN_NOMUTEX, NULL);
+    int rc = sqlite3_open_v2(path, &db, flags | SQLITE_OPEN_NOMUTEX,
+                             page_vfs_name(PAGE_VFS_PLAIN));
 
     if (rc != SQLITE_OK) {
         (void)sqlite3_close(db);
@@ -276,6 +279,9 @@ static int open_writer(struct block_index *index)
         index->path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, &index->db);
 
     if (rc == 0) {
+        rc = index_error(page_vfs_format(index->db));
+    }
+    if (rc == 0) {
         rc = error_of(index->db,
                       sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
     }
@@ -335,7 +341,8 @@ void block_index_close(struct block_index *index, bool clean)
 
 int block_index_discard(const char *path, bool aside)
 {
-    static const char *const suffixes[] = { "", "-wal", "-shm" };
+    static const char *const suffixes[] = { "", "-wal", "-shm",
+                                            PAGE_SEAL_SUFFIX };
     char name[PATH_LIMIT];
 
     if (strlen(path) + sizeof ".damaged" > sizeof name) {

@@ -14,6 +14,7 @@
 #include "storaged/block/block_index.h"
 #include "storaged/block/segment.h"
 #include "storaged/extract/file_copy.h"
+#include "storaged/meta/page_scrub.h"
 
 /* A segment file. */
 struct source_segment {
@@ -215,6 +216,9 @@ static int open_index(struct block_source *source,
 {
     int rc = file_copy_database(original, source->index_path);
 
+    if (rc == 0) {
+        rc = page_scrub_closed(source->index_path);
+    }
     if (rc == 0) {
         rc = block_index_open(source->index_path, &source->index, msg);
     }

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "storaged/meta/page_seal.h"
+
 #define BUF_SIZE (1u << 20)
 
 static int write_all(int fd, const char *bytes, size_t size)
@@ -52,18 +54,16 @@ static int copy_file(const char *from, const char *to)
     return rc;
 }
 
-int file_copy_database(const char *from, const char *to)
+/* Copy the file with this suffix beside a database, if it exists. */
+static int copy_beside(const char *from, const char *to, const char *suffix)
 {
     char *names[2] = { NULL, NULL };
-    int rc = copy_file(from, to);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
-    if (asprintf(&names[0], "%s-wal", from) < 0) {
+    if (asprintf(&names[0], "%s%s", from, suffix) < 0) {
         return -ENOMEM;
     }
-    if (asprintf(&names[1], "%s-wal", to) < 0) {
+    if (asprintf(&names[1], "%s%s", to, suffix) < 0) {
         free(names[0]);
         return -ENOMEM;
     }
@@ -71,6 +71,16 @@ int file_copy_database(const char *from, const char *to)
     free(names[0]);
     free(names[1]);
     return rc == -ENOENT ? 0 : rc;
+}
+
+int file_copy_database(const char *from, const char *to)
+{
+    int rc = copy_file(from, to);
+
+    if (rc == 0) {
+        rc = copy_beside(from, to, "-wal");
+    }
+    return rc != 0 ? rc : copy_beside(from, to, PAGE_SEAL_SUFFIX);
 }
 
 void file_copy_remove(const char *path)
@@ -81,7 +91,8 @@ void file_copy_remove(const char *path)
 
 void file_copy_remove_log(const char *path)
 {
-    static const char *const suffixes[] = { "-wal", "-shm", "-journal" };
+    static const char *const suffixes[] = { "-wal", "-shm", "-journal",
+                                            PAGE_SEAL_SUFFIX };
 
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
         char *name;

@@ -12,6 +12,10 @@
 #include "storaged/meta/apply.h"
 #include "storaged/meta/meta_read.h"
 #include "storaged/meta/meta_read_txn.h"
+#include "storaged/meta/page_convert.h"
+#include "storaged/meta/page_scrub.h"
+#include "storaged/meta/page_seal.h"
+#include "storaged/meta/page_vfs.h"
 #include "storaged/metadata_found.h"
 #include "storaged/raft/raft_log.h"
 
@@ -144,6 +148,12 @@ static struct raft_log *open_log(const struct shard_copies *copies,
         rc = file_copy_database(original, path);
         free(original);
     }
+    if (rc == 0) { /* each row has a checksum: use those that are intact */
+        rc = page_seal_remove(path);
+    }
+    if (rc == 0) {
+        rc = page_convert(path, false);
+    }
     if (rc == 0) {
         rc = raft_log_open(path, copies->cluster, &log, &msg);
     }
@@ -154,6 +164,27 @@ static struct raft_log *open_log(const struct shard_copies *copies,
     return log;
 }
 
+/* Copy a shard's database and verify its pages. A damaged one is no error: its
+ * intact pages remain readable. */
+static int copy_database(const char *original, struct shard_copy *copy)
+{
+    int rc;
+
+    file_copy_remove(copy->path);
+    rc = file_copy_database(original, copy->path);
+    if (rc == 0) {
+        rc = page_convert_shard_copy(copy->path);
+    }
+    if (rc == 0) {
+        rc = page_scrub_closed(copy->path);
+    }
+    copy->is_damaged = rc == -EBADMSG;
+    if (copy->is_damaged) {
+        log_warn("a replica is damaged file=%s", original);
+    }
+    return rc == 0 || copy->is_damaged ? page_seal_remove(copy->path) : rc;
+}
+
 /* Find out whose the database is. Errors: -ENOENT there is none; -ESTALE of
  * another cluster; others: it cannot be read */
 static int identify(struct shard_copies *copies,
@@ -162,8 +193,15 @@ static int identify(struct shard_copies *copies,
                     struct errmsg *msg)
 {
     uint64_t cluster = 0;
-    int rc = meta_db_identify(original, &cluster, &copy->id, msg);
+    int rc;
 
+    (void)page_vfs_name(PAGE_VFS_PLAIN); /* make it the default */
+    rc = meta_db_identify(original, &cluster, &copy->id, msg);
+    /* A release without checksums may have written it last. */
+    if (rc == -EBADMSG && copy_database(original, copy) == 0) {
+        msg->text[0] = '\0';
+        rc = meta_db_identify(copy->path, &cluster, &copy->id, msg);
+    }
     if (rc == 0 && copies->cluster == 0) {
         copies->cluster = cluster;
     }
@@ -215,7 +253,7 @@ static int open_copy(const struct shard_copies *copies,
                      struct shard_copy *copy,
                      struct errmsg *msg)
 {
-    int rc = file_copy_database(original, copy->path);
+    int rc = copy_database(original, copy);
 
     if (rc == 0) {
         rc = meta_db_open(copy->path, copies->cluster, &copy->id, &copy->db,
@@ -224,7 +262,7 @@ static int open_copy(const struct shard_copies *copies,
     if (rc == 0) {
         replay(copy, saved, log_rc);
         rc = meta_db_check(copy->db);
-        copy->is_damaged = rc != 0;
+        copy->is_damaged = copy->is_damaged || rc != 0;
     }
     return rc == -ENOSPC || rc == -ENOMEM || copy->db == NULL ? rc : 0;
 }

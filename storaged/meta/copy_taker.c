@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <time.h>
@@ -17,6 +18,8 @@
 #include "storaged/meta/meta_create.h"
 #include "storaged/meta/meta_db_internal.h"
 #include "storaged/meta/meta_sql.h"
+#include "storaged/meta/page_convert.h"
+#include "storaged/meta/page_scrub.h"
 
 #define PATIENCE_MS 20000
 
@@ -360,11 +363,17 @@ static int check_content(struct take *take, struct meta_sql *sql)
     const struct copy_fetch *fetch = take->fetch;
     struct errmsg why = { "" };
     int64_t applied = 0;
-    int rc = meta_sql_open(fetch->path, NULL, CHECK_CACHE_KIB, sql, &why);
+    int rc = page_convert_shard_copy(fetch->path);
 
+    if (rc == 0) {
+        rc = meta_sql_open(fetch->path, NULL, CHECK_CACHE_KIB, sql, &why);
+    }
     if (rc == 0) {
         rc = meta_schema_check(sql, fetch->path, fetch->cluster, &fetch->id,
                                &why);
+    }
+    if (rc == 0) {
+        rc = page_scrub_run(fetch->path, UINT_MAX);
     }
     if (rc == 0) {
         sqlite3_progress_handler(sql->handle, STEPS_PER_LOOK, look, take);

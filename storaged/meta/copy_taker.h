@@ -28,9 +28,9 @@ struct copy_fetch {
     void *context; /* borrowed, for progress */
 };
 
-/* Fetch the copy, check it (each piece, the whole, SQLite's quick_check, whose
- * database it is, how far it has applied) and make it durable at `path`; its
- * name is made so by meta_replace(). Blocks; memory does not grow with the
+/* Fetch the copy, check it (each piece, the whole, each page, quick_check,
+ * whose database it is, how far it has applied) and make it durable at `path`;
+ * its name is made so by meta_replace(). Blocks; memory does not grow with the
  * database, but for four bytes a mebibyte. A connection that breaks is waited
  * for, and the copy goes on where it was as long as the node still has it; a
  * node that cannot be reached to begin with, gives no copy, or a bad one, is

@@ -15,6 +15,7 @@
 #include "storaged/meta/meta_create.h"
 #include "storaged/meta/meta_db_internal.h"
 #include "storaged/meta/meta_sql.h"
+#include "storaged/meta/page_vfs.h"
 
 #define SOURCE_CACHE_KIB 256u
 
@@ -93,12 +94,23 @@ static int open_source(struct meta_copy *copy, struct meta_db *db)
     return rc;
 }
 
+/* Pages that come from the write-ahead log have no valid trailer yet, so the
+ * target writes trailers if the source has room for them. */
 static int open_target(struct meta_copy *copy)
 {
-    int code = sqlite3_open_v2(
-        copy->file, &copy->target,
-        SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX, NULL);
+    int reserved = -1; /* only query it */
+    int code = sqlite3_open_v2(copy->file, &copy->target,
+                               SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE |
+                                   SQLITE_OPEN_NOMUTEX,
+                               page_vfs_name(PAGE_VFS_PLAIN));
 
+    if (code == SQLITE_OK) {
+        code = sqlite3_file_control(copy->source.handle, "main",
+                                    SQLITE_FCNTL_RESERVE_BYTES, &reserved);
+    }
+    if (code == SQLITE_OK && reserved > 0) {
+        code = page_vfs_format(copy->target);
+    }
     if (code == SQLITE_OK) {
         code = sqlite3_exec(copy->target,
                             "PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF;"

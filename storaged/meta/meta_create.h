@@ -16,3 +16,7 @@ MUST_CHECK int meta_create(const char *path,
 /* Remove a database that no one has open, with all that belongs to it, as far
  * as it is there. */
 void meta_create_remove(const char *path);
+
+/* Rename the files of a database that is not open, as far as they exist, and
+ * sync both directories. Not atomic. Errors: -ENOSPC, -EIO, -ENOMEM */
+MUST_CHECK int meta_create_move(const char *path, const char *new_path);

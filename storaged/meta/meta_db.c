@@ -23,7 +23,7 @@
 #include "common/log.h"
 #include "storaged/meta/meta_db_internal.h"
 #include "storaged/meta/meta_inode.h"
-#include "storaged/meta/wal_vfs.h"
+#include "storaged/meta/page_vfs.h"
 
 #define WRITER_CACHE_KIB 65536u
 #define OTHER_CACHE_KIB  256u
@@ -232,6 +232,7 @@ static int note_wal_pages(void *context,
     (void)handle;
     (void)name;
     atomic_store(&db->wal_pages, (uint64_t)n_pages);
+    atomic_store(&db->last_written, atomic_load(&db->n_begun));
     return SQLITE_OK;
 }
 
@@ -239,13 +240,9 @@ static int note_wal_pages(void *context,
  * checkpoints are the checkpointer's alone. */
 static int open_writer_handle(struct meta_db *db, struct errmsg *msg)
 {
-    const char *vfs = wal_vfs_name();
-    int rc;
+    int rc = meta_sql_open(db->path, page_vfs_name(PAGE_VFS_BATCHED),
+                           WRITER_CACHE_KIB, &db->writer, msg);
 
-    if (vfs == NULL) {
-        return -ENOMEM;
-    }
-    rc = meta_sql_open(db->path, vfs, WRITER_CACHE_KIB, &db->writer, msg);
     if (rc == 0) {
         rc = meta_sql_exec(&db->writer, "PRAGMA synchronous=FULL");
     }
@@ -489,6 +486,7 @@ int meta_db_begin(struct meta_db *db)
 
     assert(!db->in_transaction);
     (void)pthread_mutex_lock(&db->writer_lock);
+    (void)atomic_fetch_add(&db->n_begun, 1);
     rc = meta_sql_run(meta_db_statement(db, META_BEGIN));
     if (rc != 0) {
         (void)pthread_mutex_unlock(&db->writer_lock);
@@ -566,6 +564,7 @@ static int checkpoint(struct meta_db *db, int mode, bool *ret_complete)
     int code =
         sqlite3_wal_checkpoint_v2(handle, NULL, mode, &n_pages, &n_copied);
 
+    db->last_checkpointed = atomic_load(&db->n_begun);
     *ret_complete = code == SQLITE_OK && n_pages == n_copied;
     if (code != SQLITE_OK && (code & 0xff) != SQLITE_BUSY) {
         return meta_sql_fail(handle, code);
@@ -576,12 +575,20 @@ static int checkpoint(struct meta_db *db, int mode, bool *ret_complete)
 /* The bulk is copied while the writer goes on. What it has added meanwhile is
  * little; that is copied while it waits, and then the WAL is empty of news and
  * the writer starts it over: without this step a busy writer would let the WAL
- * grow for ever. */
+ * grow for ever.
+ *
+ * Before 3.51.3, SQLite loses commits if a writer resets the WAL while a
+ * checkpoint starts (https://sqlite.org/wal.html#walresetbug). A writer resets
+ * only a WAL that has been copied completely. So a checkpoint runs beside the
+ * writer only if a transaction has begun and committed since the last one. */
 int meta_db_checkpoint(struct meta_db *db)
 {
     bool complete;
-    int rc = checkpoint(db, SQLITE_CHECKPOINT_PASSIVE, &complete);
+    int rc = 0;
 
+    if (atomic_load(&db->last_written) > db->last_checkpointed) {
+        rc = checkpoint(db, SQLITE_CHECKPOINT_PASSIVE, &complete);
+    }
     if (rc != 0 || atomic_load(&db->n_pins) > 0) {
         return rc;
     }

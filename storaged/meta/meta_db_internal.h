@@ -253,7 +253,10 @@ struct meta_db {
     pthread_mutex_t writer_lock;
     struct meta_sql checkpointer; /* the checkpoint's thread only */
     atomic_uint_least64_t wal_pages;
-    atomic_uint n_pins; /* long read transactions: see meta_db_pin() */
+    atomic_uint_least64_t n_begun;      /* transactions: numbers them */
+    atomic_uint_least64_t last_written; /* the last one that added to the WAL */
+    uint64_t last_checkpointed; /* n_begun at the end of the last checkpoint */
+    atomic_uint n_pins;         /* long read transactions: see meta_db_pin() */
 
     pthread_mutex_t sync_lock; /* guards wal */
     struct meta_sql syncer;    /* idle: keeps the file behind wal open */

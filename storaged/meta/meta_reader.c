@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "storaged/meta/meta_read_internal.h"
+#include "storaged/meta/page_scrub.h"
 
 #define READER_CACHE_KIB 16384u
 
@@ -141,7 +142,7 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     }
     if (rc != 0) {
         meta_reader_close(reader);
-        return rc;
+        return page_scrub_probe(db->path) == -EBADMSG ? -EREMCHG : rc;
     }
     *ret_reader = reader;
     return 0;

@@ -6,7 +6,7 @@
  *
  *   0  a checkpoint brings everything to the old main file (durable), empties
  *      the log, and SQLite removes it with its index when it closes
- *   1  what is left of both is removed
+ *   1  what is left of both is removed, and so is the seal
  *   2  the removal is made durable, before
  *   3  the new database takes the name of the old one, and
  *   4  that is made durable
@@ -25,6 +25,7 @@
 #include "common/log.h"
 #include "storaged/meta/meta_db.h"
 #include "storaged/meta/meta_sql.h"
+#include "storaged/meta/page_seal.h"
 
 #define CACHE_KIB 256u
 
@@ -120,6 +121,9 @@ static int run(const struct replace *replace)
     rc = remove_file(replace->wal);
     if (rc == 0) {
         rc = remove_file(replace->shm);
+    }
+    if (rc == 0 && page_seal_remove(replace->path) != 0) {
+        rc = -EIO;
     }
     step(replace, 2);
     if (rc == 0) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/log.h"
+#include "storaged/meta/page_vfs.h"
 
 int meta_sql_errno(int code)
 {
@@ -32,7 +33,7 @@ int meta_sql_fail(sqlite3 *handle, int code)
     log_error("metadata database failed file=%s code=%d error=\"%s\"",
               sqlite3_db_filename(handle, "main"),
               sqlite3_extended_errcode(handle), sqlite3_errmsg(handle));
-    return meta_sql_errno(code);
+    return page_vfs_is_damaged(handle) ? -EREMCHG : meta_sql_errno(code);
 }
 
 int meta_sql_exec(struct meta_sql *sql, const char *text)
@@ -79,7 +80,8 @@ int meta_sql_open(const char *path,
     int code;
 
     code = sqlite3_open_v2(path, &ret_sql->handle,
-                           SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX, vfs);
+                           SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX,
+                           vfs != NULL ? vfs : page_vfs_name(PAGE_VFS_PLAIN));
     if (code == SQLITE_OK) {
         (void)snprintf(pragmas, sizeof pragmas,
                        "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; "

@@ -23,7 +23,7 @@ struct meta_sql {
 };
 
 /* Open the existing database `path` through the VFS of that name (NULL:
- * SQLite's own) in WAL mode with a page cache of `cache_kib`. Zero-initialise
+ * PAGE_VFS_PLAIN) in WAL mode with a page cache of `cache_kib`. Zero-initialise
  * `*ret_sql`; meta_sql_close() is due in any case. Errors: -EBADMSG corrupt or
  * no database; -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int meta_sql_open(const char *path,
@@ -43,7 +43,8 @@ void meta_sql_close(struct meta_sql *sql);
 /* The errno of an SQLite result code. */
 int meta_sql_errno(int code);
 
-/* Log the connection's last error and answer its errno. */
+/* Log the connection's last error and return its errno. That is -EREMCHG once
+ * damage has taken the database out of service: clients try another replica. */
 int meta_sql_fail(sqlite3 *handle, int code);
 
 /* Run statements without parameters and results. */

@@ -17,6 +17,8 @@ static void cancel_tasks(struct shard *shard)
 {
     atomic_store(&shard->cancels, true);
     task_cancel(&shard->install_task);
+    task_cancel(&shard->repair_task);
+    atomic_store(&shard->is_repairing, false);
     task_cancel(&shard->keeper_task);
     task_cancel(&shard->apply_task);
     atomic_store(&shard->cancels, false);
@@ -31,10 +33,18 @@ static int machine_start(void *context,
     struct shard *shard = context;
     int rc;
 
-    cancel_tasks(shard);
-    shard_drop_queues(shard);
-    shard_store_close(shard);
-    rc = shard_store_open(shard, msg);
+    if (atomic_load(&shard->is_repairing)) {
+        rc = -EUCLEAN;
+    } else {
+        cancel_tasks(shard);
+        shard_drop_queues(shard);
+        shard_store_close(shard);
+        rc = shard_repair_open(shard, *ret_applied, msg);
+    }
+    if (rc == -EUCLEAN) {
+        errmsg_set(msg, "the database %s is damaged and is being replaced",
+                   shard->path);
+    }
     if (rc == 0) {
         (void)pthread_mutex_lock(&shard->lock);
         shard->has_failed = false;
@@ -149,12 +159,14 @@ int shard_new(const struct shard_config *config, struct shard **ret_shard)
     task_init(&shard->apply_task, host->appliers, number, shard_apply);
     task_init(&shard->keeper_task, host->keepers, number, shard_keep);
     task_init(&shard->install_task, host->installers, number, shard_install);
+    task_init(&shard->repair_task, host->installers, number, shard_repair);
     if (config->map != NULL) {
         (void)cluster_map_ref(config->map);
     }
     shard->path = strdup(config->path);
     shard->config.path = shard->path;
-    if (shard->path == NULL) {
+    if (shard->path == NULL || page_watch_new(shard->path, shard_note_damage,
+                                              shard, &shard->watch) != 0) {
         shard_free(shard);
         return -ENOMEM;
     }
@@ -174,6 +186,7 @@ int shard_start(struct shard *shard,
                        &machine, shard, msg);
     if (rc != 0) {
         shard->is_started = false;
+        cancel_tasks(shard);
         shard_store_close(shard);
     }
     return rc;
@@ -237,6 +250,7 @@ void shard_free(struct shard *shard)
     }
     assert(!shard->is_started && shard->db == NULL);
     assert(shard->in_flight == NULL && shard->queue == NULL);
+    page_watch_free(shard->watch);
     free(shard->roles);
     free(shard->committed);
     cluster_map_unref(shard->config.map);

@@ -97,6 +97,7 @@ struct shard_fetch {
     uint64_t applied_min; /* what it must have applied */
     const char *path;     /* where it is to be put */
     const atomic_bool *cancel;
+    bool is_single_attempt; /* fail if no node has such a copy now */
 };
 
 struct shard_config {
@@ -143,6 +144,7 @@ MUST_CHECK int shard_new(const struct shard_config *config,
 
 /* Open the database, creating it when there is none, and join the group: from
  * the node's log or, when that has nothing, from `first` (raft_node_add()).
+ * A damaged database is no error: the replica joins once it has been replaced.
  * Errors: those of meta_db_open() and raft_node_add(), told in `msg`. */
 MUST_CHECK int shard_start(struct shard *shard,
                            const struct raft_saved *first,
@@ -189,6 +191,15 @@ void shard_reader_give(struct shard *shard, struct meta_reader *reader);
 struct meta_db *shard_hold(struct shard *shard);
 void shard_let_go(struct shard *shard);
 bool shard_is_wanted(struct shard *shard);
+
+/* The database is wrong, for the reason `why`. The replica stops serving and
+ * leading at once and is fetched again from another one; a restart of the node
+ * does not undo that. Failed page checksums have the same effect without this
+ * call. Any thread; syncs a small file. */
+void shard_report_damage(struct shard *shard, const char *why);
+
+/* Whether the database is damaged and has not been replaced yet. */
+bool shard_is_damaged(struct shard *shard);
 
 /* What is known of the group. Errors: as raft_node_view() */
 MUST_CHECK int shard_view(struct shard *shard, struct raft_view *ret_view);

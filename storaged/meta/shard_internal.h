@@ -1,11 +1,13 @@
 /* What the files of a shard share: shard.c (life, and the Raft group's side),
  * shard_request.c (requests on their way), shard_apply.c (entries and reads),
- * shard_store.c (the database: who holds it, checkpoints, snapshots, copies).
- */
+ * shard_store.c (the database: who holds it, checkpoints, snapshots, copies),
+ * shard_repair.c (replacing a damaged database). */
 #pragma once
 
 #include <pthread.h>
 
+#include "common/log.h"
+#include "storaged/meta/page_watch.h"
 #include "storaged/meta/reader_pool.h"
 #include "storaged/meta/shard.h"
 
@@ -76,6 +78,13 @@ struct shard {
         uint64_t index; /* the copy must have applied; 0: none is wanted */
         uint32_t node;  /* from there */
     } install;          /* guarded by lock */
+
+    struct page_watch *watch; /* owned: of the database */
+    atomic_bool is_damaged;
+    atomic_bool is_repairing; /* repair_task has the database's files */
+    struct task repair_task;
+    uint64_t repair_index;              /* repair_task's: the log's snapshot */
+    struct log_limit repair_complaints; /* repair_task's */
 };
 
 /* ---- shard_request.c ---- */
@@ -133,3 +142,17 @@ bool shard_is_snapshot_due_locked(const struct shard *shard);
 /* The bodies of keeper_task and install_task. */
 void shard_keep(struct task *task);
 void shard_install(struct task *task);
+
+/* ---- shard_repair.c ---- */
+
+/* page_watch_cb; the context is the shard. */
+void shard_note_damage(void *context, const char *why);
+
+/* As shard_store_open(), for a database that must have applied `applied_min`.
+ * Errors: also -EUCLEAN it is damaged, and repair_task has been posted */
+MUST_CHECK int shard_repair_open(struct shard *shard,
+                                 uint64_t applied_min,
+                                 struct errmsg *msg);
+
+/* The body of repair_task. */
+void shard_repair(struct task *task);

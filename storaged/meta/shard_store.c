@@ -277,8 +277,8 @@ static int fetch_and_replace(struct shard *shard,
                              struct errmsg *why)
 {
     const struct shard_config *config = &shard->config;
-    struct shard_fetch fetch = { &config->id, node, index, copy,
-                                 &shard->cancels };
+    struct shard_fetch fetch = { &config->id,     node, index, copy,
+                                 &shard->cancels, false };
     int rc = config->fetch(config->fetch_context, &fetch, why);
 
     return rc != 0 ? rc : replace(shard, index, copy, why);

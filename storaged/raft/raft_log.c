@@ -13,6 +13,7 @@
 #include "common/checksum.h"
 #include "common/log.h"
 #include "storaged/meta/meta_create.h"
+#include "storaged/meta/page_vfs.h"
 #include "storaged/meta/wal_vfs.h"
 #include "storaged/raft/raft_log_internal.h"
 #include "storaged/raft/raft_members.h"
@@ -187,7 +188,7 @@ int raft_log_open(const char *path,
                   struct raft_log **ret_log,
                   struct errmsg *msg)
 {
-    const char *vfs = wal_vfs_durable_name();
+    const char *vfs = page_vfs_name(PAGE_VFS_DURABLE);
     struct raft_log *log;
     int rc = check_file(path, msg);
 
@@ -198,8 +199,7 @@ int raft_log_open(const char *path,
     if (log == NULL) {
         return -ENOMEM;
     }
-    rc = vfs != NULL ? meta_sql_open(path, vfs, LOG_CACHE_KIB, &log->sql, msg)
-                     : -ENOMEM;
+    rc = meta_sql_open(path, vfs, LOG_CACHE_KIB, &log->sql, msg);
     if (rc == 0) {
         rc = meta_sql_exec(&log->sql, "PRAGMA synchronous=FULL;"
                                       "PRAGMA locking_mode=EXCLUSIVE");

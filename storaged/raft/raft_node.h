@@ -41,7 +41,11 @@ struct raft_machine {
      * (its applied index) in `*ret_applied`. May block: it is called by
      * raft_node_add(), and later on a thread for such work, never while another
      * function of the replica runs. Errors: -EIO, -EBADMSG, ..., told in `msg`:
-     * tried again later, but for those that raft_node_add() has told. */
+     * tried again later, but for those that raft_node_add() has told.
+     *
+     * On entry `*ret_applied` is the log's snapshot index, which the state
+     * machine must have reached. -EUCLEAN means that it is repairing itself:
+     * raft_node_add() succeeds, and start() is called again soon. */
     int (*start)(void *context, uint64_t *ret_applied, struct errmsg *msg);
 
     /* As struct raft_group_ops. */

@@ -10,6 +10,9 @@
 
 #define COMPLAINT_PERIOD_MS 60000
 
+/* A state machine that repairs itself is polled this often per restart_ms. */
+#define REPAIR_POLLS 5u
+
 /* ------------------------------------------------------------------- loading
  */
 
@@ -76,6 +79,7 @@ static int prepare(struct node_replica *replica,
     if (rc != 0) {
         return rc;
     }
+    replica->applied = saved.snapshot.index;
     rc = replica->machine->start(replica->context, &replica->applied, msg);
     if (rc != 0) {
         raft_saved_close(&saved);
@@ -160,6 +164,26 @@ static bool run_begin(struct raft_node *node, struct node_job *job)
     return true;
 }
 
+static void wait_for_repair(struct node_replica *replica, const char *why)
+{
+    const struct raft_node *node = replica->node;
+
+    replica_wait(replica, why);
+    replica->due_ms = node->now_ms + node->config.restart_ms / REPAIR_POLLS;
+    node_note_due(replica);
+}
+
+static bool run_wait(struct raft_node *node, struct node_job *job)
+{
+    const struct add_job *add = (const struct add_job *)job;
+
+    (void)node;
+    job->rc = 0;
+    wait_for_repair(add->replica, add->msg->text);
+    add->msg->text[0] = '\0';
+    return true;
+}
+
 static bool run_erase(struct raft_node *node, struct node_job *job)
 {
     const struct add_job *add = (const struct add_job *)job;
@@ -188,8 +212,8 @@ static int add(struct node_replica *replica,
         return rc;
     }
     rc = prepare(replica, first, msg);
-    if (rc == 0) {
-        add.job.run = run_begin;
+    if (rc == 0 || rc == -EUCLEAN) {
+        add.job.run = rc == 0 ? run_begin : run_wait;
         rc = node_run_job(node, &add.job);
     }
     if (rc != 0) {
@@ -311,6 +335,8 @@ static bool run_restarted(struct raft_node *node, struct node_job *job)
                  replica->group);
     } else if (is_started) {
         replica_fail(replica, replica->why.text);
+    } else if (job->rc == -EUCLEAN) {
+        wait_for_repair(replica, replica->why.text);
     } else {
         replica_wait(replica, replica->why.text);
     }

@@ -6,7 +6,8 @@
 #include "proto/block.pb-c.h"
 
 struct caretaker {
-    struct map_keeper *maps; /* borrowed */
+    struct map_keeper *maps;       /* borrowed */
+    struct db_scrubber *databases; /* borrowed or NULL */
     uint64_t cluster;
     struct cluster_view view;
     struct inventory *inventory; /* owned */
@@ -61,7 +62,14 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     if (request->allow_deletion) {
         inventory_allow_deletion(caretaker->inventory);
     }
+    if (request->begin && caretaker->databases != NULL) {
+        db_scrubber_hurry(caretaker->databases);
+    }
     caretaker_get_stats(caretaker, &state, &stats);
+    if (caretaker->databases != NULL &&
+        db_scrubber_is_hurried(caretaker->databases)) {
+        state.is_running = state.is_hurried = true;
+    }
     reply.running = state.is_running;
     reply.hurried = state.is_hurried;
     reply.total = state.total;
@@ -89,6 +97,7 @@ int caretaker_new(const struct caretaker_config *config,
         return -ENOMEM;
     }
     caretaker->maps = config->maps;
+    caretaker->databases = config->databases;
     caretaker->cluster = config->cluster;
     caretaker->view.map = newest_map;
     caretaker->view.context = caretaker;
@@ -125,12 +134,18 @@ int caretaker_start(struct caretaker *caretaker)
 {
     int rc = inventory_start(caretaker->inventory);
 
+    if (rc == 0 && caretaker->databases != NULL) {
+        rc = db_scrubber_start(caretaker->databases, &caretaker->view);
+    }
     return rc != 0 ? rc : scrubber_start(caretaker->scrubber);
 }
 
 void caretaker_stop(struct caretaker *caretaker)
 {
     scrubber_stop(caretaker->scrubber);
+    if (caretaker->databases != NULL) {
+        db_scrubber_stop(caretaker->databases);
+    }
     inventory_stop(caretaker->inventory);
 }
 

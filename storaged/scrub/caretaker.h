@@ -11,18 +11,20 @@
 #include "storaged/block/block_service.h"
 #include "storaged/block/block_store.h"
 #include "storaged/map_keeper.h"
+#include "storaged/scrub/db_scrubber.h"
 #include "storaged/scrub/inventory.h"
 #include "storaged/scrub/scrubber.h"
 
 struct caretaker;
 
 struct caretaker_config {
-    struct block_store *store;    /* borrowed */
-    struct block_service *blocks; /* borrowed: reports the alarm */
-    struct rpc_client *rpc;       /* borrowed */
-    struct map_keeper *maps;      /* borrowed */
-    uint64_t cluster;             /* id */
-    uint32_t node;                /* this one */
+    struct block_store *store;     /* borrowed */
+    struct block_service *blocks;  /* borrowed: reports the alarm */
+    struct rpc_client *rpc;        /* borrowed */
+    struct map_keeper *maps;       /* borrowed */
+    uint64_t cluster;              /* id */
+    uint32_t node;                 /* this one */
+    struct db_scrubber *databases; /* borrowed or NULL: started here */
 };
 
 /* Errors: -ENOMEM */

@@ -5,8 +5,9 @@ fsck_damage.py DIR, the state folder of dev-cluster; no node runs
 """
 
 import glob
-import sqlite3
 import sys
+
+import page_stamp
 
 NAME_OF_ANOTHER_SHARD = """
     SELECT ino FROM dentry WHERE parent = 1
@@ -16,11 +17,11 @@ NAME_OF_ANOTHER_SHARD = """
 
 def main(cluster):
     first = glob.glob(f"{cluster}/node*/data/meta/shard-0.db")[0]
-    with sqlite3.connect(first) as db:
+    with page_stamp.edit(first) as db:
         ino = db.execute(NAME_OF_ANOTHER_SHARD).fetchone()[0]
     n = 0
     for path in glob.glob(f"{cluster}/node*/data/meta/shard-*.db"):
-        with sqlite3.connect(path) as db:
+        with page_stamp.edit(path) as db:
             n += db.execute("DELETE FROM inode WHERE ino = ?", (ino,)).rowcount
     if n == 0:
         sys.exit(f"no database has inode {ino}")

@@ -145,6 +145,10 @@ unit_tests = {
   'validate': ['valid_op.c'],
   'validate_messages': ['valid_op.c'],
   'wal_vfs': [],
+  'page_vfs': ['file_damage.c'],
+  'shard_repair': ['file_damage.c', 'metadata_mounts.c', 'metadata_world.c', 'cut_links.c'],
+  'db_files': ['file_damage.c', 'host_dirs.c'],
+  'wal_reset': [],
 }
 
 # What thread_sim.c replaces.
@@ -168,6 +172,7 @@ wrapped = {
   'replica_divergence': ['rpc_call_start'],
   'shard_sim': ['apply_entry', 'meta_db_checkpoint', 'meta_db_sync', 'raft_group_snapshot'],
   'tree_copy': ['fchownat'],
+  'wal_reset': ['sqlite3_wal_checkpoint_v2'],
 }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }

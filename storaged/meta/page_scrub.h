@@ -1,0 +1,45 @@
+/* Checks of a database that this process has open, in addition to those that
+ * page_vfs.h makes on each read. They take no SQLite lock and delay no commit.
+ *
+ * Any thread. Errors of all functions: -ENOENT the database is not open;
+ * -EBADMSG it is damaged, and its watch (page_watch.h) has been notified; -EIO,
+ * -ENOMEM and errors of open(2): nothing is known. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+/* Pages that one step reads. */
+#define PAGE_SCRUB_STEP 256u
+
+/* The progress of a pass over one database. Zero it to start. */
+struct page_scrub {
+    uint32_t n_frames; /* of the log, checked so far */
+    uint32_t n_pages;  /* of the main file, checked so far */
+    bool is_done;
+};
+
+/* Read the next frames or pages from the disk, not from the page cache, and
+ * verify them. */
+MUST_CHECK int page_scrub_step(const char *path, struct page_scrub *scrub);
+
+/* Take steps until the pass is done, but at most `n_steps`. */
+MUST_CHECK int page_scrub_run(const char *path, unsigned n_steps);
+
+/* Verify the seal and all pages of a database that is not open. Errors: -ENOENT
+ * means that it does not exist. */
+MUST_CHECK int page_scrub_closed(const char *path);
+
+/* Check by a few system calls that neither the main file nor the log has been
+ * deleted, truncated or replaced. */
+MUST_CHECK int page_scrub_probe(const char *path);
+
+/* Probe all watched databases below `directory`. Only their watches learn of
+ * damage, and a database that is not open is no error. */
+MUST_CHECK int page_scrub_probe_all(const char *directory);
+
+/* Mark the database as damaged although its pages may be intact. Returns
+ * -EBADMSG on success. */
+int page_scrub_condemn(const char *path, const char *why);

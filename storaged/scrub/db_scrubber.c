@@ -1,0 +1,209 @@
+#include "storaged/scrub/db_scrubber.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "storaged/db_files.h"
+#include "storaged/meta/keeper.h"
+#include "storaged/meta/page_scrub.h"
+#include "storaged/meta/page_watch.h"
+
+#define PROBE_MS 1000
+
+/* A pass rests this many times as long as its last step took. */
+#define REST_FACTOR         8
+#define HURRIED_REST_FACTOR 1
+
+struct db_scrubber {
+    char *data;                      /* owned */
+    struct page_watch *log;          /* owned */
+    struct page_watch *index;        /* owned */
+    struct keeper *keeper;           /* owned */
+    const struct cluster_view *view; /* borrowed */
+    atomic_bool needs_restart;
+    atomic_uint n_requested; /* calls of db_scrubber_hurry() */
+    atomic_uint n_served;    /* of them, those whose pass has finished */
+
+    /* The rest belongs to the thread. */
+    glob_t paths;            /* owned: the databases of the pass */
+    size_t path_index;       /* the current one; gl_pathc: no pass is running */
+    struct page_scrub scrub; /* of the current one */
+    unsigned n_serving;      /* n_requested when the pass started */
+    int64_t started_ms;      /* clock_mono_ms() at that time */
+    int64_t probed_ms;
+};
+
+/* page_watch_cb */
+static void note_damage(void *context, const char *why)
+{
+    struct db_scrubber *scrubber = context;
+
+    (void)why;
+    atomic_store(&scrubber->needs_restart, true);
+}
+
+/* Damage reaches the owner of a database through its watch. A database that is
+ * closed now is checked when it is opened. */
+static void log_failure(const char *path, int rc)
+{
+    static struct log_limit limit;
+    uint64_t n_dropped;
+
+    if (rc != 0 && rc != -ENOENT && rc != -EBADMSG &&
+        log_limit_pass(&limit, 60000, &n_dropped)) {
+        log_warn("cannot check a database file=%s error=\"%s\"", path,
+                 err_text(rc));
+    }
+}
+
+static void start_pass(struct db_scrubber *scrubber)
+{
+    globfree(&scrubber->paths);
+    scrubber->n_serving = atomic_load(&scrubber->n_requested);
+    log_failure(scrubber->data,
+                db_files_list(scrubber->data, &scrubber->paths));
+    scrubber->path_index = 0;
+    scrubber->scrub = (struct page_scrub){ 0 };
+    scrubber->started_ms = clock_mono_ms();
+}
+
+static bool is_pass_due(struct db_scrubber *scrubber)
+{
+    struct cluster_map *map = scrubber->view->map(scrubber->view->context);
+    uint64_t period_s = map->scrub_period_s;
+    int64_t elapsed_ms = clock_mono_ms() - scrubber->started_ms;
+
+    cluster_map_unref(map);
+    return scrubber->n_serving != atomic_load(&scrubber->n_requested) ||
+           (scrubber->path_index == scrubber->paths.gl_pathc && period_s > 0 &&
+            (uint64_t)elapsed_ms / 1000 >= period_s);
+}
+
+/* Returns how long to rest. */
+static int64_t continue_pass(struct db_scrubber *scrubber)
+{
+    const char *path = scrubber->paths.gl_pathv[scrubber->path_index];
+    int64_t start_ms = clock_mono_ms();
+    int rc = page_scrub_step(path, &scrubber->scrub);
+
+    log_failure(path, rc);
+    if (rc != 0 || scrubber->scrub.is_done) {
+        scrubber->path_index++;
+        scrubber->scrub = (struct page_scrub){ 0 };
+    }
+    return (clock_mono_ms() - start_ms + 1) * (db_scrubber_is_hurried(scrubber)
+                                                   ? HURRIED_REST_FACTOR
+                                                   : REST_FACTOR);
+}
+
+/* keeper_step */
+static int64_t step(void *context)
+{
+    struct db_scrubber *scrubber = context;
+    int64_t rest_ms;
+
+    if (clock_mono_ms() - scrubber->probed_ms >= PROBE_MS) {
+        log_failure(scrubber->data, page_scrub_probe_all(scrubber->data));
+        scrubber->probed_ms = clock_mono_ms();
+    }
+    if (is_pass_due(scrubber)) {
+        start_pass(scrubber);
+    }
+    if (scrubber->path_index == scrubber->paths.gl_pathc) {
+        atomic_store(&scrubber->n_served, scrubber->n_serving);
+        return PROBE_MS;
+    }
+    rest_ms = continue_pass(scrubber);
+    return rest_ms < PROBE_MS ? rest_ms : PROBE_MS;
+}
+
+static int watch(struct db_scrubber *scrubber,
+                 const char *name,
+                 struct page_watch **ret_watch)
+{
+    char *path;
+    int rc;
+
+    if (asprintf(&path, "%s/%s", scrubber->data, name) < 0) {
+        return -ENOMEM;
+    }
+    rc = page_watch_new(path, note_damage, scrubber, ret_watch);
+    free(path);
+    return rc;
+}
+
+int db_scrubber_new(const char *data, struct db_scrubber **ret_scrubber)
+{
+    struct db_scrubber *scrubber = calloc(1, sizeof *scrubber);
+    int rc;
+
+    if (scrubber == NULL) {
+        return -ENOMEM;
+    }
+    scrubber->data = strdup(data);
+    rc = scrubber->data != NULL ? watch(scrubber, DB_FILES_LOG, &scrubber->log)
+                                : -ENOMEM;
+    if (rc == 0) {
+        rc = watch(scrubber, DB_FILES_INDEX, &scrubber->index);
+    }
+    if (rc == 0) {
+        rc = keeper_new(step, scrubber, 0, &scrubber->keeper);
+    }
+    if (rc != 0) {
+        db_scrubber_free(scrubber);
+        return rc;
+    }
+    *ret_scrubber = scrubber;
+    return 0;
+}
+
+void db_scrubber_free(struct db_scrubber *scrubber)
+{
+    if (scrubber == NULL) {
+        return;
+    }
+    keeper_free(scrubber->keeper);
+    page_watch_free(scrubber->index);
+    page_watch_free(scrubber->log);
+    globfree(&scrubber->paths);
+    free(scrubber->data);
+    free(scrubber);
+}
+
+/* Damage that was found before now has been repaired by the start of the node.
+ * If not, the first probe reports it again. */
+int db_scrubber_start(struct db_scrubber *scrubber,
+                      const struct cluster_view *view)
+{
+    atomic_store(&scrubber->needs_restart, false);
+    scrubber->view = view;
+    start_pass(scrubber);
+    return keeper_start(scrubber->keeper);
+}
+
+void db_scrubber_stop(struct db_scrubber *scrubber)
+{
+    keeper_stop(scrubber->keeper);
+}
+
+void db_scrubber_hurry(struct db_scrubber *scrubber)
+{
+    (void)atomic_fetch_add(&scrubber->n_requested, 1);
+    keeper_wake(scrubber->keeper);
+}
+
+bool db_scrubber_is_hurried(struct db_scrubber *scrubber)
+{
+    return atomic_load(&scrubber->n_served) !=
+           atomic_load(&scrubber->n_requested);
+}
+
+bool db_scrubber_needs_restart(struct db_scrubber *scrubber)
+{
+    return atomic_load(&scrubber->needs_restart);
+}

@@ -1,0 +1,39 @@
+/* Checks the open SQLite databases of a node in the background.
+ *
+ * A thread probes each database once a second (page_scrub_probe()). It reads
+ * all pages after each start, once per scrub_period, and on request. A damaged
+ * shard database is repaired by its replica. The Raft log and the block index
+ * are repaired when the node starts, so their damage calls for a restart. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "storaged/membership/cluster_view.h"
+
+struct db_scrubber;
+
+/* Call it before the Raft log and the block index of the data directory `data`
+ * are opened: it watches them (page_watch.h). Errors: -ENOMEM, -ENAMETOOLONG */
+MUST_CHECK int db_scrubber_new(const char *data,
+                               struct db_scrubber **ret_scrubber);
+
+/* Stopped or never started. NULL is allowed. */
+void db_scrubber_free(struct db_scrubber *scrubber);
+
+/* `view` is borrowed; only its map is used. Errors: -EAGAIN no more threads */
+MUST_CHECK int db_scrubber_start(struct db_scrubber *scrubber,
+                                 const struct cluster_view *view);
+
+/* Does nothing when not started. */
+void db_scrubber_stop(struct db_scrubber *scrubber);
+
+/* Start a new pass now. Any thread, like the functions below. */
+void db_scrubber_hurry(struct db_scrubber *scrubber);
+
+/* Whether a pass that db_scrubber_hurry() has requested is unfinished. */
+bool db_scrubber_is_hurried(struct db_scrubber *scrubber);
+
+/* Whether the Raft log or the block index is damaged. */
+bool db_scrubber_needs_restart(struct db_scrubber *scrubber);
