@@ -141,6 +141,7 @@ void file_set_dirty_locked(struct file *file)
         return;
     }
     file->is_dirty = true;
+    file_set_base_locked(file);
     (void)pthread_mutex_lock(&store->lock);
     file->refs++;
     file->since = file->active_since;
@@ -231,22 +232,29 @@ bool file_replaces_locked(const struct file *file, uint64_t offset)
             offset - offset % FILE_BLOCK_SIZE < file->attr.size);
 }
 
-static void set_late(struct pending *pending, const struct file_attr *attr)
+void file_set_base_locked(struct file *file)
+{
+    file->base = (struct file_basis){
+        .is_late = true,
+        .data_version = file->attr_known ? file->attr.data_version : UINT64_MAX,
+        .mtime_ns = file->attr.mtime_ns,
+    };
+}
+
+static void set_late(struct pending *pending, const struct file_basis *base)
 {
     if (!pending->basis.is_late && !pending_is_empty(pending)) {
-        pending->basis =
-            (struct file_basis){ .is_late = true,
-                                 .data_version = attr->data_version,
-                                 .mtime_ns = attr->mtime_ns };
+        pending->basis = *base;
     }
 }
 
 void file_set_late_locked(struct file *file)
 {
-    if (file->attr_known) {
-        set_late(&file->active, &file->attr);
-        set_late(&file->flushing, &file->attr);
+    if (file->base.data_version == UINT64_MAX) {
+        file_set_base_locked(file);
     }
+    set_late(&file->active, &file->base);
+    set_late(&file->flushing, &file->base);
 }
 
 bool file_check_losses(struct file *file, uint64_t *n_seen)

@@ -65,6 +65,7 @@ static int changed_locked(struct file *file,
         }
     }
     file_set_attr_locked(file, attr);
+    file_set_base_locked(file);
     return rc;
 }
 
@@ -250,6 +251,7 @@ static int share_extents(struct file *source,
         (void)pthread_mutex_lock(&file->lock);
         file_drop_layout_locked(file);
         file_set_attr_locked(file, &attr);
+        file_set_base_locked(file);
         file->is_new = false;
         (void)pthread_mutex_unlock(&file->lock);
     }

@@ -71,6 +71,7 @@ struct file {
     uint32_t log_policy;      /* that log.env is for */
     struct extent_map layout; /* committed extents, when layout_valid */
     struct file_attr attr;    /* latest of the shard, when attr_known */
+    struct file_basis base;   /* see file_set_base_locked() */
     uint64_t layout_version;  /* data version of layout */
     uint64_t inline_size;     /* bytes of it that are inline, or more */
     uint64_t active_since;    /* `since` of active alone */
@@ -163,6 +164,11 @@ void file_set_attr_locked(struct file *file, const struct file_attr *attr);
 /* Whether data written at `offset` must be durable before it is committed,
  * because its loss would take durable data with it. */
 bool file_replaces_locked(const struct file *file, uint64_t offset);
+
+/* Record the file as known now as what pending data is based on. Due when the
+ * file becomes dirty and after each change by this mount, but not when another
+ * mount's change is seen: the session may have expired unnoticed by then. */
+void file_set_base_locked(struct file *file);
 
 /* Let what is pending be committed only if no other mount writes first. */
 void file_set_late_locked(struct file *file);

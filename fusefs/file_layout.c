@@ -254,6 +254,7 @@ void file_committed(struct file *file,
     }
     file_rebase_locked(file, attr);
     file_set_attr_locked(file, attr);
+    file_set_base_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
 }
 

@@ -101,6 +101,10 @@ static void conclude_locked(struct file *file,
         file_set_attr_locked(file, attr);
         file_drop_layout_locked(file);
     }
+    if (outcome == COMMIT_APPLIED &&
+        attr->mtime_ns == file->flushing.mtime_ns) {
+        file_set_base_locked(file);
+    }
     file_end_flush_locked(file);
 }
 

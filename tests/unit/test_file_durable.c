@@ -233,6 +233,34 @@ START_TEST(a_clone_over_durable_data_is_durable)
 }
 END_TEST
 
+/* The mount sees the other write before it notices that its session is lost. */
+START_TEST(late_data_does_not_replace_a_write_that_the_mount_has_seen)
+{
+    struct file *file = synced_file(file_fake_store(fake), INO, 100);
+
+    ck_assert_int_eq(file_write(file, 0, 100, NEW, false), 0);
+    file_put(synced_file(file_fake_second_store(fake), INO, 200));
+    file_put(open_file(INO));
+    file_store_lose(file_fake_store(fake));
+    ck_assert_int_eq(file_fsync(file), -EIO);
+    check_stored(INO, 200);
+    file_put(file);
+}
+END_TEST
+
+START_TEST(late_data_is_not_refused_for_a_change_of_its_own_mount)
+{
+    struct file *file = synced_file(file_fake_store(fake), INO, 300);
+
+    ck_assert_int_eq(write_at(file, 0, 100), 0);
+    ck_assert_int_eq(file_truncate(file, 200, 1), 0);
+    file_store_lose(file_fake_store(fake));
+    ck_assert_int_eq(file_fsync(file), 0);
+    check_stored(INO, 200);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_durable");
@@ -252,6 +280,11 @@ int main(void)
     tcase_add_test(tcase,
                    a_file_with_lost_blocks_replaces_no_other_until_rewritten);
     tcase_add_loop_test(tcase, a_clone_over_durable_data_is_durable, 0, 3);
+    tcase = new_case(suite, "session", setup_without_writeback);
+    tcase_add_test(tcase,
+                   late_data_does_not_replace_a_write_that_the_mount_has_seen);
+    tcase_add_test(tcase,
+                   late_data_is_not_refused_for_a_change_of_its_own_mount);
     tcase = new_case(suite, "outage", setup_slow);
     tcase_add_test(tcase, an_overwrite_waits_for_a_sync_that_fails_temporarily);
     return run_suite(suite);
