@@ -164,6 +164,9 @@ struct file_meta {
                  const struct file_clone_range *range,
                  uint64_t *ret_length,
                  struct file_attr *ret_attr);
+    /* Written data of the inode has been discarded, but the kernel may have it
+     * cached. Does not wait; the file's lock is held. May be NULL. */
+    void (*discarded)(struct file_meta *meta, uint64_t ino);
     /* A fresh object id for files of the pool, without an RPC. */
     int (*new_object_id)(struct file_meta *meta,
                          uint32_t pool,

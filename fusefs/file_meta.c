@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/inline_cipher.h"
 #include "fusefs/commit_ticket.h"
+#include "fusefs/inode_pages.h"
 #include "fusefs/wire.h"
 #include "proto/ino.h"
 
@@ -591,6 +592,17 @@ static int clone_range(struct file_meta *base,
     return submit_change(of(base), range->ino, &op, ret_length, ret_attr);
 }
 
+static void discarded(struct file_meta *base, uint64_t ino)
+{
+    struct inode_table *inodes = of(base)->inodes;
+    struct inode *inode = inodes != NULL ? inode_find(inodes, ino) : NULL;
+
+    if (inode != NULL) {
+        inode_pages_mark_stale(inode, 0);
+        inode_put(inode);
+    }
+}
+
 static int new_object_id(struct file_meta *base,
                          uint32_t pool,
                          struct object_id *ret_id)
@@ -618,6 +630,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.set_size = set_size;
     meta->base.allocate = allocate;
     meta->base.clone = clone_range;
+    meta->base.discarded = discarded;
     meta->base.new_object_id = new_object_id;
     meta->meta = client;
     meta->session = session;

@@ -17,10 +17,15 @@
 
 void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
 {
+    struct file_meta *meta = file->store->config.meta;
+
     log_error("discarded uncommitted writes ino=%#" PRIx64 " bytes=%" PRIu64
               " reason=\"%s\"",
               file->ino, size, reason);
     file->n_losses++;
+    if (meta->discarded != NULL) {
+        meta->discarded(meta, file->ino);
+    }
 }
 
 void file_end_flush_locked(struct file *file)

@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "fusefs/inode_pages.h"
 #include "fusefs/ops.h"
+#include "fusefs/ops_fence.h"
 
 #define NS_PER_S INT64_C(1000000000)
 
@@ -291,16 +292,21 @@ struct setattr_request {
     struct inode *inode; /* borrowed */
     struct stat stat;
     int to_set;
+    const struct fuse_file_info *fi; /* borrowed: of ftruncate(2), or NULL */
 };
 
 static void serve_setattr(const void *argument)
 {
     const struct setattr_request *set = argument;
     Gabion__Attr attr;
+    struct file *file;
     int rc;
 
-    (void)ops_begin(set->req);
+    if (!ops_fence_begin(set->req, inode_number(set->inode), set->fi, &file)) {
+        return;
+    }
     rc = set_attr(set->req, set->inode, &set->stat, set->to_set, &attr);
+    ops_fence_end(file);
     if (rc == 0) {
         reply_attr(set->req, set->inode, &attr, true);
     } else {
@@ -317,10 +323,11 @@ void ops_setattr(fuse_req_t req,
                  struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
-    struct setattr_request set = { req, NULL, *stat, to_set };
+    struct setattr_request set = { req, NULL, *stat, to_set,
+                                   (to_set & FUSE_SET_ATTR_SIZE) != 0 ? fi
+                                                                      : NULL };
     int rc = inode_get(client->inodes, ops_ino(client, node), &set.inode);
 
-    (void)fi;
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;

@@ -3,9 +3,9 @@
 #include <fcntl.h>
 
 #include "fusefs/file_fence.h"
+#include "fusefs/inode_pages.h"
 
-/* End a request that begin() has admitted. */
-static void end(struct file *file)
+void ops_fence_end(struct file *file)
 {
     if (file != NULL) {
         file_end_change(file);
@@ -13,39 +13,57 @@ static void end(struct file *file)
     }
 }
 
-/* Admit a request that changes the inode, or reply with an error and return
- * false. `fi` is its descriptor, or NULL.
- *
- * `*ret_file` has its own reference, because the handle may be released as soon
- * as the request has its reply. It is NULL if the file is not open, and so not
- * locked. */
-static bool begin(fuse_req_t req,
-                  fuse_ino_t node,
-                  const struct fuse_file_info *fi,
-                  struct file **ret_file)
+static int check_locks(struct client *client,
+                       uint64_t ino,
+                       const struct fuse_file_info *fi)
 {
-    struct client *client = ops_context(req)->client;
-    const struct handle *handle = fi != NULL ? ops_handle(fi) : NULL;
-    uint64_t ino =
-        handle != NULL ? inode_number(handle->inode) : ops_ino(client, node);
+    const struct file_lock_holder *holder =
+        fi != NULL ? &ops_handle(fi)->locks : NULL;
+    int rc = holder != NULL ? file_locks_check(client->locks, ino, holder) : 0;
+
+    return rc != 0 ? rc
+                   : file_locks_check_change(client->locks, ino, holder,
+                                             fi != NULL && fi->writepage);
+}
+
+bool ops_fence_begin(fuse_req_t req,
+                     uint64_t ino,
+                     const struct fuse_file_info *fi,
+                     struct file **ret_file)
+{
+    struct client *client = ops_begin(req);
     struct file *file = file_find(client->files, ino);
     int rc = file != NULL ? file_begin_change(file) : 0;
 
     if (rc != 0) {
         file_put(file);
     } else if (file != NULL) {
-        rc = file_locks_check_change(client->locks, ino,
-                                     handle != NULL ? &handle->locks : NULL,
-                                     fi != NULL && fi->writepage);
+        rc = check_locks(client, ino, fi);
         if (rc != 0) {
-            end(file);
+            ops_fence_end(file);
         }
     }
-    if (rc != 0) {
-        ops_reply_error(req, rc);
+    if (rc == 0) {
+        *ret_file = file;
+        return true;
     }
-    *ret_file = file;
-    return rc == 0;
+    if (fi != NULL && fi->writepage) {
+        /* The kernel keeps a page that it has failed to write. */
+        inode_pages_mark_stale(ops_handle(fi)->inode, 0);
+    }
+    ops_reply_error(req, rc);
+    return false;
+}
+
+static bool begin(fuse_req_t req,
+                  fuse_ino_t node,
+                  const struct fuse_file_info *fi,
+                  struct file **ret_file)
+{
+    uint64_t ino = fi != NULL ? inode_number(ops_handle(fi)->inode)
+                              : ops_ino(ops_context(req)->client, node);
+
+    return ops_fence_begin(req, ino, fi, ret_file);
 }
 
 void ops_fence_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
@@ -54,7 +72,7 @@ void ops_fence_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 
     if ((fi->flags & O_TRUNC) == 0 || begin(req, node, NULL, &file)) {
         ops_open(req, node, fi);
-        end(file);
+        ops_fence_end(file);
     }
 }
 
@@ -69,23 +87,7 @@ void ops_fence_write(fuse_req_t req,
 
     if (begin(req, node, fi, &file)) {
         ops_write(req, node, data, size, offset, fi);
-        end(file);
-    }
-}
-
-/* Only a truncation is certain to come with the handle of a regular file. */
-void ops_fence_setattr(fuse_req_t req,
-                       fuse_ino_t node,
-                       struct stat *stat,
-                       int to_set,
-                       struct fuse_file_info *fi)
-{
-    bool is_truncation = (to_set & FUSE_SET_ATTR_SIZE) != 0;
-    struct file *file;
-
-    if (begin(req, node, is_truncation ? fi : NULL, &file)) {
-        ops_setattr(req, node, stat, to_set, fi);
-        end(file);
+        ops_fence_end(file);
     }
 }
 
@@ -100,7 +102,7 @@ void ops_fence_setxattr(fuse_req_t req,
 
     if (begin(req, node, NULL, &file)) {
         ops_setxattr(req, node, name, value, size, flags);
-        end(file);
+        ops_fence_end(file);
     }
 }
 
@@ -110,7 +112,7 @@ void ops_fence_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 
     if (begin(req, node, NULL, &file)) {
         ops_removexattr(req, node, name);
-        end(file);
+        ops_fence_end(file);
     }
 }
 
@@ -125,7 +127,7 @@ void ops_fence_fallocate(fuse_req_t req,
 
     if (begin(req, node, fi, &file)) {
         ops_fallocate(req, node, mode, offset, length, fi);
-        end(file);
+        ops_fence_end(file);
     }
 }
 
@@ -145,6 +147,6 @@ void ops_fence_copy_file_range(fuse_req_t req,
     if (begin(req, node_out, fi_out, &file)) {
         ops_copy_file_range(req, node_in, offset_in, fi_in, node_out,
                             offset_out, fi_out, length, flags);
-        end(file);
+        ops_fence_end(file);
     }
 }
