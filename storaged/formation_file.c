@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/feature.h"
 #include "proto/failure_domain.h"
 #include "storaged/raft/replica_id.h"
 #include "storaged/state_file.h"
@@ -168,10 +169,43 @@ int formation_file_leave(int dir, struct errmsg *msg)
 
     if (rc == 0) {
         ((Gabion__Formation *)message)->joins = true;
+        ((Gabion__Formation *)message)->agreed = true;
         rc = state_file_save(dir, NAME, message);
         protobuf_c_message_free_unpacked(message, NULL);
     }
     return rc == -ENOENT ? 0 : rc;
+}
+
+int formation_file_restore(const char *dir,
+                           const Gabion__ClusterMap *message,
+                           int64_t created_ns)
+{
+    struct founder founders[PLACEMENT_NODES_MAX];
+    struct cluster_map *map = NULL;
+    Gabion__Formation *choice;
+    int rc = cluster_map_decode(message, &map, NULL);
+
+    if (rc != 0) {
+        return rc;
+    }
+    /* Real incarnations are random, so these belong to no data directory. */
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        founders[i] = (struct founder){ .node = map->nodes[i].id,
+                                        .incarnation = i + 1,
+                                        .started_ns = created_ns };
+    }
+    choice = formation_choice_new(map, founders, false);
+    cluster_map_unref(map);
+    if (choice == NULL) {
+        return -ENOMEM;
+    }
+    choice->agreed = true;
+    choice->joins = true;
+    choice->map->version = 2; /* as that of every first map */
+    choice->map->feature_level = FEATURE_LEVEL_BASE;
+    rc = formation_file_save(dir, choice);
+    gabion__formation__free_unpacked(choice, NULL);
+    return rc;
 }
 
 /* Whether the map is the one that the founders start with. */

@@ -60,3 +60,13 @@ MUST_CHECK int formation_file_load(const char *dir,
                                    const struct founder *self,
                                    Gabion__Formation **ret_choice,
                                    struct errmsg *msg);
+
+/* Record that the cluster with this map has formed, without any of the present
+ * data directories. Nodes that have lost their own record then join the cluster
+ * instead of forming an empty one, whose ids would repeat those of the first.
+ * Join tokens from before `created_ns` (not negative) are void.
+ *
+ * Errors: -EINVAL the map is invalid; those of formation_file_save() */
+MUST_CHECK int formation_file_restore(const char *dir,
+                                      const Gabion__ClusterMap *message,
+                                      int64_t created_ns);

@@ -1,17 +1,21 @@
 #include "storaged/metadata_lost.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdbool.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/log.h"
 #include "storaged/formation_file.h"
 #include "storaged/state_file.h"
 
-#define MARK "founded"
-#define LOG  "meta/raft.db"
+#define MARK     "founded"
+#define LOG      "meta/raft.db"
+#define SEGMENTS "blocks/segments"
 
 static const char text[] = "This node has metadata, in the directory meta.\n";
 
@@ -20,12 +24,39 @@ static bool is_there(const struct superblock *superblock, const char *name)
     return faccessat(superblock_directory(superblock), name, F_OK, 0) == 0;
 }
 
+/* Blocks are stored only once the cluster has formed. They show that the node
+ * has had metadata even if the marker file is lost too. */
+static bool has_blocks(const struct superblock *superblock)
+{
+    int fd = openat(superblock_directory(superblock), SEGMENTS,
+                    O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    const struct dirent *entry;
+    bool found = false;
+
+    if (dir == NULL) {
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        return false;
+    }
+    while (!found && (entry = readdir(dir)) != NULL) {
+        struct stat st;
+
+        found = fstatat(fd, entry->d_name, &st, 0) == 0 &&
+                S_ISREG(st.st_mode) && st.st_size > 0;
+    }
+    (void)closedir(dir);
+    return found;
+}
+
 /* In this order: whoever is killed in between does it all again. */
 int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
 {
     int rc;
 
-    if (!is_there(superblock, MARK) || is_there(superblock, LOG)) {
+    if (is_there(superblock, LOG) ||
+        !(is_there(superblock, MARK) || has_blocks(superblock))) {
         return 0;
     }
     rc = formation_file_leave(superblock_directory(superblock), msg);

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "storaged/backup/backup_list.h"
 #include "storaged/extract/file_copy.h"
+#include "storaged/formation_file.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/meta_read.h"
 #include "storaged/meta/meta_restore.h"
@@ -200,6 +201,14 @@ static int save_record(struct work *work)
         (void)close(fd);
     }
     return fail(work, rc, work->restore->data);
+}
+
+static int save_formation(struct work *work)
+{
+    const char *data = work->restore->data;
+    int64_t taken_ns = work->list->taken_ns > 0 ? work->list->taken_ns : 0;
+
+    return fail(work, formation_file_restore(data, work->map, taken_ns), data);
 }
 
 /* ------------------------------------------------------------- cluster map */
@@ -471,6 +480,9 @@ static int make_all(struct work *work)
     }
     if (rc == 0) {
         rc = save_record(work);
+    }
+    if (rc == 0) {
+        rc = save_formation(work);
     }
     if (rc == 0) {
         rc = publish(work);
