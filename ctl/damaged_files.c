@@ -7,6 +7,7 @@
 
 #include "common/path_print.h"
 #include "ctl/json.h"
+#include "proto/ino.h"
 
 /* Ranges of a file that are told to people. */
 #define RANGES_TOLD 3u
@@ -232,7 +233,7 @@ void damaged_files_print(const struct damaged_files *files, FILE *file)
                 (void)fprintf(file, "  %s (inode %" PRIu64 "): ",
                               files->has_all_names ? "deleted, but open"
                                                    : "name not found",
-                              damaged->ino);
+                              ino_to_st_ino(damaged->ino));
                 print_verdict(damaged, file);
                 (void)fputc('\n', file);
             }
@@ -243,7 +244,7 @@ void damaged_files_print(const struct damaged_files *files, FILE *file)
 static void print_file_json(const struct damaged_file *damaged, FILE *file)
 {
     (void)fprintf(file, "{\"inode\":%" PRIu64 ",\"state\":\"%s\",\"paths\":[",
-                  damaged->ino, data_state_word(damaged->state));
+                  ino_to_st_ino(damaged->ino), data_state_word(damaged->state));
     for (size_t i = 0; i < damaged->n_paths; i++) {
         (void)fputs(i > 0 ? "," : "", file);
         json_print_string(damaged->paths[i], file);
@@ -256,7 +257,7 @@ static void print_file_json(const struct damaged_file *damaged, FILE *file)
             i > 0 ? "," : "", damaged->first[i].from, damaged->first[i].end,
             data_state_word(damaged->first[i].state));
     }
-    (void)fputs("]}", file);
+    (void)fprintf(file, "],\"stored_inode\":%" PRIu64 "}", damaged->ino);
 }
 
 void damaged_files_print_json(const struct damaged_files *files, FILE *file)

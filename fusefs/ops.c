@@ -8,6 +8,7 @@
 #include "fusefs/inflight.h"
 #include "fusefs/ops_fence.h"
 #include "fusefs/wire.h"
+#include "proto/ino.h"
 #include "proto/validate.h"
 
 #define NS_PER_S INT64_C(1000000000)
@@ -91,6 +92,11 @@ uint64_t ops_ino(const struct client *client, fuse_ino_t node)
 fuse_ino_t ops_node(const struct client *client, uint64_t ino)
 {
     return ino == client->root ? FUSE_ROOT_ID : ino;
+}
+
+ino_t ops_st_ino(const struct client *client, uint64_t ino)
+{
+    return client->options->legacy_inode_numbers ? ino : ino_to_st_ino(ino);
 }
 
 int ops_invalidate(void *context, uint64_t ino)
@@ -233,7 +239,6 @@ static void overlay(struct file *file,
 static void fill_known(const Gabion__Attr *attr, struct stat *ret_stat)
 {
     memset(ret_stat, 0, sizeof *ret_stat);
-    ret_stat->st_ino = attr->ino;
     ret_stat->st_mode = attr->mode;
     ret_stat->st_nlink = attr->nlink;
     ret_stat->st_uid = attr->uid;
@@ -259,7 +264,8 @@ static void overlay_read(struct inode *inode,
     }
 }
 
-double ops_fill_stat(struct inode *inode,
+double ops_fill_stat(const struct client *client,
+                     struct inode *inode,
                      const Gabion__Attr *attr,
                      struct stat *ret_stat)
 {
@@ -271,6 +277,7 @@ double ops_fill_stat(struct inode *inode,
      * for: their commit has told what the file is like now. */
     inode_later_attr(inode, &latest);
     fill_known(&latest, ret_stat);
+    ret_stat->st_ino = ops_st_ino(client, latest.ino);
     overlay_read(inode, &latest, ret_stat);
     if (file != NULL) {
         overlay(file, &latest, ret_stat);
@@ -294,7 +301,8 @@ void ops_fill_entry(const struct client *client,
 
     memset(ret_entry, 0, sizeof *ret_entry);
     ret_entry->ino = ops_node(client, attr->ino);
-    ret_entry->attr_timeout = ops_fill_stat(inode, attr, &ret_entry->attr);
+    ret_entry->attr_timeout =
+        ops_fill_stat(client, inode, attr, &ret_entry->attr);
     ret_entry->entry_timeout =
         (double)(name_ms > anyway_ms ? name_ms : anyway_ms) / 1000;
 }

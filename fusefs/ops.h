@@ -73,6 +73,9 @@ void ops_reply_error(fuse_req_t req, int rc);
 uint64_t ops_ino(const struct client *client, fuse_ino_t node);
 fuse_ino_t ops_node(const struct client *client, uint64_t ino);
 
+/* The number that programs see of an inode: st_ino and d_ino. */
+ino_t ops_st_ino(const struct client *client, uint64_t ino);
+
 /* Errors: -ENAMETOOLONG */
 MUST_CHECK int ops_check_name(const char *name);
 
@@ -97,7 +100,8 @@ MUST_CHECK int ops_get_attr(struct client *client,
 
 /* The attributes with what is pending here on top, for the kernel. Returns for
  * how many seconds it may keep them. */
-double ops_fill_stat(struct inode *inode,
+double ops_fill_stat(const struct client *client,
+                     struct inode *inode,
                      const Gabion__Attr *attr,
                      struct stat *ret_stat);
 

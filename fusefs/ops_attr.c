@@ -28,7 +28,8 @@ static void reply_attr(fuse_req_t req,
                        bool is_change)
 {
     struct stat stat;
-    double timeout = ops_fill_stat(inode, attr, &stat);
+    double timeout =
+        ops_fill_stat(ops_context(req)->client, inode, attr, &stat);
 
     (void)fuse_reply_attr(ops_end(req), &stat, is_change ? 0 : timeout);
 }

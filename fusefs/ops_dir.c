@@ -277,7 +277,7 @@ static bool add_plain(struct listing *listing,
     struct fuse_entry_param entry = { .ino = 0 };
     size_t n;
 
-    entry.attr.st_ino = ino;
+    entry.attr.st_ino = ops_st_ino(listing->client, ino);
     entry.attr.st_mode = mode;
     n = listing->plus ? fuse_add_direntry_plus(listing->req, place, room, name,
                                                &entry, (off_t)offset)

@@ -81,7 +81,7 @@ static int change_own(fuse_req_t req,
         !acl_is_minimal(acl->data, acl->len)) {
         return -EREMOTE;
     }
-    ops_fill_stat(inode, &attr, &stat);
+    ops_fill_stat(ops_context(req)->client, inode, &attr, &stat);
     return ops_chmod(req, inode,
                      (stat.st_mode & 07000u) | acl_mode(acl->data, acl->len));
 }

@@ -223,6 +223,8 @@ static const struct option_spec {
     { "attr_timeout", FORM_VALUE, set_duration, FIELD(attr_ms) },
     { "entry_timeout", FORM_VALUE, set_duration, FIELD(entry_ms) },
     { "negative_timeout", FORM_VALUE, set_duration, FIELD(negative_ms) },
+    { "legacy_inode_numbers", FORM_EITHER, set_bool,
+      FIELD(legacy_inode_numbers) },
     { "log_level", FORM_VALUE, set_log_level, FIELD(log_level) },
     { "log_file", FORM_VALUE, set_text, FIELD(log_file) },
     { "pid_file", FORM_VALUE, set_text, FIELD(pid_file) },

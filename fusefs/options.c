@@ -35,6 +35,7 @@ CLIENT_OPTION(writeback_time)
 CLIENT_OPTION(attr_timeout)
 CLIENT_OPTION(entry_timeout)
 CLIENT_OPTION(negative_timeout)
+CLIENT_OPTION(legacy_inode_numbers)
 CLIENT_OPTION(log_level)
 CLIENT_OPTION(log_file)
 CLIENT_OPTION(metrics)
@@ -49,6 +50,7 @@ static const struct config_key config_keys[] = {
     { "client", "attr_timeout", set_attr_timeout },
     { "client", "entry_timeout", set_entry_timeout },
     { "client", "negative_timeout", set_negative_timeout },
+    { "client", "legacy_inode_numbers", set_legacy_inode_numbers },
     { "client", "log_level", set_log_level },
     { "client", "log_file", set_log_file },
     { "client", "metrics", set_metrics },

@@ -40,14 +40,15 @@ struct options {
     char *mount_flags; /* owned: options for the kernel, comma-separated; may
                           be "" */
 
-    int64_t timeout_ms;   /* calls end after this */
-    bool hard;            /* calls wait until interrupted */
-    bool leases;          /* directories are leased: see leases.h */
-    int64_t writeback_ms; /* what is not synced stays here no longer */
-    uint64_t cache_size;  /* bytes of memory for file data */
-    int64_t attr_ms;      /* the kernel keeps attributes no longer */
-    int64_t entry_ms;     /* names may be this old, whatever the leases */
-    int64_t negative_ms;  /* the absence of names may */
+    int64_t timeout_ms;        /* calls end after this */
+    bool hard;                 /* calls wait until interrupted */
+    bool leases;               /* directories are leased: see leases.h */
+    int64_t writeback_ms;      /* what is not synced stays here no longer */
+    uint64_t cache_size;       /* bytes of memory for file data */
+    int64_t attr_ms;           /* the kernel keeps attributes no longer */
+    int64_t entry_ms;          /* names may be this old, whatever the leases */
+    int64_t negative_ms;       /* the absence of names may */
+    bool legacy_inode_numbers; /* st_ino is the stored number */
     enum log_level log_level;
     enum option_atime atime;
     bool nodiratime; /* not for directories */

@@ -31,6 +31,8 @@ static const char usage[] =
     "  attr_timeout=1s       the kernel keeps attributes no longer\n"
     "  entry_timeout=0       names may be this old\n"
     "  negative_timeout=0    the absence of names may be this old\n"
+    "  legacy_inode_numbers  report the stored 63-bit inode numbers, not\n"
+    "                        numbers below 2^53\n"
     "  metrics=ADDRESS:PORT  tell Prometheus there what is counted (default: "
     "no)\n"
     "  log_level=info        error, warn, info or debug\n"

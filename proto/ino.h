@@ -48,3 +48,27 @@ static inline uint64_t ino_in_realm(uint64_t ino, uint32_t realm)
 {
     return ino | (uint64_t)realm << INO_REALM_SHIFT;
 }
+
+/* The number that programs see as st_ino and d_ino. It is below 2^53, so that a
+ * double holds it exactly:
+ *
+ *   no realm                 00 | slot | 41 bits sequence
+ *   realm, sequence < 2^30    1 | slot | realm | 30 bits sequence
+ *   realm, larger sequence   01 | slot | 41 bits sequence
+ *
+ * Slot and sequence alone identify an inode, as a shard reserves each sequence
+ * once. The other bits keep a confined client that reuses a sequence on purpose
+ * from matching an inode outside its realm, as far as they suffice. */
+static inline uint64_t ino_to_st_ino(uint64_t ino)
+{
+    const unsigned short_bits = 30;
+    uint64_t slot = ino_slot(ino);
+    uint64_t realm = ino_realm(ino);
+    uint64_t sequence = ino_sequence(ino);
+
+    if (realm != 0 && sequence >> short_bits == 0) {
+        return UINT64_C(1) << 52 |
+               (slot * OBJECT_REALMS_MAX + realm) << short_bits | sequence;
+    }
+    return (uint64_t)(realm != 0) << 51 | slot << INO_REALM_SHIFT | sequence;
+}

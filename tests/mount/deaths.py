@@ -10,7 +10,7 @@ import random
 import sys
 
 DIRECTORIES = ["a", "b", "a/c", "b/d", "a/e"]
-SLOT_SHIFT = 53  # see proto/ino.h
+SLOT_SHIFT = 41  # see ino_to_st_ino() in proto/ino.h
 FILES = 8  # names in each
 
 

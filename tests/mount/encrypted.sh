@@ -5,6 +5,8 @@
 # disks. Without its key it does not, and everybody says why.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+# The test looks inodes up in the shards by their stored numbers.
+MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 PATH=$build/storaged:$PATH
 
 keys=$work/data.key

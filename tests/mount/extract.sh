@@ -4,6 +4,8 @@
 # nothing is written to them.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+# The test looks inodes up in the shards by their stored numbers.
+MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 PATH=$build/storaged:$PATH
 
 # Data directories of the nodes named.

@@ -4,6 +4,8 @@
 # that are concerned, and what is left of them.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+# The test looks inodes up in the shards by their stored numbers.
+MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 
 # fsck_says STATUS TEXT: all data is checked, with this exit status, and one line
 # has this text.

@@ -5,6 +5,8 @@
 # byte of its files reads back.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+# The test looks inodes up in the shards by their stored numbers.
+MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 
 # Of what is on the mount, which needs no addresses.
 policy() {

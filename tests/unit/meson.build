@@ -63,6 +63,7 @@ unit_tests = {
   'join': ['identity_files.c'],
   'journal': [],
   'inflight': [],
+  'ino': [],
   'inode': [],
   'inode_pages': [],
   'log': [],

@@ -98,7 +98,8 @@ START_TEST(people_read_paths_the_worst_first)
     text = print(damaged_files_print_json);
     ck_assert_ptr_nonnull(strstr(
         text, "{\"inode\":8,\"state\":\"lost\",\"paths\":[\"/c\"],\"ranges\":[{"
-              "\"from\":0,\"end\":10,\"state\":\"lost\"}]},{\"inode\":7"));
+              "\"from\":0,\"end\":10,\"state\":\"lost\"}],\"stored_inode\":8},{"
+              "\"inode\":7"));
     free(text);
 }
 END_TEST
