@@ -13,6 +13,16 @@
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
 
+/* FUSE_NOTIFY_PRUNE of Linux 6.18, for one node. */
+#define NOTIFY_PRUNE 9
+struct prune_message {
+    struct fuse_out_header header;
+    uint32_t count;
+    uint32_t padding;
+    uint64_t spare;
+    uint64_t node;
+};
+
 /* A thread of libfuse reads a request and serves it before it reads the next.
  */
 static _Thread_local bool must_kill_suidgid;
@@ -143,6 +153,17 @@ void channel_reply(int fd, uint64_t unique, int rc)
     ssize_t n = write(fd, &header, sizeof header);
 
     (void)n; /* it fails if the request has ended meanwhile */
+}
+
+int channel_prune(int fd, uint64_t node)
+{
+    const struct prune_message message = {
+        .header = { .len = sizeof message, .error = NOTIFY_PRUNE },
+        .count = 1,
+        .node = node,
+    };
+
+    return write(fd, &message, sizeof message) >= 0 ? 0 : -errno;
 }
 
 /* The node that a request concerns besides that of its header, or 0. */

@@ -41,6 +41,11 @@ ssize_t channel_writev(struct channel *channel,
 /* Reply to a request with 0 or a negative errno, bypassing libfuse. */
 void channel_reply(int fd, uint64_t unique, int rc);
 
+/* Ask the kernel to drop the node's unused directory entries, and so to forget
+ * it unless it is in use. Takes no directory lock, unlike the notifications
+ * that libfuse offers. Errors: -EINVAL Linux before 6.18; those of write(2) */
+int channel_prune(int fd, uint64_t node);
+
 /* Of the request that the calling thread has read last: the kernel leaves it to
  * us to clear set-user-ID, set-group-ID (if the group may execute) and
  * security.capability for this write, truncation or open. */

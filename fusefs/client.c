@@ -33,6 +33,14 @@ static bool is_open(void *context, uint64_t ino)
     return inode_orphaned(client->inodes, ino);
 }
 
+/* session_config.is_referenced */
+static bool is_referenced(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return inode_is_referenced(client->inodes, ino);
+}
+
 /* session_config.alive */
 static void alive(void *context, int64_t until_ms)
 {
@@ -230,6 +238,7 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .meta = client->meta,
         .host = host,
         .is_open = is_open,
+        .is_referenced = is_referenced,
         .refused = refused,
         .arrived = arrived,
         .settle = settle,

@@ -69,6 +69,7 @@ static struct inode *add_locked(struct inode_table *table, uint64_t ino)
     /* It may have been known before, and changed then. */
     inode->touched = inode_trace_locked(table, ino)->touched;
     inode->recalled = inode_trace_locked(table, ino)->recalled;
+    inode->is_released = inode_trace_locked(table, ino)->released_ino == ino;
     if (table->n_inodes >= table->n_buckets) {
         grow_locked(table);
     }
@@ -113,6 +114,7 @@ int inode_table_new(int64_t attr_ms,
     table->clock = 1;
     table->own_epoch = 1;
     (void)pthread_mutex_init(&table->kernel_lock, NULL);
+    (void)pthread_mutex_init(&table->prune_lock, NULL);
     (void)pthread_mutex_init(&table->lock, NULL);
     (void)pthread_cond_init(&table->removed, NULL);
     *ret_table = table;
@@ -141,6 +143,7 @@ void inode_table_free(struct inode_table *table)
     }
     (void)pthread_cond_destroy(&table->removed);
     (void)pthread_mutex_destroy(&table->kernel_lock);
+    (void)pthread_mutex_destroy(&table->prune_lock);
     (void)pthread_mutex_destroy(&table->lock);
     free(table->buckets);
     free(table);
@@ -269,6 +272,7 @@ uint64_t inode_found_in(struct inode_table *table, uint64_t ino)
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
 {
     struct inode *inode;
+    bool must_discard;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
@@ -277,7 +281,11 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
         return;
     }
     inode->lookups -= n < inode->lookups ? n : inode->lookups;
+    must_discard = inode->is_discardable && !inode_is_referenced_locked(inode);
     inode_settle_and_unlock(inode, NULL);
+    if (must_discard) {
+        file_store_discard(table->store, ino);
+    }
 }
 
 /* -------------------------------------------------------------- attributes */
@@ -451,16 +459,13 @@ void inode_change_begin_before(struct inode_table *table,
 
 void inode_removal_begin(struct inode_table *table,
                          uint64_t ino,
-                         struct inode_change *ret_change,
-                         bool *ret_open)
+                         struct inode_change *ret_change)
 {
     (void)pthread_mutex_lock(&table->lock);
     change_begin_locked(table, ino, ret_change);
-    *ret_open = true;
     if (ret_change->inode != NULL) {
         ret_change->is_removal = true;
         ret_change->inode->n_removing++;
-        *ret_open = ret_change->inode->n_open > 0;
     }
     (void)pthread_mutex_unlock(&table->lock);
 }
@@ -480,6 +485,7 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     inode->n_committing -= change->is_commit;
     if (change->is_removal) {
         inode->n_removing--;
+        inode->is_unlinked_here |= attr != NULL && attr->nlink == 0;
         (void)pthread_cond_broadcast(&inode->table->removed);
     }
     is_alone = inode->n_changing == 0 && inode->touched == change->began &&

@@ -118,11 +118,10 @@ void inode_change_begin(struct inode_table *table,
                         struct inode_change *ret_change);
 
 /* Begin to remove a name of the inode. Until the end of the change nobody opens
- * it; `*ret_open` tells whether somebody has before. */
+ * it. */
 void inode_removal_begin(struct inode_table *table,
                          uint64_t ino,
-                         struct inode_change *ret_change,
-                         bool *ret_open);
+                         struct inode_change *ret_change);
 
 /* The change is over; `attr` is what the shard says the inode is now, NULL when
  * it did not say. */
@@ -292,15 +291,34 @@ void inode_close(struct inode *inode);
 /* How many handles the inode has. */
 uint32_t inode_n_open(struct inode *inode);
 
-/* Whether any inode at all is open. */
-bool inode_any_open(struct inode_table *table);
-
-/* The inode has lost its last name, says the shard: whether it is open here. If
- * it is not, what is known of it does not count any more, so that an open asks
- * the shard. */
-bool inode_orphaned(struct inode_table *table, uint64_t ino);
-
 /* The inode's bytes if they are known here, pinned until inode_file_unpin();
  * else NULL. */
 struct file *inode_file_pin(struct inode *inode);
 void inode_file_unpin(struct inode *inode);
+
+/* ----------------------------------------------------------------- orphans */
+
+/* Asks the kernel to forget the inode if nothing uses it, without waiting for
+ * any of its calls. Errors: any, if the kernel does not support that */
+typedef int inode_prune(void *context, uint64_t ino);
+
+/* NULL: there is no kernel any more; the last call has ended on return. */
+void inode_table_set_prune(struct inode_table *table,
+                           inode_prune *prune,
+                           void *context);
+
+/* Whether the inode is open here, or the kernel has not forgotten it. */
+bool inode_is_referenced(struct inode_table *table, uint64_t ino);
+
+/* The shard reports that the inode has no name. Returns whether this mount
+ * still needs it; call again until it does not. The inode is then *released*:
+ * the shard may free it, and its cached attributes are dropped. */
+bool inode_orphaned(struct inode_table *table, uint64_t ino);
+
+/* Whether an inode without a name may be opened: it has not been released. */
+bool inode_may_open_orphan(struct inode *inode);
+
+/* The file has lost its last name and no other mount knows it. If it is
+ * referenced, returns true and calls file_store_discard() once the kernel has
+ * forgotten it. */
+bool inode_discard_on_forget(struct inode_table *table, uint64_t ino);

@@ -87,7 +87,6 @@ int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
 
     (void)pthread_mutex_lock(&table->lock);
     inode->n_open++;
-    table->n_open++;
     while (inode->n_removing > 0) {
         (void)pthread_cond_wait(&table->removed, &table->lock);
     }
@@ -120,7 +119,6 @@ void inode_close(struct inode *inode)
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->n_open > 0);
     inode->n_open--;
-    inode->table->n_open--;
     inode_settle_and_unlock(inode, inode_retire_file_locked(inode));
 }
 
@@ -132,31 +130,6 @@ uint32_t inode_n_open(struct inode *inode)
     n_open = inode->n_open;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return n_open;
-}
-
-bool inode_any_open(struct inode_table *table)
-{
-    bool any;
-
-    (void)pthread_mutex_lock(&table->lock);
-    any = table->n_open > 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    return any;
-}
-
-bool inode_orphaned(struct inode_table *table, uint64_t ino)
-{
-    struct inode *inode;
-    bool is_open;
-
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, ino);
-    is_open = inode != NULL && inode->n_open > 0;
-    if (inode != NULL && !is_open) {
-        inode->is_sure = false;
-    }
-    (void)pthread_mutex_unlock(&table->lock);
-    return is_open;
 }
 
 /* Bytes may be pending although nobody has had the file open for long: then the

@@ -9,6 +9,9 @@
 
 #define INODE_TRACES 16384u
 
+/* See inode_orphan.c. */
+#define INODE_DOUBTFUL_MAX 1024u
+
 struct inode_xattr_entry;
 struct pages_waiter;
 struct pages_worker;
@@ -40,6 +43,7 @@ struct inode_pages {
 struct inode_trace {
     inode_stamp touched;
     inode_stamp recalled;
+    uint64_t released_ino; /* the latest that inode_orphaned() has released */
 };
 
 /* The shared leases from one shard. */
@@ -88,7 +92,11 @@ struct inode {
     bool is_idle;           /* in the list of idle files */
     bool is_read_unsaved; /* read_ns has not been taken by inode_save_read() */
     int64_t read_ns;      /* see inode_read() */
-    Gabion__Attr attr;    /* as last heard */
+    uint64_t doubtful_number; /* among doubtful orphans, from 1; 0: none */
+    bool is_unlinked_here;    /* this mount has removed its last name */
+    bool is_released;         /* see inode_orphaned() */
+    bool is_discardable;      /* see inode_discard_on_forget() */
+    Gabion__Attr attr;        /* as last heard */
     struct inode_pages pages;
 };
 
@@ -96,6 +104,10 @@ struct inode_table {
     pthread_mutex_t kernel_lock;  /* guards the next two; never with lock */
     inode_invalidate *invalidate; /* NULL: there is no kernel */
     void *kernel;                 /* borrowed, for invalidate */
+
+    pthread_mutex_t prune_lock; /* guards the next two; never with lock */
+    inode_prune *prune;         /* NULL: there is no kernel */
+    void *prune_context;        /* borrowed */
 
     pthread_mutex_t lock;
     uint8_t shards[METADATA_SLOTS]; /* by slot */
@@ -110,7 +122,7 @@ struct inode_table {
     struct inode *idle_oldest;
     struct inode *idle_newest;
     size_t n_idle;
-    size_t n_open; /* handles of all inodes */
+    uint64_t n_doubtful; /* orphans so far: see inode_orphan.c */
     inode_stamp clock;
     struct inode_trace traces[INODE_TRACES];
     struct inode_term terms[SHARDS_MAX]; /* by shard */
@@ -133,6 +145,12 @@ void inode_settle_and_unlock(struct inode *inode, struct file *file);
 bool inode_is_fresh_locked(const struct inode *inode);
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr);
 bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked);
+
+/* inode_orphan.c ------------------------------------------------------------
+ */
+
+/* See inode_is_referenced(). NULL is allowed. */
+bool inode_is_referenced_locked(const struct inode *inode);
 
 /* inode_own.c ---------------------------------------------------------------
  */

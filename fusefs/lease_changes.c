@@ -313,13 +313,12 @@ static int remove_locked(struct leases *leases,
                          uint64_t parent,
                          const char *name,
                          bool is_directory,
-                         uint64_t *ret_closed)
+                         uint64_t *ret_file)
 {
     Gabion__Unlink body = GABION__UNLINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
     struct inode_change change;
     struct own_name victim;
-    bool is_open;
     int rc = own_dirs_find(leases->dirs, parent, name, &victim);
 
     if (rc == 0) {
@@ -328,12 +327,12 @@ static int remove_locked(struct leases *leases,
     if (rc != 0) {
         return rc;
     }
-    inode_removal_begin(leases->config.inodes, victim.ino, &change, &is_open);
+    inode_removal_begin(leases->config.inodes, victim.ino, &change);
     body.parent = parent;
     body.name = wire_text(name);
     body.directory = is_directory;
     body.ino = victim.ino;
-    op.held_open = is_open;
+    op.held_open = inode_is_referenced(leases->config.inodes, victim.ino);
     op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_UNLINK;
     op.unlink = &body;
@@ -348,32 +347,8 @@ static int remove_locked(struct leases *leases,
         (void)own_dirs_remove(leases->dirs, victim.ino, NULL, NULL);
     }
     change_directory(leases, parent, victim.type, -1, op.now_ns);
-    *ret_closed = is_open || !S_ISREG(victim.type) ? 0 : victim.ino;
+    *ret_file = S_ISREG(victim.type) ? victim.ino : 0;
     return 0;
-}
-
-static void grow(Gabion__Attr *attr, const void *context)
-{
-    const struct file_attr *bytes = context;
-
-    attr->size = bytes->size > attr->size ? bytes->size : attr->size;
-}
-
-/* Nobody will read the file's bytes any more, but a stat(2) that has found its
- * name may yet ask how many they are. */
-static void discard(const struct leases *leases, uint64_t ino)
-{
-    struct inode *inode = inode_find(leases->config.inodes, ino);
-    struct file *file = inode != NULL ? inode_file_pin(inode) : NULL;
-    struct file_attr bytes = { .size = 0 };
-
-    if (file != NULL) {
-        file_overlay_attr(file, &bytes);
-        (void)inode_edit_own(leases->config.inodes, ino, grow, &bytes);
-        inode_file_unpin(inode);
-    }
-    inode_put(inode);
-    file_store_discard(leases->config.files, ino);
 }
 
 int leases_remove(struct leases *leases,
@@ -381,7 +356,7 @@ int leases_remove(struct leases *leases,
                   const char *name,
                   bool is_directory)
 {
-    uint64_t closed = 0; /* a file that nobody here has open */
+    uint64_t file = 0; /* the victim, if it is a regular file */
     Gabion__Attr attr;
     int rc;
 
@@ -389,11 +364,12 @@ int leases_remove(struct leases *leases,
         return -EREMOTE;
     }
     own_dirs_lock(leases->dirs);
-    rc = remove_locked(leases, parent, name, is_directory, &closed);
+    rc = remove_locked(leases, parent, name, is_directory, &file);
     own_dirs_unlock(leases->dirs);
-    if (closed != 0 && get_own_attr(leases, closed, &attr) == 0 &&
-        attr.nlink == 0) {
-        discard(leases, closed);
+    if (file != 0 && get_own_attr(leases, file, &attr) == 0 &&
+        attr.nlink == 0 &&
+        !inode_discard_on_forget(leases->config.inodes, file)) {
+        file_store_discard(leases->config.files, file);
     }
     return rc;
 }

@@ -211,6 +211,15 @@ static void reply_early(void *context, uint64_t unique, int rc)
     channel_reply(fuse_session_fd(mount->ops.session), unique, rc);
 }
 
+/* An inode_prune. */
+static int prune(void *context, uint64_t ino)
+{
+    struct mount *mount = context;
+
+    return channel_prune(fuse_session_fd(mount->ops.session),
+                         ops_node(mount->ops.client, ino));
+}
+
 static int watch_callers(struct mount *mount)
 {
     const struct inflight_config config = {
@@ -261,6 +270,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
     if (rc == 0) {
         inode_table_set_kernel(mount->ops.client->inodes, ops_invalidate,
                                &mount->ops);
+        inode_table_set_prune(mount->ops.client->inodes, prune, mount);
         mount->ops.channel.ready = ready;
         mount->ops.channel.context = mount;
         rc = fuse_session_custom_io(mount->ops.session, &device_io,
@@ -278,6 +288,7 @@ static void detach(struct mount *mount)
     if (mount->ops.session != NULL) {
         inode_pages_stop(mount->ops.client->inodes);
         inode_table_set_kernel(mount->ops.client->inodes, NULL, NULL);
+        inode_table_set_prune(mount->ops.client->inodes, NULL, NULL);
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
         /* libfuse unmounts whatever is at the original path. */

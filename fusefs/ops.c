@@ -283,11 +283,6 @@ double ops_fill_stat(const struct client *client,
         overlay(file, &latest, ret_stat);
         inode_file_unpin(inode);
     }
-    /* They may also have been discarded meanwhile, with its last name. */
-    if (S_ISREG(attr->mode) && inode_attr(inode, &latest) &&
-        latest.nlink == 0 && (off_t)latest.size > ret_stat->st_size) {
-        ret_stat->st_size = (off_t)latest.size;
-    }
     return (double)keep_ms / 1000;
 }
 

@@ -124,7 +124,7 @@ static int ask_shard(struct client *client,
 }
 
 /* What an open must know: the attributes of now. An inode without a name is
- * only opened again while it is open here: the shard may free it. */
+ * opened only while this mount holds it: else the shard may free it. */
 static int ask_at_open(fuse_req_t req,
                        const struct handle *handle,
                        bool will_read,
@@ -139,7 +139,7 @@ static int ask_at_open(fuse_req_t req,
     if (rc == -ENOENT) {
         return -ESTALE;
     }
-    if (rc == 0 && ret_attr->nlink == 0 && inode_n_open(inode) == 1) {
+    if (rc == 0 && ret_attr->nlink == 0 && !inode_may_open_orphan(inode)) {
         return -ESTALE;
     }
     return rc;

@@ -333,7 +333,6 @@ int ops_remove(struct client *client,
     struct inode_change victim = { .inode = NULL };
     struct session_result result;
     uint64_t ino;
-    bool is_open;
     int rc = ops_check_name(name);
 
     if (rc == 0) {
@@ -351,15 +350,14 @@ int ops_remove(struct client *client,
     }
     ino = ops_known_ino(client, parent, name);
     if (ino != 0) {
-        inode_removal_begin(client->inodes, ino, &victim, &is_open);
-    } else {
-        is_open = inode_any_open(client->inodes);
+        inode_removal_begin(client->inodes, ino, &victim);
     }
     inode_change_begin(client->inodes, parent, &directory);
     body.parent = parent;
     body.name = wire_text(name);
     body.directory = is_directory;
-    op.held_open = is_open;
+    op.held_open = true; /* by the kernel, which has just looked it up */
+    ;
     op.body_case = GABION__OP__BODY_UNLINK;
     op.unlink = &body;
     rc = session_submit(client->session, parent, &op, &result);

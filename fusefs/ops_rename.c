@@ -82,22 +82,16 @@ struct rename_changes {
     struct inode_change target;
 };
 
-/* Returns whether the victim is, or may be, open here. */
-static bool begin_changes(struct client *client,
+static void begin_changes(struct client *client,
                           const struct rename *rename,
                           uint32_t flags,
                           struct rename_changes *changes)
 {
-    bool is_open = false;
-
     *changes = (struct rename_changes){ .parent = { .inode = NULL } };
     if (rename->target != 0 && flags != FLAG_EXCHANGE) {
-        inode_removal_begin(client->inodes, rename->target, &changes->target,
-                            &is_open);
+        inode_removal_begin(client->inodes, rename->target, &changes->target);
     } else if (rename->target != 0) {
         inode_change_begin(client->inodes, rename->target, &changes->target);
-    } else {
-        is_open = inode_any_open(client->inodes);
     }
     if (rename->source != 0 && rename->source != rename->target) {
         inode_change_begin(client->inodes, rename->source, &changes->source);
@@ -107,7 +101,6 @@ static bool begin_changes(struct client *client,
         inode_change_begin(client->inodes, rename->new_parent,
                            &changes->new_parent);
     }
-    return is_open;
 }
 
 static void end_change(struct inode_change *change,
@@ -158,7 +151,8 @@ static int submit_rename(struct client *client,
         inode_move_name(client->inodes, rename->target, rename->new_parent,
                         rename->parent);
     }
-    op.held_open = begin_changes(client, rename, flags, &changes);
+    op.held_open = true; /* by the kernel, which has just looked it up */
+    begin_changes(client, rename, flags, &changes);
     op.body_case = GABION__OP__BODY_RENAME;
     op.rename = &body;
     rc = session_submit(client->session, rename->parent, &op, &result);

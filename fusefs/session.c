@@ -380,10 +380,8 @@ static int replace_session(struct session *session, uint64_t lost)
     if (rc != 0) {
         return rc;
     }
-    log_warn(
-        "session was lost, opened a new one; open files without a name may "
-        "be gone old=%016llx new=%016llx",
-        (unsigned long long)lost, (unsigned long long)number);
+    log_warn("session was lost, opened a new one old=%016llx new=%016llx",
+             (unsigned long long)lost, (unsigned long long)number);
     if (session->lost != NULL) {
         session->lost(session->context, number);
     }
@@ -604,6 +602,7 @@ static int new_session(const struct session_config *config,
     init_locks(session);
     session->meta = config->meta;
     session->is_open = config->is_open;
+    session->is_referenced = config->is_referenced;
     session->refused = config->refused;
     session->arrived = config->arrived;
     session->settle = config->settle;

@@ -8,9 +8,9 @@
  * A thread of its own (the keeper) tells these shards that the session lives,
  * asks which inodes have lost their last name, answers which of them are open
  * here, and fetches inode numbers ahead of need. When one of them has forgotten
- * the session, a new one is opened for all: the mount goes on, but what other
- * sessions unlinked while this one was lost may be gone although it is open
- * here. Thread-safe. */
+ * the session, a new one is opened for all: the mount goes on, and keeps its
+ * unlinked files if it returns within the shards' grace period
+ * (storaged/meta/sessions.h). Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -28,9 +28,12 @@ struct session_config {
     struct meta_client *meta; /* borrowed for the life of the session, which
                                  sets what it calls before reads */
     const char *host;         /* for people; copied */
-    /* The inode has no name any more: is it open here? If not, it must not be
-     * opened again without asking the shard. Called by the keeper, often. */
+    /* The inode has no name any more: is it in use here? If not, it must not be
+     * opened again. Called by the keeper, often. */
     bool (*is_open)(void *context, uint64_t ino);
+    /* Whether the victim of a deferred unlink is still in use when the op is
+     * sent. Must not call the session. May be NULL. */
+    bool (*is_referenced)(void *context, uint64_t ino);
     /* A deferred op has been refused by its shard, with `rc` (a negative
      * errno), although its program has been told that it is done. Must not call
      * the session. NULL if nothing is deferred. */

@@ -167,6 +167,17 @@ static bool is_known_locked(const struct session *session,
            deferred->number == session->number;
 }
 
+/* The kernel refers to the victim during every unlink, and usually forgets it
+ * right afterwards. The shard can then free it without making it an orphan. */
+static void update_held_open(const struct session *session, Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_UNLINK && op->held_open &&
+        session->is_referenced != NULL) {
+        op->held_open =
+            session->is_referenced(session->context, op->unlink->ino);
+    }
+}
+
 /* Give the op its place in the session, if it has none. Once there is none
  * left, who `may_wait` waits for others. False: the session is not known at the
  * shard, or another one has taken its place; or there is none left. */
@@ -188,6 +199,7 @@ static bool begin_one_locked(struct session *session,
         return false;
     }
     if (op->sequence == 0) {
+        update_held_open(session, op);
         op->session = session->number;
         op->sequence = sequence_window_begin(&shard->window);
     }

@@ -38,6 +38,7 @@ struct session_shard {
 
     /* Guarded by beat_lock. */
     uint64_t beat_number;  /* the number that these are of */
+    uint64_t beat_before;  /* the lost session before it; 0: none */
     uint64_t orphans_seen; /* highest orphan number looked at */
     uint64_t *held;        /* owned: unlinked inodes open here, as told */
     size_t n_held;
@@ -82,6 +83,7 @@ struct deferred {
 struct session {
     struct meta_client *meta; /* borrowed */
     bool (*is_open)(void *context, uint64_t ino);
+    bool (*is_referenced)(void *context, uint64_t ino);
     void (*refused)(void *context, const Gabion__Op *op, int rc);
     void (*arrived)(void *context, const uint64_t *inos, size_t n);
     int (*settle)(void *context, uint64_t ino);

@@ -16,6 +16,10 @@
 /* A heartbeat's answer with this many orphans has more behind it. */
 #define ORPHANS_MANY 512u
 
+/* After new orphans the next heartbeat comes early: it lets the shard free
+ * them. */
+#define ORPHANS_MS 500
+
 /* What the keeper waits for at one shard, and after what was in vain. */
 #define BEAT_MS  1000
 #define WORK_MS  1000
@@ -37,16 +41,6 @@ static void forget_closed(const struct session *session,
     shard->n_held = n;
 }
 
-static bool is_held(const struct session_shard *shard, uint64_t ino)
-{
-    for (size_t i = 0; i < shard->n_held; i++) {
-        if (shard->held[i] == ino) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Look at the inodes that have lost their last name: from now on those that are
  * not open here must not be opened without asking the shard. Out of memory they
  * count as not seen: the shard tells of them again. */
@@ -57,8 +51,7 @@ static void look_at_orphans(const struct session *session,
     for (size_t i = 0; i < reply->n_orphan; i++) {
         const Gabion__Orphan *orphan = reply->orphan[i];
 
-        if (session->is_open(session->context, orphan->ino) &&
-            !is_held(shard, orphan->ino)) {
+        if (session->is_open(session->context, orphan->ino)) {
             uint64_t *held =
                 realloc(shard->held, (shard->n_held + 1) * sizeof *held);
 
@@ -97,6 +90,7 @@ static void fill_beat(const struct session *session,
     struct session_shard *shard = &session->shards[index];
 
     if (shard->beat_number != number) {
+        shard->beat_before = shard->beat_number;
         shard->beat_number = number;
         shard->orphans_seen = 0;
         shard->n_held = 0;
@@ -105,6 +99,7 @@ static void fill_beat(const struct session *session,
     gabion__heartbeat_request__init(&beat->request);
     beat->request.shard = index;
     beat->request.session = number;
+    beat->request.replaces = shard->beat_before;
     beat->request.orphans_seen = shard->orphans_seen;
     beat->request.held = shard->held;
     beat->request.n_held = shard->n_held;
@@ -124,9 +119,12 @@ static void set_next_beat(struct session *session,
             shard->expiry_ms = beat->reply->expiry_ms;
         }
         shard->alive_until_ms = session_heard_until(shard, sent_ms);
-        pause_ms = beat->reply->n_orphan >= ORPHANS_MANY
-                       ? 0
-                       : shard->expiry_ms / BEATS_PER_EXPIRY;
+        pause_ms = shard->expiry_ms / BEATS_PER_EXPIRY;
+        if (beat->reply->n_orphan >= ORPHANS_MANY) {
+            pause_ms = 0;
+        } else if (beat->reply->n_orphan > 0 && pause_ms > ORPHANS_MS) {
+            pause_ms = ORPHANS_MS;
+        }
     }
     shard->next_beat_ms = clock_mono_ms() + pause_ms;
     (void)pthread_mutex_unlock(&session->lock);

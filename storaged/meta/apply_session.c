@@ -20,6 +20,7 @@
 
 #include "proto/session_number.h"
 #include "storaged/meta/apply_internal.h"
+#include "storaged/meta/meta_migrate.h"
 #include "storaged/meta/meta_restore.h"
 
 #define RESERVE_MAX 1048576u
@@ -172,6 +173,22 @@ static int add_gone(const struct apply *apply, uint64_t id)
     return rc != 0 ? rc : trim_gone(apply->db, client);
 }
 
+/* The mount of an expired session may return: see sessions.h. */
+static int begin_grace(const struct apply *apply, uint64_t id)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *insert = meta_db_statement(db, META_EXPIRED_INSERT);
+
+    if (!apply->op->close_session->expired ||
+        meta_db_feature_level(db) < FEATURE_LEVEL_INTEGRITY) {
+        return 0;
+    }
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)id, (int64_t)db->counters.next_orphan },
+                  2);
+    return meta_sql_run(insert);
+}
+
 int apply_close_session(struct apply *apply)
 {
     struct meta_db *db = apply->db;
@@ -197,6 +214,9 @@ int apply_close_session(struct apply *apply)
     }
     if (rc == 0) {
         rc = add_gone(apply, session->id);
+    }
+    if (rc == 0) {
+        rc = begin_grace(apply, session->id);
     }
     meta_db_session_remove(db, session);
     return rc;
@@ -265,6 +285,16 @@ static bool is_closed(const struct apply *apply)
             (db->n_sessions == 1 && db->sessions[0].id == apply->op->session));
 }
 
+/* Errors: -ENOENT no expired session is in its grace period */
+static int find_expired(struct meta_db *db)
+{
+    sqlite3_stmt *any = meta_db_statement(db, META_EXPIRED_ANY);
+    int rc = meta_sql_row(any);
+
+    (void)sqlite3_reset(any);
+    return rc;
+}
+
 int apply_release(struct apply *apply, struct meta_inode *inode)
 {
     struct meta_db *db = apply->db;
@@ -276,6 +306,9 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
 
     assert(inode->nlink == 0 && inode->orphan == 0);
     if (is_closed(apply)) {
+        rc = find_expired(db);
+    }
+    if (rc == -ENOENT) {
         rc = apply_free_inode(apply, &freed, &budget, &done);
     }
     if (rc != 0 || done) {
@@ -295,6 +328,13 @@ int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
     struct meta_db *db = apply->db;
     uint64_t budget = REAP_EXTENTS_MAX;
 
+    for (size_t i = 0; i < op->n_grace_over; i++) {
+        int rc = run_with_number(db, META_EXPIRED_DELETE, op->grace_over[i]);
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
     for (size_t i = 0; budget > 0 && i < op->n_ino; i++) {
         struct meta_inode inode;
         bool done;

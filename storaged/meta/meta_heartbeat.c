@@ -50,6 +50,7 @@ int meta_heartbeat_serve(struct shard *shard,
     if (rc < 0) {
         return rc;
     }
+    sessions_replace(sessions, request->session, request->replaces);
     orphans = malloc(META_ORPHANS_MAX * sizeof *orphans);
     rc = orphans == NULL ? -ENOMEM : shard_reader_take(shard, &reader);
     if (rc == 0) {

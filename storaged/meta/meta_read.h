@@ -49,6 +49,15 @@ struct meta_leased meta_reader_leased(struct meta_reader *reader);
 MUST_CHECK int meta_read_map(struct meta_reader *reader,
                              struct cluster_map **ret_map);
 
+/* Call `visit` for each expired session that is in its grace period, with the
+ * number of the first orphan made after it expired. Errors also: the first one
+ * of `visit` */
+MUST_CHECK int meta_read_expired(struct meta_reader *reader,
+                                 int (*visit)(void *context,
+                                              uint64_t session,
+                                              uint64_t next_orphan),
+                                 void *context);
+
 /* Unlinked inodes with a number above `after`, ascending, at most `limit`; and
  * for the reaper: objects without live bytes, ascending from the one after
  * `after` (NULL: from the first). */

@@ -32,6 +32,7 @@ enum reader_statement {
     READ_EXTENTS,
     READ_OBJECT,
     READ_ORPHANS,
+    READ_EXPIRED,
     READ_GARBAGE,
     READ_OBJECTS,
     READ_ALL_EXTENTS,

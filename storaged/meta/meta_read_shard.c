@@ -96,6 +96,23 @@ int meta_read_orphans(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
+int meta_read_expired(struct meta_reader *reader,
+                      int (*visit)(void *context,
+                                   uint64_t session,
+                                   uint64_t next_orphan),
+                      void *context)
+{
+    sqlite3_stmt *rows = meta_reader_statement(reader, READ_EXPIRED, NULL, 0);
+    int rc;
+
+    while ((rc = meta_sql_row(rows)) == 0 &&
+           (rc = visit(context, (uint64_t)sqlite3_column_int64(rows, 0),
+                       (uint64_t)sqlite3_column_int64(rows, 1))) == 0) {
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int meta_read_garbage(struct meta_reader *reader,
                       const struct meta_garbage *after,
                       size_t limit,

@@ -44,6 +44,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
                     " WHERE session = ?1 AND serial = ?2",
     [READ_ORPHANS] = "SELECT number, ino FROM orphan WHERE number > ?1"
                      " ORDER BY number LIMIT ?2",
+    [READ_EXPIRED] = "SELECT CAST(substr(key, 9) AS INTEGER), value FROM meta"
+                     " WHERE key > 'expired:' AND key < 'expired;'",
     [READ_GARBAGE] = "SELECT session, serial FROM object"
                      " INDEXED BY object_garbage WHERE live = 0"
                      " AND (session, serial) > (?1, ?2)"

@@ -211,6 +211,13 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_RESULT_TRIM] =
         "DELETE FROM result WHERE session = ?1 AND sequence <= ?2",
     [META_ORPHAN_INSERT] = "INSERT INTO orphan(number, ino) VALUES (?1, ?2)",
+    /* An expired session in its grace period (sessions.h) is a row of `meta`:
+     * the key "expired:ID", and the next orphan number at the time. */
+    [META_EXPIRED_INSERT] =
+        "INSERT OR REPLACE INTO meta(key, value) VALUES ('expired:' || ?1, ?2)",
+    [META_EXPIRED_DELETE] = "DELETE FROM meta WHERE key = 'expired:' || ?1",
+    [META_EXPIRED_ANY] =
+        "SELECT 1 FROM meta WHERE key > 'expired:' AND key < 'expired;'",
     [META_ORPHAN_DELETE] = "DELETE FROM orphan WHERE number = ?1",
     [META_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2",

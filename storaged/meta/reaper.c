@@ -80,6 +80,48 @@ static void expire(struct reaper *reaper)
     }
 }
 
+static int begin_grace(void *sessions, uint64_t id, uint64_t next_orphan)
+{
+    return sessions_begin_grace(sessions, id, next_orphan);
+}
+
+/* Learn from the database which sessions are in their grace period. */
+static int begin_graces(struct reaper *reaper)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(reaper->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_expired(reader, begin_grace, reaper->config.sessions);
+        shard_reader_give(reaper->config.shard, reader);
+    }
+    return rc;
+}
+
+static int end_graces(struct reaper *reaper)
+{
+    Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    uint64_t ids[PORTION];
+    int rc;
+
+    body.grace_over = ids;
+    body.n_grace_over =
+        sessions_grace_over(reaper->config.sessions, ids, PORTION);
+    if (body.n_grace_over == 0) {
+        return 0;
+    }
+    op.body_case = GABION__OP__BODY_REAP_ORPHANS;
+    op.reap_orphans = &body;
+    rc = run_op(reaper, &op);
+    for (size_t i = 0; rc == 0 && i < body.n_grace_over; i++) {
+        log_info("grace period of an expired session ended session=%" PRIx64,
+                 ids[i]);
+        sessions_end_grace(reaper->config.sessions, ids[i]);
+    }
+    return rc;
+}
+
 /* Free those of the orphans that nobody needs, `*ret_n` of them. */
 static int reap_portion(struct reaper *reaper,
                         const struct meta_orphan *orphans,
@@ -179,7 +221,13 @@ static int64_t reaper_step(void *context)
     }
     pardon_if_late(reaper);
     expire(reaper);
-    rc = reap(reaper, &more);
+    rc = begin_graces(reaper);
+    if (rc == 0) {
+        rc = end_graces(reaper);
+    }
+    if (rc == 0) {
+        rc = reap(reaper, &more);
+    }
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_pass(&limit, 60000, &dropped)) {
         log_warn("orphans not reaped error=\"%s\"", err_text(rc));

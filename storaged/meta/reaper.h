@@ -9,7 +9,7 @@
  * heartbeats: then all sessions are given a full period again.
  *
  * An orphan is reaped only when every session of the shard has seen its number
- * and none holds it (see sessions.h). */
+ * and none holds it, and no grace period covers it (see sessions.h). */
 #pragma once
 
 #include <stdbool.h>

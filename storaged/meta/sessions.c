@@ -21,6 +21,14 @@ struct session {
     bool expired;       /* marked; waits for its CloseSession */
 };
 
+/* An expired session in its grace period. */
+struct grace {
+    uint64_t id;
+    uint64_t next_orphan; /* see sessions_begin_grace() */
+    int64_t since_ms;
+    bool is_replaced; /* see sessions_replace() */
+};
+
 struct sessions {
     int64_t expiry_ms;
     int64_t (*mono_ms)(void);
@@ -30,6 +38,8 @@ struct sessions {
     struct session *entries; /* owned, ascending ids */
     size_t n;
     size_t capacity;
+    struct grace *graces; /* owned, in no order */
+    size_t n_graces;
 };
 
 int sessions_new(int64_t expiry_ms,
@@ -58,6 +68,7 @@ void sessions_free(struct sessions *sessions)
         free(sessions->entries[i].held);
     }
     free(sessions->entries);
+    free(sessions->graces);
     (void)pthread_mutex_destroy(&sessions->lock);
     free(sessions);
 }
@@ -133,6 +144,7 @@ void sessions_clear(struct sessions *sessions)
         free(sessions->entries[i].held);
     }
     sessions->n = 0;
+    sessions->n_graces = 0;
     sessions->attended_ms = -1;
     (void)pthread_mutex_unlock(&sessions->lock);
 }
@@ -258,8 +270,11 @@ int64_t sessions_attend(struct sessions *sessions, int64_t gap_ms)
         for (size_t i = 0; i < sessions->n; i++) {
             sessions->entries[i].heard_ms = now;
         }
+        for (size_t i = 0; i < sessions->n_graces; i++) {
+            sessions->graces[i].since_ms += gap;
+        }
     }
-    sessions->attended_ms = sessions->n > 0 ? now : -1;
+    sessions->attended_ms = sessions->n + sessions->n_graces > 0 ? now : -1;
     (void)pthread_mutex_unlock(&sessions->lock);
     return gap > gap_ms ? gap : 0;
 }
@@ -287,6 +302,108 @@ size_t sessions_expired(struct sessions *sessions,
     return n;
 }
 
+static struct grace *find_grace_locked(struct sessions *sessions, uint64_t id)
+{
+    for (size_t i = 0; i < sessions->n_graces; i++) {
+        if (sessions->graces[i].id == id) {
+            return &sessions->graces[i];
+        }
+    }
+    return NULL;
+}
+
+int sessions_begin_grace(struct sessions *sessions,
+                         uint64_t id,
+                         uint64_t next_orphan)
+{
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    if (find_grace_locked(sessions, id) == NULL) {
+        struct grace *graces = reallocarray(
+            sessions->graces, sessions->n_graces + 1, sizeof *graces);
+
+        if (graces != NULL) {
+            sessions->graces = graces;
+            graces[sessions->n_graces++] =
+                (struct grace){ .id = id,
+                                .next_orphan = next_orphan,
+                                .since_ms = sessions->mono_ms() };
+        } else {
+            rc = -ENOMEM;
+        }
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return rc;
+}
+
+void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
+{
+    struct grace *grace;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    grace = find_grace_locked(sessions, previous);
+    if (grace != NULL && find_locked(sessions, id) != NULL &&
+        session_number_client(id) == session_number_client(previous)) {
+        grace->is_replaced = true;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+static bool has_lasted(const struct sessions *sessions,
+                       const struct grace *grace,
+                       int64_t n_periods)
+{
+    return sessions->mono_ms() - grace->since_ms >=
+           n_periods * sessions->expiry_ms;
+}
+
+size_t sessions_grace_over(struct sessions *sessions,
+                           uint64_t *ret_ids,
+                           size_t max)
+{
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    for (size_t i = 0; i < sessions->n_graces && n < max; i++) {
+        const struct grace *grace = &sessions->graces[i];
+
+        if (grace->is_replaced ||
+            has_lasted(sessions, grace, SESSIONS_GRACE_PERIODS)) {
+            ret_ids[n++] = grace->id;
+        }
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return n;
+}
+
+void sessions_end_grace(struct sessions *sessions, uint64_t id)
+{
+    struct grace *grace;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    grace = find_grace_locked(sessions, id);
+    if (grace != NULL) {
+        *grace = sessions->graces[--sessions->n_graces];
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+static uint64_t kept_below_locked(const struct sessions *sessions)
+{
+    uint64_t below = 0;
+
+    for (size_t i = 0; i < sessions->n_graces; i++) {
+        const struct grace *grace = &sessions->graces[i];
+
+        if (!has_lasted(sessions, grace, SESSIONS_GRACE_ALL_PERIODS)) {
+            return UINT64_MAX;
+        }
+        below = grace->next_orphan > below ? grace->next_orphan : below;
+    }
+    return below;
+}
+
 int64_t sessions_next_expiry_ms(struct sessions *sessions)
 {
     int64_t heard_ms = INT64_MAX;
@@ -301,6 +418,8 @@ int64_t sessions_next_expiry_ms(struct sessions *sessions)
     if (sessions->n > 0) {
         left = heard_ms + sessions->expiry_ms - sessions->mono_ms();
         left = left > 0 ? left : 0;
+    } else if (sessions->n_graces > 0) {
+        left = sessions->expiry_ms;
     }
     (void)pthread_mutex_unlock(&sessions->lock);
     return left;
@@ -353,6 +472,7 @@ int sessions_survey_get(struct sessions *sessions,
     int rc;
 
     (void)pthread_mutex_lock(&sessions->lock);
+    survey.kept_below = kept_below_locked(sessions);
     rc = survey_locked(sessions, &survey);
     (void)pthread_mutex_unlock(&sessions->lock);
     if (rc < 0) {
@@ -375,7 +495,7 @@ bool sessions_survey_allows(const struct sessions_survey *survey,
                             uint64_t number,
                             uint64_t ino)
 {
-    if (number > survey->seen_min) {
+    if (number > survey->seen_min || number < survey->kept_below) {
         return false;
     }
     return survey->n_held == 0 || bsearch(&ino, survey->held, survey->n_held,

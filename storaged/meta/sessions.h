@@ -8,7 +8,14 @@
  *
  * Why an orphan that a session has seen and does not hold may be reaped: from
  * the moment a mount reports an orphan number it refuses to open that inode
- * again, even if its kernel still caches the name. */
+ * again, even if its kernel still caches the name.
+ *
+ * The mount of an expired session may only be paused, so the session gets a
+ * *grace period*. The orphans that existed when it expired are kept for
+ * SESSIONS_GRACE_PERIODS times the expiry, and later ones, which the mount may
+ * have open as well, for SESSIONS_GRACE_ALL_PERIODS. The grace period ends
+ * early when the mount returns with a new session. The database lists these
+ * sessions too, and a new leader gives each a full grace period. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,6 +23,9 @@
 #include <stdint.h>
 
 #include "common/err.h"
+
+#define SESSIONS_GRACE_PERIODS     12
+#define SESSIONS_GRACE_ALL_PERIODS 3
 
 struct sessions;
 
@@ -72,15 +82,36 @@ size_t sessions_expired(struct sessions *sessions,
                         uint64_t *ret_ids,
                         size_t max);
 
+/* Begin the grace period of an expired session, unless it has begun. Orphans
+ * from `next_orphan` on were made after the expiry. Errors: -ENOMEM */
+MUST_CHECK int sessions_begin_grace(struct sessions *sessions,
+                                    uint64_t id,
+                                    uint64_t next_orphan);
+
+/* The live session `id` belongs to the mount that has lost `previous`. Ignored
+ * if these are of different confined clients. */
+void sessions_replace(struct sessions *sessions,
+                      uint64_t id,
+                      uint64_t previous);
+
+/* List up to `max` sessions whose grace period is over, and return their
+ * number. They keep their orphans until sessions_end_grace(). */
+size_t sessions_grace_over(struct sessions *sessions,
+                           uint64_t *ret_ids,
+                           size_t max);
+void sessions_end_grace(struct sessions *sessions, uint64_t id);
+
 /* Milliseconds until the next session may expire, 0 when one is due; -1 when
- * there is no session. */
+ * there is no session, live or in its grace period. */
 int64_t sessions_next_expiry_ms(struct sessions *sessions);
 
 /* What all sessions together still need. */
 struct sessions_survey {
     uint64_t seen_min; /* every session has seen the orphans up to this number;
                           UINT64_MAX without sessions */
-    uint64_t *held;    /* owned, ascending: inodes that some session has open */
+    uint64_t
+        kept_below; /* lower orphan numbers are kept for expired sessions */
+    uint64_t *held; /* owned, ascending: inodes that some session has open */
     size_t n_held;
 };
 

@@ -65,6 +65,7 @@ unit_tests = {
   'inflight': [],
   'ino': [],
   'inode': [],
+  'inode_orphan': [],
   'inode_pages': [],
   'log': [],
   'lock_ranges': ['lock_model.c'],

@@ -42,12 +42,6 @@ const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
     return &req->caller;
 }
 
-int fuse_req_interrupted(fuse_req_t req)
-{
-    (void)req;
-    return 0;
-}
-
 static int reply(fuse_req_t req, int error)
 {
     assert(!req->is_replied);
@@ -261,6 +255,18 @@ static void hold(struct mount_sim *mount, fuse_ino_t node)
     if (old != 0) {
         inode_forget(mount->context.client->inodes,
                      ops_ino(mount->context.client, old), 1);
+    }
+}
+
+/* The kernel forgets an inode whose name has been removed. */
+static void evict(struct mount_sim *mount, fuse_ino_t node)
+{
+    for (size_t i = 0; node != 0 && i < HELD; i++) {
+        if (mount->held[i] == node) {
+            mount->held[i] = 0;
+            inode_forget(mount->context.client->inodes,
+                         ops_ino(mount->context.client, node), 1);
+        }
     }
 }
 
@@ -552,15 +558,21 @@ static int remove_once(struct mount_sim *mount,
     struct fuse_req req = mount_sim_begin(mount);
     fuse_ino_t parent;
     const char *name;
+    uint64_t victim;
     int rc = walk(mount, path, &parent, &name);
 
     if (rc != 0) {
         return rc;
     }
     (void)pthread_mutex_lock(lock_of(mount, parent));
+    victim = ops_known_ino(mount->context.client,
+                           ops_ino(mount->context.client, parent), name);
     (is_directory ? ops_table.rmdir : ops_table.unlink)(&req, parent, name);
     rc = mount_sim_end(&req);
     (void)pthread_mutex_unlock(lock_of(mount, parent));
+    if (rc == 0) {
+        evict(mount, victim);
+    }
     return rc;
 }
 

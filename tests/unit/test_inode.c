@@ -354,19 +354,16 @@ START_TEST(opens_are_counted)
 {
     struct file *file;
 
-    ck_assert(!inode_any_open(table));
     ck_assert(!inode_orphaned(table, 7));
     ck_assert_int_eq(inode_open(inode, false, &file), 0);
     ck_assert_int_eq(inode_open(inode, false, &file), 0);
     ck_assert_uint_eq(inode_n_open(inode), 2);
-    ck_assert(inode_any_open(table));
     ck_assert(inode_orphaned(table, 7));
     inode_close(inode);
     inode_put(inode);
     ck_assert(inode_orphaned(table, 7));
     inode_close(inode); /* the last of everything */
     ck_assert_ptr_null(inode_find(table, 7));
-    ck_assert(!inode_any_open(table));
 }
 END_TEST
 
@@ -395,21 +392,16 @@ START_TEST(open_waits_for_a_removal)
 {
     const struct timespec moment = { .tv_nsec = 30000000 };
     struct inode_change change;
-    bool is_open;
     bool opened = false;
     pthread_t thread;
 
-    inode_removal_begin(table, 7, &change, &is_open);
-    ck_assert(!is_open);
+    inode_removal_begin(table, 7, &change);
     ck_assert_int_eq(pthread_create(&thread, NULL, open_it, &opened), 0);
     (void)nanosleep(&moment, NULL);
     ck_assert(!__atomic_load_n(&opened, __ATOMIC_ACQUIRE));
     inode_change_end(&change, NULL);
     ck_assert_int_eq(pthread_join(thread, NULL), 0);
     ck_assert(opened);
-    inode_removal_begin(table, 7, &change, &is_open);
-    ck_assert(is_open);
-    inode_change_end(&change, NULL);
     inode_put(inode);
 }
 END_TEST

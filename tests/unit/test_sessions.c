@@ -3,6 +3,7 @@
 
 #include <check.h>
 
+#include "proto/session_number.h"
 #include "storaged/meta/sessions.h"
 #include "tests/run_suite.h"
 
@@ -158,6 +159,45 @@ START_TEST(an_expired_session_counts_until_it_is_closed)
 }
 END_TEST
 
+START_TEST(an_expired_session_keeps_its_orphans_for_a_grace_period)
+{
+    uint64_t id;
+
+    ck_assert_int_eq(sessions_begin_grace(sessions, 1, 10), 0);
+    ck_assert_int_gt(sessions_next_expiry_ms(sessions), 0);
+    ck_assert(!allows(9, 5) && !allows(10, 5));
+    now_ms += (int64_t)SESSIONS_GRACE_ALL_PERIODS * EXPIRY_MS;
+    ck_assert_int_eq(sessions_begin_grace(sessions, 1, 10), 0);
+    ck_assert(!allows(9, 5) && allows(10, 5));
+    now_ms += (int64_t)(SESSIONS_GRACE_PERIODS - SESSIONS_GRACE_ALL_PERIODS) *
+                  EXPIRY_MS -
+              1;
+    ck_assert_uint_eq(sessions_grace_over(sessions, &id, 1), 0);
+    now_ms++;
+    ck_assert_uint_eq(sessions_grace_over(sessions, &id, 1), 1);
+    ck_assert(!allows(9, 5));
+    sessions_end_grace(sessions, id);
+    ck_assert(allows(9, 5));
+}
+END_TEST
+
+START_TEST(only_its_own_client_ends_a_grace_period_early)
+{
+    uint64_t confined = session_number_from(3, 1);
+    uint64_t id;
+
+    ck_assert_int_eq(sessions_begin_grace(sessions, 1, 10), 0);
+    ck_assert_int_eq(sessions_add(sessions, confined), 0);
+    sessions_replace(sessions, confined, 1);
+    sessions_replace(sessions, 2, 1); /* not yet known here */
+    ck_assert_uint_eq(sessions_grace_over(sessions, &id, 1), 0);
+    ck_assert_int_eq(sessions_add(sessions, 2), 0);
+    sessions_replace(sessions, 2, 1);
+    ck_assert_uint_eq(sessions_grace_over(sessions, &id, 1), 1);
+    ck_assert_uint_eq(id, 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("sessions");
@@ -171,6 +211,9 @@ int main(void)
     tcase_add_test(tcase,
                    an_orphan_is_free_when_all_have_seen_and_none_holds_it);
     tcase_add_test(tcase, an_expired_session_counts_until_it_is_closed);
+    tcase_add_test(tcase,
+                   an_expired_session_keeps_its_orphans_for_a_grace_period);
+    tcase_add_test(tcase, only_its_own_client_ends_a_grace_period_early);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
