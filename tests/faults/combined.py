@@ -85,9 +85,10 @@ class CombinedTest:
         random = Random(f"{self._options.seed} {name}")
         kinds = [kind for kind in ROUND if kind not in self._options.without]
         plan = plan_round(kinds, n_faults, random)
-        nemesis = Nemesis(self._servers, self._clients, random, self._log)
         histories = self._histories / name
         histories.mkdir()
+        nemesis = Nemesis(self._servers, self._clients, random, self._log,
+                          lambda: history.count(histories.glob("*.jsonl")))
         self._log(name)
         await self._on_mount(audit.prepare, self._root / name)
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))

@@ -58,6 +58,11 @@ def load(logs: Iterable[Path]) -> list[Op]:
     return sorted(ops.values(), key=lambda op: op.start)
 
 
+def count(logs: Iterable[Path]) -> int:
+    """Estimate the number of operations cheaply. Each one that has ended has two lines."""
+    return sum(log.read_bytes().count(b"\n") for log in logs) // 2
+
+
 class FileHistory:
     """The operations on one file."""
 

@@ -21,6 +21,7 @@ from .workload import WORKLOADS
 
 M = 2
 SESSION_SECONDS = 15
+OPS_PER_FAULT = 60
 
 # The faults of a full round. Each name is a method of Nemesis.
 SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
@@ -45,13 +46,14 @@ class Nemesis:
     """Each fault is a method that injects it, waits, and removes its cause."""
 
     def __init__(self, servers: list[Server], clients: list[Client], random: Random,
-                 log: Callable[[str], None]) -> None:
+                 log: Callable[[str], None], count_ops: Callable[[], int]) -> None:
         self.crashes: list[Crash] = []
         self.damaged: Server | None = None  # the server that has lost synced data
         self._servers = servers
         self._clients = clients
         self._random = random
         self._log = log
+        self._count_ops = count_ops
         self._faulty: set[Server | Client] = set()
         # Held while processes, disks or links change state, so that such steps do not interleave.
         self._hardware = asyncio.Lock()
@@ -61,12 +63,20 @@ class Nemesis:
         pending = list(plan)
         async with asyncio.TaskGroup() as faults:
             while pending:
-                await self._sleep(0.1, 2.2)
+                await self._wait_for_load()
                 for kind in pending:
                     if targets := self._targets(kind):
                         pending.remove(kind)
                         faults.create_task(self._inject(kind, self._random.choice(targets)))
                         break
+
+    async def _wait_for_load(self) -> None:
+        """Let the programs make progress, if they can: a fault during an outage tests little."""
+        goal = self._count_ops() + OPS_PER_FAULT
+        deadline = time.monotonic() + self._random.uniform(0.5, 4)
+        await self._sleep(0.1, 0.5)
+        while self._count_ops() < goal and time.monotonic() < deadline:
+            await asyncio.sleep(0.1)
 
     def _targets(self, kind: str) -> Sequence[Server | Client | None]:
         if kind in CLIENT_FAULTS:
