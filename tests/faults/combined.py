@@ -74,6 +74,7 @@ class CombinedTest:
             client.signal_programs(signal.SIGKILL)
         await asyncio.gather(*(client.mount.kill() for client in self._clients),
                              *(server.node.stop() for server in self._servers))
+        await asyncio.gather(*(server.disk.unmount() for server in self._servers))
 
     def keep_logs(self) -> None:
         shutil.copytree(self._histories, self._options.logs, dirs_exist_ok=True)

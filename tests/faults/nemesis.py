@@ -73,7 +73,7 @@ class Nemesis:
     async def _wait_for_load(self) -> None:
         """Let the programs make progress, if they can: a fault during an outage tests little."""
         goal = self._count_ops() + OPS_PER_FAULT
-        deadline = time.monotonic() + self._random.uniform(0.5, 4)
+        deadline = time.monotonic() + self._random.uniform(0.5, 3)
         await self._sleep(0.1, 0.5)
         while self._count_ops() < goal and time.monotonic() < deadline:
             await asyncio.sleep(0.1)
