@@ -162,6 +162,8 @@ static int resolve_all_locked(struct session *session,
     while (rc == 0 && ticket != NULL) {
         enum commit_outcome outcome;
 
+        /* A ticket leaves the list before it is freed.
+         * NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
         if (ticket->state != TICKET_IN_DOUBT) {
             ticket = ticket->next;
             continue;

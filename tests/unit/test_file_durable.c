@@ -10,7 +10,8 @@
 #include "tests/run_suite.h"
 #include "tests/unit/file_fixture.h"
 
-#define NEW (bytes + 4 * MIB) /* differs from what write_at() writes */
+#define STRIPE ((size_t)1 << 20)
+#define NEW    (bytes + 4 * STRIPE) /* differs from what write_at() writes */
 
 static struct file *synced_file(struct file_store *store,
                                 uint64_t ino,
@@ -29,7 +30,7 @@ static void write_and_lose(struct file *file, uint64_t offset)
     int64_t until_ms = clock_mono_ms() + PATIENCE_MS;
     uint64_t n_puts = counts_now().n_puts + FAKE_FILE_NODES;
 
-    ck_assert_int_eq(file_write(file, offset, MIB, NEW, false), 0);
+    ck_assert_int_eq(file_write(file, offset, STRIPE, NEW, false), 0);
     while (counts_now().n_puts < n_puts) {
         ck_assert_int_lt(clock_mono_ms(), until_ms);
         (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
@@ -69,29 +70,29 @@ static int (*const flushes[])(struct file *) = {
 
 START_TEST(a_lost_overwrite_fails_and_keeps_the_old_data)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, 2 * MIB);
+    struct file *file = synced_file(file_fake_store(fake), INO, 2 * STRIPE);
     uint64_t n_seen = 0;
 
-    write_and_lose(file, MIB / 2);
+    write_and_lose(file, STRIPE / 2);
     ck_assert_int_eq(flushes[_i](file), -EIO);
     ck_assert(file_check_losses(file, &n_seen));
     ck_assert(!file_check_losses(file, &n_seen));
-    ck_assert(reads_back(file, 0, 2 * MIB));
-    check_stored(INO, 2 * MIB);
+    ck_assert(reads_back(file, 0, 2 * STRIPE));
+    check_stored(INO, 2 * STRIPE);
     file_put(file);
 }
 END_TEST
 
 START_TEST(a_lost_overwrite_spares_the_other_files_of_its_batch)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, MIB);
+    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
     struct file *other = synced_file(file_fake_store(fake), INO + 1, 30000);
 
     ck_assert_int_eq(write_at(other, 0, 50000), 0);
     write_and_lose(file, 0);
     ck_assert_int_eq(by_writeback(file), -EIO);
     ck_assert_int_eq(file_fsync(other), 0);
-    check_stored(INO, MIB);
+    check_stored(INO, STRIPE);
     check_stored(INO + 1, 50000);
     file_put(file);
     file_put(other);
@@ -100,7 +101,7 @@ END_TEST
 
 START_TEST(an_overwrite_waits_for_a_sync_that_fails_temporarily)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, MIB / 2);
+    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE / 2);
     uint64_t n_commits = counts_now().n_commits;
 
     ck_assert_int_eq(write_at(file, 0, 100000), 0);
@@ -119,15 +120,16 @@ END_TEST
 /* The stripes are readable but can never be durable where they are. */
 START_TEST(an_overwrite_is_sent_again_if_some_nodes_lose_it)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, MIB);
+    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
 
-    ck_assert_int_eq(write_at(file, 0, 2 * MIB + 1000), 0);
+    ck_assert_int_eq(write_at(file, 0, 2 * STRIPE + 1000), 0);
     file_fake_set_node(fake, 1, FAKE_FORGETS);
     file_fake_set_node(fake, 2, FAKE_FORGETS);
     ck_assert_int_eq(file_flush(file), 0);
-    ck_assert_uint_ge(counts_now().n_puts, (1 + 2 * 3) * FAKE_FILE_NODES);
+    /* One old stripe, and three new ones twice. */
+    ck_assert_uint_ge(counts_now().n_puts, UINT64_C(7) * FAKE_FILE_NODES);
     file_fake_restart_all(fake, true);
-    check_stored(INO, 2 * MIB + 1000);
+    check_stored(INO, 2 * STRIPE + 1000);
     file_put(file);
 }
 END_TEST
@@ -137,23 +139,23 @@ START_TEST(data_of_another_mount_is_not_overwritten_unsynced)
 {
     struct file *file = open_file(INO);
 
-    file_put(synced_file(file_fake_second_store(fake), INO, MIB));
+    file_put(synced_file(file_fake_second_store(fake), INO, STRIPE));
     if (_i == 0) {
         write_and_lose(file, 0);
         ck_assert_int_eq(file_flush(file), -EIO);
     } else {
-        ck_assert_int_eq(write_at(file, 0, MIB), 0);
+        ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
         ck_assert_int_eq(file_flush(file), 0);
         file_fake_restart_all(fake, true);
     }
-    check_stored(INO, MIB);
+    check_stored(INO, STRIPE);
     file_put(file);
 }
 END_TEST
 
 START_TEST(a_lost_rewrite_leaves_a_truncated_file_readable)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, MIB);
+    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
 
     ck_assert_int_eq(file_truncate(file, 0, 1), 0);
     write_and_lose(file, 0);
@@ -178,15 +180,15 @@ END_TEST
 
 START_TEST(a_lost_append_is_reported_and_spares_what_was_synced)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, MIB);
+    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
 
-    write_and_lose(file, MIB);
+    write_and_lose(file, STRIPE);
     if (_i == 1) {
         ck_assert_int_eq(file_flush(file), 0);
     }
     ck_assert_int_eq(file_fsync(file), -EIO);
-    ck_assert_uint_eq(shard_attr(INO).size, _i == 1 ? 2 * MIB : MIB);
-    ck_assert(reads_back(file, 0, MIB));
+    ck_assert_uint_eq(shard_attr(INO).size, _i == 1 ? 2 * STRIPE : STRIPE);
+    ck_assert(reads_back(file, 0, STRIPE));
     file_put(file);
 }
 END_TEST
@@ -200,7 +202,7 @@ START_TEST(a_file_with_lost_blocks_replaces_no_other_until_rewritten)
     ck_assert_int_eq(file_fsync(file), -EIO);
     ck_assert_int_eq(file_sync_to_replace(file), -EIO);
     ck_assert_int_eq(file_sync_to_replace(file), -EIO);
-    ck_assert_int_eq(write_at(file, 0, MIB), 0);
+    ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
     ck_assert_int_eq(file_sync_to_replace(file), 0);
     file_put(file);
 }
@@ -210,24 +212,24 @@ END_TEST
  * target has been truncated. */
 START_TEST(a_clone_over_durable_data_is_durable)
 {
-    struct file *file = synced_file(file_fake_store(fake), INO, MIB / 2);
+    struct file *file = synced_file(file_fake_store(fake), INO, STRIPE / 2);
     struct file *source =
         open_in(_i == 1 ? file_fake_second_store(fake) : file_fake_store(fake),
                 INO + 1);
     uint64_t done;
 
-    ck_assert_int_eq(write_at(source, 0, MIB), 0);
+    ck_assert_int_eq(write_at(source, 0, STRIPE), 0);
     ck_assert_int_eq(file_flush(source), 0);
     file_put(source);
     source = open_file(INO + 1);
     if (_i == 2) {
         ck_assert_int_eq(file_truncate(file, 0, 1), 0);
     }
-    ck_assert_int_eq(file_clone(source, 0, file, 0, MIB, &done), 0);
+    ck_assert_int_eq(file_clone(source, 0, file, 0, STRIPE, &done), 0);
     ck_assert_uint_eq(counts_now().n_clones, _i == 2);
     ck_assert_int_eq(file_flush(file), 0);
     file_fake_restart_all(fake, true);
-    check_stored(INO, MIB);
+    check_stored(INO, STRIPE);
     file_put(source);
     file_put(file);
 }

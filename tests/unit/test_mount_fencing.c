@@ -161,7 +161,7 @@ static struct stat check_file(struct mount_sim *mount,
     ck_assert_int_eq(mount_sim_read(mount, "f", data, &found, &stat), 0);
     ck_assert_uint_eq(found, size);
     while (n_right < size &&
-           data[n_right] == parts[n_right * strlen(parts) / size]) {
+           data[n_right] == (uint8_t)parts[n_right * strlen(parts) / size]) {
         n_right++;
     }
     ck_assert_uint_eq(n_right, size);
@@ -534,8 +534,10 @@ int main(void)
     Suite *suite = suite_create("mount_fencing");
 
     /* No session_mark: all simulations have the same cluster and sessions. */
+    /* NOLINTBEGIN(concurrency-mt-unsafe): there is one thread. */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
+    /* NOLINTEND(concurrency-mt-unsafe) */
     add_exactly_once(suite);
     add_fencing(suite);
     return run_suite(suite);
