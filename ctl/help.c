@@ -179,7 +179,8 @@ static const char scrub_page[] =
     "\n"
     "Options:\n" CLUSTER_OPTION
     "  --now\n"
-    "        check everything now, and wait for the end\n"
+    "        check everything now, compare the replicas of each shard, and wait for\n"
+    "        the end\n"
     "  --allow-deletion\n"
     "        end a mass-deletion alarm. A node that finds more than 5 % of its blocks\n"
     "        to be orphans keeps them for a week, in case metadata was lost. Check\n"

@@ -8,6 +8,7 @@
 
 #include "common/progress.h"
 #include "ctl/json.h"
+#include "ctl/scrub_replicas.h"
 #include "ctl/shard_ask.h"
 #include "proto/block.pb-c.h"
 
@@ -17,6 +18,7 @@
 struct answer {
     struct errmsg trouble;     /* why there is none, or "" */
     Gabion__ScrubReply *reply; /* owned; NULL: none */
+    uint64_t differing;        /* bit s: its replica of shard s differs */
 };
 
 static void ask(struct rpc_client *rpc,
@@ -97,6 +99,29 @@ static void wait_for_end(struct rpc_client *rpc,
     progress_clear(progress);
 }
 
+/* Errors: -ENOMEM */
+static int compare_replicas(struct rpc_client *rpc,
+                            const struct cluster_map *map,
+                            struct answer *answers)
+{
+    bool *is_up = calloc(map->n_nodes, sizeof *is_up);
+    uint64_t *differing = calloc(map->n_nodes, sizeof *differing);
+    int rc = is_up != NULL && differing != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
+        is_up[i] = answers[i].reply != NULL;
+    }
+    if (rc == 0) {
+        scrub_replicas(rpc, map, is_up, differing);
+    }
+    for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
+        answers[i].differing = differing[i];
+    }
+    free(is_up);
+    free(differing);
+    return rc;
+}
+
 /* ------------------------------------------------------------------ printing
  */
 
@@ -147,6 +172,17 @@ static void print(const struct cluster_map *map,
     for (size_t i = 0; i < map->n_nodes; i++) {
         print_node(&map->nodes[i], &answers[i], file);
     }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        for (unsigned shard = 0; shard < map->n_shards; shard++) {
+            if ((answers[i].differing >> shard & 1) != 0) {
+                (void)fprintf(
+                    file,
+                    "node %" PRIu32
+                    ": its replica of shard %u differs from the others\n",
+                    map->nodes[i].id, shard);
+            }
+        }
+    }
 }
 
 static void print_alarms(const struct cluster_map *map,
@@ -187,10 +223,12 @@ static void print_json(const struct cluster_map *map,
                 ",\"running\":%s,\"total\":%" PRIu64 ",\"done\":%" PRIu64
                 ",\"started\":%" PRIu64 ",\"finished\":%" PRIu64
                 ",\"damaged\":%" PRIu64 ",\"orphans\":%" PRIu64
-                ",\"surplus\":%" PRIu64 ",\"held_orphans\":%" PRIu64,
+                ",\"surplus\":%" PRIu64 ",\"held_orphans\":%" PRIu64
+                ",\"differing_replicas\":%d",
                 reply->running ? "true" : "false", reply->total, reply->done,
                 reply->started_s, reply->finished_s, reply->n_damaged,
-                reply->n_orphans, reply->n_surplus, reply->n_held_orphans);
+                reply->n_orphans, reply->n_surplus, reply->n_held_orphans,
+                __builtin_popcountll(answers[i].differing));
         }
         (void)fputc('}', file);
     }
@@ -216,6 +254,9 @@ enum scrub_result scrub_nodes(struct rpc_client *rpc,
     if (options->now) {
         progress_init(&shown, progress);
         wait_for_end(rpc, map, answers, &shown);
+        if (compare_replicas(rpc, map, answers) != 0) {
+            result = SCRUB_INCOMPLETE;
+        }
     }
     if (options->json) {
         print_json(map, answers, file);
@@ -228,7 +269,8 @@ enum scrub_result scrub_nodes(struct rpc_client *rpc,
 
         if (reply == NULL) {
             result = is_expected(&map->nodes[i]) ? SCRUB_INCOMPLETE : result;
-        } else if (reply->n_damaged > 0 && result == SCRUB_SOUND) {
+        } else if ((reply->n_damaged > 0 || answers[i].differing != 0) &&
+                   result == SCRUB_SOUND) {
             result = SCRUB_DAMAGED;
         }
         gabion__scrub_reply__free_unpacked(answers[i].reply, NULL);

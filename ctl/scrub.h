@@ -9,7 +9,7 @@
 
 enum scrub_result {
     SCRUB_SOUND,
-    SCRUB_DAMAGED,   /* some blocks were found damaged; repair mends them */
+    SCRUB_DAMAGED,   /* blocks or replicas were found damaged */
     SCRUB_INCOMPLETE /* some nodes do not answer that should */
 };
 

@@ -50,6 +50,7 @@ static const struct rule {
     { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },
     { "/gabion.Block/Scrub", LEVEL_ADMINS },
     { "/gabion.Meta/CheckShard", LEVEL_ADMINS },
+    { "/gabion.Meta/CompareReplicas", LEVEL_ADMINS },
     { "/gabion.Meta/FindExtents", LEVEL_ADMINS },
     { "/gabion.Meta/FindNames", LEVEL_ADMINS },
     { "/gabion.Meta/JudgeObjects", LEVEL_ADMINS },

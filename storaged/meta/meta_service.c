@@ -25,6 +25,7 @@
 #include "storaged/meta/meta_submit.h"
 #include "storaged/meta/reaper.h"
 #include "storaged/meta/recall.h"
+#include "storaged/meta/replica_compare.h"
 #include "storaged/meta/rewriter.h"
 #include "storaged/meta/sessions.h"
 #include "storaged/meta/share_rules.h"
@@ -34,20 +35,21 @@ struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
     void *news_context;                                       /* borrowed */
     int64_t expiry_ms;
-    struct shard *shard;           /* owned */
-    struct sessions *sessions;     /* owned */
-    struct recall *recall;         /* owned */
-    struct shares *shares;         /* owned */
-    struct share_service *sharing; /* owned */
-    struct meta_submit *submit;    /* owned */
-    struct meta_reads *reads;      /* owned */
-    struct meta_pause *pause;      /* owned */
-    struct reaper *reaper;         /* owned */
-    struct garbage *garbage;       /* owned */
-    struct healer *healer;         /* owned */
-    struct rewriter *rewriter;     /* owned */
-    struct checker *checker;       /* owned */
-    struct planner *planner;       /* owned; NULL but for shard 0 */
+    struct shard *shard;             /* owned */
+    struct sessions *sessions;       /* owned */
+    struct recall *recall;           /* owned */
+    struct shares *shares;           /* owned */
+    struct share_service *sharing;   /* owned */
+    struct meta_submit *submit;      /* owned */
+    struct meta_reads *reads;        /* owned */
+    struct meta_pause *pause;        /* owned */
+    struct reaper *reaper;           /* owned */
+    struct garbage *garbage;         /* owned */
+    struct healer *healer;           /* owned */
+    struct rewriter *rewriter;       /* owned */
+    struct checker *checker;         /* owned */
+    struct replica_compare *compare; /* owned */
+    struct planner *planner;         /* owned; NULL but for shard 0 */
     uint64_t leads;          /* atomic: the term it leads in; 0: it does not */
     uint64_t serves;         /* atomic: the term it serves in; 0: not now */
     struct shard_read begin; /* makes sure that it leads, then it serves */
@@ -152,6 +154,10 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_MARK_OBJECTS:
             healer_wake(service->healer);
             break;
+        case GABION__OP__BODY_TAKE_DIGEST:
+            replica_compare_capture(service->compare,
+                                    batch->op[i]->take_digest->comparison);
+            break;
         case GABION__OP__BODY_SET_MAP:
             tell_map(service);
             break;
@@ -243,6 +249,11 @@ static void serve_verdicts(struct meta_service *service,
                            struct rpc_request *rpc)
 {
     meta_judge_serve_local(service->shard, rpc);
+}
+
+static void serve_compare(struct meta_service *service, struct rpc_request *rpc)
+{
+    replica_compare_serve(service->compare, rpc);
 }
 
 static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
@@ -531,6 +542,13 @@ static int parts_new(struct meta_service *service,
     if (rc == 0) {
         rc = keepers_new(service, config);
     }
+    if (rc == 0) {
+        const struct replica_compare_config compare = { service->shard,
+                                                        config->rpc,
+                                                        config->view };
+
+        rc = replica_compare_new(&compare, &service->compare);
+    }
     return rc;
 }
 
@@ -581,6 +599,7 @@ void meta_service_free(struct meta_service *service)
         return;
     }
     planner_free(service->planner);
+    replica_compare_free(service->compare);
     checker_free(service->checker);
     rewriter_free(service->rewriter);
     healer_free(service->healer);
@@ -636,6 +655,10 @@ static const struct {
     { { "/gabion.Meta/ReadVerdicts", &gabion__judge_objects_request__descriptor,
         &gabion__judge_objects_reply__descriptor },
       serve_verdicts },
+    { { "/gabion.Meta/CompareReplicas",
+        &gabion__compare_replicas_request__descriptor,
+        &gabion__compare_replicas_reply__descriptor },
+      serve_compare },
     { { "/gabion.Meta/Repair", &gabion__repair_request__descriptor,
         &gabion__repair_reply__descriptor },
       serve_repair },
@@ -713,6 +736,9 @@ int meta_service_start(struct meta_service *service,
     if (rc == 0) {
         rc = checker_start(service->checker);
     }
+    if (rc == 0) {
+        rc = replica_compare_start(service->compare);
+    }
     if (rc == 0 && service->planner != NULL) {
         rc = planner_start(service->planner);
     }
@@ -723,6 +749,7 @@ int meta_service_start(struct meta_service *service,
 static void stop_users(struct meta_service *service)
 {
     planner_stop(service->planner);
+    replica_compare_stop(service->compare);
     checker_stop(service->checker);
     rewriter_stop(service->rewriter);
     healer_stop(service->healer);

@@ -37,7 +37,7 @@
 
 #define META_EXPIRY_MS 15000
 
-#define META_SERVICE_METHODS 30u
+#define META_SERVICE_METHODS 31u
 
 struct meta_service;
 

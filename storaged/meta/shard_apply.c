@@ -167,8 +167,22 @@ static int decode(struct applied *applied)
     return applied->batch->version <= APPLY_VERSION ? 0 : -EPROTONOSUPPORT;
 }
 
-/* Apply the entries in one transaction. */
-static int apply_all(struct meta_db *db, struct applied *applied, size_t n)
+static bool takes_digest(const Gabion__Batch *batch)
+{
+    for (size_t i = 0; i < batch->n_op; i++) {
+        if (batch->op[i]->body_case == GABION__OP__BODY_TAKE_DIGEST) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Apply the first `*ret_n` of `n` entries in one transaction. It ends after an
+ * entry with a TakeDigest op, so that every replica commits that very state. */
+static int apply_some(struct meta_db *db,
+                      struct applied *applied,
+                      size_t n,
+                      size_t *ret_n)
 {
     int rc = meta_db_begin(db);
 
@@ -181,7 +195,11 @@ static int apply_all(struct meta_db *db, struct applied *applied, size_t n)
             rc = apply_entry(db, applied[i].entry.index, applied[i].batch,
                              &applied[i].results);
         }
+        if (rc == 0 && takes_digest(applied[i].batch)) {
+            n = i + 1;
+        }
     }
+    *ret_n = n;
     if (rc == 0) {
         rc = meta_db_commit(db);
     }
@@ -280,11 +298,11 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
     struct errmsg why;
     int rc = 0;
 
-    if (n > 0) {
-        rc = apply_all(db, applied, n);
-    }
-    if (n > 0 && rc == 0) {
-        finish(shard, applied, n);
+    for (size_t i = 0, n_done = 0; rc == 0 && i < n; i += n_done) {
+        rc = apply_some(db, applied + i, n - i, &n_done);
+        if (rc == 0) {
+            finish(shard, applied + i, n_done);
+        }
     }
     for (size_t i = 0; i < n; i++) {
         buf_unref(applied[i].entry.data);

@@ -1,0 +1,131 @@
+#include "ctl/scrub_replicas.h"
+
+#include <assert.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "ctl/shard_ask.h"
+#include "proto/metadata.pb-c.h"
+
+#define SHARDS_MAX 64u
+#define POLL_NS    100000000
+
+/* How long replicas may take to apply the op that begins a comparison. */
+#define BEGIN_WAIT_MS 10000
+
+struct survey {
+    struct rpc_client *rpc;        /* borrowed */
+    const struct cluster_map *map; /* borrowed */
+    const bool *is_up;             /* borrowed, by node */
+    int64_t begun_by_ms;           /* the end of BEGIN_WAIT_MS */
+};
+
+/* The reply of the replica on `node`, which the caller frees; NULL on error. */
+static Gabion__CompareReplicasReply *query(const struct survey *survey,
+                                           const struct cluster_node *node,
+                                           uint32_t shard,
+                                           bool begin)
+{
+    Gabion__CompareReplicasRequest request =
+        GABION__COMPARE_REPLICAS_REQUEST__INIT;
+    const struct shard_question question = {
+        .method = "/gabion.Meta/CompareReplicas",
+        .request = &request.base,
+        .reply_type = &gabion__compare_replicas_reply__descriptor,
+    };
+    Gabion__CompareReplicasReply *reply;
+    ProtobufCMessage *message;
+
+    request.cluster = survey->map->id;
+    request.shard = shard;
+    request.begin = begin;
+    if (node == NULL || !survey->is_up[node - survey->map->nodes] ||
+        node_ask(survey->rpc, node, &question, &message) != 0) {
+        return NULL;
+    }
+    reply = (Gabion__CompareReplicasReply *)message;
+    if (reply->error != 0) {
+        gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+        return NULL;
+    }
+    return reply;
+}
+
+/* Returns the id of the comparison, or 0 if no replica is the leader. */
+static uint64_t begin(const struct survey *survey, uint32_t shard)
+{
+    const struct cluster_shard *place = &survey->map->shards[shard];
+    uint64_t comparison = 0;
+
+    for (size_t i = 0; i < place->n_replicas && comparison == 0; i++) {
+        Gabion__CompareReplicasReply *reply =
+            query(survey, cluster_map_node(survey->map, place->replicas[i]),
+                  shard, true);
+
+        comparison = reply != NULL ? reply->comparison : 0;
+        gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+    }
+    return comparison;
+}
+
+/* Ids rise with time, and a later comparison is as good as the requested one.
+ */
+static bool is_pending(const struct survey *survey,
+                       const Gabion__CompareReplicasReply *reply,
+                       uint64_t comparison)
+{
+    if (reply->comparison < comparison) {
+        return clock_mono_ms() < survey->begun_by_ms;
+    }
+    return reply->state == GABION__COMPARE_STATE__COMPARE_DIGESTING ||
+           reply->state == GABION__COMPARE_STATE__COMPARE_WAITING;
+}
+
+static bool wait_for_difference(const struct survey *survey,
+                                const struct cluster_node *node,
+                                uint32_t shard,
+                                uint64_t comparison)
+{
+    const struct timespec pause = { .tv_nsec = POLL_NS };
+    Gabion__CompareReplicasReply *reply = query(survey, node, shard, false);
+    bool differs;
+
+    while (reply != NULL && is_pending(survey, reply, comparison)) {
+        gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+        (void)nanosleep(&pause, NULL);
+        reply = query(survey, node, shard, false);
+    }
+    differs = reply != NULL && reply->comparison >= comparison &&
+              reply->state != GABION__COMPARE_STATE__COMPARE_EQUAL &&
+              reply->n_differing > 0;
+    gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+    return differs;
+}
+
+void scrub_replicas(struct rpc_client *rpc,
+                    const struct cluster_map *map,
+                    const bool *is_up,
+                    uint64_t *ret_differing)
+{
+    struct survey survey = { .rpc = rpc, .map = map, .is_up = is_up };
+    uint64_t comparisons[SHARDS_MAX] = { 0 };
+
+    assert(map->n_shards <= SHARDS_MAX);
+    for (uint32_t shard = 0; shard < map->n_shards; shard++) {
+        comparisons[shard] = begin(&survey, shard);
+    }
+    survey.begun_by_ms = clock_mono_ms() + BEGIN_WAIT_MS;
+    for (uint32_t shard = 0; shard < map->n_shards; shard++) {
+        const struct cluster_shard *place = &map->shards[shard];
+
+        for (size_t i = 0; comparisons[shard] != 0 && i < place->n_replicas;
+             i++) {
+            const struct cluster_node *node =
+                cluster_map_node(map, place->replicas[i]);
+
+            if (wait_for_difference(&survey, node, shard, comparisons[shard])) {
+                ret_differing[node - map->nodes] |= (uint64_t)1 << shard;
+            }
+        }
+    }
+}
