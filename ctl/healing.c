@@ -98,7 +98,8 @@ static bool is_over(const struct healing *healing,
             return false;
         }
     }
-    return find_down(status) == NULL && status->repair.n_absent == 0;
+    return find_down(status) == NULL && status->repair.n_absent == 0 &&
+           status->repair.n_unverified == 0;
 }
 
 static void show(struct healing *healing, const struct cluster_status *status)

@@ -18,7 +18,7 @@ static bool all_is_home(const struct cluster_status *status)
             return false;
         }
     }
-    return true;
+    return status->repair.n_unverified == 0;
 }
 
 const char *node_state(const struct cluster_status *status, size_t i)

@@ -87,6 +87,21 @@ static void take_clock(struct node_status *node,
     node->ahead_error_ms = half_ns / 1000000;
 }
 
+/* Without memory nothing counts as verified. */
+static void take_verified(struct replica_status *replica,
+                          const Gabion__ShardStatsReply *reply)
+{
+    replica->verifies = reply->leads && reply->verifies;
+    if (replica->verifies) {
+        replica->verified =
+            calloc(reply->n_verified + 1, sizeof *replica->verified);
+    }
+    for (size_t i = 0; replica->verified != NULL && i < reply->n_verified;
+         i++) {
+        replica->verified[replica->n_verified++] = reply->verified[i];
+    }
+}
+
 static void take_replica(struct replica_status *replica,
                          const Gabion__ShardStatsReply *reply)
 {
@@ -115,6 +130,7 @@ static void take_replica(struct replica_status *replica,
     replica->layout = reply->layout;
     replica->n_lost = reply->n_lost;
     replica->n_passes = reply->n_passes;
+    take_verified(replica, reply);
     replica->repair_bytes_per_s = reply->repair_bytes_per_s;
     replica->repair_objects_per_hour = reply->repair_objects_per_hour;
     for (size_t i = 0; i < reply->n_policy; i++) {
@@ -318,6 +334,30 @@ static void judge_shard(struct shard_status *shard,
     }
 }
 
+/* A leader of an older version cannot report this, and is trusted. */
+static bool has_verified(const struct replica_status *leader,
+                         const struct node_status *node)
+{
+    bool has = leader == NULL || !leader->verifies;
+
+    for (size_t i = 0; !has && i < leader->n_verified; i++) {
+        has = leader->verified[i] == node->instance;
+    }
+    return has;
+}
+
+static void find_unverified(struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        struct node_status *node = &status->nodes[i];
+
+        for (size_t j = 0; node->up && j < status->n_shards; j++) {
+            node->is_unverified |=
+                !has_verified(status->shards[j].leader, node);
+        }
+    }
+}
+
 /* What is lost of the redundancy of blocks. A node that has been given up
  * matters as long as it has not been replaced; one that was never there has
  * nothing. */
@@ -338,7 +378,7 @@ static enum status_health judge_blocks(const struct cluster_status *status)
     if (repair->margin <= 0 && !is_whole) {
         return HEALTH_AT_RISK;
     }
-    is_whole = is_whole && !has_alarm;
+    is_whole = is_whole && !has_alarm && repair->n_unverified == 0;
     return is_whole ? HEALTH_GOOD : HEALTH_DEGRADED;
 }
 
@@ -347,6 +387,7 @@ static void judge(struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         judge_shard(&status->shards[i], &status->map->shards[i]);
     }
+    find_unverified(status);
     status->repair = status_repair(status);
     status->health = judge_blocks(status);
     for (size_t i = 0; i < status->n_shards; i++) {
@@ -442,7 +483,9 @@ int status_collect_settled(struct rpc_client *rpc,
         int rc =
             status_collect(rpc, map, clock_mono_ms() + timeout_ms, ret_status);
 
-        if (rc != 0 || !has_election(ret_status) ||
+        if (rc != 0 ||
+            (!has_election(ret_status) &&
+             ret_status->repair.n_unverified == 0) ||
             clock_mono_ms() >= until_ms) {
             return rc;
         }
@@ -453,6 +496,11 @@ int status_collect_settled(struct rpc_client *rpc,
 
 void status_clear(struct cluster_status *status)
 {
+    for (size_t i = 0; i < status->n_shards; i++) {
+        for (size_t j = 0; j < status->shards[i].n_replicas; j++) {
+            free(status->shards[i].replicas[j].verified);
+        }
+    }
     free(status->nodes);
     free(status->shards);
     cluster_map_unref(status->map);

@@ -18,6 +18,8 @@ struct node_status {
     bool up;               /* it answered as the node that it should be */
     bool is_new;           /* with a data directory that the map does not know:
                               blocks that it had are lost */
+    bool is_unverified;    /* up, but some shard has not checked its blocks
+                              since it started */
     struct errmsg trouble; /* why it is not up */
     uint64_t total;        /* bytes of its filesystem */
     uint64_t available;    /* bytes that may still be stored */
@@ -54,6 +56,9 @@ struct replica_status {
     uint16_t policies[EC_K_MAX + 1]; /* of its objects: bit m of [k] */
     uint64_t members[15];            /* leaders: ids of the group's members */
     size_t n_members;
+    bool verifies;      /* leaders: it reports verified instances */
+    uint64_t *verified; /* owned: these instances of nodes */
+    size_t n_verified;
 };
 
 /* How well it is, from good to bad. */
@@ -81,14 +86,15 @@ struct repair_status {
     uint64_t bytes_per_s;  /* restored lately */
     uint64_t left_s;       /* estimated; 0: not known */
     size_t n_looking;      /* shards that do not know yet, or nobody leads */
+    size_t n_unverified;   /* nodes */
     int n_absent;   /* most homes of a stripe that do not answer, or have lost
                        all */
     int n_wanting;  /* nodes fewer than a stripe has blocks */
     int margin;     /* least number of blocks that a stripe may still lose */
     int margin_max; /* the same when all blocks are there: files may have a
                        policy that bears less than the default one */
-    int n_losable; /* nodes that may be lost at this moment without losing data;
-                      below 0: some cannot be read now */
+    int n_losable;  /* nodes that are known to be expendable at this moment;
+                       below 0: some data cannot be read now */
     uint64_t n_rewrite; /* objects of which little is live, files in pieces */
     uint64_t rewrite_bytes_per_s; /* moved lately */
 };
@@ -111,8 +117,9 @@ MUST_CHECK int status_collect(struct rpc_client *rpc,
                               struct cluster_status *ret_status);
 
 /* The same for a verdict that may wake somebody up. A shard whose majority is
- * there has a leader again in a moment, as when one hands over to another: all
- * are asked anew until it has, for `patience_ms` at most. Each time they have
+ * there has a leader again in a moment, as when one hands over to another, and
+ * a small shard verifies a restarted node as quickly: all are asked again until
+ * then, for `patience_ms` at most. Each time they have
  * `timeout_ms` to answer. Errors: as status_collect() */
 MUST_CHECK int status_collect_settled(struct rpc_client *rpc,
                                       struct cluster_map *map,

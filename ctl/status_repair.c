@@ -110,6 +110,22 @@ static uint64_t without(uint64_t n, uint64_t n_lost)
     return n > n_lost ? n - n_lost : 0;
 }
 
+/* Take from `n_losable` what is not known to exist. Blocks that are merely
+ * unverified are not reported as unreadable. */
+static void discount_unverified(const struct cluster_status *status,
+                                struct repair_status *repair)
+{
+    int known;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        repair->n_unverified += status->nodes[i].is_unverified;
+    }
+    known = repair->n_looking > 0
+                ? 0
+                : larger(repair->margin - (int)repair->n_unverified, 0);
+    repair->n_losable = smaller(repair->n_losable, known);
+}
+
 struct repair_status status_repair(const struct cluster_status *status)
 {
     uint64_t layout = cluster_map_layout(status->map);
@@ -152,6 +168,7 @@ struct repair_status status_repair(const struct cluster_status *status)
             smaller(repair.n_losable, count_spare_replicas(shard));
     }
     repair.n_losable = smaller(repair.n_losable, repair.margin);
+    discount_unverified(status, &repair);
     return repair;
 }
 
@@ -194,14 +211,33 @@ static void print_verdict(const struct repair_status *repair, FILE *file)
         (void)fputs("some data cannot be read now: too many nodes or blocks "
                     "are missing\n",
                     file);
+    } else if (repair->n_losable == 0 &&
+               repair->n_looking + repair->n_unverified > 0) {
+        (void)fputs("redundancy is unverified: no node may be lost until the "
+                    "blocks have been checked\n",
+                    file);
     } else if (repair->n_losable == 0) {
         (void)fputs("no more node may be lost now\n", file);
     } else {
         (void)fprintf(file,
-                      "%s%d more node%s may be lost now without losing data\n",
-                      repair->n_looking > 0 ? "at most " : "",
+                      "%d more node%s may be lost now without losing data\n",
                       repair->n_losable, repair->n_losable > 1 ? "s" : "");
     }
+}
+
+static void print_unverified(const struct cluster_status *status, FILE *file)
+{
+    const char *separator = " ";
+
+    (void)fprintf(file, "blocks: unverified since the start of node%s",
+                  status->repair.n_unverified > 1 ? "s" : "");
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        if (status->nodes[i].is_unverified) {
+            (void)fprintf(file, "%s%" PRIu32, separator, status->nodes[i].id);
+            separator = ", ";
+        }
+    }
+    (void)fputc('\n', file);
 }
 
 void status_print_repair(const struct cluster_status *status, FILE *file)
@@ -213,6 +249,9 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
             file,
             "blocks: %zu of %zu shards do not know yet where theirs are\n",
             repair->n_looking, status->n_shards);
+    }
+    if (repair->n_unverified > 0) {
+        print_unverified(status, file);
     }
     if (repair->n_lost > 0) {
         (void)fprintf(file,
@@ -233,7 +272,8 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
                       "blocks: up to %d of each stripe on nodes that do not "
                       "answer%s\n",
                       repair->n_absent, time.text);
-    } else if (repair->n_looking == 0 && repair->n_lost == 0) {
+    } else if (repair->n_looking == 0 && repair->n_unverified == 0 &&
+               repair->n_lost == 0) {
         (void)fputs("blocks: all at home\n", file);
     }
     if (repair->rewrite_bytes_per_s > 0) {
@@ -253,10 +293,10 @@ void status_print_repair_json(const struct repair_status *repair, FILE *file)
         "\"repair\":{\"objects\":%" PRIu64 ",\"endangered\":%" PRIu64
         ",\"lost\":%" PRIu64 ",\"bytes_per_s\":%" PRIu64 ",\"left_s\":%" PRIu64
         ",\"shards_looking\":%zu,\"absent\":%d,\"wanting_nodes\":%d"
-        ",\"losable_nodes\":%d}"
+        ",\"losable_nodes\":%d,\"unverified_nodes\":%zu}"
         ",\"rewrite\":{\"waiting\":%" PRIu64 ",\"bytes_per_s\":%" PRIu64 "}",
         repair->n_objects, repair->n_endangered, repair->n_lost,
         repair->bytes_per_s, repair->left_s, repair->n_looking,
         repair->n_absent, repair->n_wanting, repair->n_losable,
-        repair->n_rewrite, repair->rewrite_bytes_per_s);
+        repair->n_unverified, repair->n_rewrite, repair->rewrite_bytes_per_s);
 }

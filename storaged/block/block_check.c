@@ -15,17 +15,6 @@ static void drop_cached(const struct segment *segment,
                         (off_t)record_size(row->length), POSIX_FADV_DONTNEED);
 }
 
-static bool is_at(struct block_store *store, const struct index_row *row)
-{
-    struct index_row now;
-    int rc = pending_find(&store->pending, &row->key, &now);
-
-    if (rc == -ENOENT) {
-        rc = block_index_lookup(store->index, &row->key, &now);
-    }
-    return rc == 0 && now.place == row->place;
-}
-
 int block_store_check(struct block_store *store, const struct block_info *block)
 {
     const struct index_row row = { block->key, block->place, block->length,
@@ -43,12 +32,9 @@ int block_store_check(struct block_store *store, const struct block_info *block)
     drop_cached(segment, &row);
     segment_set_release(&store->set, segment);
     if (rc == -EBADMSG || rc == -EIO) {
-        if (!is_at(store, &row)) {
-            return -ENOENT;
-        }
-        block_get_report(store, &row, rc);
+        rc = block_get_explain(store, &row, rc);
     }
-    return rc;
+    return rc == -EAGAIN ? -ENOENT : rc;
 }
 
 int block_store_mark_damaged(struct block_store *store,

@@ -62,11 +62,12 @@ int block_get_verify_row(struct block_store *store,
     return rc;
 }
 
-void block_get_report(struct block_store *store,
-                      const struct index_row *row,
-                      int error)
+static void report_damage(struct block_store *store,
+                          const struct index_row *row,
+                          int error)
 {
-    if (block_store_may_report(store, row->place)) {
+    if ((error == -EBADMSG || error == -EIO || error == -ENOENT) &&
+        block_store_may_report(store, row->place)) {
         log_warn("damaged block object=%016" PRIx64 "-%" PRIx64
                  " stripe=%u index=%u segment=%" PRIx64 " offset=%u error=%s",
                  row->key.object.session, row->key.object.serial,
@@ -171,12 +172,13 @@ static int plan_piece(const struct index_row *row,
     return 0;
 }
 
-/* A block that is damaged, or shorter than what was asked for, because it has
- * just been deleted or replaced is no news: look again where it is. */
-static int explain_failure(struct block_store *store,
-                           const struct index_row *row,
-                           int error)
+/* The erased places are consulted before the index: a place that is no longer
+ * listed there belongs to a transaction that has ended. */
+int block_get_explain(struct block_store *store,
+                      const struct index_row *row,
+                      int error)
 {
+    bool is_erased = erasure_has(&store->erasure, row->place);
     struct index_row now;
     int rc = look_up_row(store, &row->key, &now);
 
@@ -186,9 +188,10 @@ static int explain_failure(struct block_store *store,
     if (now.place != row->place) {
         return -EAGAIN;
     }
-    if (error != -EINVAL) {
-        block_get_report(store, row, error);
+    if (is_erased) {
+        return -ENOENT;
     }
+    report_damage(store, row, error);
     return error;
 }
 
@@ -199,6 +202,7 @@ static int get_once(struct block_store *store,
                     int flags,
                     struct block_piece *ret_piece)
 {
+    uint64_t generation = erasure_generation(&store->erasure);
     int rc = plan_piece(row, offset, length, ret_piece);
 
     if (rc < 0) {
@@ -209,6 +213,12 @@ static int get_once(struct block_store *store,
         return -ENOMEM;
     }
     rc = read_piece(store, row, flags, ret_piece);
+    /* The payload may have been erased after the header was read. */
+    if (rc == 0 && erasure_has_run(&store->erasure, generation) &&
+        checksum_verify(ret_piece->buf->data, ret_piece->length,
+                        ret_piece->checksums) >= 0) {
+        rc = -EBADMSG;
+    }
     if (rc < 0) {
         buf_unref(ret_piece->buf);
         ret_piece->buf = NULL;
@@ -250,7 +260,7 @@ static int get_waiting(struct block_store *store,
         if (rc == 0 || rc == -ENOMEM) {
             return rc;
         }
-        rc = explain_failure(store, &row, rc);
+        rc = block_get_explain(store, &row, rc);
     } while (rc == -EAGAIN);
     return rc;
 }
@@ -285,7 +295,7 @@ int block_store_verify(struct block_store *store, const struct block_key *key)
         rc = find_row(store, key, &row);
         if (rc == 0) {
             rc = block_get_verify_row(store, &row, &record);
-            rc = rc < 0 ? explain_failure(store, &row, rc) : 0;
+            rc = rc < 0 ? block_get_explain(store, &row, rc) : 0;
         }
     } while (rc == -EAGAIN);
     return rc;

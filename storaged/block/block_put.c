@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
@@ -65,6 +66,35 @@ static int check_payload(const struct block_payload *payload)
     return 0;
 }
 
+/* Write a record unless the file was removed or truncated (-ESTALE): the write
+ * would restore the file's size and hide the loss. */
+static int write_checked(struct block_store *store,
+                         const struct reservation *reservation,
+                         const struct record *record,
+                         const struct block_payload *payload)
+{
+    struct segment *segment = reservation->segment;
+    uint32_t size = __atomic_load_n(&segment->file_size, __ATOMIC_ACQUIRE);
+    uint32_t end = reservation->offset + record_header_size(record->length) +
+                   record->length;
+    struct stat status;
+    int rc;
+
+    if (fstat(segment->fd, &status) < 0) {
+        return -errno;
+    }
+    if (status.st_nlink == 0 || status.st_size < (off_t)size) {
+        return -ESTALE;
+    }
+    rc = segment_write(store->disk, segment, reservation->offset, record,
+                       payload);
+    while (rc == 0 && size < end &&
+           !__atomic_compare_exchange_n(&segment->file_size, &size, end, false,
+                                        __ATOMIC_RELEASE, __ATOMIC_ACQUIRE)) {
+    }
+    return rc;
+}
+
 int block_store_append(struct block_store *store,
                        const struct record *record,
                        const struct block_payload *payload,
@@ -74,10 +104,11 @@ int block_store_append(struct block_store *store,
                                  ret_reservation);
 
     if (rc == 0) {
-        rc = segment_write(store->disk, ret_reservation->segment,
-                           ret_reservation->offset, record, payload);
+        rc = write_checked(store, ret_reservation, record, payload);
         if (rc < 0) {
-            (void)segment_set_settle(&store->set, ret_reservation, false);
+            /* Taking the place back would set the size of the file, too. */
+            (void)segment_set_settle(&store->set, ret_reservation,
+                                     rc == -ESTALE);
         }
     }
     switch (rc) {
@@ -85,6 +116,9 @@ int block_store_append(struct block_store *store,
     case -ENOSPC:
     case -ENOMEM:
         return rc;
+    case -ENOENT: /* the directory of segments */
+        block_store_fail(store, "write", -ESTALE);
+        return -EIO;
     case -EDQUOT:
         return -ENOSPC;
     case -EMFILE:
@@ -116,8 +150,8 @@ static int compare_stored(struct block_store *store,
     if (rc == -ENOMEM) {
         return rc;
     }
-    block_get_report(store, row, rc);
-    return -ENOENT;
+    rc = block_get_explain(store, row, rc);
+    return rc == -ENOMEM ? rc : -ENOENT;
 }
 
 /* Store a block whose key is claimed. `row` is what pending knows of it. On

@@ -47,6 +47,8 @@ struct block_service {
     uint64_t load;                /* atomic: see block_service_load() */
     int64_t certificate_ends_s;   /* atomic; 0: there is none */
     const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
+    void (*damaged)(void *context);         /* see block_service_on_damage() */
+    void *damaged_context;                  /* borrowed */
     struct log_limit refused;               /* of complaints */
     struct work sync_work;        /* in `syncs` while sync_is_queued */
     pthread_mutex_t lock;         /* guards what follows */
@@ -166,6 +168,18 @@ static void serve_put(struct block_service *service,
 
 /* ------------------------------------------------------------------- gets */
 
+/* Check a block, and have it repaired if it is damaged. Errors: those of
+ * block_store_suspect() */
+static int suspect(struct block_service *service, const struct block_key *key)
+{
+    int rc = block_store_suspect(service->store, key);
+
+    if ((rc == -EBADMSG || rc == -EIO) && service->damaged != NULL) {
+        service->damaged(service->damaged_context);
+    }
+    return rc;
+}
+
 static int get_piece(struct block_service *service,
                      const Gabion__GetBlockRequest *message,
                      bool cached,
@@ -184,6 +198,8 @@ static int get_piece(struct block_service *service,
         if (rc == -EINVAL) {
             errmsg_set(msg, "offset %u, length %u: not in the block",
                        message->offset, message->length);
+        } else if (rc == -EBADMSG || rc == -EIO) {
+            (void)suspect(service, &key);
         }
     }
     return rc;
@@ -438,7 +454,7 @@ static void serve_verify(struct block_service *service,
         outcome.rc = validate_block_key(message->key, &key, &outcome.msg);
     }
     if (outcome.rc == 0) {
-        outcome.rc = block_store_suspect(service->store, &key);
+        outcome.rc = suspect(service, &key);
     }
     reply.error = outcome_error(service, "VerifyBlock", &outcome);
     reply.detail = outcome_detail(&outcome);
@@ -446,6 +462,21 @@ static void serve_verify(struct block_service *service,
 }
 
 /* ---------------------------------------------------------------- figures */
+
+/* A store that has failed is no redundancy, unless its disk is merely full. */
+static int get_stats(struct block_service *service,
+                     struct block_store_stats *ret_stats,
+                     struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+    int rc = block_store_check_files(service->store, &why);
+
+    if (rc != 0 && rc != -ENOSPC && rc != -EDQUOT) {
+        *msg = why;
+        return -EIO;
+    }
+    return block_store_stats(service->store, ret_stats);
+}
 
 static void serve_stats(struct block_service *service,
                         struct rpc_request *request)
@@ -458,18 +489,21 @@ static void serve_stats(struct block_service *service,
 
     gabion__node_stats_reply__init(&reply);
     outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
-    if (outcome.rc == 0) {
-        outcome.rc = block_store_stats(service->store, &stats);
+    if (outcome.rc == 0 && !message->instance_only) {
+        outcome.rc = get_stats(service, &stats, &outcome.msg);
     }
     if (outcome.rc == 0) {
         reply.node = service->node;
+        reply.instance = block_store_instance(service->store);
+        reply.previous_instance = block_store_previous_instance(service->store);
+    }
+    if (outcome.rc == 0 && !message->instance_only) {
         reply.total = stats.total;
         reply.available = stats.available;
         reply.used = stats.used;
         reply.filesystem = stats.filesystem;
         reply.n_blocks = stats.n_blocks;
         reply.block_bytes = stats.block_bytes;
-        reply.instance = stats.instance;
         reply.put_bytes = stats.counts.put_bytes;
         reply.get_bytes = stats.counts.get_bytes;
         reply.incarnation = service->incarnation;
@@ -539,6 +573,14 @@ void block_service_report_alarm(struct block_service *service,
                                 const _Atomic uint64_t *n_held_orphans)
 {
     service->n_held_orphans = n_held_orphans;
+}
+
+void block_service_on_damage(struct block_service *service,
+                             void (*damaged)(void *context),
+                             void *context)
+{
+    service->damaged = damaged;
+    service->damaged_context = context;
 }
 
 uint64_t block_service_load(const struct block_service *service)
@@ -625,9 +667,15 @@ static void on_verify(struct rpc_request *request, void *context)
 
 static void on_stats(struct rpc_request *request, void *context)
 {
+    const Gabion__NodeStatsRequest *message =
+        (const void *)rpc_request_message(request);
     struct block_service *service = context;
 
-    hand_over(service, request, service->chores, serve_stats);
+    if (message->instance_only) {
+        serve_stats(service, request);
+    } else {
+        hand_over(service, request, service->chores, serve_stats);
+    }
 }
 
 static void set_methods(struct block_service *service)

@@ -52,5 +52,11 @@ void block_service_set_certificate(struct block_service *service,
 void block_service_report_alarm(struct block_service *service,
                                 const _Atomic uint64_t *n_held_orphans);
 
+/* Call `damaged`, from any thread, when a request has found a damaged block.
+ * `context` is borrowed while the server runs; call this before it starts. */
+void block_service_on_damage(struct block_service *service,
+                             void (*damaged)(void *context),
+                             void *context);
+
 /* The server has stopped. NULL is allowed. */
 void block_service_free(struct block_service *service);

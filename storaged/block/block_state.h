@@ -5,6 +5,8 @@
  *   block_delete   deletions, unlinking of empty segments
  *   block_check    finding damaged blocks and remembering them
  *   block_compact  moving blocks out of segments that are mostly dead
+ *   block_files    noticing files that were removed, replaced or truncated
+ *   erasure        which places the last transaction has erased
  *   index_tx       transactions on the index, erasing of what they kill
  *   index_keeper   the thread that writes the index and starts writing out
  *   recovery       what happens at start-up */
@@ -18,6 +20,7 @@
 #include "common/metrics.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/erasure.h"
 #include "storaged/block/group_sync.h"
 #include "storaged/block/index_keeper.h"
 #include "storaged/block/pending.h"
@@ -29,7 +32,7 @@
 #define REPORTED_SLOTS 1024u
 
 /* Locks, in their order: promises; index_lock; sync's; those of keeper, set,
- * pending and space, none of which is held while another is taken. */
+ * pending, erasure and space, none of which is held while another is taken. */
 struct block_store {
     int dir_fd;                 /* owned: the data directory */
     char *index_path;           /* owned */
@@ -37,6 +40,7 @@ struct block_store {
     struct segment_set set;     /* the segments */
     struct pending pending;     /* what the index does not know yet */
     struct row_cache rows;      /* where blocks in use lie */
+    struct erasure erasure;     /* what is being erased */
     struct space space;         /* room on the disk */
     struct group_sync sync;     /* runs segment_set_sync() */
     struct index_keeper keeper; /* the background thread */
@@ -45,11 +49,14 @@ struct block_store {
         index_lock;            /* one writer of the index; see struct segment */
     struct block_index *index; /* owned */
     uint64_t instance;         /* random, of this opening */
+    uint64_t previous;         /* see block_store_previous_instance() */
+    bool has_lost;             /* recovery has missed blocks */
     uint64_t filesystem;       /* see space_identity() */
     uint64_t n_calls;          /* atomic: puts and gets so far */
     struct block_counts counts;   /* atomic, each */
     struct metric_calls syncs;    /* of the segments */
-    bool failed;                  /* atomic: no more writing */
+    int failure;                  /* atomic: the negative errno that has stopped
+                                     all writing, or 0 */
     bool index_broken;            /* atomic: to be rebuilt at the next start */
     struct log_limit flush_limit; /* of complaints that the index cannot be
                                      written */

@@ -18,19 +18,25 @@
 #include "storaged/block/index_tx.h"
 #include "storaged/block/recovery.h"
 
+/* The note in the index that holds the instance after a clean close. */
+#define NOTE_CLOSED UINT32_MAX
+
 /* Trouble. */
 
 bool block_store_has_failed(const struct block_store *store)
 {
-    return __atomic_load_n(&store->failed, __ATOMIC_ACQUIRE);
+    return __atomic_load_n(&store->failure, __ATOMIC_ACQUIRE) != 0;
 }
 
 void block_store_fail(struct block_store *store, const char *what, int error)
 {
-    if (!__atomic_exchange_n(&store->failed, true, __ATOMIC_ACQ_REL)) {
+    int none = 0;
+
+    if (__atomic_compare_exchange_n(&store->failure, &none, error, false,
+                                    __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE)) {
         log_error("block store failed, it is read-only until the next start: "
                   "check the disk operation=%s error=%s",
-                  what, err_text(error));
+                  what, error == -ESTALE ? "segment_lost" : err_text(error));
     }
 }
 
@@ -88,6 +94,7 @@ static void init_parts(struct block_store *store,
     store->disk = options->disk != NULL ? options->disk : disk_system();
     segment_set_init(&store->set, segments_fd, size, store->disk);
     pending_init(&store->pending);
+    erasure_init(&store->erasure);
     group_sync_init(&store->sync, sync_segments, store);
     index_keeper_init(&store->keeper);
     (void)pthread_rwlock_init(&store->promises, NULL);
@@ -98,6 +105,7 @@ static void close_parts(struct block_store *store)
 {
     index_keeper_close(&store->keeper);
     group_sync_close(&store->sync);
+    erasure_close(&store->erasure);
     pending_close(&store->pending);
     segment_set_close(&store->set);
     row_cache_close(&store->rows);
@@ -181,12 +189,29 @@ static int open_index(struct block_store *store, struct errmsg *msg)
         block_index_close(store->index, false);
         store->index = NULL;
         store->index_broken = false;
-        store->failed = false;
+        store->failure = 0;
         rc = open_new_index(store, msg);
         if (rc == 0) {
             rc = recovery_run(store, true, msg);
         }
     }
+    return rc;
+}
+
+/* Find out whether this instance continues another one. */
+static int take_previous(struct block_store *store, struct errmsg *msg)
+{
+    uint64_t closed = 0;
+    int rc = block_store_get_note(store, NOTE_CLOSED, &closed);
+
+    if (rc == 0 && closed != 0) {
+        rc = block_store_put_note(store, NOTE_CLOSED, 0);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot update the block index %s: %s",
+                   store->index_path, err_text(rc));
+    }
+    store->previous = store->has_lost ? 0 : closed;
     return rc;
 }
 
@@ -252,6 +277,9 @@ int block_store_open(const struct block_store_options *options,
         rc = open_index(store, msg);
     }
     if (rc == 0) {
+        rc = take_previous(store, msg);
+    }
+    if (rc == 0) {
         rc = block_delete_empty_segments(store);
     }
     if (rc == 0) {
@@ -267,6 +295,18 @@ int block_store_open(const struct block_store_options *options,
     return 0;
 }
 
+void block_store_abandon(struct block_store *store)
+{
+    int rc = __atomic_load_n(&store->index_broken, __ATOMIC_ACQUIRE)
+                 ? block_index_discard(store->index_path, true)
+                 : 0;
+
+    if (rc < 0) {
+        log_error("cannot move the damaged index aside path=%s error=%s",
+                  store->index_path, err_text(rc));
+    }
+}
+
 void block_store_close(struct block_store *store)
 {
     bool clean;
@@ -277,17 +317,11 @@ void block_store_close(struct block_store *store)
     index_keeper_close(&store->keeper);
     index_keeper_init(&store->keeper);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
+            block_store_put_note(store, NOTE_CLOSED, store->instance) == 0 &&
             block_index_sync(store->index) == 0;
     close_parts(store);
     block_index_close(store->index, clean);
-    if (store->index_broken) {
-        int rc = block_index_discard(store->index_path, true);
-
-        if (rc < 0) {
-            log_error("cannot move the damaged index aside path=%s error=%s",
-                      store->index_path, err_text(rc));
-        }
-    }
+    block_store_abandon(store);
     store_free(store);
 }
 
@@ -304,6 +338,11 @@ const struct metric_calls *block_store_syncs(const struct block_store *store)
 uint64_t block_store_instance(const struct block_store *store)
 {
     return store->instance;
+}
+
+uint64_t block_store_previous_instance(const struct block_store *store)
+{
+    return store->previous;
 }
 
 uint64_t block_store_next_place(struct block_store *store)

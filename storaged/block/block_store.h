@@ -202,7 +202,8 @@ MUST_CHECK int block_store_compact(struct block_store *store,
                                    uint64_t *ret_bytes);
 
 /* Numbers that are kept until the index is lost, and with it the marks of
- * damaged blocks; 0 when never put. `id` is the caller's choice.
+ * damaged blocks; 0 when never put. `id` is the caller's choice, below
+ * UINT32_MAX.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_put_note(struct block_store *store,
                                     uint32_t id,
@@ -242,3 +243,23 @@ const struct metric_calls *block_store_syncs(const struct block_store *store);
 
 /* See block_store_stats. */
 uint64_t block_store_instance(const struct block_store *store);
+
+/* The instance that this one continues: it was closed cleanly, and all blocks
+ * that its index lists were found when the store was opened. 0: there is none,
+ * and any block may be missing. */
+uint64_t block_store_previous_instance(const struct block_store *store);
+
+/* Check that some of the segments, in turn, are still the files
+ * that the store has written, and return why the store has failed, if it has.
+ * Reads no data. A failed store must be opened again.
+ * Errors, described in `msg`:
+ *   -ESTALE   a segment was removed, replaced or truncated
+ *   -EBADMSG  the index is damaged
+ *   -ENOSPC, -EDQUOT  a sync has found the disk full
+ *   -EIO, -EROFS and others of the disk */
+MUST_CHECK int block_store_check_files(struct block_store *store,
+                                       struct errmsg *msg);
+
+/* Prepare a failed store for the process to end without closing it: a damaged
+ * index is moved aside, so that the next start rebuilds it. */
+void block_store_abandon(struct block_store *store);

@@ -305,18 +305,22 @@ static int erase_dead(struct index_tx *tx)
     size_t start = 0;
     int rc = 0;
 
-    if (tx->n_dead > 0 && block_store_has_failed(tx->store)) {
+    if (tx->n_dead == 0) {
+        return 0;
+    }
+    if (block_store_has_failed(tx->store)) {
         return -EIO; /* what replaces them may not be on the disk */
     }
-    if (tx->n_dead > 0) {
-        qsort(rows, tx->n_dead, sizeof *rows, compare_places);
-    }
+    qsort(rows, tx->n_dead, sizeof *rows, compare_places);
+    erasure_begin(&tx->store->erasure, rows, tx->n_dead);
+    tx->dead = NULL;
     for (size_t i = 1; i <= tx->n_dead && rc == 0; i++) {
         if (i == tx->n_dead || !is_next(&rows[i - 1], &rows[i])) {
             rc = erase_run(tx, rows + start, i - start);
             start = i;
         }
     }
+    erasure_end(&tx->store->erasure);
     if (rc == -EIO) {
         block_store_fail(tx->store, "erase", rc);
     }

@@ -3,10 +3,10 @@
  * Every transaction begins by inserting the rows that were pending, so that it
  * sees all blocks; it counts what lives in each segment; at its end it erases
  * what it has killed. Erasing comes before the commit: a crash between the two
- * finds the deletion in the log, above what the index covers, and repeats it.
- * It comes after all changes: what is erased around a dead record reaches to
- * the next live one, and those must all be known. Tombstones stay until their
- * segment goes. */
+ * finds the deletion in the log, above what the index covers, and repeats it;
+ * readers tell such places from damage by erasure.h. Erasing comes after all
+ * changes: what is erased around a dead record reaches to the next live one,
+ * and those must all be known. Tombstones stay until their segment goes. */
 #pragma once
 
 #include <stdbool.h>

@@ -132,7 +132,7 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
     }
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = segment_set_add(&store->set, list[i].number, list[i].salt,
-                             record_align(list[i].size));
+                             list[i].size);
         if (rc == -EEXIST) {
             errmsg_set(msg,
                        "two segments have the number %016" PRIx64
@@ -161,6 +161,7 @@ static int match_segment(struct recovery *recovery,
         return 0;
     }
     if (known->n_live > 0) {
+        recovery->store->has_lost = true;
         log_error("a segment is missing, its blocks are lost segment=%" PRIx64
                   " blocks=%" PRIu64,
                   known->number, known->n_live);
@@ -325,6 +326,7 @@ static int drop_record(struct scan *scan, uint32_t offset, uint32_t end)
     struct block_store *store = scan->recovery->store;
 
     scan->recovery->n_dropped++;
+    store->has_lost = true;
     log_warn("dropping an incomplete block segment=%" PRIx64 " offset=%u",
              scan->segment->number, offset);
     return segment_set_erase(&store->set, scan->segment, offset, end);
@@ -393,6 +395,7 @@ static void keep_unreadable(struct scan *scan)
     log_error("parts of a segment cannot be read, the next start tries again: "
               "check the disk segment=%" PRIx64 " failed_reads=%" PRIu64,
               scan->segment->number, scan->watch.n_failed);
+    scan->recovery->store->has_lost = true;
     segment_set_mark_unreadable(&scan->recovery->store->set, scan->segment);
 }
 
@@ -474,6 +477,32 @@ static int recover_segment(struct recovery *recovery,
     return rc;
 }
 
+/* Mark the blocks as damaged that reach beyond the end of the file, so that
+ * they count as missing. Their places must not be used again. */
+static int mark_truncated(struct block_store *store,
+                          const struct segment *segment)
+{
+    struct index_row row = { .place = (segment->number + 1) << PLACE_BITS };
+    struct index_row above;
+    int rc = 0;
+
+    while (rc == 0) {
+        rc = block_index_neighbours(store->index, row.place, &row, &above);
+        if (rc != 0 || place_segment(row.place) != segment->number ||
+            place_offset(row.place) + record_header_size(row.length) +
+                    row.length <=
+                segment->file_size) {
+            break;
+        }
+        segment_set_seal(&store->set);
+        if (!row.is_damaged) {
+            store->has_lost = true;
+            rc = block_index_mark_damaged(store->index, row.place);
+        }
+    }
+    return block_store_check_index(store, rc);
+}
+
 static int recover_all(struct recovery *recovery)
 {
     struct index_tx *tx = &recovery->tx;
@@ -488,6 +517,9 @@ static int recover_all(struct recovery *recovery)
     for (size_t i = 0; i < tx->n_segments && rc == 0; i++) {
         rc =
             recover_segment(recovery, tx->segments[i], i + 1 == tx->n_segments);
+        if (rc == 0) {
+            rc = mark_truncated(recovery->store, tx->segments[i]);
+        }
     }
     for (size_t i = 0; i < recovery->n_deleted && rc == 0; i++) {
         uint64_t n_blocks;

@@ -32,15 +32,16 @@
 #define PLACE_BITS 22u
 
 struct segment {
-    uint64_t number;  /* from 1; never changes */
-    uint64_t salt;    /* never changes */
-    int fd;           /* owned; -1 while closed. Guard: the set's lock; stays
-                         while `n_users` > 0 */
-    unsigned n_users; /* guard: the set's lock */
-    uint64_t used_at; /* tick of the last use. Guard: the set's lock */
-    uint32_t tail;    /* end of the last reservation. Guard: the set's lock */
-    uint32_t synced;  /* below it all is on stable storage. Guard: the set's
-                         lock */
+    uint64_t number;    /* from 1; never changes */
+    uint64_t salt;      /* never changes */
+    int fd;             /* owned; -1 while closed. Guard: the set's lock; stays
+                           while `n_users` > 0 */
+    unsigned n_users;   /* guard: the set's lock */
+    uint64_t used_at;   /* tick of the last use. Guard: the set's lock */
+    uint32_t tail;      /* end of the last reservation. Guard: the set's lock */
+    uint32_t file_size; /* the file has at least so many bytes. Atomic */
+    uint32_t synced;    /* below it all is on stable storage. Guard: the set's
+                           lock */
     uint32_t written_out; /* below it the kernel was asked to write. Guard: the
                              set's lock */
     bool dirty;           /* has changes that no fdatasync has covered. Guard:

@@ -95,8 +95,9 @@ static int append_locked(struct segment_set *set,
 int segment_set_add(struct segment_set *set,
                     uint64_t number,
                     uint64_t salt,
-                    uint32_t tail)
+                    uint32_t size)
 {
+    uint32_t tail = record_align(size);
     struct segment *segment;
     int rc = 0;
 
@@ -108,6 +109,7 @@ int segment_set_add(struct segment_set *set,
         rc = append_locked(set, number, salt, &segment);
     }
     if (rc == 0) {
+        segment->file_size = size;
         segment->tail = tail;
         segment->written_out = tail;
         set->dir_dirty = true;
@@ -410,6 +412,7 @@ int segment_set_cut(struct segment_set *set,
     if (ftruncate(segment->fd, (off_t)tail) < 0) {
         rc = -errno;
     } else {
+        segment->file_size = tail;
         segment->tail = tail;
         segment->written_out = tail;
     }
@@ -631,4 +634,40 @@ uint64_t segment_set_allocated(struct segment_set *set)
     }
     (void)pthread_mutex_unlock(&set->lock);
     return bytes;
+}
+
+static int check_file_locked(const struct segment_set *set,
+                             const struct segment *segment)
+{
+    uint32_t size = __atomic_load_n(&segment->file_size, __ATOMIC_ACQUIRE);
+    char name[SEGMENT_NAME_SIZE];
+    struct stat named;
+    struct stat opened;
+
+    segment_name(segment->number, segment->salt, name);
+    if (fstatat(set->dir_fd, name, &named, 0) < 0) {
+        return errno == ENOENT ? -ESTALE : errno == ENOMEM ? 0 : -errno;
+    }
+    if (segment->fd >= 0 && fstat(segment->fd, &opened) == 0 &&
+        opened.st_ino != named.st_ino) {
+        return -ESTALE;
+    }
+    return named.st_size < (off_t)size ? -ESTALE : 0;
+}
+
+int segment_set_check_files(struct segment_set *set, size_t n)
+{
+    bool has_more = true;
+    int rc = 0;
+
+    for (size_t i = 0; i < n && has_more && rc == 0; i++) {
+        (void)pthread_mutex_lock(&set->lock);
+        has_more = i < set->n_segments;
+        if (has_more) {
+            set->next_check = (set->next_check + 1) % set->n_segments;
+            rc = check_file_locked(set, set->segments[set->next_check]);
+        }
+        (void)pthread_mutex_unlock(&set->lock);
+    }
+    return rc;
 }

@@ -40,6 +40,7 @@ struct segment_set {
     unsigned n_open_max;        /* above it idle ones are closed */
     uint64_t last_number;       /* highest of a segment so far: none is used
                                    twice while the set lives, so places grow */
+    size_t next_check;          /* see segment_set_check_files() */
     uint64_t tick;              /* counts uses */
     int64_t dirty_since_ms;     /* clock_mono_ms() of the oldest change that no
                                    sync has covered; 0: none */
@@ -58,13 +59,13 @@ void segment_set_init(struct segment_set *set,
 /* Nobody may use the set any more. */
 void segment_set_close(struct segment_set *set);
 
-/* Add a segment found on the disk, in order of numbers, with `tail` bytes. For
+/* Add a segment found on the disk, in order of numbers, with `size` bytes. For
  * start-up. The last one added becomes the active one if it has room.
  * Errors: -ENOMEM; -EEXIST there is one of that number. */
 MUST_CHECK int segment_set_add(struct segment_set *set,
                                uint64_t number,
                                uint64_t salt,
-                               uint32_t tail);
+                               uint32_t size);
 
 /* The segment of that number with its file open, until segment_set_release().
  * Errors: -ENOENT there is none, or its file has vanished; -EIO and others of
@@ -151,3 +152,8 @@ uint64_t segment_set_measure(struct segment_set *set, struct segment *segment);
 
 /* Bytes that the segments take on the disk. */
 uint64_t segment_set_allocated(struct segment_set *set);
+
+/* Check that the next `n` segments, in turn, still have their files, with all
+ * that was written to them. Errors: -ESTALE one was removed, replaced or
+ * truncated; -EIO and others of fstatat(2) */
+MUST_CHECK int segment_set_check_files(struct segment_set *set, size_t n);

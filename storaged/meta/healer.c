@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "storaged/meta/heal_verify.h"
 #include "storaged/meta/heal_work.h"
 #include "storaged/meta/keeper.h"
 #include "storaged/meta/speed.h"
@@ -22,27 +23,32 @@
 #define PASS_PERIOD_MS       ((int64_t)24 * 3600 * 1000)
 #define PASS_AFTER_RETURN_MS 60000
 
+/* Between attempts to verify a node that does not report its blocks. */
+#define VERIFY_RETRY_MS 2000
+
 /* Objects that are repaired together have this many bytes, but for the last of
  * them: so that who looks sees progress, and new dangers wait for a moment. */
 #define PORTION_BYTES (512u << 20)
 
 struct healer {
     struct healer_config config;
-    struct keeper *keeper;    /* owned */
-    struct cluster_map *map;  /* counted: that `nodes` follows */
-    struct heal_nodes *nodes; /* owned */
-    struct heal_work *work;   /* owned */
-    uint64_t layout;          /* of `map` */
-    size_t n_up;              /* nodes that were, at the last look */
-    int64_t next_pass_ms;     /* under the layout that is settled */
-    int64_t next_round_ms;    /* after one that could not do all */
-    int64_t back_off_ms;      /* before it */
-    int64_t begin_ms;         /* of the rounds since there were marked objects;
-                                 0: there are none */
-    uint64_t n_settled;       /* objects; only grows, like n_bytes */
-    uint64_t n_bytes;         /* restored */
-    uint64_t begin_settled;   /* n_settled at begin_ms */
-    uint64_t begin_bytes;     /* n_bytes at begin_ms */
+    struct keeper *keeper;      /* owned */
+    struct cluster_map *map;    /* counted: that `nodes` follows */
+    struct heal_nodes *nodes;   /* owned */
+    struct heal_work *work;     /* owned */
+    struct heal_verify *verify; /* owned */
+    int64_t next_verify_ms;     /* no pass for unverified nodes before then */
+    uint64_t layout;            /* of `map` */
+    size_t n_up;                /* nodes that were, at the last look */
+    int64_t next_pass_ms;       /* under the layout that is settled */
+    int64_t next_round_ms;      /* after one that could not do all */
+    int64_t back_off_ms;        /* before it */
+    int64_t begin_ms;       /* of the rounds since there were marked objects;
+                               0: there are none */
+    uint64_t n_settled;     /* objects; only grows, like n_bytes */
+    uint64_t n_bytes;       /* restored */
+    uint64_t begin_settled; /* n_settled at begin_ms */
+    uint64_t begin_bytes;   /* n_bytes at begin_ms */
     struct speed speed;
     pthread_mutex_t lock; /* guards what follows */
     bool is_wanted;       /* a pass is to begin now */
@@ -196,6 +202,9 @@ static int follow_map(struct healer *healer)
         return 0;
     }
     rc = heal_nodes_set_map(healer->nodes, map);
+    if (rc == 0) {
+        rc = heal_verify_set_map(healer->verify, map);
+    }
     if (rc != 0) {
         cluster_map_unref(map);
         return rc;
@@ -224,25 +233,86 @@ static bool look_for_returned(struct healer *healer)
     return any;
 }
 
+/* Try the node again that has returned. It is searched once more a little
+ * later, for blocks that were stored before it left and committed after. */
+static void note_return(struct healer *healer)
+{
+    int64_t soon_ms = clock_mono_ms() + PASS_AFTER_RETURN_MS;
+
+    heal_nodes_forgive(healer->nodes);
+    healer->next_round_ms = 0;
+    healer->next_verify_ms = 0;
+    if (healer->next_pass_ms > soon_ms) {
+        healer->next_pass_ms = soon_ms;
+    }
+}
+
+/* Returns whether an unverified node has appeared. */
+static bool poll_nodes(struct healer *healer)
+{
+    bool has_appeared = heal_verify_poll(healer->verify);
+
+    if (has_appeared) {
+        note_return(healer);
+    }
+    return has_appeared;
+}
+
+/* `has_ended`: as in heal_verify_news() */
+static int publish_verified(struct healer *healer, bool has_ended)
+{
+    Gabion__MarkObjects *news = heal_verify_news(healer->verify, has_ended);
+
+    return news != NULL ? run_op(healer, GABION__OP__BODY_MARK_OBJECTS, news)
+                        : 0;
+}
+
+void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
+{
+    heal_verify_apply(healer->verify, op);
+    healer_wake(healer);
+}
+
+uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
+{
+    return heal_verify_list(healer->verify, ret_n);
+}
+
 /* --------------------------------------------------------------------- pass */
 
 /* A pass over all objects. */
 struct pass {
-    uint64_t number; /* 0: under the layout that is settled */
+    uint64_t number;    /* 0: under the layout that is settled */
+    bool only_verifies; /* it ends when no unverified node needs it */
     struct object_id last;
     uint64_t n_objects;
     uint64_t n_astray;
 };
 
 /* Whether the pass marks the object. One whose homes are silent may have all
- * its blocks there: that matters only for a new layout. */
+ * its blocks there: that matters only for a new layout. One that is marked
+ * already is marked again if it has lost more. */
 static bool is_to_be_marked(const struct pass *pass,
                             const struct heal_object *object)
 {
     uint32_t all = heal_object_all(object);
     uint32_t known = pass->number != 0 ? 0 : object->unsure;
 
-    return (object->home | known) != all && !object->stored.is_marked;
+    if (object->stored.is_marked) {
+        return (int32_t)(object->stored.m - heal_object_lacking(object)) <
+               object->stored.margin;
+    }
+    return (object->home | known) != all;
+}
+
+/* The homes that have not replied for the object stay unverified. */
+static void skip_unsure(struct healer *healer, const struct heal_object *object)
+{
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
+        if ((object->unsure & 1u << i) != 0) {
+            heal_verify_skip(healer->verify, object->list[i]);
+        }
+    }
 }
 
 /* The next portion. `*ret_done`: there is none. */
@@ -270,6 +340,7 @@ static int pass_portion(struct healer *healer,
     }
     rc = heal_work_survey(work, false);
     for (size_t i = 0; i < work->n && rc == 0; i++) {
+        skip_unsure(healer, &work->objects[i]);
         if (is_to_be_marked(pass, &work->objects[i])) {
             add_mark(&marks, &work->objects[i]);
         }
@@ -314,9 +385,15 @@ static int run_pass(struct healer *healer, struct pass *pass)
     int rc = 0;
 
     set_passing(healer, true);
-    while (rc == 0 && !is_done) {
+    heal_verify_begin(healer->verify);
+    while (rc == 0 && !is_done &&
+           (!pass->only_verifies || heal_verify_is_useful(healer->verify))) {
         rc = is_outdated(healer) ? -EAGAIN
                                  : pass_portion(healer, pass, &is_done);
+        if (rc == 0) {
+            (void)poll_nodes(healer);
+            rc = publish_verified(healer, is_done);
+        }
     }
     set_passing(healer, false);
     if (rc == 0 && (pass->number != 0 || pass->n_astray > 0)) {
@@ -361,6 +438,11 @@ static int look_after_all(struct healer *healer)
         rc = take_layout(healer);
     } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
         rc = run_pass(healer, &pass);
+    } else if (rc == 0 && clock_mono_ms() >= healer->next_verify_ms &&
+               heal_verify_is_due(healer->verify)) {
+        healer->next_verify_ms = clock_mono_ms() + VERIFY_RETRY_MS;
+        pass.only_verifies = true;
+        return run_pass(healer, &pass);
     } else {
         return rc;
     }
@@ -498,7 +580,7 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     do {
         rc = heal_portion(healer, &last, &n);
         n_seen += n;
-        if (rc == 0 && is_outdated(healer)) {
+        if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
             rc = -EAGAIN;
         }
     } while (rc == 0 && n > 0);
@@ -563,13 +645,10 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
 
     *ret_wait_ms = LOOK_MS;
     if (rc == 0 && look_for_returned(healer)) {
-        int64_t soon_ms = clock_mono_ms() + PASS_AFTER_RETURN_MS;
-
-        heal_nodes_forgive(healer->nodes);
-        healer->next_round_ms = 0;
-        if (healer->next_pass_ms > soon_ms) {
-            healer->next_pass_ms = soon_ms;
-        }
+        note_return(healer);
+    }
+    if (rc == 0) {
+        (void)poll_nodes(healer);
     }
     if (rc == 0 && take_wish(healer)) {
         heal_nodes_forgive(healer->nodes);
@@ -601,11 +680,12 @@ static int64_t healer_step(void *context)
     if (!healer->config.serves(healer->config.context)) {
         healer->begin_ms = 0;
         healer->n_up = 0;
+        heal_verify_cancel(healer->verify);
         return -1;
     }
     rc = heal(healer, &wait_ms);
     if (rc == -EAGAIN || rc == -ESTALE) {
-        return 0; /* there is a newer layout */
+        return 0; /* there is a newer layout, or an unverified node */
     }
     if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_pass(&limit, 60000, &dropped)) {
@@ -635,6 +715,9 @@ int healer_new(const struct healer_config *config, struct healer **ret_healer)
     }
     rc = heal_nodes_new(config->rpc, &healer->nodes);
     if (rc == 0) {
+        rc = heal_verify_new(config->rpc, config->map->id, &healer->verify);
+    }
+    if (rc == 0) {
         rc = keeper_new(healer_step, healer, PERIOD_MS, &healer->keeper);
     }
     if (rc != 0) {
@@ -656,6 +739,7 @@ void healer_free(struct healer *healer)
         return;
     }
     keeper_free(healer->keeper);
+    heal_verify_free(healer->verify);
     heal_nodes_free(healer->nodes);
     free(healer->work);
     cluster_map_unref(healer->map);
@@ -672,6 +756,7 @@ int healer_start(struct healer *healer)
 void healer_stop(struct healer *healer)
 {
     keeper_stop(healer->keeper);
+    heal_verify_cancel(healer->verify);
 }
 
 void healer_wake(struct healer *healer)

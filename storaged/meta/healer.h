@@ -9,7 +9,8 @@
  *   pass    when the layout of the cluster map is not the one that the shard
  *           works for: ask nodes for all objects which blocks they have, mark
  *           those that are astray. Once a day, and after a node has come back,
- *           too: it may have lost what it had not synced.
+ *           too: it may have lost what it had not synced. A node that has
+ *           restarted is searched at once (heal_verify.h).
  *   round   go through the marked objects, the most endangered first: tell the
  *           homes of missing blocks to restore them (heal_work.h), settle the
  *           objects that are complete. What cannot be repaired waits for the
@@ -23,6 +24,7 @@
 #include "common/err.h"
 #include "common/rpc_client.h"
 #include "proto/cluster_map.h"
+#include "proto/metadata.pb-c.h"
 #include "storaged/membership/cluster_view.h"
 #include "storaged/meta/shard.h"
 
@@ -54,6 +56,13 @@ void healer_free(struct healer *healer); /* NULL is allowed */
 
 /* Objects may have been marked, or the map have changed. Cheap; any thread. */
 void healer_wake(struct healer *healer);
+
+/* This replica has applied `op`, as leader or follower. Any thread. */
+void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op);
+
+/* As heal_verify_list(). The marks that a listed instance has caused are
+ * visible to every read that begins after this call. Any thread. */
+uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n);
 
 /* Begin a pass now, then a round, whatever the time. The answer is how many
  * passes will have ended when this one has (healer_n_passes()). Any thread.

@@ -7,7 +7,7 @@ foreach f : ['apply', 'apply_namespace', 'apply_file', 'apply_session', 'apply_x
              'page_format', 'page_seal', 'page_watch', 'page_shm', 'page_file', 'page_vfs', 'page_scrub', 'page_convert', 'shard_repair',
              'copy_source', 'copy_taker',
              'meta_pause', 'meta_restore', 'meta_migrate',
-             'shard', 'shard_request', 'shard_apply', 'shard_store', 'task_pool',
+             'heal_verify', 'shard', 'shard_request', 'shard_apply', 'shard_store', 'task_pool',
              'meta_service', 'meta_router', 'meta_reads', 'meta_reply', 'meta_room',
              'sessions', 'session_limits', 'meta_heartbeat', 'recall', 'shares', 'share_rules', 'share_service', 'keeper', 'reaper', 'garbage', 'healer', 'rewriter', 'rewrite_plan', 'inline_copy', 'put_off', 'turns', 'sparse_objects', 'object_copier', 'speed', 'heal_nodes', 'heal_work', 'checker',
              'meta_digest', 'replica_compare', 'replica_poll', 'verdict_quorum']

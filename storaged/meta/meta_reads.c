@@ -427,6 +427,8 @@ static void read_ready(struct shard_read *read, int rc)
 int meta_reads_get_stats(struct meta_reads *reads,
                          Gabion__ShardStatsReply **ret_reply)
 {
+    size_t n_verified;
+    uint64_t *verified = healer_list_verified(reads->healer, &n_verified);
     struct meta_reader *reader;
     int rc = shard_reader_take(reads->shard, &reader);
 
@@ -437,6 +439,11 @@ int meta_reads_get_stats(struct meta_reads *reads,
     if (rc == 0) {
         add_view(reads->shard, *ret_reply);
         add_speeds(reads, *ret_reply);
+        (*ret_reply)->verifies = true;
+        (*ret_reply)->verified = verified;
+        (*ret_reply)->n_verified = n_verified;
+    } else {
+        free(verified);
     }
     return rc;
 }

@@ -152,7 +152,7 @@ static void applied(void *context, const Gabion__Batch *batch)
             garbage_wake(service->garbage);
             break;
         case GABION__OP__BODY_MARK_OBJECTS:
-            healer_wake(service->healer);
+            healer_apply_marks(service->healer, batch->op[i]->mark_objects);
             break;
         case GABION__OP__BODY_TAKE_DIGEST:
             replica_compare_capture(service->compare,

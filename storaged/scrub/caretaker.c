@@ -117,6 +117,7 @@ int caretaker_new(const struct caretaker_config *config,
     }
     block_service_report_alarm(config->blocks,
                                inventory_held_orphans(caretaker->inventory));
+    block_service_on_damage(config->blocks, found_damage, caretaker);
     *ret_caretaker = caretaker;
     return 0;
 }

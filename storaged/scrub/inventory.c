@@ -148,16 +148,18 @@ static int compare_objects(const void *a, const void *b)
                              &((const struct judged *)b)->id);
 }
 
-/* List the objects of the blocks, each once. */
-static void list_objects(struct portion *portion, bool is_old, uint32_t damaged)
+/* List the objects of the blocks, each once. Damaged blocks of the same index
+ * in different stripes count as one: no stripe has lost more. */
+static void list_objects(struct portion *portion, bool is_old, bool are_damaged)
 {
     size_t n = 0;
 
     for (size_t i = 0; i < portion->n_blocks; i++) {
-        portion->objects[i] =
-            (struct judged){ .id = portion->blocks[i].key.object,
-                             .is_old = is_old,
-                             .damaged = damaged };
+        portion->objects[i] = (struct judged){
+            .id = portion->blocks[i].key.object,
+            .is_old = is_old,
+            .damaged = are_damaged ? 1u << portion->blocks[i].key.index % 32 : 0
+        };
     }
     if (portion->n_blocks > 0) {
         qsort(portion->objects, portion->n_blocks, sizeof portion->objects[0],
@@ -166,10 +168,14 @@ static void list_objects(struct portion *portion, bool is_old, uint32_t damaged)
     for (size_t i = 0; i < portion->n_blocks; i++) {
         if (n > 0 && compare_objects(&portion->objects[i],
                                      &portion->objects[n - 1]) == 0) {
-            portion->objects[n - 1].damaged += damaged;
+            portion->objects[n - 1].damaged |= portion->objects[i].damaged;
         } else {
             portion->objects[n++] = portion->objects[i];
         }
+    }
+    for (size_t i = 0; i < n; i++) {
+        portion->objects[i].damaged =
+            (uint32_t)__builtin_popcount(portion->objects[i].damaged);
     }
     portion->n_objects = n;
 }
@@ -322,7 +328,7 @@ static int look(struct inventory *inventory, struct portion *portion)
     if (portion->n_blocks == 0) {
         return 0;
     }
-    list_objects(portion, portion->map->orphan_after_s > 0, 0);
+    list_objects(portion, portion->map->orphan_after_s > 0, false);
     rc = ask(inventory, portion);
     if (rc == 0) {
         const struct judge judge = { inventory->config.rpc, portion->map,
@@ -357,7 +363,7 @@ static int report_damage(struct inventory *inventory, struct portion *portion)
         inventory->damaged_at = 0;
         return rc;
     }
-    list_objects(portion, false, 0);
+    list_objects(portion, false, false);
     rc = ask(inventory, portion);
     for (size_t i = 0; i < portion->n_blocks && rc == 0; i++) {
         if (object_of(portion, &portion->blocks[i])->verdict ==
@@ -369,7 +375,7 @@ static int report_damage(struct inventory *inventory, struct portion *portion)
         portion->n_blocks == PORTION ? portion->blocks[PORTION - 1].place : 0;
     portion->n_blocks = n;
     if (rc == 0 && n > 0) {
-        list_objects(portion, false, 1);
+        list_objects(portion, false, true);
         rc = ask(inventory, portion);
     }
     if (rc == 0) {

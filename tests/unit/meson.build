@@ -20,6 +20,7 @@ unit_tests = {
   'block_care': ['block_fixture.c'],
   'block_client': [],
   'block_faults': ['block_fixture.c'],
+  'block_files': ['block_fixture.c'],
   'block_restore': ['block_fake.c', 'stored_object.c'],
   'block_recovery': ['block_fixture.c'],
   'block_service': ['block_fixture.c'],

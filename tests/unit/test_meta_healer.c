@@ -21,7 +21,10 @@ static struct healing {
     bool lies;                  /* it answers for more than it was asked */
     bool fails;                 /* it cannot restore anything */
     unsigned n_restored;
-    uint32_t source; /* that it was told last */
+    uint32_t source;   /* that it was told last */
+    uint64_t instance; /* 0: it does not report one */
+    uint64_t previous;
+    bool hides; /* it fails all checks */
 } healings[FIXTURE_NODES];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards healings */
@@ -53,6 +56,8 @@ static void check_objects(struct rpc_request *rpc, void *context)
         healing->n_behind > 0) {
         reply.error = EAGAIN;
         healing->n_behind -= healing->n_behind > 0;
+    } else if (healing->hides) {
+        reply.error = EIO;
     } else {
         for (size_t i = 0; i < request->n_object; i++) {
             held[i] = healing->held[serial_of(request->object[i])];
@@ -97,6 +102,20 @@ static void restore_blocks(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
+static void node_stats(struct rpc_request *rpc, void *context)
+{
+    const struct healing *healing = context;
+    Gabion__NodeStatsReply reply;
+
+    gabion__node_stats_reply__init(&reply);
+    (void)pthread_mutex_lock(&lock);
+    reply.node = (uint32_t)(healing - healings) + 1;
+    reply.instance = healing->instance;
+    reply.previous_instance = healing->previous;
+    (void)pthread_mutex_unlock(&lock);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
 static void setup(void)
 {
     memset(healings, 0, sizeof healings);
@@ -113,6 +132,10 @@ static void setup(void)
             (struct rpc_method){ "/gabion.Block/RestoreBlocks",
                                  &gabion__restore_blocks_request__descriptor,
                                  restore_blocks, &healings[i] };
+        fake->methods[fake->n_methods++] =
+            (struct rpc_method){ "/gabion.Block/NodeStats",
+                                 &gabion__node_stats_request__descriptor,
+                                 node_stats, &healings[i] };
         fake_start(fake);
     }
     mount = mount_open();
@@ -283,6 +306,84 @@ START_TEST(an_answer_of_a_wrong_length_counts_for_nothing)
 }
 END_TEST
 
+/* Whether the shard reports the instance as verified, and with it how many
+ * objects it has in repair. */
+static bool is_verified(uint64_t instance, uint64_t *ret_n_repair)
+{
+    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
+    Gabion__ShardStatsReply *reply;
+    bool is_listed = false;
+
+    request.cluster = FIXTURE_CLUSTER;
+    reply = fixture_call("/gabion.Meta/ShardStats", &request.base,
+                         &gabion__shard_stats_reply__descriptor);
+    for (size_t i = 0; i < reply->n_verified; i++) {
+        is_listed = is_listed || reply->verified[i] == instance;
+    }
+    *ret_n_repair = reply->n_repair;
+    free_reply(reply);
+    return is_listed;
+}
+
+/* Returns how many objects are in repair at that moment. */
+static uint64_t await_verified(uint64_t instance)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    uint64_t n_repair;
+
+    while (!is_verified(instance, &n_repair)) {
+        ck_assert(look_again(deadline_ms));
+    }
+    return n_repair;
+}
+
+/* The home of block 0 of object 1, a verified node, restarts as `next`. */
+static void restart_home(struct healing next)
+{
+    healing_of(1, 0)->instance = 11;
+    write_object(1, 7);
+    wait_for(0);
+    (void)await_verified(11);
+    (void)pthread_mutex_lock(&lock);
+    *healing_of(1, 0) = next;
+    (void)pthread_mutex_unlock(&lock);
+}
+
+START_TEST(a_restarted_node_is_verified_only_with_its_losses_marked)
+{
+    restart_home((struct healing){ .instance = 12, .fails = true });
+    ck_assert_uint_eq(await_verified(12), 1);
+}
+END_TEST
+
+START_TEST(a_clean_restart_needs_no_complete_pass)
+{
+    restart_home(
+        (struct healing){ .instance = 12, .previous = 11, .hides = true });
+    ck_assert_uint_eq(await_verified(12), 0);
+}
+END_TEST
+
+START_TEST(a_rolled_back_node_stays_unverified_until_it_reports_its_blocks)
+{
+    int64_t until_ms;
+    uint64_t n_repair;
+
+    restart_home(
+        (struct healing){ .instance = 12, .previous = 10, .hides = true });
+    until_ms = clock_mono_ms() + 5000;
+    while (look_again(until_ms)) {
+        ck_assert(!is_verified(12, &n_repair));
+    }
+    (void)pthread_mutex_lock(&lock);
+    healing_of(1, 0)->hides = false;
+    (void)pthread_mutex_unlock(&lock);
+    (void)await_verified(12);
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 1);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_healer");
@@ -298,6 +399,11 @@ int main(void)
     tcase_add_test(tcase, what_cannot_be_restored_is_told);
     tcase_add_test(tcase, a_node_that_cannot_restore_is_asked_again);
     tcase_add_test(tcase, an_answer_of_a_wrong_length_counts_for_nothing);
+    tcase_add_test(tcase,
+                   a_restarted_node_is_verified_only_with_its_losses_marked);
+    tcase_add_test(tcase, a_clean_restart_needs_no_complete_pass);
+    tcase_add_test(
+        tcase, a_rolled_back_node_stays_unverified_until_it_reports_its_blocks);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

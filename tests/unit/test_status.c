@@ -37,6 +37,8 @@ struct fake {
     int margin;        /* of these */
     uint64_t instance; /* of its life, as the next one */
     uint64_t put_bytes;
+    uint64_t verified[5]; /* instances */
+    size_t n_verified;    /* 0: an older version, which does not verify */
     uint64_t n_held_orphans;
     uint32_t policy; /* of some object; 0: of none */
     int64_t ahead_s; /* its clock */
@@ -100,6 +102,9 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.margin = fake->margin;
     reply.policy = &fake->policy;
     reply.n_policy = fake->policy != 0;
+    reply.verifies = fake->n_verified > 0;
+    reply.verified = fake->verified;
+    reply.n_verified = fake->n_verified;
     reply.repair_bytes_per_s = 5 << 20;
     reply.repair_objects_per_hour = 100;
     rpc_reply(request, &reply.base, NULL, 0, 0);
@@ -291,6 +296,30 @@ START_TEST(a_mass_deletion_alarm_is_reported)
 }
 END_TEST
 
+/* By the number of nodes that have restarted. */
+static const char *const verdicts[] = {
+    "blocks: all at home\n2 more nodes may be lost",
+    "unverified since the start of node 1\n1 more node may be lost",
+    "of nodes 1, 2\nredundancy is unverified",
+    "of nodes 1, 2, 3\nredundancy is unverified",
+};
+
+START_TEST(unverified_nodes_are_no_redundancy)
+{
+    struct cluster_status status;
+
+    for (size_t i = 0; i < N_NODES; i++) {
+        fakes[1].verified[fakes[1].n_verified++] = 100 + i;
+        fakes[i].instance = i < (size_t)_i ? 200 + i : 100 + i;
+    }
+    collect(&status);
+    ck_assert_int_eq(status.health, _i == 0 ? HEALTH_GOOD : HEALTH_DEGRADED);
+    ck_assert_int_eq(status.repair.n_losable, _i < 2 ? 2 - _i : 0);
+    check_prints(&status, status_print, verdicts[_i]);
+    status_clear(&status);
+}
+END_TEST
+
 /* What has happened to nodes, and how bad it is. */
 static const struct {
     const char *what; /* of nodes 1..5: + up, - down, r replica not at work,
@@ -347,7 +376,7 @@ static const struct {
       "2 more nodes may be lost now without losing data\n" },
     { true, 0, 0, false, HEALTH_DEGRADED,
       "blocks: 1 of 1 shards do not know yet where theirs are\n"
-      "at most 2 more nodes may be lost now without losing data\n" },
+      "redundancy is unverified: no node may be lost until" },
     { false, 300, 2, false, HEALTH_GOOD, /* they are only elsewhere */
       "blocks: 300 objects in repair, 150 endangered, 5.00 MiB/s, about 3 "
       "hours left\n2 more nodes may" },
@@ -626,6 +655,8 @@ int main(void)
                         (int)(sizeof troubles / sizeof *troubles));
     tcase_add_loop_test(tcase, what_is_in_repair_is_told, 0,
                         (int)(sizeof repairs / sizeof *repairs));
+    tcase_add_loop_test(tcase, unverified_nodes_are_no_redundancy, 0,
+                        sizeof verdicts / sizeof *verdicts);
     tcase_add_test(tcase, repair_that_lacks_nodes_says_so);
     tcase_add_test(tcase, lost_objects_are_in_no_repair);
     tcase_add_test(tcase, blocks_on_dead_nodes_are_not_at_home);
