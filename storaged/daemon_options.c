@@ -7,6 +7,7 @@
 
 #include "common/config.h"
 #include "common/metrics_http.h"
+#include "storaged/health/disk_monitor.h"
 #include "storaged/node.h"
 
 #define METRICS_PORT_STEP 10000
@@ -87,6 +88,7 @@ const char *daemon_usage(void)
            "with)\n"
            "                   listen = HOST:PORT   (address in cluster.conf)\n"
            "                   reserve = SIZE       (1G or 1 %, the smaller)\n"
+           "                   disk_timeout = TIME  (20s; 0: no limit)\n"
            "                   metrics = HOST:PORT | no   (127.0.0.1, its port "
            "+ 10000)\n"
            "                   log_level = error | warn | info | debug\n"
@@ -258,6 +260,21 @@ static int set_reserve(void *target,
     return 0;
 }
 
+static int set_disk_timeout(void *target,
+                            const char *suffix,
+                            const char *value,
+                            struct errmsg *msg)
+{
+    struct daemon_options *options = target;
+
+    (void)suffix;
+    if (config_parse_duration(value, &options->disk_timeout_ms) != 0) {
+        errmsg_set(msg, "'%s' is not a duration such as 20s or 2min", value);
+        return -EINVAL;
+    }
+    return 0;
+}
+
 static int set_metrics(void *target,
                        const char *suffix,
                        const char *value,
@@ -286,6 +303,20 @@ static int set_log_level(void *target,
     return 0;
 }
 
+static int find_mount_record(const char *config, char **ret_path)
+{
+    /* The daemon reads its options before it creates a thread. */
+    const char *set = getenv("GABION_MOUNT_RECORD"); /* NOLINT */
+    bool is_set = set != NULL && set[0] != '\0';
+
+    if (asprintf(ret_path, "%s%s", is_set ? set : config,
+                 is_set ? "" : ".disk") < 0) {
+        *ret_path = NULL;
+        return -ENOMEM;
+    }
+    return 0;
+}
+
 int daemon_options_read(const char *path,
                         struct daemon_options *ret_options,
                         struct errmsg *msg)
@@ -299,14 +330,17 @@ int daemon_options_read(const char *path,
         { "node", "keys", set_keys },
         { "node", "listen", set_listen },
         { "node", "reserve", set_reserve },
+        { "node", "disk_timeout", set_disk_timeout },
         { "node", "metrics", set_metrics },
         { "node", "log_level", set_log_level },
     };
     const char *missing;
     int rc;
 
-    *ret_options = (struct daemon_options){ .reserve = NODE_RESERVE_DEFAULT,
-                                            .log_level = LOG_INFO };
+    *ret_options =
+        (struct daemon_options){ .reserve = NODE_RESERVE_DEFAULT,
+                                 .disk_timeout_ms = DISK_MONITOR_TIMEOUT_MS,
+                                 .log_level = LOG_INFO };
     rc = config_read(path, keys, sizeof keys / sizeof *keys, ret_options, msg);
     if (rc != 0) {
         return rc;
@@ -323,7 +357,7 @@ int daemon_options_read(const char *path,
         errmsg_set(msg, "%s: authority goes with an identity", path);
         return -EINVAL;
     }
-    return 0;
+    return find_mount_record(path, &ret_options->mount_record);
 }
 
 void daemon_options_clear(struct daemon_options *options)
@@ -334,6 +368,7 @@ void daemon_options_clear(struct daemon_options *options)
     free(options->authority);
     free(options->keys);
     free(options->listen);
+    free(options->mount_record);
     free(options->metrics);
     memset(options, 0, sizeof *options);
 }

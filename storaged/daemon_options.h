@@ -48,6 +48,8 @@ const char *daemon_recover_usage(void);
  *   keys = /etc/gabion/data.key     with what data is encrypted; default: none
  *   listen = 0.0.0.0:7703           default: the node's address in cluster.conf
  *   reserve = 1G                    kept free on the disk
+ *   disk_timeout = 20s              I/O that takes longer fails the node;
+ *                                   0: no limit
  *   metrics = 127.0.0.1:17703       for Prometheus; no: nowhere; default: see
  *                                   daemon_metrics_address()
  *   log_level = info                error, warn, info or debug */
@@ -61,8 +63,11 @@ struct daemon_options {
     char *keys;        /* owned: a file (common/key_file.h); NULL: none */
     char *listen;      /* owned; NULL: the node's address */
     uint64_t reserve;  /* bytes, or NODE_RESERVE_DEFAULT of node.h */
-    bool has_metrics;  /* `metrics` has been set */
-    char *metrics;     /* owned; NULL, if set: nowhere */
+    int64_t disk_timeout_ms;
+    char *mount_record; /* owned: the file of health/mount_record.h, which is
+                           $GABION_MOUNT_RECORD, or else beside storaged.conf */
+    bool has_metrics;   /* `metrics` has been set */
+    char *metrics;      /* owned; NULL, if set: nowhere */
     enum log_level log_level;
 };
 

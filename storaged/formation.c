@@ -146,10 +146,11 @@ static void agree(struct formation *formation)
     }
 }
 
-/* The cluster has been founded without this data directory, as `reply` says, or
- * as the next one will, which has been asked for the whole formation. */
-static enum trouble join(struct formation *formation,
-                         const Gabion__HelloReply *reply)
+/* Copy the agreed formation from `reply`, or request it for the next round.
+ * `joins`: this data directory is not in it. Otherwise it has lost its file. */
+static enum trouble adopt(struct formation *formation,
+                          const Gabion__HelloReply *reply,
+                          bool joins)
 {
     Gabion__Formation *choice;
 
@@ -162,9 +163,9 @@ static enum trouble join(struct formation *formation,
     }
     choice = formation_copy(reply->formation);
     if (choice != NULL) {
-        choice->joins = true;
+        choice->joins = joins;
     }
-    if (keep(formation, choice)) {
+    if (keep(formation, choice) && joins) {
         log_warn("the cluster was founded without this data directory, which "
                  "waits to be given replicas dir=%s",
                  formation->dir);
@@ -226,34 +227,6 @@ static void handle_hello(struct rpc_request *rpc, void *context)
 
 /* ------------------------------------------------------------ what is heard */
 
-/* The file with the choice is lost, but a peer knows it: those of the map. */
-static enum trouble choose_again(struct formation *formation,
-                                 const Gabion__HelloReply *reply)
-{
-    const struct cluster_map *map = formation->map;
-    struct founder *founders;
-
-    if (reply->conf != formation->conf || reply->n_chosen != map->n_nodes) {
-        return OTHER_CONF;
-    }
-    founders = calloc(map->n_nodes, sizeof *founders);
-    for (size_t i = 0; founders != NULL && i < map->n_nodes; i++) {
-        founders[i].node = reply->chosen[i]->node;
-        founders[i].incarnation = reply->chosen[i]->incarnation;
-        founders[i].started_ns = reply->chosen[i]->started_ns;
-        if (founders[i].node != map->nodes[i].id) {
-            free(founders);
-            return OTHER_CONF;
-        }
-    }
-    if (founders != NULL) {
-        (void)keep(formation,
-                   formation_choice_new(map, founders, reply->by_host));
-        free(founders);
-    }
-    return NO_TROUBLE;
-}
-
 static bool is_same_choice(const Gabion__Formation *choice,
                            const Gabion__HelloReply *reply)
 {
@@ -267,16 +240,12 @@ static enum trouble take_agreement(struct formation *formation,
 {
     const Gabion__Founder *self =
         formation_find(reply->chosen, reply->n_chosen, formation->self.node);
-    enum trouble trouble = NO_TROUBLE;
 
     if (self == NULL || self->incarnation != formation->self.incarnation) {
-        return join(formation, reply);
+        return adopt(formation, reply, true);
     }
     if (formation->choice == NULL) {
-        trouble = choose_again(formation, reply);
-    }
-    if (formation->choice == NULL) {
-        return trouble;
+        return adopt(formation, reply, false);
     }
     if (!is_same_choice(formation->choice, reply)) {
         return OTHER_CHOICE; /* never, if all have kept to the rules */

@@ -6,8 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/identity.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
@@ -17,9 +19,13 @@
 #include "storaged/db_files.h"
 #include "storaged/extract/extract.h"
 #include "storaged/gate.h"
+#include "storaged/health/disk_monitor.h"
+#include "storaged/health/mount_record.h"
+#include "storaged/health/restart.h"
 #include "storaged/identity_keeper.h"
 #include "storaged/journal.h"
 #include "storaged/membership/recover.h"
+#include "storaged/meta/keeper.h"
 #include "storaged/node.h"
 #include "storaged/notify.h"
 #include "storaged/superblock.h"
@@ -29,6 +35,17 @@ enum {
     EXIT_STOPPED = 0,
     EXIT_CONFIG = 1,
     EXIT_NODE = 2,
+};
+
+/* How often the main thread checks the monitor, and a failed disk. */
+#define MONITOR_POLL_MS 250
+#define DISK_RETRY_MS   1000
+
+/* This run of the daemon. */
+struct process {
+    char *const *argv; /* borrowed */
+    sigset_t ending;   /* the signals that stop it */
+    struct restart restart;
 };
 
 static int fail(int status, const char *reason)
@@ -79,63 +96,177 @@ static struct metrics_http *start_metrics(struct node *node,
     return http;
 }
 
-/* A node that holds a lock for ever cannot say what it counts, and systemd, if
- * told to, starts it anew. */
-static void give_sign_of_life(struct node *node)
+/* keeper_step. A node that holds a lock for ever cannot say what it counts, and
+ * systemd, if told to, starts it anew. */
+static int64_t give_sign_of_life(void *context)
 {
-    FILE *page = fopen("/dev/null", "we");
+    int64_t period_ms = notify_watchdog_ms();
+    FILE *page = period_ms > 0 ? fopen("/dev/null", "we") : NULL;
 
     if (page != NULL) {
-        node_write_metrics(node, page);
+        node_write_metrics(context, page);
         (void)fclose(page);
         notify_send("WATCHDOG=1");
     }
+    return period_ms > 0 ? period_ms : -1;
 }
 
-/* Returns the signal. */
-static int wait_for_end(struct node *node, const sigset_t *ending)
+/* Returns the signal that ends the daemon, or 0 after `ms` without one. */
+static int wait_for_signal(const struct process *process, int64_t ms)
 {
-    int64_t period_ms = notify_watchdog_ms();
-    struct timespec period = { .tv_sec = period_ms / 1000,
-                               .tv_nsec = period_ms % 1000 * 1000000 };
+    struct timespec period = { .tv_sec = ms / 1000,
+                               .tv_nsec = ms % 1000 * 1000000 };
+    int signo = sigtimedwait(&process->ending, NULL, &period);
+
+    return signo > 0 ? signo : 0;
+}
+
+/* Leave the cluster and start over. The log may be on the failed disk, so the
+ * sockets come first. */
+static _Noreturn void restart(const struct process *process,
+                              enum data_fault fault,
+                              const char *reason)
+{
+    struct restart next =
+        restart_plan(&process->restart, fault, clock_mono_ms());
+    int rc;
+
+    restart_disconnect();
+    log_error(
+        "%s error=\"%s\" delay_ms=%" PRId64,
+        fault == DATA_FAULT_DAMAGE
+            ? "the data directory is damaged, the node restarts to "
+              "repair it"
+            : "the disk has failed, the node is down until it works again",
+        reason, next.delay_ms);
+    rc = restart_exec(&next, process->argv);
+    log_error("cannot restart error=\"%s\"", err_text(rc));
+    _exit(EXIT_NODE);
+}
+
+/* Serve until a signal, which is returned, or a fault of the data directory. */
+static int wait_for_end(const struct process *process,
+                        struct disk_monitor *monitor)
+{
     int signo;
 
-    do {
-        signo = sigtimedwait(ending, NULL, period_ms > 0 ? &period : NULL);
-        if (signo < 0 && errno == EAGAIN) {
-            give_sign_of_life(node);
+    while ((signo = wait_for_signal(process, MONITOR_POLL_MS)) == 0) {
+        struct errmsg msg = { "" };
+        enum data_fault fault =
+            disk_monitor_poll(monitor, MONITOR_POLL_MS, &msg);
+
+        if (fault != DATA_FAULT_NONE) {
+            restart(process, fault, msg.text);
         }
-    } while (signo < 0);
+    }
     return signo;
 }
 
-static int serve(struct node *node,
+/* disk_monitor_config.check */
+static enum data_fault check_node(void *context, struct errmsg *msg)
+{
+    return node_check(context, msg);
+}
+
+/* Run a started node. Errors: -ENOMEM, -EAGAIN */
+static int supervise(const struct process *process,
+                     struct node *node,
+                     const struct daemon_options *options,
+                     const char *address)
+{
+    const struct disk_monitor_config config = { check_node, node,
+                                                options->disk_timeout_ms };
+    struct disk_monitor *monitor = NULL;
+    struct keeper *watchdog = NULL;
+    int rc = disk_monitor_new(&config, &monitor);
+
+    if (rc == 0) {
+        rc = keeper_new(give_sign_of_life, node, 0, &watchdog);
+    }
+    if (rc == 0) {
+        int signo;
+
+        log_info("ready node=%" PRIu32 " address=%s port=%d", options->id,
+                 address, node_port(node));
+        notify_send("READY=1");
+        rc = keeper_start(watchdog);
+        signo = rc == 0 ? wait_for_end(process, monitor) : 0;
+        notify_send("STOPPING=1");
+        log_info("stopping node=%" PRIu32 " signal=%d", options->id, signo);
+        keeper_stop(watchdog);
+    }
+    keeper_free(watchdog);
+    disk_monitor_free(monitor);
+    return rc;
+}
+
+static int serve(const struct process *process,
+                 struct node *node,
                  const struct daemon_options *options,
                  const struct cluster_map *map,
-                 const sigset_t *ending)
+                 struct errmsg *msg)
 {
     const char *address = options->listen != NULL
                               ? options->listen
                               : cluster_map_node(map, options->id)->address;
-    struct errmsg msg = { "" };
-    struct metrics_http *metrics;
-    int signo;
+    struct metrics_http *metrics = NULL;
+    int rc = node_start(node, msg);
 
-    if (node_start(node, &msg) != 0) {
-        node_stop(node);
-        return fail(EXIT_NODE, msg.text);
+    if (rc == 0) {
+        metrics = start_metrics(node, options);
+        if (process->restart.delay_ms > 0) {
+            log_info("the node has started again node=%" PRIu32, options->id);
+        }
+        rc = supervise(process, node, options, address);
     }
-    metrics = start_metrics(node, options);
-    log_info("ready node=%" PRIu32 " address=%s port=%d", options->id, address,
-             node_port(node));
-    notify_send("READY=1");
-    signo = wait_for_end(node, ending);
-    notify_send("STOPPING=1");
-    log_info("stopping node=%" PRIu32 " signal=%d", options->id, signo);
+    if (rc != 0 && msg->text[0] == '\0') {
+        errmsg_set(msg, "cannot start: %s", err_text(rc));
+    }
     metrics_http_stop(metrics);
     node_stop(node);
-    log_info("stopped node=%" PRIu32, options->id);
-    return EXIT_STOPPED;
+    if (rc == 0) {
+        log_info("stopped node=%" PRIu32, options->id);
+    }
+    return rc;
+}
+
+/* After a restart: stay down until the delay is over and the disk is mounted
+ * and works. Returns false if a signal ends the daemon first. */
+static bool wait_for_disk(const struct process *process,
+                          const struct daemon_options *options)
+{
+    struct errmsg logged = { "" };
+
+    while (wait_for_signal(process, DISK_RETRY_MS) == 0) {
+        struct errmsg msg = { "" };
+
+        notify_send("WATCHDOG=1");
+        if (clock_mono_ms() < process->restart.not_before_ms) {
+            continue;
+        }
+        if (mount_record_check(options->mount_record, options->data, &msg) ==
+                0 &&
+            data_watch_probe(options->data, &msg) == 0) {
+            return true;
+        }
+        if (strcmp(msg.text, logged.text) != 0) {
+            log_error("waiting for the disk error=\"%s\"", msg.text);
+            logged = msg;
+        }
+    }
+    return false;
+}
+
+static void record_mount(const struct daemon_options *options)
+{
+    struct errmsg msg = { "" };
+
+    if (mount_record_update(options->mount_record, options->data, &msg) != 0) {
+        log_warn("cannot record the disk of the data directory, so the node "
+                 "would also start without it: set GABION_MOUNT_RECORD to a "
+                 "writable path error=\"%s\"",
+                 msg.text);
+    }
 }
 
 /* Find who this node is to the others; NULL if that has been waived. */
@@ -154,9 +285,9 @@ static int load_identity(const struct daemon_options *options,
                                 ret_identity, msg);
 }
 
-static int run_node(const struct daemon_options *options,
-                    struct cluster_map *map,
-                    const sigset_t *ending)
+static int run_node(const struct process *process,
+                    const struct daemon_options *options,
+                    struct cluster_map *map)
 {
     struct node_config config = { .id = options->id,
                                   .data = options->data,
@@ -169,19 +300,29 @@ static int run_node(const struct daemon_options *options,
                                   .keys = options->keys };
     struct node *node = NULL;
     struct errmsg msg = { "" };
-    int status = EXIT_NODE;
+    bool is_restart = process->restart.delay_ms > 0;
+    int rc;
 
+    if (is_restart && !wait_for_disk(process, options)) {
+        return EXIT_STOPPED;
+    }
+    if (mount_record_check(options->mount_record, options->data, &msg) != 0) {
+        return fail(EXIT_NODE, msg.text);
+    }
     if (load_identity(options, &config.identity, &msg) != 0) {
         return fail(EXIT_CONFIG, msg.text);
     }
-    if (node_new(&config, &node, &msg) == 0) {
-        status = serve(node, options, map, ending);
+    rc = node_new(&config, &node, &msg);
+    if (rc == 0) {
+        record_mount(options);
+        rc = serve(process, node, options, map, &msg);
         node_free(node);
-    } else {
-        (void)fail(status, msg.text);
     }
     identity_unref(config.identity);
-    return status;
+    if (rc != 0 && is_restart) {
+        restart(process, DATA_FAULT_SPORADIC, msg.text);
+    }
+    return rc == 0 ? EXIT_STOPPED : fail(EXIT_NODE, msg.text);
 }
 
 /* The node must not run: its superblock is held meanwhile. */
@@ -217,7 +358,8 @@ static int recover_node(const struct daemon_options *options,
                : fail(EXIT_NODE, msg.text[0] != '\0' ? msg.text : err_text(rc));
 }
 
-static int run(const struct daemon_command *command, const sigset_t *ending)
+static int run(const struct process *process,
+               const struct daemon_command *command)
 {
     const char *config = command->config;
     struct daemon_options options;
@@ -236,7 +378,7 @@ static int run(const struct daemon_command *command, const sigset_t *ending)
         log_set_level(options.log_level);
         status = command->action == DAEMON_RECOVER
                      ? recover_node(&options, map, command->shards)
-                     : run_node(&options, map, ending);
+                     : run_node(process, &options, map);
     }
     cluster_map_unref(map);
     daemon_options_clear(&options);
@@ -269,7 +411,7 @@ int main(int argc, char **argv)
 {
     struct daemon_command command;
     struct errmsg msg = { "" };
-    sigset_t ending;
+    struct process process = { .argv = argv, .restart = restart_inherit() };
 
     mem_tune();
     if (argc > 1 && strcmp(argv[1], "--extract") == 0) {
@@ -296,7 +438,7 @@ int main(int argc, char **argv)
         return EXIT_STOPPED;
     default:
         log_heed_journal(journal_send);
-        hold_signals(&ending);
-        return run(&command, &ending);
+        hold_signals(&process.ending);
+        return run(&process, &command);
     }
 }

@@ -72,10 +72,26 @@ int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
     return 0;
 }
 
+bool metadata_lost_has_damaged_mark(const struct superblock *superblock)
+{
+    int fd =
+        openat(superblock_directory(superblock), MARK, O_RDONLY | O_CLOEXEC);
+    char found[sizeof text] = "";
+    ssize_t n;
+
+    if (fd < 0) {
+        return false;
+    }
+    n = read(fd, found, sizeof found);
+    (void)close(fd);
+    return n != (ssize_t)strlen(text) || memcmp(found, text, sizeof text) != 0;
+}
+
 int metadata_lost_beware(const struct superblock *superblock,
                          struct errmsg *msg)
 {
-    int rc = is_there(superblock, MARK)
+    int rc = is_there(superblock, MARK) &&
+                     !metadata_lost_has_damaged_mark(superblock)
                  ? 0
                  : state_file_put(superblock_directory(superblock), MARK, text,
                                   strlen(text));

@@ -7,6 +7,8 @@
  * blocks. */
 #pragma once
 
+#include <stdbool.h>
+
 #include "common/err.h"
 #include "storaged/superblock.h"
 
@@ -19,3 +21,7 @@ MUST_CHECK int metadata_lost_heed(struct superblock *superblock,
  * likewise */
 MUST_CHECK int metadata_lost_beware(const struct superblock *superblock,
                                     struct errmsg *msg);
+
+/* Whether the file that records the above exists with the wrong content. It
+ * counts nevertheless, and metadata_lost_beware() writes it again. */
+bool metadata_lost_has_damaged_mark(const struct superblock *superblock);

@@ -34,6 +34,7 @@
 #include "storaged/data_keys.h"
 #include "storaged/db_files.h"
 #include "storaged/formation.h"
+#include "storaged/health/data_repair.h"
 #include "storaged/identity_keeper.h"
 #include "storaged/map_keeper.h"
 #include "storaged/membership/feature_service.h"
@@ -78,6 +79,7 @@ struct node {
     struct registrar *registrar;        /* owned; may be NULL */
     struct identity_keeper *identities; /* owned; may be NULL */
     struct throttle *throttle;          /* owned */
+    struct data_watch *watch;           /* owned */
     struct feature_service features;
     struct access access;                   /* of the server */
     struct rpc_server *server;              /* owned */
@@ -520,8 +522,8 @@ static int make_parts(struct node *node,
                       const struct node_config *config,
                       struct errmsg *msg)
 {
-    int rc = superblock_open(config->data, config->map->id, config->id,
-                             &node->superblock, msg);
+    int rc = data_repair_open(config->data, config->map->id, config->id,
+                              &node->superblock, msg);
 
     if (rc == 0) {
         rc = check_databases(node, config, msg);
@@ -565,6 +567,10 @@ static int make_parts(struct node *node,
     }
     if (rc == 0) {
         rc = throttle_new(&node->throttle);
+    }
+    if (rc == 0) {
+        rc = data_watch_new(config->data, node->superblock, node->store,
+                            &node->watch);
     }
     if (rc == 0) {
         rc = make_server(node, config, msg);
@@ -669,6 +675,18 @@ void node_write_metrics(struct node *node, FILE *page)
     metadata_write_metrics(node->meta, page);
 }
 
+enum data_fault node_check(struct node *node, struct errmsg *msg)
+{
+    enum data_fault fault = data_watch_check(node->watch, msg);
+
+    if (fault == DATA_FAULT_NONE &&
+        db_scrubber_needs_restart(node->databases)) {
+        errmsg_set(msg, "the Raft log or the block index is damaged");
+        fault = DATA_FAULT_DAMAGE;
+    }
+    return fault;
+}
+
 void node_stop(struct node *node)
 {
     if (!node->is_started) {
@@ -694,6 +712,7 @@ void node_free(struct node *node)
     }
     assert(!node->is_started);
     rpc_server_free(node->server);
+    data_watch_free(node->watch);
     throttle_free(node->throttle);
     identity_keeper_free(node->identities);
     registrar_free(node->registrar);

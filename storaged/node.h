@@ -11,6 +11,7 @@
 #include "common/err.h"
 #include "common/identity.h"
 #include "proto/cluster_map.h"
+#include "storaged/health/data_watch.h"
 
 /* `reserve`: 1 GiB or 1 % of the filesystem, whichever is smaller. */
 #define NODE_RESERVE_DEFAULT UINT64_MAX
@@ -40,7 +41,8 @@ struct node;
  * served before node_start().
  *
  * Errors, told in `msg` in one line: -EINVAL the node is not in the map; those
- * of superblock_open(), block_store_open(), meta_db_open(), rpc_server_new() */
+ * of data_repair_open(), block_store_open(), meta_db_open(), rpc_server_new()
+ */
 MUST_CHECK int node_new(const struct node_config *config,
                         struct node **ret_node,
                         struct errmsg *msg);
@@ -56,6 +58,10 @@ int node_port(const struct node *node);
 /* Write all that the node counts to a page of common/metrics.h. May wait for
  * the disk. Between node_start() and node_stop(); any thread. */
 void node_write_metrics(struct node *node, FILE *page);
+
+/* Check the data directory: see data_watch_check(). Between node_start() and
+ * node_stop(); one thread at a time, which may be any. */
+enum data_fault node_check(struct node *node, struct errmsg *msg);
 
 /* Finish what is being served, sync, stop serving. Does nothing when not
  * started. */

@@ -214,3 +214,8 @@ int state_file_load(int dir,
     }
     return rc;
 }
+
+bool state_file_is_damage(int rc)
+{
+    return rc == -EBADMSG || rc == -EINVAL || rc == -EIO;
+}

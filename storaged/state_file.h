@@ -6,6 +6,7 @@
  * One writer of a file at a time. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include <protobuf-c/protobuf-c.h>
@@ -13,7 +14,7 @@
 #include "common/err.h"
 
 /* Longest name, without NUL. */
-#define STATE_FILE_NAME_MAX 32u
+#define STATE_FILE_NAME_MAX 250u
 
 /* No message in a file is larger. */
 #define STATE_FILE_SIZE_MAX (64u << 20)
@@ -44,3 +45,7 @@ MUST_CHECK int state_file_load(int dir,
                                const ProtobufCMessageDescriptor *type,
                                ProtobufCMessage **ret_message,
                                struct errmsg *msg);
+
+/* Whether this result of state_file_load() means that the file is damaged. A
+ * newer format does: the superblock would have kept this version out. */
+bool state_file_is_damage(int rc);

@@ -26,6 +26,7 @@
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "storaged/health/disk_probe.h"
 #include "storaged/state_file.h"
 
 #define NAME      "superblock"
@@ -113,7 +114,7 @@ static bool take_line(const char **text,
 }
 
 /* Errors: -EINVAL another format; -EBADMSG */
-static int parse(const char *text, struct content *ret_content)
+static int parse_strictly(const char *text, struct content *ret_content)
 {
     const char *next = text;
     uint64_t checksum;
@@ -141,6 +142,26 @@ static int parse(const char *text, struct content *ret_content)
     return 0;
 }
 
+/* As parse_strictly(), but an unknown format that is one flipped bit away from
+ * an intact superblock is damage. */
+static int parse(const char *text, struct content *ret_content)
+{
+    const size_t digit = strlen("format = ");
+    int rc = parse_strictly(text, ret_content);
+
+    for (unsigned bit = 0; rc == -EINVAL && bit < 4; bit++) {
+        struct content content;
+        char flipped[TEXT_MAX];
+
+        (void)snprintf(flipped, sizeof flipped, "%s", text);
+        flipped[digit] = (char)(flipped[digit] ^ 1 << bit);
+        if (parse_strictly(flipped, &content) == 0) {
+            rc = -EBADMSG;
+        }
+    }
+    return rc;
+}
+
 static void print(const struct content *content, char text[TEXT_MAX])
 {
     int n = snprintf(text, TEXT_MAX,
@@ -162,8 +183,9 @@ static void print(const struct content *content, char text[TEXT_MAX])
  * scandirat(3). */
 static int is_stranger(const struct dirent *entry)
 {
-    static const char *const harmless[] = { ".", "..", LOCK_NAME, TEMP_NAME,
-                                            "lost+found" };
+    static const char *const harmless[] = {
+        ".", "..", LOCK_NAME, TEMP_NAME, DISK_PROBE_NAME, "lost+found"
+    };
 
     for (size_t i = 0; i < sizeof harmless / sizeof *harmless; i++) {
         if (strcmp(entry->d_name, harmless[i]) == 0) {
@@ -321,21 +343,41 @@ uint32_t superblock_level(struct superblock *superblock)
     return (uint32_t)(format - SUPERBLOCK_FORMAT_BASE);
 }
 
+bool superblock_has_changed(struct superblock *superblock)
+{
+    char expected[TEXT_MAX] = "";
+    char found[TEXT_MAX] = "";
+    int rc;
+
+    (void)pthread_mutex_lock(&superblock->mutex);
+    print(&superblock->content, expected);
+    rc = read_text(superblock->dir, NAME, found);
+    (void)pthread_mutex_unlock(&superblock->mutex);
+    return rc == 0 ? strcmp(found, expected) != 0
+                   : rc == -ENOENT || state_file_is_damage(rc);
+}
+
 /* Make the directory the node's. */
 static int create(struct superblock *superblock,
                   const char *path,
-                  uint64_t cluster,
-                  uint32_t node,
+                  const struct superblock_identity *identity,
                   struct errmsg *msg)
 {
-    int rc;
+    struct content *content = &superblock->content;
+    int rc = 0;
 
-    superblock->content =
-        (struct content){ .format = SUPERBLOCK_FORMAT_BASE,
-                          .cluster = cluster,
-                          .node = node,
-                          .started_ns = (uint64_t)clock_real_ns() };
-    rc = superblock_renew(superblock);
+    *content = (struct content){ .format = SUPERBLOCK_FORMAT_BASE,
+                                 .cluster = identity->cluster,
+                                 .node = identity->node,
+                                 .incarnation = identity->incarnation,
+                                 .started_ns = (uint64_t)identity->started_ns };
+    if (content->incarnation == 0) {
+        content->started_ns = (uint64_t)clock_real_ns();
+        rc = draw_incarnation(&content->incarnation);
+    }
+    if (rc == 0) {
+        rc = write_locked(superblock, content);
+    }
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: cannot be written: %s", path, NAME,
                    err_text(rc));
@@ -363,16 +405,17 @@ static int tell_format(const char *path, uint64_t format, struct errmsg *msg)
 /* Create the superblock, or check what it says. */
 static int claim(struct superblock *superblock,
                  const char *path,
-                 uint64_t cluster,
-                 uint32_t node,
+                 const struct superblock_identity *identity,
                  struct errmsg *msg)
 {
     struct content *content = &superblock->content;
+    uint64_t cluster = identity->cluster;
+    uint32_t node = identity->node;
     char text[TEXT_MAX] = "";
     int rc = read_text(superblock->dir, NAME, text);
 
     if (rc == -ENOENT) {
-        return create(superblock, path, cluster, node, msg);
+        return create(superblock, path, identity, msg);
     }
     if (rc == 0) {
         rc = parse(text, content);
@@ -397,11 +440,11 @@ static int claim(struct superblock *superblock,
     return rc;
 }
 
-int superblock_open(const char *dir,
-                    uint64_t cluster,
-                    uint32_t node,
-                    struct superblock **ret_superblock,
-                    struct errmsg *msg)
+static int take_directory(const char *dir,
+                          const struct superblock_identity *identity,
+                          bool rebuilds,
+                          struct superblock **ret_superblock,
+                          struct errmsg *msg)
 {
     struct superblock *superblock = calloc(1, sizeof *superblock);
     int rc;
@@ -417,12 +460,13 @@ int superblock_open(const char *dir,
         errmsg_set(msg, "data directory %s: %s", dir, err_text(rc));
         goto fail;
     }
-    rc = check_directory(superblock->dir, dir, msg);
+    rc = rebuilds ? 0 : check_directory(superblock->dir, dir, msg);
     if (rc == 0) {
         rc = take_lock(superblock, dir, msg);
     }
     if (rc == 0) {
-        rc = claim(superblock, dir, cluster, node, msg);
+        rc = rebuilds ? create(superblock, dir, identity, msg)
+                      : claim(superblock, dir, identity, msg);
     }
     if (rc != 0) {
         goto fail;
@@ -433,6 +477,26 @@ int superblock_open(const char *dir,
 fail:
     superblock_close(superblock);
     return rc;
+}
+
+int superblock_open(const char *dir,
+                    uint64_t cluster,
+                    uint32_t node,
+                    struct superblock **ret_superblock,
+                    struct errmsg *msg)
+{
+    const struct superblock_identity identity = { .cluster = cluster,
+                                                  .node = node };
+
+    return take_directory(dir, &identity, false, ret_superblock, msg);
+}
+
+int superblock_rebuild(const char *dir,
+                       const struct superblock_identity *identity,
+                       struct superblock **ret_superblock,
+                       struct errmsg *msg)
+{
+    return take_directory(dir, identity, true, ret_superblock, msg);
 }
 
 int superblock_keep_out(const char *dir, int *ret_lock, struct errmsg *msg)

@@ -5,6 +5,7 @@
  * tells a node that kept its data from one that was given an empty disk. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -35,6 +36,25 @@ MUST_CHECK int superblock_open(const char *dir,
                                uint32_t node,
                                struct superblock **ret_superblock,
                                struct errmsg *msg);
+
+/* What a rebuilt superblock shall say. */
+struct superblock_identity {
+    uint64_t cluster;
+    uint32_t node;
+    uint64_t incarnation; /* 0: a new one, which starts now */
+    int64_t started_ns;
+};
+
+/* Take the data directory `dir`, whatever is in it, and replace its superblock.
+ * Errors: those of superblock_open() that do not depend on the content */
+MUST_CHECK int superblock_rebuild(const char *dir,
+                                  const struct superblock_identity *identity,
+                                  struct superblock **ret_superblock,
+                                  struct errmsg *msg);
+
+/* Whether the file is missing, unreadable, or not what this process has read or
+ * written last. Any thread. */
+bool superblock_has_changed(struct superblock *superblock);
 
 /* For those who read the data directory `dir` and must not write there: keep
  * any daemon out of it while `*ret_lock` is open, which the caller closes; -1:

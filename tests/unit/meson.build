@@ -36,10 +36,12 @@ unit_tests = {
   'crossings': ['cluster_oracle.c', 'crossing_lists.c'],
   'daemon_options': [],
   'data_keys': ['host_dirs.c'],
+  'data_repair': ['node_world.c'],
   'damaged_files': [],
   'deletion_guard': ['block_fixture.c'],
   'dir_ahead': [],
   'dir_slot': [],
+  'disk_monitor': [],
   'ec': [],
   'err': [],
   'extent_map': [],
@@ -162,6 +164,7 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
 
 # Functions of the product that a test looks in on.
 wrapped = {
+  'disk_monitor': ['fdatasync'],
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted',
                  'meta_client_find_lock', 'leases_take_locks', 'leases_give_locks'],

@@ -1,0 +1,262 @@
+#include "storaged/health/data_watch.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "proto/cluster.pb-c.h"
+#include "storaged/health/disk_probe.h"
+#include "storaged/metadata_lost.h"
+#include "storaged/state_file.h"
+
+#define PROBE_PERIOD_MS 2000
+
+/* A store that a full disk has stopped is reopened once so much is free. */
+#define ROOM_MIN ((uint64_t)16 << 20)
+
+/* Entries that keep their inode while the node runs. The first N_DISKS may each
+ * be on a disk of their own. */
+static const char *const fixed_names[] = { ".",    "blocks",
+                                           "meta", "blocks/segments",
+                                           "lock", "founded" };
+#define N_FIXED (sizeof fixed_names / sizeof *fixed_names)
+#define N_DISKS 3u
+
+static uint64_t formation_version(const ProtobufCMessage *message)
+{
+    const Gabion__Formation *formation = (const void *)message;
+
+    return formation->joins ? 3 : formation->agreed ? 2 : 1;
+}
+
+static uint64_t map_version(const ProtobufCMessage *message)
+{
+    return ((const Gabion__ClusterMap *)message)->version;
+}
+
+/* Files that the node only ever replaces by later versions. */
+static const struct {
+    const char *name;
+    const ProtobufCMessageDescriptor *type;
+    uint64_t (*version)(const ProtobufCMessage *message); /* above 0 */
+} state_files[] = {
+    { "formation", &gabion__formation__descriptor, formation_version },
+    { "map", &gabion__cluster_map__descriptor, map_version },
+};
+#define N_STATE_FILES (sizeof state_files / sizeof *state_files)
+
+struct inode {
+    bool exists;
+    dev_t device;
+    ino_t number;
+};
+
+struct data_watch {
+    char *dir;                        /* owned */
+    struct superblock *superblock;    /* borrowed */
+    struct block_store *store;        /* borrowed */
+    struct inode inodes[N_FIXED];     /* as first seen */
+    uint64_t versions[N_STATE_FILES]; /* as last seen; 0: never seen */
+    struct disk_probe probes[N_DISKS];
+    int64_t next_probe_ms;
+};
+
+static void join(const char *dir, const char *name, char ret_path[PATH_MAX])
+{
+    (void)snprintf(ret_path, PATH_MAX, "%s/%s", dir, name);
+}
+
+static struct inode find_inode(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat status;
+
+    join(dir, name, path);
+    if (stat(path, &status) != 0) {
+        return (struct inode){ .exists = false };
+    }
+    return (struct inode){ true, status.st_dev, status.st_ino };
+}
+
+/* -------------------------------------------------------------------- files */
+
+/* The name of an entry that was removed or replaced; NULL: none. */
+static const char *check_inodes(struct data_watch *watch)
+{
+    for (size_t i = 0; i < N_FIXED; i++) {
+        struct inode now = find_inode(watch->dir, fixed_names[i]);
+        struct inode *first = &watch->inodes[i];
+
+        if (!first->exists) {
+            *first = now;
+        } else if (!now.exists || now.device != first->device ||
+                   now.number != first->number) {
+            return fixed_names[i];
+        }
+    }
+    return NULL;
+}
+
+/* The name of a file that was removed, rolled back or damaged; NULL: none. */
+static const char *check_state_files(struct data_watch *watch)
+{
+    for (size_t i = 0; i < N_STATE_FILES; i++) {
+        ProtobufCMessage *message = NULL;
+        uint64_t version = 0;
+        int rc = state_file_load(superblock_directory(watch->superblock),
+                                 state_files[i].name, state_files[i].type,
+                                 &message, NULL);
+
+        if (rc == 0) {
+            version = state_files[i].version(message);
+            protobuf_c_message_free_unpacked(message, NULL);
+        } else if (rc != -ENOENT) {
+            version = watch->versions[i];
+        }
+        if (state_file_is_damage(rc) || version < watch->versions[i]) {
+            return state_files[i].name;
+        }
+        watch->versions[i] = version;
+    }
+    if (metadata_lost_has_damaged_mark(watch->superblock)) {
+        return "founded";
+    }
+    return superblock_has_changed(watch->superblock) ? "superblock" : NULL;
+}
+
+static bool has_room(const struct data_watch *watch)
+{
+    char path[PATH_MAX];
+    struct statvfs space;
+
+    join(watch->dir, "blocks", path);
+    return statvfs(path, &space) == 0 &&
+           (uint64_t)space.f_bavail * space.f_frsize >= ROOM_MIN;
+}
+
+static enum data_fault check_files(struct data_watch *watch, struct errmsg *msg)
+{
+    const char *name = check_inodes(watch);
+    int rc;
+
+    if (name == NULL) {
+        name = check_state_files(watch);
+    }
+    if (name != NULL) {
+        errmsg_set(msg, "%s/%s was removed, replaced or damaged", watch->dir,
+                   name);
+        return DATA_FAULT_DAMAGE;
+    }
+    rc = block_store_check_files(watch->store, msg);
+    if (rc == 0 || ((rc == -ENOSPC || rc == -EDQUOT) && !has_room(watch))) {
+        return DATA_FAULT_NONE;
+    }
+    return rc == -ESTALE || rc == -EBADMSG ? DATA_FAULT_DAMAGE
+                                           : DATA_FAULT_SPORADIC;
+}
+
+/* -------------------------------------------------------------------- disks */
+
+/* Probe the directory, and those below it that are on other filesystems. */
+static int probe_disks(const char *dir,
+                       struct disk_probe probes[N_DISKS],
+                       struct errmsg *msg)
+{
+    struct inode top = find_inode(dir, ".");
+    int rc = 0;
+
+    for (size_t i = 0; i < N_DISKS && rc == 0; i++) {
+        struct inode inode = find_inode(dir, fixed_names[i]);
+        char path[PATH_MAX];
+
+        if (i == 0 || (inode.exists && inode.device != top.device)) {
+            join(dir, fixed_names[i], path);
+            rc = disk_probe_run(&probes[i], path);
+        }
+        if (rc != 0) {
+            errmsg_set(msg, "%s cannot be written and read: %s",
+                       i == 0 ? dir : path, err_text(rc));
+        }
+    }
+    return rc;
+}
+
+int data_watch_probe(const char *dir, struct errmsg *msg)
+{
+    struct disk_probe probes[N_DISKS];
+    int rc;
+
+    for (size_t i = 0; i < N_DISKS; i++) {
+        disk_probe_init(&probes[i]);
+    }
+    rc = probe_disks(dir, probes, msg);
+    for (size_t i = 0; i < N_DISKS; i++) {
+        disk_probe_close(&probes[i]);
+    }
+    return rc;
+}
+
+/* A failed disk also fails the checks of files, so the probe decides. */
+enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
+{
+    enum data_fault fault = check_files(watch, msg);
+
+    if (fault != DATA_FAULT_NONE || clock_mono_ms() >= watch->next_probe_ms) {
+        watch->next_probe_ms = clock_mono_ms() + PROBE_PERIOD_MS;
+        if (probe_disks(watch->dir, watch->probes, msg) != 0) {
+            fault = DATA_FAULT_DISK;
+        }
+    }
+    if (fault != DATA_FAULT_NONE) {
+        block_store_abandon(watch->store);
+    }
+    return fault;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int data_watch_new(const char *dir,
+                   struct superblock *superblock,
+                   struct block_store *store,
+                   struct data_watch **ret_watch)
+{
+    struct data_watch *watch = calloc(1, sizeof *watch);
+
+    if (watch == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < N_DISKS; i++) {
+        disk_probe_init(&watch->probes[i]);
+    }
+    watch->dir = strdup(dir);
+    if (watch->dir == NULL) {
+        data_watch_free(watch);
+        return -ENOMEM;
+    }
+    watch->superblock = superblock;
+    watch->store = store;
+    (void)check_inodes(watch);
+    (void)check_state_files(watch);
+    *ret_watch = watch;
+    return 0;
+}
+
+void data_watch_free(struct data_watch *watch)
+{
+    if (watch == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < N_DISKS; i++) {
+        disk_probe_close(&watch->probes[i]);
+    }
+    free(watch->dir);
+    free(watch);
+}

@@ -1,0 +1,1 @@
+storaged_sources += files('data_repair.c', 'data_watch.c', 'disk_monitor.c', 'disk_probe.c', 'mount_record.c', 'restart.c')
