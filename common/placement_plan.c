@@ -32,12 +32,11 @@
 #include <string.h>
 
 #include "common/mix64.h"
+#include "common/placement_share.h"
 
-#define ROWS       PLACEMENT_PARTITIONS
-#define NONE       UINT16_MAX
-#define SHARE_BITS 24 /* shares are fixed-point numbers: 1.0 is WHOLE */
-#define WHOLE      ((uint64_t)1 << SHARE_BITS)
-#define ROW_UNIT   ((uint64_t)1 << 16) /* one row, as a fixed-point number */
+#define ROWS     PLACEMENT_PARTITIONS
+#define NONE     UINT16_MAX
+#define ROW_UNIT ((uint64_t)1 << 16) /* one row, as a fixed-point number */
 
 struct plan {
     struct placement_node *nodes; /* owned: sorted by zone, then id */
@@ -162,40 +161,6 @@ static void find_rounds(struct plan *plan)
 
 /* ---------------------------------------------------------------- shares */
 
-/* Divide `n_picks` among those with weight, in proportion, but at most one pick
- * to each. */
-static void share_out(const uint64_t *weights,
-                      uint32_t n,
-                      uint32_t n_picks,
-                      uint64_t *ret_shares)
-{
-    uint64_t weight_left = 0;
-    uint32_t picks_left = n_picks;
-    bool again = true;
-
-    for (uint32_t i = 0; i < n; i++) {
-        weight_left += weights[i];
-        ret_shares[i] = 0;
-    }
-    while (again && picks_left > 0) {
-        again = false;
-        for (uint32_t i = 0; i < n && picks_left > 0; i++) {
-            if (ret_shares[i] == 0 && weights[i] > 0 &&
-                weights[i] * picks_left >= weight_left) {
-                ret_shares[i] = WHOLE;
-                weight_left -= weights[i];
-                picks_left--;
-                again = true;
-            }
-        }
-    }
-    for (uint32_t i = 0; i < n; i++) {
-        if (ret_shares[i] == 0 && weights[i] > 0) {
-            ret_shares[i] = weights[i] * picks_left * WHOLE / weight_left;
-        }
-    }
-}
-
 /* Scratch for the shares: one element per node, or per zone, of which there are
  * no more. */
 struct shares {
@@ -229,8 +194,8 @@ static void share_zones(const struct plan *plan,
         for (uint32_t i = 0; i < n; i++) {
             shares->weights[i] = plan->nodes[first + i].weight;
         }
-        share_out(shares->weights, n, round, shares->before);
-        share_out(shares->weights, n, round + 1, shares->after);
+        placement_share_out(shares->weights, n, round, shares->before);
+        placement_share_out(shares->weights, n, round + 1, shares->after);
         for (uint32_t i = 0; i < n; i++) {
             shares->in_zone[first + i] =
                 difference(shares->after[i], shares->before[i]);
@@ -269,14 +234,15 @@ static void target_position(struct plan *plan,
 
     share_zones(plan, plan->round[position], shares);
     weigh_zones(plan, plan->round[position], shares);
-    share_out(shares->weights, plan->n_zones, prefix, shares->before);
-    share_out(shares->weights, plan->n_zones, prefix + 1, shares->after);
+    placement_share_out(shares->weights, plan->n_zones, prefix, shares->before);
+    placement_share_out(shares->weights, plan->n_zones, prefix + 1,
+                        shares->after);
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         uint32_t zone = plan->zone[i];
 
         shares->in_zone[i] *=
             difference(shares->after[zone], shares->before[zone]);
-        shares->in_zone[i] >>= SHARE_BITS;
+        shares->in_zone[i] >>= PLACEMENT_SHARE_BITS;
         total += shares->in_zone[i];
     }
     assert(total > 0); /* some zone of the round is not yet in all prefixes */

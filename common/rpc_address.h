@@ -24,16 +24,16 @@ bool rpc_address_is_loopback(const char *address);
 /* A 64-bit hash of the host part of "host:port". It ignores the case and a
  * final dot of a name, and the notation of an IPv6 address. Names are not
  * resolved. Equal on all machines; 0 if the address is malformed. */
-uint64_t rpc_address_host_key(const char *address);
+uint64_t rpc_address_host_key(const char *text);
 
-/* The address that a server binds so that other machines reach it as `address`.
+/* The address that a server binds so that other machines reach it as `text`.
  *
  * Debian and others map the machine's own name to a loopback address in
  * /etc/hosts, while other machines resolve it to a network address. For such a
  * name the result is the wildcard address with the same port, written to
  * `buffer`. For numeric addresses, names of the loopback interface itself, and
- * all other names it is `address`. May block to resolve the name. */
-const char *rpc_address_reachable(const char *address,
+ * all other names it is `text`. May block to resolve the name. */
+const char *rpc_address_reachable(const char *text,
                                   char buffer[RPC_TARGET_SIZE_MAX]);
 
 /* Whether one can listen there: "host:port", port 0 included.

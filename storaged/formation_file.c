@@ -1,5 +1,6 @@
 #include "storaged/formation_file.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -188,6 +189,7 @@ int formation_file_restore(const char *dir,
     if (rc != 0) {
         return rc;
     }
+    assert(map->n_nodes > 0);
     /* Real incarnations are random, so these belong to no data directory. */
     for (size_t i = 0; i < map->n_nodes; i++) {
         founders[i] = (struct founder){ .node = map->nodes[i].id,

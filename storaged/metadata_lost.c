@@ -40,6 +40,7 @@ static bool has_blocks(const struct superblock *superblock)
         }
         return false;
     }
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
     while (!found && (entry = readdir(dir)) != NULL) {
         struct stat st;
 
