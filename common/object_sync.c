@@ -333,13 +333,7 @@ static int run(struct sync *sync)
         }
         pause_ms = objio_longer_pause(pause_ms);
         if (clock_mono_ms() >= sync->deadline_ms) {
-            int rc = is_enough(writer) ? 0 : object_writer_error(sync->rc);
-
-            if (!objio_must_retry(writer->objio, rc)) {
-                return rc;
-            }
-            sync->deadline_ms =
-                clock_mono_ms() + writer->objio->config.timeout_ms;
+            return is_enough(writer) ? 0 : object_writer_error(sync->rc);
         }
     }
 }

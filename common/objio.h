@@ -49,7 +49,7 @@ struct objio_config {
     struct placement *placement; /* borrowed; the objio takes a reference */
     uint64_t layout;             /* see objio_set_placement() */
     int64_t timeout_ms; /* a put, get or sync ends after this at the latest */
-    bool is_hard;       /* puts and syncs outlast it: see objio_must_retry() */
+    bool is_hard;       /* puts outlast it: see objio_must_retry() */
     int64_t hedge_ms;   /* a block that takes longer, and several times longer
                            than reads took lately, is also rebuilt from
                            others; 0: never hedge */
@@ -80,8 +80,9 @@ void objio_set_placement(struct objio *objio,
 void objio_set_patient(struct objio *objio, bool is_patient);
 
 /* Whether a call that failed with `rc` is to be repeated: the objio is hard and
- * nodes were unreachable. Puts and syncs repeat themselves. Reads leave it to
- * the caller, so that read-ahead does not wait for ever. */
+ * nodes were unreachable. Puts repeat themselves. Reads and syncs leave it to
+ * the caller, so that read-ahead does not wait for ever, and data that is not
+ * committed yet can be sent to other nodes. */
 bool objio_must_retry(const struct objio *objio, int rc);
 
 /* Bytes that the buffer of objio_put_stripe() needs: data, then parity. */

@@ -50,7 +50,7 @@ static void run(struct file_store *store,
 /* As file_flush_held(), with the shard's own errors. */
 static int flush_one(struct file *file, enum flush_how how)
 {
-    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+    for (unsigned i = 0; i < ATTEMPTS_MAX;) {
         struct flush_item item = { .file = file, .must_sync = i > 0 };
 
         run(file->store, &item, 1, how);
@@ -58,7 +58,9 @@ static int flush_one(struct file *file, enum flush_how how)
             /* Not the last one: the caller has its own. */
             file_put(file);
         }
-        if (item.rc != -ERESTART) {
+        if (item.rc == -ERESTART) {
+            i++;
+        } else if (!objio_must_retry(file->store->config.objio, item.rc)) {
             return item.rc;
         }
     }
@@ -97,7 +99,8 @@ static int flush_batch(struct file_store *store,
         struct file *file = items[i].file;
         int rc = items[i].rc;
 
-        if (rc == -ERESTART || (n > 1 && is_gone(rc))) {
+        if (rc == -ERESTART || (n > 1 && is_gone(rc)) ||
+            objio_must_retry(store->config.objio, rc)) {
             /* Of whom the shard said so is not known: one by one. */
             rc = flush_one(file, how);
         }

@@ -316,7 +316,7 @@ static int init_parts(struct file_store *store)
                             &store->cache);
     }
     if (rc == 0) {
-        rc = unsynced_new(config->meta, &store->unsynced);
+        rc = unsynced_new(config->meta, config->objio, &store->unsynced);
     }
     return rc;
 }

@@ -25,13 +25,16 @@ struct entry {
 
 struct unsynced {
     struct file_meta *meta; /* borrowed */
+    struct objio *objio;    /* borrowed */
     pthread_mutex_t lock;   /* guards all below */
     struct entry *first;    /* oldest; NULL: empty */
     struct entry **last;    /* where the next entry is linked */
     size_t count;           /* entries */
 };
 
-int unsynced_new(struct file_meta *meta, struct unsynced **ret_list)
+int unsynced_new(struct file_meta *meta,
+                 struct objio *objio,
+                 struct unsynced **ret_list)
 {
     struct unsynced *list = calloc(1, sizeof *list);
 
@@ -40,6 +43,7 @@ int unsynced_new(struct file_meta *meta, struct unsynced **ret_list)
     }
     (void)pthread_mutex_init(&list->lock, NULL);
     list->meta = meta;
+    list->objio = objio;
     list->last = &list->first;
     *ret_list = list;
     return 0;
@@ -335,7 +339,9 @@ static int sync_and_report(struct unsynced *list,
     if (rc != 0) {
         return rc;
     }
-    rc = sync_all(list, todos, n, &failed);
+    do {
+        rc = sync_all(list, todos, n, &failed);
+    } while (objio_must_retry(list->objio, rc));
     if (rc == -EIO) {
         mark_reported(list, &todos[failed]);
     }

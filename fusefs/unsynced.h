@@ -14,8 +14,10 @@
 
 struct unsynced;
 
-/* `meta` is borrowed for the life of the list. Errors: -ENOMEM */
-MUST_CHECK int unsynced_new(struct file_meta *meta, struct unsynced **ret_list);
+/* `meta` and `objio` are borrowed for the life of the list. Errors: -ENOMEM */
+MUST_CHECK int unsynced_new(struct file_meta *meta,
+                            struct objio *objio,
+                            struct unsynced **ret_list);
 void unsynced_free(struct unsynced *list);
 
 /* Keep the object until it is durable. Errors: -ENOMEM */

@@ -643,6 +643,7 @@ struct file_fake *file_fake_new(const struct file_fake_config *config)
     objio.placement = fake->placement;
     objio.layout = LAYOUT;
     objio.timeout_ms = config->timeout_ms != 0 ? config->timeout_ms : 20000;
+    objio.is_hard = config->is_hard;
     rc = objio_new(&objio, &fake->objio);
     assert(rc == 0);
     (void)open_mount(fake, 0);

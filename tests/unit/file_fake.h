@@ -19,6 +19,7 @@ struct file_fake_config {
     uint64_t n_shards;    /* inode i is of shard i % n_shards; 0: one shard */
     bool discard;         /* nodes forget what is put: for measuring */
     int64_t timeout_ms;   /* of the objio; 0: 20 s */
+    bool is_hard;         /* of the objio */
     int64_t writeback_ms; /* as in struct file_store_config */
 };
 

@@ -10,14 +10,10 @@ struct file_fake *fake;
 uint8_t *bytes;
 uint8_t *buffer;
 
-static void start(int64_t timeout_ms, uint64_t n_shards, int64_t writeback_ms)
+static void start(struct file_fake_config config)
 {
-    struct file_fake_config config = { .policy = &ec42,
-                                       .cache_size = CACHE,
-                                       .n_shards = n_shards,
-                                       .timeout_ms = timeout_ms,
-                                       .writeback_ms = writeback_ms };
-
+    config.policy = &ec42;
+    config.cache_size = CACHE;
     fake = file_fake_new(&config);
     bytes = malloc(8 * MIB);
     buffer = malloc(8 * MIB);
@@ -31,27 +27,34 @@ static void start(int64_t timeout_ms, uint64_t n_shards, int64_t writeback_ms)
 
 void setup(void)
 {
-    start(0, 1, 0);
+    start((struct file_fake_config){ .n_shards = 1 });
 }
 
 void setup_impatient(void)
 {
-    start(50, 1, 0);
+    start((struct file_fake_config){ .timeout_ms = 50 });
 }
 
 void setup_slow(void)
 {
-    start(SLOW_MS, 1, 0);
+    start((struct file_fake_config){ .timeout_ms = SLOW_MS });
 }
 
 void setup_shards(void)
 {
-    start(0, N_SHARDS, 0);
+    start((struct file_fake_config){ .n_shards = N_SHARDS });
 }
 
 void setup_without_writeback(void)
 {
-    start(0, 1, INT32_MAX);
+    start((struct file_fake_config){ .writeback_ms = INT32_MAX });
+}
+
+void setup_hard(void)
+{
+    start((struct file_fake_config){ .timeout_ms = HARD_TIMEOUT_MS,
+                                     .is_hard = true,
+                                     .writeback_ms = INT32_MAX });
 }
 
 static void teardown(void)

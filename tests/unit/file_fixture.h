@@ -40,6 +40,10 @@ void setup_shards(void);
 /* As setup(), but the background commits nothing. */
 void setup_without_writeback(void);
 
+/* As setup_without_writeback(), for a hard mount with this timeout. */
+#define HARD_TIMEOUT_MS 200
+void setup_hard(void);
+
 /* A case of the suite in which each test has such a world of its own. */
 TCase *new_case(Suite *suite, const char *name, void (*fixture)(void));
 

@@ -55,6 +55,7 @@ unit_tests = {
   'file_flush': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'group_step': [],
   'file_fold': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
+  'file_hard': ['file_fake.c', 'file_fixture.c', 'file_nodes.c'],
   'file_locks': [],
   'file_model': ['file_fake.c', 'file_nodes.c'],
   'find_files': [],
