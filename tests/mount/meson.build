@@ -5,7 +5,7 @@ fail_disk = shared_library('fail_disk', 'fail_disk.c', dependencies: cc.find_lib
 # first, as they run side by side.
 foreach t : [['tree', 900], ['rewrite', 1200], ['grow', 1200], ['controller', 900], ['heal', 900],
              ['leases', 900], ['page_cache', 300], ['atomic_append', 300],
-             ['inode_numbers', 120], ['scrub', 900], ['loss', 600], ['bounds', 600], ['crash', 600],
+             ['inode_numbers', 300], ['replaced_name', 300], ['scrub', 900], ['loss', 600], ['bounds', 600], ['crash', 600],
              ['failover', 600], ['model', 600], ['policy', 600], ['encrypted', 600], ['space', 600], ['isolated', 300],
              ['disk', 300], ['wiped', 300], ['outage', 300], ['locks', 300], ['fencing', 300], ['trouble', 300], ['full', 300],
              ['dead_disk', 300], ['lost_blocks', 300],
