@@ -184,6 +184,40 @@ void page_file_seal_pages(struct page_file *file)
     (void)pthread_mutex_unlock(&file->io_lock);
 }
 
+static bool is_same_seal(const struct page_seal *a, const struct page_seal *b)
+{
+    return a->page == b->page && a->generation == b->generation &&
+           a->salt == b->salt && a->n_frames == b->n_frames &&
+           a->is_wal_retired == b->is_wal_retired &&
+           a->next_salt == b->next_salt && a->is_damaged == b->is_damaged;
+}
+
+/* dup3(2) keeps `seal_fd` valid for a thread that is syncing it. */
+int page_file_refresh_seal(struct page_file *file)
+{
+    struct page_seal stored;
+    int fd;
+    int rc;
+
+    if (file->seal_fd < 0) {
+        return 0;
+    }
+    fd = page_seal_open(file->path, O_RDWR | O_CREAT);
+    if (fd < 0) {
+        return fd;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    rc = dup3(fd, file->seal_fd, O_CLOEXEC) < 0 ? -EIO : 0;
+    if (rc == 0 && (page_seal_read(fd, &stored) != 0 ||
+                    !is_same_seal(&stored, &file->seal))) {
+        rc = unlock_and_sync(file);
+    } else {
+        (void)pthread_mutex_unlock(&file->lock);
+    }
+    (void)close(fd);
+    return rc;
+}
+
 /* ---------------------------------------------------------------- checking */
 
 bool page_file_accepts_page(struct page_file *file,

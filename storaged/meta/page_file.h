@@ -108,3 +108,7 @@ void page_file_seal_wal(struct page_file *file, const struct page_wal *wal);
 
 /* The main file has been synced. */
 void page_file_seal_pages(struct page_file *file);
+
+/* Write the seal again if its file is missing or differs from the state in
+ * memory. Errors: -EIO, -ENOSPC, those of open(2) */
+MUST_CHECK int page_file_refresh_seal(struct page_file *file);

@@ -246,6 +246,9 @@ int page_scrub_probe(const char *path)
     if (rc == 0 && atomic_load(&file->has_trailers)) {
         rc = probe_content(file);
     }
+    if (rc == 0) {
+        rc = page_file_refresh_seal(file);
+    }
     (void)pthread_mutex_unlock(&file->io_lock);
     return rc;
 }

@@ -33,7 +33,7 @@ MUST_CHECK int page_scrub_run(const char *path, unsigned n_steps);
 MUST_CHECK int page_scrub_closed(const char *path);
 
 /* Check by a few system calls that neither the main file nor the log has been
- * deleted, truncated or replaced. */
+ * deleted, truncated or replaced. A damaged seal is written again. */
 MUST_CHECK int page_scrub_probe(const char *path);
 
 /* Probe all watched databases below `directory`. Only their watches learn of

@@ -190,6 +190,10 @@ static int main_write(sqlite3_file *base,
     uint8_t page[PAGE_BYTES];
     int code;
 
+    /* A first page with room for a trailer is never written without one. */
+    if (offset == 0 && n == PAGE_BYTES && page_has_trailers(bytes)) {
+        atomic_store(&file->has_trailers, true);
+    }
     if (!atomic_load(&file->has_trailers)) {
         return pass_write(base, bytes, n, offset);
     }

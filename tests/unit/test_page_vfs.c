@@ -14,6 +14,7 @@
 #include "storaged/meta/page_convert.h"
 #include "storaged/meta/page_format.h"
 #include "storaged/meta/page_scrub.h"
+#include "storaged/meta/page_seal.h"
 #include "storaged/meta/page_vfs.h"
 #include "storaged/meta/page_watch.h"
 #include "tests/run_suite.h"
@@ -253,6 +254,25 @@ START_TEST(a_damaged_seal_is_replaced)
 }
 END_TEST
 
+START_TEST(the_probe_restores_the_seal_of_an_open_database)
+{
+    struct page_seal seal;
+    char name[80];
+
+    (void)snprintf(name, sizeof name, "%s-seal", path);
+    (void)write_history();
+    file_damage_keep(name);
+    run("UPDATE hot SET v = 3");
+    file_damage(name, _i == DAMAGE_MISPLACE ? DAMAGE_ZERO : _i, 16);
+    ck_assert_int_eq(page_scrub_probe(path), 0);
+    ck_assert_int_eq(page_seal_load(path, &seal), 0);
+    ck_assert_uint_eq(seal.n_frames, 3 * (uint64_t)ROWS);
+    run("UPDATE hot SET v = 4");
+    ck_assert_int_eq(page_seal_load(path, &seal), 0);
+    ck_assert_uint_eq(seal.n_frames, 4 * (uint64_t)ROWS);
+}
+END_TEST
+
 START_TEST(a_reader_in_another_process_holds_up_checkpoints)
 {
     int opened[2];
@@ -351,6 +371,8 @@ int main(void)
                    a_page_torn_by_an_interrupted_checkpoint_is_no_damage);
     tcase_add_test(tcase, losing_unsynced_commits_is_no_damage);
     tcase_add_loop_test(tcase, a_damaged_seal_is_replaced, 0, 2);
+    tcase_add_loop_test(tcase, the_probe_restores_the_seal_of_an_open_database,
+                        0, N_DAMAGES);
     tcase_add_test(tcase, a_reader_in_another_process_holds_up_checkpoints);
     tcase_add_loop_test(tcase, conversion_keeps_the_content_and_protects_it, 0,
                         2);
