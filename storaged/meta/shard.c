@@ -39,7 +39,7 @@ static int machine_start(void *context,
         cancel_tasks(shard);
         shard_drop_queues(shard);
         shard_store_close(shard);
-        rc = shard_repair_open(shard, *ret_applied, msg);
+        rc = shard_repair_open(shard, shard->expected, msg);
     }
     if (rc == -EUCLEAN) {
         errmsg_set(msg, "the database %s is damaged and is being replaced",
@@ -52,6 +52,13 @@ static int machine_start(void *context,
         *ret_applied = shard_applied(shard);
     }
     return rc;
+}
+
+static void machine_expect(void *context, uint64_t index)
+{
+    struct shard *shard = context;
+
+    shard->expected = index;
 }
 
 static void machine_apply(void *context,
@@ -131,6 +138,7 @@ static const struct raft_machine machine = {
     .install = machine_install,
     .role = machine_role,
     .failed = machine_failed,
+    .expect = machine_expect,
 };
 
 /* ------------------------------------------------------------------- life */

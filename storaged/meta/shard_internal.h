@@ -80,6 +80,7 @@ struct shard {
     } install;          /* guarded by lock */
 
     struct page_watch *watch; /* owned: of the database */
+    uint64_t expected;        /* the starting thread's: see raft_machine */
     atomic_bool is_damaged;
     atomic_bool is_repairing; /* repair_task has the database's files */
     struct task repair_task;

@@ -555,6 +555,11 @@ const char *raft_group_error(const struct raft_group *group)
     return group->why.text;
 }
 
+bool raft_group_is_rolled_back(const struct raft_group *group)
+{
+    return group->failed == -ENOTRECOVERABLE;
+}
+
 static void get_leader(const struct raft_group *group,
                        struct raft_group_status *status)
 {

@@ -202,6 +202,10 @@ bool raft_group_is_leader(const struct raft_group *group);
 /* Why the replica has failed; "" if it has not. Borrowed. */
 const char *raft_group_error(const struct raft_group *group);
 
+/* Whether it has failed because its log on the disk is an older copy. It must
+ * not be started from that log again. */
+bool raft_group_is_rolled_back(const struct raft_group *group);
+
 /* ------------------------------------------------- reading without the log */
 
 /* A linearizable read: (1) raft_group_read_begin() when it has arrived; (2) ask

@@ -55,7 +55,11 @@
  *   G17 A lone voter enters a new term before it leads: libraft makes it the
  *       leader of the term that it is in, where it, before a crash, or
  *       another may have led, so that one term could have two entries of one
- *       index. (raft_group.c, raft_receive.c) */
+ *       index. (raft_group.c, raft_receive.c)
+ *   G18 A leader tells each follower what it has acknowledged. A follower
+ *       whose log ends earlier has been rolled back, and fails: it may have
+ *       forgotten votes too, and by G15 it would never catch up.
+ *       (raft_step.c, raft_receive.c) */
 #pragma once
 
 #include <raft.h>

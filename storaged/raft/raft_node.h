@@ -43,9 +43,8 @@ struct raft_machine {
      * function of the replica runs. Errors: -EIO, -EBADMSG, ..., told in `msg`:
      * tried again later, but for those that raft_node_add() has told.
      *
-     * On entry `*ret_applied` is the log's snapshot index, which the state
-     * machine must have reached. -EUCLEAN means that it is repairing itself:
-     * raft_node_add() succeeds, and start() is called again soon. */
+     * -EUCLEAN means that it is repairing itself: raft_node_add() succeeds, and
+     * start() is called again soon. */
     int (*start)(void *context, uint64_t *ret_applied, struct errmsg *msg);
 
     /* As struct raft_group_ops. */
@@ -61,6 +60,10 @@ struct raft_machine {
      * when the replica could not run for another reason, unless
      * raft_node_add() tells of that. */
     void (*failed)(void *context, const char *why);
+
+    /* Before each start(), on its thread: the log has a snapshot at `index`, so
+     * an intact state machine has applied at least that. May be NULL. */
+    void (*expect)(void *context, uint64_t index);
 };
 
 struct raft_node_config {

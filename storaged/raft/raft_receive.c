@@ -220,6 +220,12 @@ static int receive(struct raft_group *group, const Gabion__RaftMessage *message)
             return 0; /* G17: its own timeout does better */
         }
     }
+    if (message->body_case == GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES &&
+        term >= current && !group->installing &&
+        message->append_entries->match_index > entry_list_last(&group->log)) {
+        return group_fail(group, -ENOTRECOVERABLE, /* G18 */
+                          "its log lacks entries that it has acknowledged");
+    }
     group->answers_stale = term != 0 && term < current;
     group->is_asked_to_vote =
         message->body_case == GABION__RAFT_MESSAGE__BODY_REQUEST_VOTE;

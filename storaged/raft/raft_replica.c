@@ -8,6 +8,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "storaged/meta/page_scrub.h"
 #include "storaged/raft/raft_node_internal.h"
 
 #define TRAILING_BYTES      (16u << 20)
@@ -302,6 +303,9 @@ void replica_after(struct node_replica *replica, int rc)
 
     if (rc == 0) {
         rc = replica->broken;
+    }
+    if (raft_group_is_rolled_back(replica->raft)) {
+        (void)page_scrub_condemn(node->path, why);
     }
     if (why[0] != '\0' || rc != 0) {
         replica_fail(replica, why[0] != '\0' ? why : err_text(rc));

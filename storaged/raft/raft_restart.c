@@ -79,7 +79,9 @@ static int prepare(struct node_replica *replica,
     if (rc != 0) {
         return rc;
     }
-    replica->applied = saved.snapshot.index;
+    if (replica->machine->expect != NULL) {
+        replica->machine->expect(replica->context, saved.snapshot.index);
+    }
     rc = replica->machine->start(replica->context, &replica->applied, msg);
     if (rc != 0) {
         raft_saved_close(&saved);

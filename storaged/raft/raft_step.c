@@ -108,12 +108,17 @@ static int send_whole(struct raft_group *group,
         .snapshot = &group->snapshot,
     };
     Gabion__RaftMessage *out;
+    raft_index match;
     uint32_t node;
     int rc;
 
     rc = raft_message_encode(&sender, message, &out, &node);
     if (rc != 0) {
         return group_fail(group, rc, "cannot encode a message");
+    }
+    if (message->type == RAFT_APPEND_ENTRIES &&
+        raft_match_index(&group->raft, message->server_id, &match) == 0) {
+        out->append_entries->match_index = match; /* G18 */
     }
     if (group->vote_serial <= group->persisted ||
         (group->config.plants & RAFT_PLANT_EARLY_SEND) != 0) {

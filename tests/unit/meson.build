@@ -114,6 +114,7 @@ unit_tests = {
   'progress': [],
   'raft_change': ['group_world.c'],
   'raft_group': ['group_world.c'],
+  'raft_rollback': ['group_world.c'],
   'raft_lag': ['group_world.c'],
   'raft_log': [],
   'raft_message': [],
