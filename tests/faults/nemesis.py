@@ -152,9 +152,7 @@ class Nemesis:
         self.damaged = server
         async with self._hardware:
             kinds = damage.files_by_kind(server.node.data)
-            # A -shm file is the memory of a running process; a restart discards it.
-            paths = [path for kind in sorted(kinds) for path in kinds[kind]
-                     if not kind.endswith("-shm")]
+            paths = [path for kind in sorted(kinds) for path in kinds[kind]]
             for path in self._random.sample(paths, min(3, len(paths))):
                 with contextlib.suppress(FileNotFoundError):
                     self._log(f"{server.name} {path.name}: {damage.flip_bit(path, self._random)}")

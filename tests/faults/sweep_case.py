@@ -22,10 +22,8 @@ DETECT_SECONDS = 20
 REPAIR_SECONDS = 60
 RESTARTS_MAX = 4
 
-# Files that hold no data and that every start creates again. They need no repair before that.
-DISPOSABLE = ("lock", "-shm")
-# Files that a clean stop removes. To have them on a stopped node, the node is killed.
-TRANSIENT = ("-wal", "-shm")
+# This file holds no data, and every start writes it again. It needs no repair before that.
+LOCK_FILE = "lock"
 
 
 @dataclass(frozen=True)
@@ -53,7 +51,7 @@ class Trial:
     async def run(self) -> bool:
         """Return False if the damage cannot be done, as to an empty or unchanging file."""
         cluster = self._cluster
-        copies = {node: copy_files(node) for node in cluster.nodes}
+        copies = {node: copy_files(node, self._case.kind) for node in cluster.nodes}
         await cluster.write_files((1000, 20000))
         await cluster.admin.wait_healthy()
         self._blocks = self._all_blocks()
@@ -82,8 +80,8 @@ class Trial:
         if self._case.state == "running":
             node.signal(signal.SIGSTOP)
         else:
-            is_transient = self._case.kind.endswith(TRANSIENT)
-            await node.stop(signal.SIGKILL if is_transient else signal.SIGTERM)
+            # A clean stop would empty the write-ahead logs.
+            await node.stop(signal.SIGKILL if self._case.kind.endswith("-wal") else signal.SIGTERM)
         paths = damage.files_by_kind(node.data).get(self._case.kind, [])
         self._random.shuffle(paths)
         damaged = None
@@ -148,7 +146,7 @@ class Trial:
                 or await self._cluster.admin.fsck_problem())
 
     async def _file_problem(self, node: Node, path: Path, witness: Node) -> str | None:
-        if path.name.endswith((".seg", *DISPOSABLE)):
+        if path.suffix == ".seg" or path.name == LOCK_FILE:
             return None
         if path.name.endswith((".db", ".db-wal")):
             database = path.with_suffix(".db")

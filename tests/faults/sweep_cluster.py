@@ -113,11 +113,11 @@ class SweepCluster:
                 "identity = none\nmetrics = no\nreserve = 16M\n")
 
 
-def copy_files(node: Node) -> dict[Path, bytes]:
-    """Return the content of all files in a node's data directory."""
+def copy_files(node: Node, only_kind: str | None = None) -> dict[Path, bytes]:
+    """Return the content of the files in a node's data directory."""
     copies = {}
-    for paths in files_by_kind(node.data).values():
-        for path in paths:
+    for kind, paths in files_by_kind(node.data).items():
+        for path in paths if only_kind in (None, kind) else ():
             with contextlib.suppress(FileNotFoundError):
                 copies[path] = path.read_bytes()
     return copies
