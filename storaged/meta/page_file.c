@@ -39,7 +39,8 @@ static int table_set(struct page_table *table, uint32_t number, uint32_t value)
         }
         memset(values + table->capacity, 0,
                (capacity - table->capacity) * sizeof *values);
-        *table = (struct page_table){ values, capacity };
+        table->values = values;
+        table->capacity = capacity;
     }
     table->values[number] = value;
     return 0;
@@ -89,6 +90,7 @@ int page_file_damage(struct page_file *file, const char *format, ...)
     va_list arguments;
 
     va_start(arguments, format);
+    /* NOLINTNEXTLINE(clang-analyzer-valist.Uninitialized) */
     (void)vsnprintf(why.text, sizeof why.text, format, arguments);
     va_end(arguments);
     if (file->seal_fd >= 0 && !atomic_exchange(&file->is_damaged, true)) {

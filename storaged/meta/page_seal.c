@@ -49,7 +49,10 @@ int page_seal_open(const char *path, int flags)
         return rc;
     }
     fd = open(name, flags | O_CLOEXEC, 0600);
-    return fd >= 0 ? fd : -errno;
+    if (fd < 0) {
+        return -errno;
+    }
+    return fd;
 }
 
 int page_seal_read(int fd, struct page_seal *ret_seal)

@@ -459,7 +459,7 @@ static int retire_if_log(const char *path)
 {
     static const char suffix[] = "-wal";
     size_t length = strlen(path) - (sizeof suffix - 1);
-    char main_path[PATH_MAX] = "";
+    char main_path[PATH_MAX];
     struct page_file *file;
     int rc;
 
@@ -467,6 +467,7 @@ static int retire_if_log(const char *path)
         return 0;
     }
     memcpy(main_path, path, length);
+    main_path[length] = '\0';
     file = page_file_find_and_lock(main_path);
     if (file == NULL) {
         return 0;

@@ -15,8 +15,10 @@ void file_damage_run(const char *format, ...)
     va_list arguments;
 
     va_start(arguments, format);
+    /* NOLINTNEXTLINE(clang-analyzer-valist.Uninitialized) */
     (void)vsnprintf(command, sizeof command, format, arguments);
     va_end(arguments);
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe) */
     ck_assert_msg(system(command) == 0, "failed: %s", command);
 }
 

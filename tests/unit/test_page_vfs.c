@@ -21,7 +21,7 @@
 #include "tests/unit/file_damage.h"
 
 /* Two tables with a row per page. Every update changes all rows of one. */
-#define ROWS 20
+#define ROWS INT64_C(20)
 #define TABLE(name)                                                       \
     "CREATE TABLE " name "(v, filling); WITH RECURSIVE n(i) AS (SELECT 1" \
     " UNION ALL SELECT i + 1 FROM n WHERE i < 20) INSERT INTO " name      \
@@ -97,7 +97,7 @@ static int64_t write_history(void)
     run("UPDATE cold SET v = 1; PRAGMA wal_checkpoint; UPDATE hot SET v = 1");
     file_damage_keep(wal);
     run("UPDATE hot SET v = 2");
-    return (int64_t)3 * ROWS;
+    return 3 * ROWS;
 }
 
 /* Run `work` in a process that is killed afterwards. */
