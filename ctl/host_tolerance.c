@@ -103,7 +103,7 @@ static int losable_by_policy(struct hosts *hosts,
             size_t index = node_index(map, list[i]);
             const struct node_status *node = &hosts->status->nodes[index];
 
-            if (node->up && !node->is_new) {
+            if (node->up && !node->is_new && !node->is_unverified) {
                 add_holder(hosts, index);
             }
         }

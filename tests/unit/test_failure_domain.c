@@ -345,6 +345,7 @@ END_TEST
 
 static struct node_status node_states[NODES_MAX];
 static struct shard_status shard_states[N_SHARDS];
+static uint32_t unverified; /* the node whose blocks are unchecked; 0: none */
 
 /* The losable hosts while the node `down` (0: none) does not respond and
  * `n_repair` objects have misplaced blocks. */
@@ -358,7 +359,9 @@ static int losable_hosts(uint32_t down, uint64_t n_repair)
     ck_assert_int_eq(cluster_map_decode(map, &status.map, NULL), 0);
     for (uint32_t i = 0; i < map->n_node; i++) {
         node_states[i] =
-            (struct node_status){ .id = i + 1, .up = i + 1 != down };
+            (struct node_status){ .id = i + 1,
+                                  .up = i + 1 != down,
+                                  .is_unverified = i + 1 == unverified };
     }
     for (size_t i = 0; i < N_SHARDS; i++) {
         struct shard_status *shard = &shard_states[i];
@@ -406,6 +409,9 @@ START_TEST(status_counts_by_the_real_placement)
     ck_assert_int_eq(losable_hosts(0, 0), 0);
     ck_assert_int_eq(spread(), 0);
     ck_assert_int_eq(losable_hosts(0, 0), 1);
+    unverified = 1;
+    ck_assert_int_eq(losable_hosts(0, 0), 0);
+    unverified = 0;
     memcpy(map->shard[3]->replica, (uint32_t[]){ 1, 2, 3, 5, 9 },
            5 * sizeof(uint32_t));
     ck_assert_int_eq(losable_hosts(0, 0), 0);
