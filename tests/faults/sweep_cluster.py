@@ -43,6 +43,10 @@ class SweepCluster:
         for node in self.nodes:
             self.first_copies.update(copy_files(node))
         await self.write_files((3000,) * 30 + (300000,))
+        # Any change of the cluster map will do: it makes the first copy of the map an older one.
+        status, output = await self.admin.call("node", "weight", "1", "101")
+        if status != 0:
+            raise Failure(f"gabion node weight: {output}")
         # A clean restart moves the content of the write-ahead logs into the databases.
         await asyncio.gather(*(node.stop(signal.SIGTERM) for node in self.nodes))
         for node in self.nodes:
