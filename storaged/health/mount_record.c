@@ -69,24 +69,22 @@ static bool is_within(const char *path, const char *top)
     return strncmp(path, top, n) == 0 && (path[n] == '\0' || path[n] == '/');
 }
 
-/* For scandir(3). */
-static int is_content(const struct dirent *entry)
+static bool is_empty(const char *path)
 {
-    return strcmp(entry->d_name, ".") != 0 &&
-           strcmp(entry->d_name, "..") != 0 &&
-           strcmp(entry->d_name, "lost+found") != 0;
-}
+    DIR *dir = opendir(path);
+    bool has_nothing = dir != NULL;
+    const struct dirent *entry;
 
-static bool is_empty(const char *dir)
-{
-    struct dirent **entries = NULL;
-    int n = scandir(dir, &entries, is_content, NULL);
-
-    for (int i = 0; i < n; i++) {
-        free(entries[i]);
+    /* Each stream is read by one thread. */
+    while (has_nothing && (entry = readdir(dir)) != NULL) { /* NOLINT */
+        has_nothing = strcmp(entry->d_name, ".") == 0 ||
+                      strcmp(entry->d_name, "..") == 0 ||
+                      strcmp(entry->d_name, "lost+found") == 0;
     }
-    free(entries);
-    return n == 0;
+    if (dir != NULL) {
+        (void)closedir(dir);
+    }
+    return has_nothing;
 }
 
 /* --------------------------------------------------------------- the record */

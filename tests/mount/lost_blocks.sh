@@ -34,16 +34,16 @@ echo "a segment is truncated while the node runs"
 truncate -s 150K "$data"/blocks/segments/*
 check_repaired "truncated"
 
-echo "the blocks are rolled back to an earlier clean stop"
+echo "the data directory is rolled back to an earlier clean stop"
 cluster stop 3
-cp -a "$data/blocks" "$work/older"
+cp -a "$data" "$work/older"
 cluster start 3
 wait_healthy "after a clean restart"
 write_files b
 wait_healthy "after more writes"
 cluster stop 3
-rm -r "$data/blocks"
-mv "$work/older" "$data/blocks"
+rm -r "$data"
+mv "$work/older" "$data"
 cluster start 3
 check_repaired "rolled back"
 
