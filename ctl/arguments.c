@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "common/config.h"
-#include "common/join_token.h"
-#include "common/policy.h"
+#include "common/object/policy.h"
 #include "common/rpc_address.h"
+#include "common/tls/join_token.h"
 #include "ctl/join.h"
 #include "proto/validate.h"
 

@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/role.h"
+#include "common/tls/role.h"
 
 enum command {
     COMMAND_HELP,

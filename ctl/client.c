@@ -8,9 +8,9 @@
 
 #include "common/log.h"
 #include "ctl/create.h"
-#include "ctl/json.h"
-#include "ctl/map_change.h"
 #include "ctl/realm.h"
+#include "ctl/util/json.h"
+#include "ctl/util/map_change.h"
 #include "proto/ino.h"
 
 /* Ask for a change of the client `role`, which fills in the request.

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "common/err.h"
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 struct client_new {

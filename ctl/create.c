@@ -7,8 +7,8 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 
-#include "common/authority.h"
-#include "common/key_file.h"
+#include "common/crypto/key_file.h"
+#include "common/tls/authority.h"
 #include "ctl/join.h"
 #include "ctl/node_files.h"
 #include "proto/cluster_map.h"

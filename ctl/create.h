@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "common/err.h"
-#include "common/role.h"
+#include "common/tls/role.h"
 
 /* Make a cluster of nodes at these addresses, of which this machine is the
  * first: cluster.conf, an authority, the identities of an administrator and of

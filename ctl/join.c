@@ -6,12 +6,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/authority.h"
 #include "common/clock.h"
-#include "common/first_contact.h"
-#include "common/identity.h"
-#include "common/key_file.h"
-#include "common/key_request.h"
+#include "common/crypto/key_file.h"
+#include "common/tls/authority.h"
+#include "common/tls/first_contact.h"
+#include "common/tls/identity.h"
+#include "common/tls/key_request.h"
 #include "ctl/node_files.h"
 #include "proto/cluster_client.h"
 #include "proto/join_address.h"

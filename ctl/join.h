@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "common/err.h"
-#include "common/join_token.h"
+#include "common/tls/join_token.h"
 
 /* How long a token is good by default, in seconds. */
 #define JOIN_VALID_S 86400u

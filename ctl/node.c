@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "ctl/map_change.h"
+#include "ctl/util/map_change.h"
 #include "proto/cluster_space.h"
 
 static void print_json(uint32_t node, FILE *file)

@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "common/err.h"
-#include "common/rpc_client.h"
-#include "ctl/status.h"
+#include "common/rpc/rpc_client.h"
+#include "ctl/status/status.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "ctl/shard_ask.h"
+#include "ctl/util/shard_ask.h"
 #include "proto/ino.h"
 
 #define ROOT_INO UINT64_C(1)

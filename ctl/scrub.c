@@ -7,9 +7,9 @@
 #include <time.h>
 
 #include "common/progress.h"
-#include "ctl/json.h"
 #include "ctl/scrub_replicas.h"
-#include "ctl/shard_ask.h"
+#include "ctl/util/json.h"
+#include "ctl/util/shard_ask.h"
 #include "proto/block.pb-c.h"
 
 #define POLL_NS 500000000

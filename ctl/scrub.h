@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 enum scrub_result {

@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "common/clock.h"
-#include "ctl/shard_ask.h"
+#include "ctl/util/shard_ask.h"
 #include "proto/metadata.pb-c.h"
 
 #define SHARDS_MAX 64u

@@ -1,11 +1,11 @@
 /* The part of `gabion scrub --now` that compares the replicas of each shard
- * (storaged/meta/replica_compare.h). */
+ * (storaged/meta/jobs/replica_compare.h). */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 /* Compare the replicas of all shards and wait for the results. Both arrays have

@@ -23,12 +23,13 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/metrics_http.h"
-#include "fusefs/inflight.h"
-#include "fusefs/inode_pages.h"
 #include "fusefs/mountpoint.h"
-#include "fusefs/ops.h"
-#include "fusefs/ops_append.h"
-#include "fusefs/ops_pages.h"
+#include "fusefs/ops/inflight.h"
+#include "fusefs/ops/ops.h"
+#include "fusefs/ops/ops_append.h"
+#include "fusefs/ops/ops_pages.h"
+
+#include "client/inode/inode_pages.h"
 
 /* A worker serves one request and may wait for the cluster. There must always
  * be one more to read INTERRUPT and other programs' requests, so the maximum is

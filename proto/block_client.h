@@ -1,8 +1,8 @@
 /* struct block_io over gRPC: the client of the block service. */
 #pragma once
 
-#include "common/block_io.h"
-#include "common/rpc_client.h"
+#include "common/object/block_io.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 struct block_client;

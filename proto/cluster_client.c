@@ -5,8 +5,8 @@
 #include <time.h>
 
 #include "common/clock.h"
-#include "common/identity.h"
 #include "common/log.h"
+#include "common/tls/identity.h"
 
 /* A seed that does not answer for this long is left for the next one. */
 #define SEED_MS  1500

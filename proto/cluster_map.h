@@ -6,9 +6,9 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/objio.h"
-#include "common/placement.h"
-#include "common/role.h"
+#include "common/object/objio.h"
+#include "common/object/placement.h"
+#include "common/tls/role.h"
 #include "proto/cluster.pb-c.h"
 #include "proto/validate.h"
 
@@ -59,7 +59,7 @@ struct cluster_mounter {
     struct cluster_limits limits;
 };
 
-/* A key that data has been encrypted with, as in common/key_file.h. */
+/* A key that data has been encrypted with, as in common/crypto/key_file.h. */
 struct cluster_key {
     uint32_t number;
     uint64_t check; /* see cipher_check() */

@@ -27,7 +27,7 @@
  * The placement and the nodes of the shards are computed; every node of the
  * cluster computes the same. This computation ignores hosts and must not
  * change: nodes of all releases compare checksums of its result. Hosts are
- * taken into account when the cluster forms (storaged/formation.h). */
+ * taken into account when the cluster forms (storaged/join/formation.h). */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -36,8 +36,8 @@
 #include <string.h>
 
 #include "common/config.h"
-#include "common/ec.h"
-#include "common/policy.h"
+#include "common/object/ec.h"
+#include "common/object/policy.h"
 #include "proto/cluster_map.h"
 #include "proto/shard_plan.h"
 #include "proto/validate.h"

@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 /* A node that new blocks go to. */

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 
 #include "common/err.h"
-#include "common/placement.h"
+#include "common/object/placement.h"
 #include "proto/cluster.pb-c.h"
 
 /* Store the id, weight and failure domain of `map->node[i]` in `ret_nodes[i]`,

@@ -4,9 +4,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/cipher.h"
+#include "common/crypto/cipher.h"
 #include "common/err.h"
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 /* Which key is wanted. */

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
 /* How long a node is asked to hold a question, at most. Short, since it may

@@ -18,12 +18,28 @@ foreach g : generated
   generated_headers += g[1]
 endforeach
 
-proto_sources = []
-foreach f : ['birth', 'validate', 'validate_map', 'validate_crossings', 'validate_repair', 'validate_txn', 'validate_realm', 'validate_find', 'block_client', 'cluster_map', 'cluster_map_load', 'cluster_space', 'failure_domain', 'shard_plan', 'map_follow', 'cluster_client', 'join_address', 'leader_call', 'renewal', 'key_client']
-  if fs.exists(f + '.c')
-    proto_sources += f + '.c'
-  endif
-endforeach
+proto_sources = files(
+  'birth.c',
+  'block_client.c',
+  'cluster_client.c',
+  'cluster_map.c',
+  'cluster_map_load.c',
+  'cluster_space.c',
+  'failure_domain.c',
+  'join_address.c',
+  'key_client.c',
+  'leader_call.c',
+  'map_follow.c',
+  'renewal.c',
+  'shard_plan.c',
+  'validate.c',
+  'validate_crossings.c',
+  'validate_find.c',
+  'validate_map.c',
+  'validate_realm.c',
+  'validate_repair.c',
+  'validate_txn.c',
+)
 # The generated headers are included root-relative too: proto/x.pb-c.h.
 proto_lib = static_library('proto', [proto_sources, generated_headers],
   include_directories: root,

@@ -8,9 +8,9 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/identity.h"
-#include "common/key_request.h"
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
+#include "common/tls/identity.h"
+#include "common/tls/key_request.h"
 #include "proto/cluster_map.h"
 
 /* The storage of a thread that looks often. Zero it, fill in the first part. */

@@ -1,16 +1,16 @@
 /* Which nodes replicate the metadata shards of a new cluster.
  *
  * A pure function of its arguments, integers only: every node of the cluster
- * computes the same. common/placement spreads thousands of partitions by lot;
- * of few shards every one counts, so that here each is dealt to the nodes that
- * have least so far. */
+ * computes the same. common/object/placement spreads thousands of partitions by
+ * lot; of few shards every one counts, so that here each is dealt to the nodes
+ * that have least so far. */
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/placement.h"
+#include "common/object/placement.h"
 #include "proto/cluster_map.h"
 
 /* Divide the metadata slots evenly among `n_shards` shards and choose
@@ -20,7 +20,7 @@
  * more than another, or replicates three more as far as zones allow. The order
  * of `nodes` means nothing.
  *
- * `nodes` are valid (common/placement.h), at least `n_replicas` of them;
+ * `nodes` are valid (common/object/placement.h), at least `n_replicas` of them;
  * `n_shards` is 1..SHARDS_MAX, `n_replicas` 1..REPLICAS_MAX. `*ret_shards` is
  * for free(3).
  *

@@ -7,9 +7,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/ec.h"
-#include "common/inline_cipher.h"
-#include "common/policy.h"
+#include "common/crypto/inline_cipher.h"
+#include "common/object/ec.h"
+#include "common/object/policy.h"
 #include "proto/validate_internal.h"
 
 /* ------------------------------------------------------------------ pieces */

@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/placement.h"
-#include "common/role.h"
+#include "common/object/placement.h"
 #include "common/rpc_address.h"
+#include "common/tls/role.h"
 #include "proto/cluster_map.h"
 #include "proto/ino.h"
 #include "proto/validate_internal.h"

@@ -1,6 +1,6 @@
 /* Form checks of what keeps blocks where they belong. */
-#include "common/ec.h"
-#include "common/objio.h"
+#include "common/object/ec.h"
+#include "common/object/objio.h"
 #include "proto/validate_internal.h"
 
 int validate_stored_object(const Gabion__StoredObject *object,

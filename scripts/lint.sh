@@ -38,7 +38,7 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     --enable=warning,performance,portability --library=posix \
     --suppress=missingIncludeSystem --suppress=unknownMacro --suppress='*:*.pb-c.h' \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
-    -D_GNU_SOURCE -I. -I$dir common proto fusefs storaged ctl
+    -D_GNU_SOURCE -I. -I$dir common proto client fusefs storaged ctl
 
 echo "lint: clang-tidy"
 # Nearly all of the time goes to the analyser. With a third of its usual budget for a function it

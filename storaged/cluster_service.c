@@ -5,7 +5,7 @@
 
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/rpc_caller.h"
+#include "common/rpc/rpc_caller.h"
 #include "proto/cluster.pb-c.h"
 
 #define PROTOCOL 1u /* major version of the wire */

@@ -5,9 +5,9 @@
 #include <stddef.h>
 
 #include "common/err.h"
-#include "common/rpc_server.h"
-#include "storaged/data_keys.h"
-#include "storaged/map_keeper.h"
+#include "common/rpc/rpc_server.h"
+#include "storaged/state/data_keys.h"
+#include "storaged/state/map_keeper.h"
 
 struct cluster_service;
 

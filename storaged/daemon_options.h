@@ -60,9 +60,9 @@ struct daemon_options {
     bool has_identity; /* `identity` has been set */
     char *identity;    /* owned: a file; NULL, if set: none */
     char *authority;   /* owned: a file; NULL: this node lets nobody in */
-    char *keys;        /* owned: a file (common/key_file.h); NULL: none */
-    char *listen;      /* owned; NULL: the node's address */
-    uint64_t reserve;  /* bytes, or NODE_RESERVE_DEFAULT of node.h */
+    char *keys;       /* owned: a file (common/crypto/key_file.h); NULL: none */
+    char *listen;     /* owned; NULL: the node's address */
+    uint64_t reserve; /* bytes, or NODE_RESERVE_DEFAULT of node.h */
     int64_t disk_timeout_ms;
     char *mount_record; /* owned: the file of health/mount_record.h, which is
                            $GABION_MOUNT_RECORD, or else beside storaged.conf */

@@ -1,12 +1,38 @@
-storaged_sources = files('access.c', 'allowance.c', 'call_price.c', 'throttle.c', 'fence.c', 'node.c', 'node_metrics.c', 'metadata.c', 'metadata_metrics.c', 'metadata_replicas.c', 'map_keeper.c', 'formation.c', 'formation_file.c', 'state_file.c', 'metadata_found.c', 'metadata_lost.c', 'db_files.c', 'leader_balance.c', 'daemon_options.c', 'superblock.c', 'cluster_service.c', 'data_keys.c', 'identity_keeper.c', 'join_log.c', 'registrar.c', 'notify.c', 'journal.c', 'gate.c')
+storaged_sources = files(
+  'backup_main.c',
+  'cluster_service.c',
+  'daemon_options.c',
+  'extract_main.c',
+  'feature_service.c',
+  'journal.c',
+  'node.c',
+  'node_metrics.c',
+  'notify.c',
+)
+subdir('sql')
+subdir('state')
+subdir('access')
+subdir('block/segment')
 subdir('block')
-subdir('meta')
+subdir('block/service')
 subdir('raft')
-subdir('scrub')
-subdir('health')
 subdir('membership')
+subdir('scrub')
+subdir('meta/db')
+subdir('meta/apply')
+subdir('meta/query')
+subdir('meta/shard')
+subdir('meta/session')
+subdir('meta/txn')
+subdir('meta/jobs')
+subdir('meta/planner')
+subdir('meta/service')
+subdir('join')
+subdir('replicas')
+subdir('health')
 subdir('extract')
 subdir('backup')
+
 storaged_lib = static_library('storaged', storaged_sources,
   dependencies: [proto, sqlite3, raft, systemd])
 storaged = declare_dependency(link_with: storaged_lib, dependencies: [proto, sqlite3, raft])

@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 #include "common/err.h"
-#include "common/identity.h"
+#include "common/tls/identity.h"
 #include "proto/cluster_map.h"
 #include "storaged/health/data_watch.h"
 

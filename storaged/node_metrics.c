@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "common/metrics.h"
-#include "common/rpc_metrics.h"
+#include "common/rpc/rpc_metrics.h"
 
 static void write_node(FILE *page, uint32_t node)
 {

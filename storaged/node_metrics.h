@@ -1,13 +1,14 @@
-/* What a node tells Prometheus, but for its metadata (storaged/metadata.h). */
+/* What a node tells Prometheus, but for its metadata
+ * (storaged/replicas/metadata.h). */
 #pragma once
 
 #include <stdint.h>
 #include <stdio.h>
 
-#include "common/rpc_client.h"
-#include "common/rpc_server.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
 #include "storaged/block/block_store.h"
-#include "storaged/block/restore_service.h"
+#include "storaged/block/service/restore_service.h"
 #include "storaged/scrub/caretaker.h"
 
 /* All borrowed. */

@@ -1,7 +1,7 @@
 check = dependency('check', version: '>= 0.15')
 check = declare_dependency(dependencies: check,
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
-everything = [storaged, fusefs, ctl, proto, common, grpc, inih, isal, jerasure]
+everything = [storaged, fusefs, client, ctl, proto, common, grpc, inih, isal, jerasure]
 
 subdir('unit')
 subdir('cluster')

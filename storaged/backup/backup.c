@@ -14,8 +14,8 @@
 #include "storaged/backup/backup_point.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
-#include "storaged/meta/copy_taker.h"
-#include "storaged/meta/meta_check.h"
+#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/shard/copy_taker.h"
 
 /* Nodes make their copies one after the other. */
 #define PATIENCE_MS 600000

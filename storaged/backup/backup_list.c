@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
-#include "storaged/meta/meta_copy.h"
-#include "storaged/state_file.h"
+#include "storaged/meta/db/meta_copy.h"
+#include "storaged/state/state_file.h"
 
 #define NAME "backup"
 

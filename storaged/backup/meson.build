@@ -1,1 +1,6 @@
-storaged_sources += files('backup.c', 'backup_list.c', 'backup_main.c', 'backup_point.c', 'restore.c')
+storaged_sources += files(
+  'backup.c',
+  'backup_list.c',
+  'backup_point.c',
+  'restore.c',
+)

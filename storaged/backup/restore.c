@@ -11,14 +11,14 @@
 #include "common/clock.h"
 #include "storaged/backup/backup_list.h"
 #include "storaged/extract/file_copy.h"
-#include "storaged/formation_file.h"
+#include "storaged/join/formation_file.h"
 #include "storaged/membership/map_edit.h"
-#include "storaged/meta/meta_read.h"
-#include "storaged/meta/meta_restore.h"
-#include "storaged/meta/page_convert.h"
-#include "storaged/metadata_found.h"
+#include "storaged/meta/db/meta_restore.h"
+#include "storaged/meta/query/meta_read.h"
 #include "storaged/raft/raft_log.h"
-#include "storaged/state_file.h"
+#include "storaged/replicas/metadata_found.h"
+#include "storaged/sql/page_convert.h"
+#include "storaged/state/state_file.h"
 
 /* The version of the new map exceeds the newest one known here by more changes
  * than the other nodes can have seen. */

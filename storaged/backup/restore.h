@@ -6,7 +6,7 @@
  * it. The metadata of the other nodes must be gone, too (metadata_lost.h): a
  * shard that has its majority somewhere would go on there. The node should be
  * one that has the newest map. Ids do not repeat whichever node it is
- * (storaged/meta/meta_restore.h). */
+ * (storaged/meta/db/meta_restore.h). */
 #pragma once
 
 #include <stdint.h>

@@ -3,7 +3,7 @@
 
 #include "common/err.h"
 #include "storaged/block/block_index.h"
-#include "storaged/block/record.h"
+#include "storaged/block/segment/record.h"
 
 struct block_store;
 

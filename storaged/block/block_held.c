@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "common/stripe.h"
+#include "common/object/stripe.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/objio.h"
+#include "common/object/objio.h"
 #include "storaged/block/block_store.h"
 
 /* For each object, bit j of `ret_held[i]`: the block j of each of its stripes

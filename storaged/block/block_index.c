@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "storaged/block/block_index_internal.h"
-#include "storaged/meta/page_seal.h"
-#include "storaged/meta/page_vfs.h"
+#include "storaged/sql/page_seal.h"
+#include "storaged/sql/page_vfs.h"
 
 /* Kept in PRAGMA user_version. */
 #define FORMAT 2

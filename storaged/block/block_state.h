@@ -26,7 +26,7 @@
 #include "storaged/block/pending.h"
 #include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set.h"
-#include "storaged/block/space.h"
+#include "storaged/state/space.h"
 
 /* Slots for blocks that have been complained about. */
 #define REPORTED_SLOTS 1024u

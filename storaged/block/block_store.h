@@ -29,8 +29,8 @@
 #include "common/buf.h"
 #include "common/err.h"
 #include "common/object_id.h"
-#include "storaged/block/disk.h"
-#include "storaged/block/segment.h"
+#include "storaged/block/segment/disk.h"
+#include "storaged/block/segment/segment.h"
 
 struct block_store;
 

@@ -15,7 +15,7 @@
 
 #include "common/err.h"
 #include "storaged/block/block_index.h"
-#include "storaged/block/segment.h"
+#include "storaged/block/segment/segment.h"
 
 struct block_store;
 

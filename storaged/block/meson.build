@@ -1,7 +1,20 @@
-foreach f : ['block_store', 'block_delete', 'block_get', 'block_held', 'block_put', 'block_index', 'block_index_read', 'block_check', 'block_compact', 'block_service', 'restore_service', 'disk',
-             'block_files', 'erasure', 'group_sync', 'index_tx', 'index_keeper', 'pending', 'record', 'recovery', 'row_cache',
-             'segment', 'segment_set', 'space', 'work_queue']
-  if fs.exists(f + '.c')
-    storaged_sources += files(f + '.c')
-  endif
-endforeach
+storaged_sources += files(
+  'block_check.c',
+  'block_compact.c',
+  'block_delete.c',
+  'block_files.c',
+  'block_get.c',
+  'block_held.c',
+  'block_index.c',
+  'block_index_read.c',
+  'block_put.c',
+  'block_store.c',
+  'erasure.c',
+  'group_sync.c',
+  'index_keeper.c',
+  'index_tx.c',
+  'pending.c',
+  'recovery.c',
+  'row_cache.c',
+  'segment_set.c',
+)

@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "storaged/block/segment.h"
+#include "storaged/block/segment/segment.h"
 
 /* A place being written. The writer's memory. */
 struct reservation {

@@ -12,9 +12,9 @@
 
 #include "common/log.h"
 #include "storaged/block/block_index.h"
-#include "storaged/block/segment.h"
+#include "storaged/block/segment/segment.h"
 #include "storaged/extract/file_copy.h"
-#include "storaged/meta/page_scrub.h"
+#include "storaged/sql/page_scrub.h"
 
 /* A segment file. */
 struct source_segment {

@@ -12,8 +12,8 @@
 
 #include "storaged/extract/extract_keys.h"
 #include "storaged/extract/tree_copy.h"
-#include "storaged/meta/meta_read.h"
-#include "storaged/superblock.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/state/superblock.h"
 
 /* The last read of a block ends after this; none waits for anybody. */
 #define READ_TIMEOUT_MS 3600000

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "storaged/meta/meta_read.h"
+#include "storaged/meta/query/meta_read.h"
 
 /* key_source.find */
 static int find(void *context,

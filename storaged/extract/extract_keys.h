@@ -1,10 +1,10 @@
 /* The keys of encrypted files, for gabion extract: from a copy of the file that
- * the nodes had (common/key_file.h). */
+ * the nodes had (common/crypto/key_file.h). */
 #pragma once
 
+#include "common/crypto/key_file.h"
+#include "common/crypto/key_ring.h"
 #include "common/err.h"
-#include "common/key_file.h"
-#include "common/key_ring.h"
 #include "storaged/extract/shard_copies.h"
 
 /* Zero-initialise. */

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "storaged/meta/page_seal.h"
+#include "storaged/sql/page_seal.h"
 
 #define BUF_SIZE (1u << 20)
 

@@ -4,10 +4,10 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
-#include "common/inline_cipher.h"
+#include "common/crypto/inline_cipher.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
-#include "storaged/meta/meta_read.h"
+#include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at once. */
 #define EXTENTS 1024u

@@ -6,10 +6,10 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/objio.h"
+#include "common/object/objio.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/extract/source_io.h"
-#include "storaged/meta/meta_db.h"
+#include "storaged/meta/db/meta_db.h"
 
 /* What it reads from; borrowed. */
 struct file_data {

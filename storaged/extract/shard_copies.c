@@ -9,15 +9,15 @@
 #include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/extract/file_copy.h"
-#include "storaged/meta/apply.h"
-#include "storaged/meta/meta_read.h"
-#include "storaged/meta/meta_read_txn.h"
-#include "storaged/meta/page_convert.h"
-#include "storaged/meta/page_scrub.h"
-#include "storaged/meta/page_seal.h"
-#include "storaged/meta/page_vfs.h"
-#include "storaged/metadata_found.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/raft/raft_log.h"
+#include "storaged/replicas/metadata_found.h"
+#include "storaged/sql/page_convert.h"
+#include "storaged/sql/page_scrub.h"
+#include "storaged/sql/page_seal.h"
+#include "storaged/sql/page_vfs.h"
 
 #define STATE_COMMITTED 2u /* as in TxnReply */
 

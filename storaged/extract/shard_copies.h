@@ -14,7 +14,7 @@
 
 #include "common/err.h"
 #include "proto/validate.h"
-#include "storaged/meta/meta_db.h"
+#include "storaged/meta/db/meta_db.h"
 
 /* A replica. */
 struct shard_copy {

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/ec.h"
+#include "common/object/ec.h"
 
 /* Block i is asked of node i + 1, which stands for all directories. The others
  * of the list have nothing to add. */

@@ -6,8 +6,8 @@
 
 #include <stddef.h>
 
-#include "common/block_io.h"
-#include "common/placement.h"
+#include "common/object/block_io.h"
+#include "common/object/placement.h"
 #include "storaged/extract/block_source.h"
 
 struct source_io {

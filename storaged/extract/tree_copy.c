@@ -12,9 +12,9 @@
 #include "common/path_print.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
-#include "storaged/meta/apply.h"
-#include "storaged/meta/meta_read.h"
-#include "storaged/meta/meta_read_find.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_find.h"
 
 #define ENTRIES 1024u /* of a directory that are read at once */
 

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "storaged/formation_file.h"
-#include "storaged/metadata_lost.h"
-#include "storaged/state_file.h"
+#include "storaged/join/formation_file.h"
+#include "storaged/join/metadata_lost.h"
+#include "storaged/state/state_file.h"
 
 #define FORMATION "formation"
 #define MAP       "map"

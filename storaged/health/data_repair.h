@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "storaged/superblock.h"
+#include "storaged/state/superblock.h"
 
 /* As superblock_open(), and repair the small files. A missing or damaged
  * superblock remains an error if no other file shows that the directory belongs

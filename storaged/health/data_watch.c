@@ -13,9 +13,9 @@
 
 #include "common/clock.h"
 #include "proto/cluster.pb-c.h"
-#include "storaged/health/disk_probe.h"
-#include "storaged/metadata_lost.h"
-#include "storaged/state_file.h"
+#include "storaged/join/metadata_lost.h"
+#include "storaged/state/disk_probe.h"
+#include "storaged/state/state_file.h"
 
 #define PROBE_PERIOD_MS 2000
 

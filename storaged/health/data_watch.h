@@ -5,7 +5,7 @@
 
 #include "common/err.h"
 #include "storaged/block/block_store.h"
-#include "storaged/superblock.h"
+#include "storaged/state/superblock.h"
 
 enum data_fault {
     DATA_FAULT_NONE,

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "storaged/meta/keeper.h"
+#include "common/thread/keeper.h"
 
 #define CHECK_PERIOD_MS 1000
 

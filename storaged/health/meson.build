@@ -1,1 +1,7 @@
-storaged_sources += files('data_repair.c', 'data_watch.c', 'disk_monitor.c', 'disk_probe.c', 'mount_record.c', 'restart.c')
+storaged_sources += files(
+  'data_repair.c',
+  'data_watch.c',
+  'disk_monitor.c',
+  'mount_record.c',
+  'restart.c',
+)

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storaged/state_file.h"
+#include "storaged/state/state_file.h"
 
 #define DATA_KEY      "data = "
 #define MOUNT_KEY     "mount_point = "

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/role.h"
+#include "common/tls/role.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 

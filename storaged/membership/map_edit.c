@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "common/placement.h"
+#include "common/object/placement.h"
 #include "proto/failure_domain.h"
 
 int map_edit_new_id(uint64_t *ret_id)

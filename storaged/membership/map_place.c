@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/policy.h"
+#include "common/object/policy.h"
 #include "proto/failure_domain.h"
 #include "storaged/membership/map_spread.h"
 

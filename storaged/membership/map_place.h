@@ -1,6 +1,6 @@
 /* Which nodes shall have the blocks of files when nodes have come, been given
  * up, drained, or given another weight: the placement of the cluster map
- * follows them (common/placement.h). */
+ * follows them (common/object/placement.h). */
 #pragma once
 
 #include "common/err.h"
@@ -30,8 +30,8 @@ MUST_CHECK int map_place(Gabion__ClusterMap *map);
  * nodes are usable than the default policy needs; -ENOMEM */
 MUST_CHECK int map_place_by_host(Gabion__ClusterMap *map);
 
-/* Have homes for each block of a policy (common/policy.h) that is to be used.
- * Blocks that are at home stay there. Makes the map the next version.
+/* Have homes for each block of a policy (common/object/policy.h) that is to be
+ * used. Blocks that are at home stay there. Makes the map the next version.
  *
  * Errors, with the reason in `msg`: -ENOSPC there are not so many nodes;
  * -EINVAL no such policy. -EALREADY there are enough homes; -ENOMEM */

@@ -1,1 +1,14 @@
-storaged_sources += files('admission.c', 'announce.c', 'group_step.c', 'node_change.c', 'node_holdings.c', 'client_change.c', 'map_edit.c', 'map_place.c', 'map_spread.c', 'planner.c', 'planner_nodes.c', 'planner_feature.c', 'feature_service.c', 'reconciler.c', 'recover.c', 'replica_keeper.c')
+storaged_sources += files(
+  'announce.c',
+  'client_change.c',
+  'group_step.c',
+  'map_edit.c',
+  'map_place.c',
+  'map_spread.c',
+  'node_change.c',
+  'node_holdings.c',
+  'reconciler.c',
+  'replica_keeper.c',
+  'replica_poll.c',
+  'verdict_quorum.c',
+)

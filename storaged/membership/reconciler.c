@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "common/log.h"
+#include "common/thread/keeper.h"
 #include "storaged/membership/group_step.h"
-#include "storaged/meta/keeper.h"
 
 #define IDLE_MS 1000 /* until it looks again */
 #define BUSY_MS 20   /* when there is something to do */

@@ -6,9 +6,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/keeper.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/keeper.h"
 
 #define IDLE_MS  5000 /* until it looks again, if no map wakes it */
 #define RETRY_MS 500

@@ -1,8 +1,22 @@
-foreach f : ['raft_types', 'raft_members', 'raft_log', 'raft_log_load', 'raft_message', 'raft_message_check', 'entry_list',
-             'raft_group', 'raft_step', 'raft_receive', 'raft_change', 'raft_lag',
-             'raft_node', 'raft_turn', 'raft_replica', 'raft_writer', 'raft_restart',
-             'raft_peers', 'read_check', 'replica_id']
-  if fs.exists(f + '.c')
-    storaged_sources += files(f + '.c')
-  endif
-endforeach
+storaged_sources += files(
+  'entry_list.c',
+  'raft_change.c',
+  'raft_group.c',
+  'raft_lag.c',
+  'raft_log.c',
+  'raft_log_load.c',
+  'raft_members.c',
+  'raft_message.c',
+  'raft_message_check.c',
+  'raft_node.c',
+  'raft_peers.c',
+  'raft_receive.c',
+  'raft_replica.c',
+  'raft_restart.c',
+  'raft_step.c',
+  'raft_turn.c',
+  'raft_types.c',
+  'raft_writer.c',
+  'read_check.c',
+  'replica_id.c',
+)

@@ -12,11 +12,11 @@
 
 #include "common/checksum.h"
 #include "common/log.h"
-#include "storaged/meta/meta_create.h"
-#include "storaged/meta/page_vfs.h"
-#include "storaged/meta/wal_vfs.h"
 #include "storaged/raft/raft_log_internal.h"
 #include "storaged/raft/raft_members.h"
+#include "storaged/sql/meta_create.h"
+#include "storaged/sql/page_vfs.h"
+#include "storaged/sql/wal_vfs.h"
 
 #define LOG_FORMAT         1
 #define LOG_APPLICATION_ID 0x4761624c /* "GabL" */

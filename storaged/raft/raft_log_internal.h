@@ -3,8 +3,8 @@
 
 #include <sqlite3.h>
 
-#include "storaged/meta/meta_sql.h"
 #include "storaged/raft/raft_log.h"
+#include "storaged/sql/meta_sql.h"
 
 enum log_statement {
     LOG_BEGIN,

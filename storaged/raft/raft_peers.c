@@ -15,7 +15,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/rpc_stream.h"
+#include "common/rpc/rpc_stream.h"
 #include "storaged/raft/raft_message.h"
 
 #define METHOD "/gabion.Raft/Messages"

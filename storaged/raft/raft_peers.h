@@ -13,8 +13,8 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/rpc_client.h"
-#include "common/rpc_server.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
 #include "proto/cluster_map.h"
 #include "proto/raft.pb-c.h"
 

@@ -8,8 +8,8 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "storaged/meta/page_scrub.h"
 #include "storaged/raft/raft_node_internal.h"
+#include "storaged/sql/page_scrub.h"
 
 #define TRAILING_BYTES      (16u << 20)
 #define RETAINED_BYTES_MAX  ((uint64_t)2 << 30)

@@ -15,8 +15,8 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/rpc_client.h"
-#include "common/rpc_server.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
 #include "storaged/raft/raft_node.h"
 
 /* How long a question may take, until the other voters are asked as well; and

@@ -6,14 +6,14 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/rpc_client.h"
-#include "common/rpc_server.h"
-#include "storaged/block/block_service.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
 #include "storaged/block/block_store.h"
-#include "storaged/map_keeper.h"
+#include "storaged/block/service/block_service.h"
 #include "storaged/scrub/db_scrubber.h"
 #include "storaged/scrub/inventory.h"
 #include "storaged/scrub/scrubber.h"
+#include "storaged/state/map_keeper.h"
 
 struct caretaker;
 

@@ -8,10 +8,10 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/db_files.h"
-#include "storaged/meta/keeper.h"
-#include "storaged/meta/page_scrub.h"
-#include "storaged/meta/page_watch.h"
+#include "common/thread/keeper.h"
+#include "storaged/scrub/db_files.h"
+#include "storaged/sql/page_scrub.h"
+#include "storaged/sql/page_watch.h"
 
 #define PROBE_MS 1000
 

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "storaged/membership/cluster_view.h"
+#include "storaged/state/cluster_view.h"
 
 struct db_scrubber;
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "common/log.h"
-#include "storaged/meta/verdict_quorum.h"
+#include "storaged/membership/verdict_quorum.h"
 
 /* The objects of one call of deletion_guard_filter(). */
 struct batch {

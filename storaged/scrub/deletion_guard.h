@@ -1,7 +1,7 @@
 /* Decides which of the inventory's deletions may take place.
  *
  * A verdict that would delete a block of this node counts only when a majority
- * of the shard's replicas confirm it (storaged/meta/verdict_quorum.h).
+ * of the shard's replicas confirm it (storaged/membership/verdict_quorum.h).
  *
  * Orphans are also subject to the mass-deletion alarm, because an orphan is
  * recognized by the absence of a row, which is also what lost metadata looks

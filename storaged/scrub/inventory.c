@@ -30,7 +30,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/meta/keeper.h"
+#include "common/thread/keeper.h"
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/judge.h"
 

@@ -2,9 +2,10 @@
  * deletes those that nobody needs.
  *
  *   orphans   of objects that were never committed, or are long forgotten: once
- *             the shard has refused the object (storaged/meta/apply_refuse.c)
- *   surplus   copies that belong elsewhere: once the shard says that all blocks
- *             of the object are at home, by the layout of this node's own map
+ *             the shard has refused the object
+ * (storaged/meta/apply/apply_refuse.c) surplus   copies that belong elsewhere:
+ * once the shard says that all blocks of the object are at home, by the layout
+ * of this node's own map
  *
  * Whatever is in doubt stays and is asked about again. Blocks are taken in the
  * order of their places, which is that of their age: each is looked at when it
@@ -21,9 +22,9 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "storaged/block/block_store.h"
-#include "storaged/membership/cluster_view.h"
+#include "storaged/state/cluster_view.h"
 
 struct inventory;
 

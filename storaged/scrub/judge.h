@@ -7,7 +7,7 @@
 
 #include "common/err.h"
 #include "common/object_id.h"
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 #include "proto/validate.h"
 

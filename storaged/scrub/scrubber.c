@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/meta/keeper.h"
+#include "common/thread/keeper.h"
 
 /* Blocks that are checked in one step, and for how long at most. */
 #define STEP_BLOCKS 32u

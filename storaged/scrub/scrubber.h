@@ -16,7 +16,7 @@
 
 #include "common/err.h"
 #include "storaged/block/block_store.h"
-#include "storaged/membership/cluster_view.h"
+#include "storaged/state/cluster_view.h"
 
 struct scrubber;
 

@@ -9,7 +9,7 @@
 #include <check.h>
 
 #include "common/object_id.h"
-#include "tests/unit/meta_fixture.h"
+#include "tests/lib/meta_fixture.h"
 
 #define N_FILES       20000u
 #define N_BIG_EXTENTS 16384u

@@ -10,11 +10,11 @@
 #include "common/buf.h"
 #include "common/checksum.h"
 #include "common/clock.h"
-#include "common/rpc_client.h"
-#include "common/rpc_server.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
-#include "storaged/block/block_service.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/service/block_service.h"
 
 #define BLOCK_SIZE      262144u
 #define OUTSTANDING_MAX 64u

@@ -12,8 +12,9 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
-#include "fusefs/file.h"
-#include "tests/unit/file_fake.h"
+#include "tests/lib/file_fake.h"
+
+#include "client/file/file.h"
 
 #define TOTAL ((uint64_t)1 << 30)
 

@@ -14,8 +14,8 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
-#include "tests/unit/meta_ops.h"
-#include "tests/unit/metadata_world.h"
+#include "tests/lib/meta_ops.h"
+#include "tests/lib/metadata_world.h"
 
 #define CLIENTS_MAX 64u
 #define SAMPLES_MAX (1u << 18)

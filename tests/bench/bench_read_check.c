@@ -17,8 +17,8 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
-#include "common/rpc_client.h"
-#include "common/rpc_server.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
 #include "storaged/raft/read_check.h"
 

@@ -1,7 +1,7 @@
 # By hand only: `ninja -C BUILD tests/bench/bench_rpc`.
 foreach b : ['bench_rpc', 'bench_meta', 'bench_block', 'bench_read_check']
-  executable(b, [b + '.c', b == 'bench_meta' ? ['../unit/metadata_world.c', '../unit/cut_links.c'] : []],
+  executable(b, [b + '.c', b == 'bench_meta' ? ['../lib/metadata_world.c', '../lib/cut_links.c'] : []],
     dependencies: everything, build_by_default: false)
 endforeach
-executable('bench_apply', 'bench_apply.c', '../unit/meta_fixture.c',
+executable('bench_apply', 'bench_apply.c', '../lib/meta_fixture.c',
   dependencies: [everything, check], build_by_default: false)

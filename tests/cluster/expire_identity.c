@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/authority.h"
-#include "common/identity.h"
+#include "common/tls/authority.h"
+#include "common/tls/identity.h"
 
 int main(int argc, char **argv)
 {

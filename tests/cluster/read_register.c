@@ -16,8 +16,8 @@
 #include <time.h>
 
 #include "common/clock.h"
-#include "common/identity.h"
-#include "common/rpc_client.h"
+#include "common/rpc/rpc_client.h"
+#include "common/tls/identity.h"
 #include "proto/metadata.pb-c.h"
 
 #define IN_FLIGHT  16

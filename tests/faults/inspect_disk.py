@@ -8,7 +8,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-# The fixed part of a record header: see storaged/block/record.h.
+# The fixed part of a record header: see storaged/block/segment/record.h.
 HEADER = struct.Struct("<4sBBHQ24sII")
 RECORD_BLOCK = 1
 RECORD_ALIGN = 64

@@ -13,8 +13,8 @@
 #include <sqlite3.h>
 
 #include "proto/validate.h"
-#include "storaged/meta/apply.h"
-#include "storaged/meta/meta_db.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_db.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/wire_sample.h"
 

@@ -8,9 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/authority.h"
-#include "common/join_token.h"
-#include "common/key_request.h"
+#include "common/tls/authority.h"
+#include "common/tls/join_token.h"
+#include "common/tls/key_request.h"
 #include "tests/fuzz/fuzz.h"
 
 #define TEXT_SIZE 2048

@@ -12,7 +12,7 @@
 #include <grpc/grpc.h>
 #include <grpc/slice.h>
 
-#include "common/rpc_message.h"
+#include "common/rpc/rpc_message.h"
 #include "proto/block.pb-c.h"
 #include "tests/fuzz/fuzz.h"
 

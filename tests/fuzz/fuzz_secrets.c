@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/authority.h"
-#include "common/identity.h"
-#include "common/key_file.h"
+#include "common/crypto/key_file.h"
+#include "common/tls/authority.h"
+#include "common/tls/identity.h"
 #include "tests/fuzz/fuzz.h"
 
 #define TEXT_SIZE 4096

@@ -14,9 +14,9 @@
 
 #include "common/checksum.h"
 #include "storaged/backup/backup_list.h"
-#include "storaged/formation_file.h"
-#include "storaged/join_log.h"
-#include "storaged/state_file.h"
+#include "storaged/join/formation_file.h"
+#include "storaged/join/join_log.h"
+#include "storaged/state/state_file.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/wire_sample.h"
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
-#include "storaged/superblock.h"
+#include "storaged/state/superblock.h"
 #include "tests/fuzz/fuzz.h"
 
 #define CLUSTER 0x0123456789abcdefu

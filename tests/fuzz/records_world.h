@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "storaged/block/segment.h"
+#include "storaged/block/segment/segment.h"
 
 #define RECORDS_BLOCKS       24u
 #define RECORDS_SEGMENTS     3u

@@ -133,7 +133,7 @@ static bool are_extents(Gabion__Extent *const *extents,
     return true;
 }
 
-/* See common/policy.h. */
+/* See common/object/policy.h. */
 static bool is_policy(uint32_t policy)
 {
     return policy == 0 || (in(policy >> 8 & 255, 1, 16) &&

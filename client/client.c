@@ -1,0 +1,568 @@
+#include "client/client.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/cluster_client.h"
+
+#include "client/cluster/confines.h"
+#include "client/inode/inode_pages.h"
+
+/* A program that mounts at boot may be ahead of the nodes, but not for ever. */
+#define CONNECT_MS 10000
+
+/* A block that takes longer is also rebuilt from others. */
+#define HEDGE_MS 500
+
+/* Files that nobody has open keep their extents, and their bytes if these are
+ * in the shard: one for so much of cache_size, which is four times as much as
+ * they have at most. */
+#define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
+
+/* Listings of directories take that part of cache_size, on top of it. */
+#define LISTINGS_PART 4
+
+static bool is_open(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return inode_orphaned(client->inodes, ino);
+}
+
+/* session_config.is_referenced */
+static bool is_referenced(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return inode_is_referenced(client->inodes, ino);
+}
+
+/* session_config.alive */
+static void alive(void *context, int64_t until_ms)
+{
+    struct client *client = context;
+
+    inode_table_trust(client->inodes, until_ms);
+}
+
+/* session_config.lost */
+static void lost(void *context, uint64_t number)
+{
+    struct client *client = context;
+
+    (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
+    session_mark_set(client->mark, number);
+    share_keeper_lose(client->shares);
+    leases_lost(client->leases);
+    if (client->locks != NULL) {
+        file_store_lose(client->files);
+        file_locks_lose(client->locks);
+    }
+}
+
+/* session_config.attached */
+static void attached(void *context,
+                     uint32_t shard,
+                     uint64_t number,
+                     int64_t since_ms)
+{
+    struct client *client = context;
+
+    share_keeper_attach(client->shares, shard, number, since_ms);
+}
+
+/* session_config.unanswered */
+static void unanswered(void *context, uint32_t shard)
+{
+    struct client *client = context;
+
+    share_keeper_doubt(client->shares, shard);
+}
+
+/* session_config.is_fenced */
+static bool is_fenced(void *context, const Gabion__Op *op)
+{
+    struct client *client = context;
+
+    return client->locks != NULL && file_locks_is_fenced(client->locks, op);
+}
+
+/* session_config.settle */
+static int settle(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return ino != 0 ? leases_settle_inode(client->leases, ino)
+                    : leases_settle(client->leases);
+}
+
+/* session_config.refused */
+static void refused(void *context, const Gabion__Op *op, int rc)
+{
+    struct client *client = context;
+
+    leases_refused(client->leases, op, rc);
+}
+
+/* session_config.arrived */
+static void arrived(void *context, const uint64_t *inos, size_t n)
+{
+    struct client *client = context;
+
+    inode_arrived(client->inodes, inos, n);
+}
+
+static int find_cluster(struct client *client, struct errmsg *msg)
+{
+    const struct options *options = client->options;
+    int64_t wait_ms =
+        options->timeout_ms < CONNECT_MS ? options->timeout_ms : CONNECT_MS;
+    struct cluster_query query = {
+        .seeds = (const char *const *)options->seeds,
+        .n_seeds = options->n_seeds,
+        .deadline_ms = options->hard ? INT64_MAX : clock_mono_ms() + wait_ms,
+    };
+    int rc = cluster_client_new(options->identity, &client->rpc, msg);
+
+    return rc != 0
+               ? rc
+               : cluster_client_get_map(client->rpc, &query, &client->map, msg);
+}
+
+/* objio_config.find_newest, mount_keys_config.find_newest. The first reads come
+ * after the watch. */
+static void find_newest(void *context)
+{
+    struct client *client = context;
+
+    map_watch_confirm(client->watch);
+}
+
+static int open_metadata(struct client *client, bool (*is_interrupted)(void))
+{
+    const struct options *options = client->options;
+    struct meta_client_config config = {
+        .rpc = client->rpc,
+        .map = client->map,
+        .timeout_ms = options->timeout_ms,
+        .hard = options->hard,
+        .is_interrupted = is_interrupted,
+    };
+    int rc = meta_client_new(&config, &client->meta);
+
+    if (rc == 0) {
+        rc = share_keeper_new(client->meta, client->inodes, &client->shares);
+    }
+    if (rc == 0) {
+        rc = statfs_cache_new(client->rpc, client->map, client->meta,
+                              &client->statfs);
+    }
+    if (rc == 0) {
+        rc = mount_keys_new(
+            &(struct mount_keys_config){ .rpc = client->rpc,
+                                         .map = client->map,
+                                         .find_newest = find_newest,
+                                         .context = client },
+            &client->keys);
+    }
+    if (rc == 0) {
+        rc = policies_new(
+            &(struct policies_config){ .rpc = client->rpc,
+                                       .map = client->map,
+                                       .keys = mount_keys_ring(client->keys),
+                                       .timeout_ms = options->timeout_ms,
+                                       .is_interrupted = is_interrupted },
+            &client->policies);
+    }
+    return rc;
+}
+
+static int open_data(struct client *client)
+{
+    struct objio_config objio = {
+        .placement = client->map->placement,
+        .layout = cluster_map_layout(client->map),
+        .timeout_ms = client->options->timeout_ms,
+        .is_hard = client->options->hard,
+        .hedge_ms = HEDGE_MS,
+        .find_newest = find_newest,
+        .context = client,
+        .keys = mount_keys_ring(client->keys),
+    };
+    int rc = block_client_new(client->rpc, client->map, &client->blocks);
+
+    if (rc != 0) {
+        return rc;
+    }
+    objio.io = block_client_io(client->blocks);
+    return objio_new(&objio, &client->objio);
+}
+
+static void heed_limits(struct client *client, const struct cluster_map *map)
+{
+    struct cluster_limits limits = confines_limits(client->options, map);
+
+    __atomic_store_n(&client->ops_max, limits.ops, __ATOMIC_RELAXED);
+    objio_set_patient(client->objio, limits.ops != 0 || limits.bytes != 0);
+}
+
+/* Shards first: they say whether this can be the map of the cluster. The
+ * placement last: its nodes must be known. */
+static int follow_map(void *context, struct cluster_map *newer)
+{
+    struct client *client = context;
+    int rc = meta_client_set_map(client->meta, newer);
+
+    if (rc == 0) {
+        rc = block_client_set_map(client->blocks, newer);
+    }
+    if (rc == 0) {
+        heed_limits(client, newer);
+        statfs_cache_set_map(client->statfs, newer);
+        policies_set_map(client->policies, newer);
+        mount_keys_set_map(client->keys, newer);
+        objio_set_placement(client->objio, newer->placement,
+                            cluster_map_layout(newer));
+    }
+    return rc;
+}
+
+static int register_mount(struct client *client, struct errmsg *msg)
+{
+    char host[256] = "";
+    struct session_config session = {
+        .meta = client->meta,
+        .host = host,
+        .is_open = is_open,
+        .is_referenced = is_referenced,
+        .refused = refused,
+        .arrived = arrived,
+        .settle = settle,
+        .alive = alive,
+        .lost = lost,
+        .attached = attached,
+        .unanswered = unanswered,
+        .is_fenced = is_fenced,
+        .context = client,
+        .ops_max = &client->ops_max,
+    };
+
+    (void)gethostname(host, sizeof host - 1);
+    return session_open(&session, &client->session, msg);
+}
+
+/* Without a mark the mount is as good, but not the one after its crash. */
+static void mark_session(struct client *client)
+{
+    int rc = session_mark_new(client->meta, client->map->id,
+                              session_number(client->session), &client->mark);
+
+    if (rc != 0) {
+        log_info("if this mount is killed its locks stay for some seconds "
+                 "error=\"cannot keep its session's number: %s\"",
+                 err_text(rc));
+    }
+}
+
+static int open_files(struct client *client, bool (*is_interrupted)(void))
+{
+    struct file_store_config config = {
+        .objio = client->objio,
+        .meta = &client->file_meta.base,
+        .policy = client->map->policy,
+        .cache_size = client->options->cache_size,
+        .writeback_ms = client->options->writeback_ms,
+        .is_interrupted = is_interrupted,
+    };
+    int rc;
+
+    file_meta_rpc_init(&client->file_meta, client->meta, client->session,
+                       client->inodes, client->layouts,
+                       mount_keys_ring(client->keys));
+    rc = file_store_new(&config, &client->files);
+    if (rc == 0) {
+        inode_table_set_store(client->inodes, client->files);
+    }
+    return rc;
+}
+
+/* Tables that need nothing of the network. The inode table is there before the
+ * session, whose keeper asks it. */
+static int make_tables(struct client *client)
+{
+    size_t cache_size = (size_t)client->options->cache_size;
+    int rc = name_hints_new(&client->hints);
+
+    if (rc == 0) {
+        rc = inode_table_new(client->options->attr_ms,
+                             cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
+    }
+    if (rc == 0) {
+        rc = dir_ahead_new(client->inodes, cache_size / LISTINGS_PART,
+                           &client->ahead);
+    }
+    if (rc == 0) {
+        rc = layout_ahead_new(client->inodes, client->ahead, &client->layouts);
+    }
+    return rc;
+}
+
+static int find_root(struct client *client, struct errmsg *msg)
+{
+    struct confines confines;
+    int rc = confines_find(client->options, client->map, &confines, msg);
+    char *path = rc == 0 ? strdup(confines.rest) : NULL;
+    char *rest = path;
+    uint64_t ino = confines.ino;
+
+    if (path == NULL) {
+        return rc != 0 ? rc : -ENOMEM;
+    }
+    client->is_read_only = confines.is_read_only;
+    client->is_squashed = confines.is_squashed;
+    client->root_depth = confines.depth;
+    while (rc == 0 && rest != NULL && *rest != '\0') {
+        const char *name = strsep(&rest, "/");
+        Gabion__Attr attr;
+
+        rc = meta_client_lookup(client->meta, ino, name, &attr);
+        if (rc == 0 && !S_ISDIR(attr.mode)) {
+            rc = -ENOTDIR;
+        }
+        ino = rc == 0 ? attr.ino : ino;
+        client->root_depth++;
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot mount directory '/%s' of the filesystem: %s",
+                   client->options->subdir, err_text(rc));
+    }
+    client->root = ino;
+    free(path);
+    return rc != 0 ? rc : inode_get(client->inodes, ino, &client->top);
+}
+
+static int open_locks(struct client *client)
+{
+    const struct file_locks_config config = { .meta = client->meta,
+                                              .session = client->session,
+                                              .leases = client->leases,
+                                              .files = client->files,
+                                              .inodes = client->inodes };
+
+    return file_locks_new(&config, &client->locks);
+}
+
+/* leases_config.recalled: directories have no locks of files. */
+static int recalled(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return client->locks != NULL ? file_locks_recalled(client->locks, ino) : 0;
+}
+
+static int open_leases(struct client *client)
+{
+    const struct leases_config config = { .meta = client->meta,
+                                          .session = client->session,
+                                          .inodes = client->inodes,
+                                          .files = client->files,
+                                          .listings = client->ahead,
+                                          .root = client->root,
+                                          .writeback_ms =
+                                              client->options->writeback_ms,
+                                          .recalled = recalled,
+                                          .context = client };
+
+    return client->options->leases && !client->options->sync_data
+               ? leases_new(&config, &client->leases)
+               : 0;
+}
+
+static int open_read_times(struct client *client)
+{
+    const struct options *options = client->options;
+    const struct read_times_config config = {
+        .meta = client->meta,
+        .session = client->session,
+        .inodes = client->inodes,
+        .is_strict = options->atime == ATIME_STRICT,
+        .no_directories = options->nodiratime,
+    };
+
+    return !options->read_only && !client->is_read_only &&
+                   options->atime != ATIME_NONE
+               ? read_times_new(&config, &client->reads)
+               : 0;
+}
+
+static int connect_all(struct client *client,
+                       bool (*is_interrupted)(void),
+                       struct errmsg *msg)
+{
+    int rc = find_cluster(client, msg);
+
+    if (rc == 0) {
+        rc = open_metadata(client, is_interrupted);
+    }
+    if (rc == 0) {
+        rc = open_data(client);
+    }
+    if (rc == 0) {
+        heed_limits(client, client->map);
+        rc = map_watch_new(client->rpc, client->map, client->options->identity,
+                           follow_map, client, &client->watch);
+    }
+    if (rc == 0) {
+        rc = register_mount(client, msg);
+    }
+    if (rc == 0) {
+        mark_session(client);
+    }
+    if (rc == 0) {
+        rc = find_root(client, msg);
+    }
+    if (rc == 0) {
+        rc = open_files(client, is_interrupted);
+    }
+    if (rc == 0) {
+        rc = open_leases(client);
+    }
+    if (rc == 0) {
+        rc = open_locks(client);
+    }
+    if (rc == 0) {
+        rc = open_read_times(client);
+    }
+    return rc;
+}
+
+int client_new(const struct options *options,
+               bool (*is_interrupted)(void),
+               struct client **ret_client,
+               struct errmsg *msg)
+{
+    struct client *client = calloc(1, sizeof *client);
+    int rc;
+
+    if (client == NULL) {
+        return -ENOMEM;
+    }
+    client->options = options;
+    rc = make_tables(client);
+    if (rc == 0) {
+        rc = connect_all(client, is_interrupted, msg);
+    }
+    if (rc != 0) {
+        if (msg->text[0] == '\0') {
+            errmsg_set(msg, "cannot set up the mount: %s", err_text(rc));
+        }
+        (void)client_free(client);
+        return rc;
+    }
+    *ret_client = client;
+    return 0;
+}
+
+static void tell_unsaved(size_t n_names,
+                         uint64_t n_bytes,
+                         int rc,
+                         struct errmsg *msg)
+{
+    if (n_names > 0 && n_bytes > 0) {
+        errmsg_set(msg,
+                   "%llu bytes and %zu changes of names could not be saved: %s",
+                   (unsigned long long)n_bytes, n_names, err_text(rc));
+    } else if (n_names > 0) {
+        errmsg_set(msg, "%zu changes of names could not be saved: %s", n_names,
+                   err_text(rc));
+    } else if (n_bytes > 0) {
+        errmsg_set(msg, "%llu bytes could not be saved: %s",
+                   (unsigned long long)n_bytes, err_text(rc));
+    } else {
+        errmsg_set(msg, "the last changes are not known to be durable: %s",
+                   err_text(rc));
+    }
+}
+
+int client_save(struct client *client, struct errmsg *msg)
+{
+    uint64_t told = leases_losses_told(client->leases);
+    uint64_t n_bytes = 0;
+    int names_rc = leases_sync(client->leases, &told);
+    size_t n_names = names_rc != 0 ? session_n_deferred(client->session) : 0;
+    int rc = file_store_sync(client->files, &n_bytes);
+
+    rc = rc != 0 ? rc : names_rc;
+    if (rc != 0) {
+        tell_unsaved(n_names, n_bytes, rc, msg);
+    }
+    return rc;
+}
+
+static int save_at_end(struct client *client)
+{
+    struct errmsg why;
+    int rc;
+
+    if (client->files == NULL) {
+        return 0;
+    }
+    leases_stop(client->leases);
+    rc = client_save(client, &why);
+    if (rc != 0) {
+        log_error("unmounted with a loss reason=\"%s\"", why.text);
+    }
+    return rc;
+}
+
+/* In the reverse order of connect_all(). A file store that could not save
+ * everything is left to the end of the process: it must not be freed. */
+int client_free(struct client *client)
+{
+    int rc;
+    int bye;
+
+    if (client == NULL) {
+        return 0;
+    }
+    file_locks_stop(client->locks);
+    rc = save_at_end(client);
+    if (client->meta != NULL) {
+        meta_client_stop_retrying(client->meta);
+    }
+    inode_pages_join(client->inodes);
+    read_times_free(client->reads);
+    bye = session_close(client->session);
+    if (bye != 0) {
+        log_warn("the metadata service did not hear the session's end error=%s",
+                 err_text(bye));
+    }
+    share_keeper_free(client->shares);
+    session_mark_free(client->mark, bye == 0);
+    if (rc != 0) {
+        return rc;
+    }
+    map_watch_free(client->watch);
+    leases_free(client->leases);
+    file_locks_free(client->locks);
+    inode_table_free(client->inodes);
+    file_store_free(client->files);
+    objio_free(client->objio);
+    block_client_free(client->blocks);
+    statfs_cache_free(client->statfs);
+    policies_free(client->policies);
+    mount_keys_free(client->keys);
+    meta_client_free(client->meta);
+    cluster_map_unref(client->map);
+    rpc_client_free(client->rpc);
+    name_hints_free(client->hints);
+    layout_ahead_free(client->layouts);
+    dir_ahead_free(client->ahead);
+    free(client);
+    return 0;
+}

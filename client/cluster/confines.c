@@ -1,0 +1,100 @@
+#include "client/cluster/confines.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/tls/identity.h"
+
+#define ROOT_INO UINT64_C(1)
+
+/* What the map says of this client; NULL: nothing. */
+static int find_own(const char *identity_path,
+                    const struct cluster_map *map,
+                    const struct cluster_mounter **ret_own,
+                    struct errmsg *msg)
+{
+    struct identity *identity = NULL;
+    int rc = identity_path != NULL
+                 ? identity_load(identity_path, &identity, msg)
+                 : 0;
+
+    *ret_own = NULL;
+    if (rc == 0 && identity != NULL &&
+        identity_role(identity)->kind == ROLE_CLIENT) {
+        *ret_own = cluster_map_client(map, identity_role(identity)->id);
+    }
+    identity_unref(identity);
+    return rc;
+}
+
+struct cluster_limits confines_limits(const struct options *options,
+                                      const struct cluster_map *map)
+{
+    const struct cluster_mounter *client = NULL;
+    int rc =
+        map->has_limited ? find_own(options->identity, map, &client, NULL) : 0;
+
+    return rc == 0 && client != NULL ? client->limits
+                                     : (struct cluster_limits){ .ops = 0 };
+}
+
+/* What is left of `way` behind `path`, both without a '/' at either end; NULL:
+ * it leads elsewhere. */
+static const char *strip(const char *way, const char *path)
+{
+    size_t length = strlen(path);
+
+    if (strncmp(way, path, length) != 0) {
+        return NULL;
+    }
+    way += length;
+    return *way == '\0' ? way : *way == '/' ? way + 1 : NULL;
+}
+
+static unsigned count_names(const char *path)
+{
+    unsigned n = 0;
+
+    for (; *path != '\0'; path++) {
+        n += *path == '/';
+    }
+    return n;
+}
+
+int confines_find(const struct options *options,
+                  const struct cluster_map *map,
+                  struct confines *ret_confines,
+                  struct errmsg *msg)
+{
+    const struct cluster_mounter *client;
+    const struct cluster_confines *own;
+    int rc = find_own(options->identity, map, &client, msg);
+
+    *ret_confines =
+        (struct confines){ .ino = ROOT_INO, .rest = options->subdir };
+    if (rc != 0 || client == NULL || client->confines.number == 0) {
+        return rc;
+    }
+    own = &client->confines;
+    ret_confines->is_read_only = own->is_read_only;
+    ret_confines->is_squashed = own->squash != GABION__SQUASH__SQUASH_NONE;
+    if (own->path[0] == '\0') {
+        return 0;
+    }
+    ret_confines->ino = own->root;
+    ret_confines->depth = count_names(own->path);
+    ret_confines->rest = strip(options->subdir, own->path + 1);
+    if (ret_confines->rest == NULL) {
+        errmsg_set(msg,
+                   "this client may mount %s, and what is below it, but not "
+                   "/%s",
+                   own->path, options->subdir);
+        return -EACCES;
+    }
+    if (own->root == 0) {
+        errmsg_set(msg, "%s has not been made: add this client again",
+                   own->path);
+        return -EACCES;
+    }
+    return 0;
+}

@@ -1,0 +1,141 @@
+#include "client/cluster/mount_keys.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/key_client.h"
+
+/* How long the nodes are asked. */
+#define FIND_MS 3000
+
+/* A key that they do not have is not asked for again this soon. */
+#define REFUSED_MS 5000
+
+#define LOG_PERIOD_MS 10000
+
+struct mount_keys {
+    struct mount_keys_config config; /* without the map */
+    struct key_ring *ring;           /* owned */
+    struct log_limit failures;
+    pthread_mutex_t lock;     /* guards what follows */
+    struct cluster_map *map;  /* counted: the newest */
+    struct key_query refused; /* lately, until its deadline */
+};
+
+/* The newest map, a reference; NULL when the key was refused a moment ago. */
+static struct cluster_map *begin(struct mount_keys *keys,
+                                 const struct key_query *query)
+{
+    const struct key_query *refused = &keys->refused;
+    struct cluster_map *map = NULL;
+
+    (void)pthread_mutex_lock(&keys->lock);
+    if (refused->realm != query->realm || refused->number != query->number ||
+        refused->deadline_ms <= clock_mono_ms()) {
+        map = cluster_map_ref(keys->map);
+    }
+    (void)pthread_mutex_unlock(&keys->lock);
+    return map;
+}
+
+static void note_refusal(struct mount_keys *keys, const struct key_query *query)
+{
+    (void)pthread_mutex_lock(&keys->lock);
+    keys->refused = *query;
+    keys->refused.deadline_ms = clock_mono_ms() + REFUSED_MS;
+    (void)pthread_mutex_unlock(&keys->lock);
+}
+
+/* key_source.find */
+static int find(void *context,
+                uint32_t realm,
+                uint32_t number,
+                struct cipher_key *ret_key)
+{
+    struct mount_keys *keys = context;
+    const struct key_query query = { .realm = realm,
+                                     .number = number,
+                                     .deadline_ms = clock_mono_ms() + FIND_MS };
+    struct cluster_map *map = begin(keys, &query);
+    struct errmsg msg = { "" };
+    uint64_t n_more;
+    int rc;
+
+    if (map == NULL) {
+        return -ENOKEY;
+    }
+    rc = key_client_get(keys->config.rpc, map, &query, ret_key, &msg);
+    cluster_map_unref(map);
+    if (rc == -ENOKEY) {
+        note_refusal(keys, &query);
+    }
+    if (rc != 0 && log_limit_pass(&keys->failures, LOG_PERIOD_MS, &n_more)) {
+        log_error("encrypted files cannot be used key=%" PRIu32 " error=\"%s\"",
+                  number, msg.text);
+    }
+    return rc;
+}
+
+/* key_source.find_newest */
+static void find_newest(void *context)
+{
+    const struct mount_keys *keys = context;
+
+    keys->config.find_newest(keys->config.context);
+}
+
+int mount_keys_new(const struct mount_keys_config *config,
+                   struct mount_keys **ret_keys)
+{
+    struct mount_keys *keys = calloc(1, sizeof *keys);
+    const struct key_source source = { .find = find,
+                                       .find_newest = find_newest,
+                                       .context = keys };
+    int rc;
+
+    if (keys == NULL) {
+        return -ENOMEM;
+    }
+    rc = key_ring_new(&source, &keys->ring);
+    if (rc != 0) {
+        free(keys);
+        return rc;
+    }
+    keys->config = *config;
+    keys->map = cluster_map_ref(config->map);
+    (void)pthread_mutex_init(&keys->lock, NULL);
+    key_ring_set_newest(keys->ring, cluster_map_newest_key(config->map));
+    *ret_keys = keys;
+    return 0;
+}
+
+void mount_keys_free(struct mount_keys *keys)
+{
+    if (keys != NULL) {
+        key_ring_free(keys->ring);
+        cluster_map_unref(keys->map);
+        (void)pthread_mutex_destroy(&keys->lock);
+        free(keys);
+    }
+}
+
+void mount_keys_set_map(struct mount_keys *keys, struct cluster_map *map)
+{
+    struct cluster_map *old;
+
+    (void)pthread_mutex_lock(&keys->lock);
+    old = keys->map;
+    keys->map = cluster_map_ref(map);
+    (void)pthread_mutex_unlock(&keys->lock);
+    cluster_map_unref(old);
+    key_ring_set_newest(keys->ring, cluster_map_newest_key(map));
+}
+
+struct key_ring *mount_keys_ring(struct mount_keys *keys)
+{
+    return keys->ring;
+}

@@ -1,0 +1,31 @@
+/* The keys by which a mount reads and writes encrypted files: it asks the nodes
+ * for those of the realms that it comes to (proto/key_client.h). Thread-safe.
+ */
+#pragma once
+
+#include "common/crypto/key_ring.h"
+#include "common/err.h"
+#include "common/rpc/rpc_client.h"
+#include "proto/cluster_map.h"
+
+struct mount_keys;
+
+struct mount_keys_config {
+    struct rpc_client *rpc;  /* borrowed */
+    struct cluster_map *map; /* a reference is taken */
+
+    /* As in struct key_source; not NULL. */
+    void (*find_newest)(void *context);
+    void *context; /* borrowed, for find_newest */
+};
+
+/* Errors: -ENOMEM */
+MUST_CHECK int mount_keys_new(const struct mount_keys_config *config,
+                              struct mount_keys **ret_keys);
+void mount_keys_free(struct mount_keys *keys); /* NULL is allowed */
+
+/* Follow a newer map. */
+void mount_keys_set_map(struct mount_keys *keys, struct cluster_map *map);
+
+/* Borrowed. */
+struct key_ring *mount_keys_ring(struct mount_keys *keys);

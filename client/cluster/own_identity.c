@@ -1,0 +1,101 @@
+#include "client/cluster/own_identity.h"
+
+#include <errno.h>
+
+#include "common/log.h"
+
+/* Show the nodes `identity` from now on; the reference is taken over. */
+static void take(struct own_identity *own, struct identity *identity)
+{
+    bool is_first = own->identity == NULL;
+
+    identity_unref(own->identity);
+    own->identity = identity;
+    if (rpc_client_identify(own->renewal.rpc, identity) != 0) {
+        log_warn("some nodes are shown the identity as it was");
+    } else if (!is_first) {
+        log_info("the mount has another identity");
+    }
+}
+
+/* A bad file is told of once. */
+static void look_at_file(struct own_identity *own)
+{
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = identity_load_changed(own->path, &own->stamp, &identity, &msg);
+
+    if (rc == 0) {
+        take(own, identity);
+    } else if (rc != -EALREADY && rc != -ENOENT) {
+        log_warn("the identity stays as it was error=\"%s\"", msg.text);
+    }
+}
+
+/* renewal.keep */
+static int keep(void *context,
+                const struct key_request *key,
+                const char *certificates)
+{
+    struct own_identity *own = context;
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = key_request_save(key, certificates, own->path, &msg);
+
+    if (rc == 0) {
+        look_at_file(own);
+        return 0;
+    }
+    log_warn("the new certificate lasts until the mount ends error=\"%s\"",
+             msg.text);
+    rc = key_request_identify(key, certificates, &identity, &msg);
+    if (rc == 0) {
+        take(own, identity);
+    }
+    return rc;
+}
+
+/* renewal.is_over */
+static bool is_over(void *context)
+{
+    const struct own_identity *own = context;
+
+    return own->is_over(own->context);
+}
+
+void own_identity_init(struct own_identity *own,
+                       const char *path,
+                       struct rpc_client *rpc,
+                       bool (*is_over_now)(void *context),
+                       void *context)
+{
+    *own = (struct own_identity){
+        .path = path,
+        .renewal = { .rpc = rpc,
+                     .is_over = is_over,
+                     .keep = keep,
+                     .context = own },
+        .is_over = is_over_now,
+        .context = context,
+    };
+}
+
+void own_identity_close(struct own_identity *own)
+{
+    identity_unref(own->identity);
+}
+
+void own_identity_look(struct own_identity *own, const struct cluster_map *map)
+{
+    int rc = -EALREADY;
+
+    if (own->path != NULL) {
+        look_at_file(own);
+    }
+    if (own->identity != NULL) {
+        rc = renewal_step(&own->renewal, own->identity, map);
+    }
+    if (rc != 0 && rc != -EALREADY) {
+        log_warn("no new certificate, trying again error=\"%s\"", err_text(rc));
+    }
+}

@@ -1,0 +1,210 @@
+#include "client/cluster/policies.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "proto/leader_call.h"
+#include "proto/metadata.pb-c.h"
+
+struct policies {
+    struct policies_config config;
+    struct objio_policy usual; /* of files that have no other one: the same in
+                                  all maps of a cluster */
+    pthread_mutex_t lock;      /* guards all below */
+    struct cluster_map *map;   /* counted: the newest */
+    uint32_t n_homes;          /* that there are for each partition, at least */
+    pid_t refused;             /* whose policy was refused last; 0: nobody's */
+    struct errmsg reason;
+};
+
+int policies_new(const struct policies_config *config,
+                 struct policies **ret_policies)
+{
+    struct policies *policies = calloc(1, sizeof *policies);
+
+    if (policies == NULL) {
+        return -ENOMEM;
+    }
+    policies->config = *config;
+    policies->usual = config->map->policy;
+    policies->map = cluster_map_ref(config->map);
+    policies->n_homes = config->map->n_homes;
+    (void)pthread_mutex_init(&policies->lock, NULL);
+    *ret_policies = policies;
+    return 0;
+}
+
+void policies_free(struct policies *policies)
+{
+    if (policies != NULL) {
+        cluster_map_unref(policies->map);
+        (void)pthread_mutex_destroy(&policies->lock);
+        free(policies);
+    }
+}
+
+void policies_set_map(struct policies *policies, struct cluster_map *map)
+{
+    struct cluster_map *old;
+
+    (void)pthread_mutex_lock(&policies->lock);
+    old = policies->map;
+    policies->map = cluster_map_ref(map);
+    if (map->n_homes > policies->n_homes) {
+        policies->n_homes = map->n_homes;
+    }
+    (void)pthread_mutex_unlock(&policies->lock);
+    cluster_map_unref(old);
+}
+
+static struct cluster_map *take_map(struct policies *policies,
+                                    uint32_t *ret_n_homes)
+{
+    struct cluster_map *map;
+
+    (void)pthread_mutex_lock(&policies->lock);
+    map = cluster_map_ref(policies->map);
+    *ret_n_homes = policies->n_homes;
+    (void)pthread_mutex_unlock(&policies->lock);
+    return map;
+}
+
+int policies_find(struct policies *policies,
+                  const char *text,
+                  uint32_t *ret_policy,
+                  struct errmsg *msg)
+{
+    const struct objio_policy *usual = &policies->usual;
+    bool is_encrypted;
+    bool is_usual;
+    uint32_t k;
+    uint32_t m;
+    int rc = policy_parse_choice(text, &k, &m, &is_encrypted, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    is_usual = k == 0 || (k == usual->k && m == usual->m);
+    if (is_encrypted) {
+        *ret_policy = policy_encrypt(is_usual ? policy_pack(usual->k, usual->m)
+                                              : policy_pack(k, m));
+    } else {
+        *ret_policy = is_usual ? 0 : policy_pack(k, m);
+    }
+    return 0;
+}
+
+void policies_name(struct policies *policies, uint32_t policy, char *ret_text)
+{
+    const struct objio_policy *usual = &policies->usual;
+
+    if (policy == 0) {
+        policy_print(usual->k, usual->m, ret_text);
+    } else {
+        policy_print_choice(policy, ret_text);
+    }
+}
+
+/* ---------------------------------------------------------------- admission */
+
+/* As leader_call.is_over; the context is the configuration. */
+static bool is_over(void *context)
+{
+    const struct policies_config *config = context;
+
+    return config->is_interrupted != NULL && config->is_interrupted();
+}
+
+/* Ask the leader of shard 0, who keeps the map. */
+static int ask(struct policies *policies,
+               const struct cluster_map *map,
+               uint32_t policy,
+               struct errmsg *msg)
+{
+    Gabion__AdmitPolicyRequest request = GABION__ADMIT_POLICY_REQUEST__INIT;
+    struct leader_call call = {
+        .rpc = policies->config.rpc,
+        .map = map,
+        .method = "/gabion.Cluster/AdmitPolicy",
+        .request = &request.base,
+        .reply_type = &gabion__admit_policy_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + policies->config.timeout_ms,
+        .is_over = is_over,
+        .context = &policies->config,
+    };
+    ProtobufCMessage *reply = NULL;
+    const char *detail = "";
+    int rc;
+
+    request.cluster = map->id;
+    request.policy = policy;
+    rc = leader_call_run(&call, &reply);
+    if (rc != 0) {
+        errmsg_set(msg, "the metadata shard that keeps the cluster map does "
+                        "not answer: see gabion status");
+        return rc == -ECANCELED ? -EINTR : rc;
+    }
+    rc = -leader_call_error(reply, &detail);
+    if (rc != 0) {
+        errmsg_set(msg, "%s", detail[0] != '\0' ? detail : err_text(rc));
+    } else if (policy_is_encrypted(policy)) {
+        key_ring_set_newest(policies->config.keys,
+                            ((const Gabion__AdmitPolicyReply *)reply)->key);
+    }
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return rc;
+}
+
+int policies_admit(struct policies *policies,
+                   uint32_t policy,
+                   struct errmsg *msg)
+{
+    uint32_t n_blocks = policy_k(policy) + policy_m(policy);
+    uint32_t n_homes;
+    struct cluster_map *map = take_map(policies, &n_homes);
+    int rc = 0;
+
+    if (n_blocks > n_homes || policy_is_encrypted(policy)) {
+        rc = ask(policies, map, policy, msg);
+    }
+    cluster_map_unref(map);
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&policies->lock);
+        if (n_blocks > policies->n_homes) {
+            policies->n_homes = n_blocks;
+        }
+        (void)pthread_mutex_unlock(&policies->lock);
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- refusals */
+
+void policies_refuse(struct policies *policies,
+                     pid_t pid,
+                     const struct errmsg *msg)
+{
+    (void)pthread_mutex_lock(&policies->lock);
+    policies->refused = pid;
+    policies->reason = *msg;
+    (void)pthread_mutex_unlock(&policies->lock);
+}
+
+int policies_reason(struct policies *policies,
+                    pid_t pid,
+                    struct errmsg *ret_msg)
+{
+    int rc = -ENODATA;
+
+    (void)pthread_mutex_lock(&policies->lock);
+    if (pid != 0 && policies->refused == pid) {
+        *ret_msg = policies->reason;
+        policies->refused = 0;
+        rc = 0;
+    }
+    (void)pthread_mutex_unlock(&policies->lock);
+    return rc;
+}

@@ -1,0 +1,144 @@
+#include "client/cluster/statfs.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/cluster_space.h"
+#include "proto/validate.h"
+
+#define FRAGMENT 4096u
+#define FRESH_MS 1000
+
+/* Inode numbers that can still be given out, as far as df -i is concerned. */
+#define INODES_FREE (UINT64_C(1) << 40)
+
+struct statfs_cache {
+    struct rpc_client *rpc;     /* borrowed */
+    struct meta_client *meta;   /* borrowed */
+    struct cluster_space space; /* owned: of whoever renews */
+    pthread_mutex_t lock;
+    pthread_cond_t renewed;
+    /* Guarded by lock. */
+    struct cluster_map *map; /* counted */
+    struct statvfs stat;     /* the last answer */
+    int64_t asked_ms;        /* when it was asked for; 0: never */
+    int rc;                  /* of the last renewal */
+    bool has_stat;
+    bool is_renewing;
+};
+
+int statfs_cache_new(struct rpc_client *rpc,
+                     struct cluster_map *map,
+                     struct meta_client *meta,
+                     struct statfs_cache **ret_cache)
+{
+    struct statfs_cache *cache = calloc(1, sizeof *cache);
+
+    if (cache == NULL) {
+        return -ENOMEM;
+    }
+    cache->rpc = rpc;
+    cache->map = cluster_map_ref(map);
+    cache->meta = meta;
+    (void)pthread_mutex_init(&cache->lock, NULL);
+    (void)pthread_cond_init(&cache->renewed, NULL);
+    *ret_cache = cache;
+    return 0;
+}
+
+void statfs_cache_free(struct statfs_cache *cache)
+{
+    if (cache != NULL) {
+        (void)pthread_cond_destroy(&cache->renewed);
+        (void)pthread_mutex_destroy(&cache->lock);
+        cluster_map_unref(cache->map);
+        cluster_space_clear(&cache->space);
+        free(cache);
+    }
+}
+
+void statfs_cache_set_map(struct statfs_cache *cache, struct cluster_map *map)
+{
+    struct cluster_map *old;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    old = cache->map;
+    cache->map = cluster_map_ref(map);
+    (void)pthread_mutex_unlock(&cache->lock);
+    cluster_map_unref(old);
+}
+
+static int ask_all(struct statfs_cache *cache,
+                   const struct cluster_map *map,
+                   struct statvfs *ret_stat)
+{
+    uint64_t total;
+    uint64_t available;
+    uint64_t n_inodes;
+    int rc = cluster_space_ask(cache->rpc, map, &cache->space);
+
+    if (rc != 0) {
+        return rc;
+    }
+    cluster_space_sum(&cache->space, &map->policy, &total, &available);
+    memset(ret_stat, 0, sizeof *ret_stat);
+    ret_stat->f_bsize = FRAGMENT;
+    ret_stat->f_frsize = FRAGMENT;
+    ret_stat->f_blocks = total / FRAGMENT;
+    ret_stat->f_bfree = available / FRAGMENT;
+    ret_stat->f_bavail = ret_stat->f_bfree;
+    ret_stat->f_namemax = NAME_LENGTH_MAX;
+    ret_stat->f_ffree = INODES_FREE;
+    ret_stat->f_favail = INODES_FREE;
+    ret_stat->f_files = INODES_FREE;
+    if (meta_client_count_inodes(cache->meta, &n_inodes) != 0) {
+        log_debug("not every metadata shard has counted its inodes");
+    }
+    ret_stat->f_files += n_inodes;
+    return 0;
+}
+
+/* Called and returns with the lock held. */
+static void renew_locked(struct statfs_cache *cache)
+{
+    struct cluster_map *map = cluster_map_ref(cache->map);
+    struct statvfs stat;
+    int rc;
+
+    cache->is_renewing = true;
+    cache->asked_ms = clock_mono_ms();
+    (void)pthread_mutex_unlock(&cache->lock);
+    rc = ask_all(cache, map, &stat);
+    cluster_map_unref(map);
+    (void)pthread_mutex_lock(&cache->lock);
+    cache->is_renewing = false;
+    cache->rc = rc;
+    if (rc == 0) {
+        cache->stat = stat;
+        cache->has_stat = true;
+    }
+    (void)pthread_cond_broadcast(&cache->renewed);
+}
+
+int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    if (!cache->is_renewing &&
+        (!cache->has_stat || clock_mono_ms() - cache->asked_ms >= FRESH_MS)) {
+        renew_locked(cache);
+    }
+    while (cache->is_renewing && !cache->has_stat) {
+        (void)pthread_cond_wait(&cache->renewed, &cache->lock);
+    }
+    rc = cache->has_stat ? 0 : cache->rc;
+    *ret_stat = cache->stat;
+    (void)pthread_mutex_unlock(&cache->lock);
+    return rc;
+}

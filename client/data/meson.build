@@ -1,0 +1,12 @@
+client_sources += files(
+  'extent_map.c',
+  'fetch.c',
+  'log_copy.c',
+  'pending.c',
+  'read_cache.c',
+  'readahead.c',
+  'source.c',
+  'stripe_log.c',
+  'unsynced.c',
+  'write_memory.c',
+)

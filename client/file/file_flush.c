@@ -1,0 +1,381 @@
+/* Flushing as its callers know it: which files go together, whom to tell. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/file/flush_batch.h"
+
+/* Bounds of one commit. */
+#define BATCH_EXTENTS_MAX 16384u
+#define BATCH_INLINE_MAX  (1u << 20)
+
+/* Attempts of one flush: the file may have changed, and the session too. */
+#define ATTEMPTS_MAX 3u
+
+static bool is_gone(int rc)
+{
+    return rc == -ENOENT || rc == -ESTALE;
+}
+
+bool file_is_away(int rc)
+{
+    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
+}
+
+/* What programs are told: that the shard has given up objects before their
+ * commit came means to them that bytes are lost. */
+static int to_tell(int rc)
+{
+    return rc == -ESTALE ? -EIO : rc;
+}
+
+/* Flush the items, and remember whether that can be done at this time. */
+static void run(struct file_store *store,
+                struct flush_item *items,
+                size_t n,
+                enum flush_how how)
+{
+    flush_batch_run(store, items, n, how);
+    for (size_t i = 0; i < n; i++) {
+        int rc = items[i].rc;
+
+        if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
+            __atomic_store_n(&store->is_in_trouble,
+                             rc != 0 && rc != -ERESTART && !is_gone(rc),
+                             __ATOMIC_RELAXED);
+        }
+    }
+}
+
+/* As file_flush_held(), with the shard's own errors. */
+static int flush_one(struct file *file, enum flush_how how)
+{
+    for (unsigned i = 0; i < ATTEMPTS_MAX;) {
+        struct flush_item item = { .file = file, .must_sync = i > 0 };
+
+        run(file->store, &item, 1, how);
+        if (item.is_clean) {
+            /* Not the last one: the caller has its own. */
+            file_put(file);
+        }
+        if (item.rc == -ERESTART) {
+            i++;
+        } else if (!objio_must_retry(file->store->config.objio, item.rc)) {
+            return item.rc;
+        }
+    }
+    return -EIO;
+}
+
+int file_flush_held(struct file *file, enum flush_how how)
+{
+    return to_tell(flush_one(file, how));
+}
+
+/* Let the next caller of the file be told. */
+static void note_error(struct file *file, int rc)
+{
+    (void)pthread_mutex_lock(&file->lock);
+    if (is_gone(rc)) {
+        file->lost_error = to_tell(rc);
+    } else if (rc != -EINTR) { /* which concerns only the killed caller */
+        __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+}
+
+/* Flush the files of the items, whose flush_locks are held. Returns the first
+ * error. */
+static int flush_batch(struct file_store *store,
+                       struct flush_item *items,
+                       size_t n,
+                       enum flush_how how,
+                       bool note)
+{
+    int first_rc = 0;
+
+    run(store, items, n, how);
+    for (size_t i = 0; i < n; i++) {
+        struct file *file = items[i].file;
+        int rc = items[i].rc;
+
+        if (rc == -ERESTART || (n > 1 && is_gone(rc)) ||
+            objio_must_retry(store->config.objio, rc)) {
+            /* Of whom the shard said so is not known: one by one. */
+            rc = flush_one(file, how);
+        }
+        if (rc != 0 && note) {
+            note_error(file, rc);
+        }
+        first_rc = first_rc != 0 ? first_rc : to_tell(rc);
+    }
+    return first_rc;
+}
+
+/* What files add to a commit. */
+struct load {
+    uint32_t policy; /* of their bytes: what is short shares an object */
+    size_t n_extents;
+    size_t inline_size;
+};
+
+/* That of the batch once the file has joined it. */
+static struct load add_load(struct file *file, const struct load *load)
+{
+    struct load sum = *load;
+
+    (void)pthread_mutex_lock(&file->lock);
+    sum.n_extents += file->active.map.count + 1;
+    sum.inline_size += file->active.small_size;
+    sum.policy = file->log_policy;
+    (void)pthread_mutex_unlock(&file->lock);
+    return sum;
+}
+
+static bool is_too_much(const struct load *load)
+{
+    return load->n_extents > BATCH_EXTENTS_MAX ||
+           load->inline_size > BATCH_INLINE_MAX;
+}
+
+/* A batch in the making. */
+struct choice {
+    struct flush_item *items; /* borrowed */
+    size_t n_items;
+    struct load load;
+    uint64_t oldest; /* `since` of its files */
+    uint64_t limit;  /* files that are dirty since later stay out */
+};
+
+static void limit_choice(struct choice *choice, uint64_t limit)
+{
+    choice->limit = limit < choice->limit ? limit : choice->limit;
+}
+
+/* The file's flush_lock is held. */
+static void choose(struct file_meta *meta,
+                   struct choice *choice,
+                   struct file *file)
+{
+    uint64_t since = file_since(file);
+
+    if (since < choice->oldest) {
+        choice->oldest = since;
+        limit_choice(choice, meta->reach(meta, file->ino, since));
+    }
+    choice->load = add_load(file, &choice->load);
+    choice->items[choice->n_items++] = (struct flush_item){ .file = file };
+}
+
+/* Lock one more file of the batch's shard. Errors: -EAGAIN it is not free, or
+ * of another pool or policy; -E2BIG the batch ends before it */
+static int lock_next(struct file_meta *meta,
+                     const struct choice *choice,
+                     struct file *file)
+{
+    struct load sum = add_load(file, &choice->load);
+    uint64_t since = file_since(file);
+
+    if (since != MOMENT_NEVER && since > choice->limit) {
+        return -E2BIG;
+    }
+    if (meta->pool(meta, file->ino) !=
+            meta->pool(meta, choice->items[0].file->ino) ||
+        sum.policy != choice->load.policy) {
+        return -EAGAIN;
+    }
+    if (is_too_much(&sum)) {
+        return -E2BIG;
+    }
+    return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EAGAIN;
+}
+
+/* Choose files of one pool and policy for a batch and lock them: the first one
+ * as long as it takes, the others only if they are free. None overtakes an
+ * older one of its shard: a crash is to take what was written last. The chosen
+ * ones are NULL afterwards. */
+static size_t choose_batch(struct file_meta *meta,
+                           struct file **files,
+                           size_t n,
+                           struct flush_item *ret_items)
+{
+    struct choice choice = { .items = ret_items,
+                             .oldest = MOMENT_NEVER,
+                             .limit = MOMENT_NEVER };
+    uint32_t shard = 0;
+
+    for (size_t i = 0; i < n && choice.n_items < FLUSH_FILES_MAX; i++) {
+        struct file *file = files[i];
+        int rc = 0;
+
+        if (file == NULL || (choice.n_items > 0 && file_shard(file) != shard)) {
+            continue;
+        }
+        if (choice.n_items == 0) {
+            (void)pthread_mutex_lock(&file->flush_lock);
+            shard = file_shard(file);
+        } else {
+            rc = lock_next(meta, &choice, file);
+        }
+        if (rc == 0) {
+            choose(meta, &choice, file);
+            files[i] = NULL;
+        } else if (rc == -EAGAIN) {
+            limit_choice(&choice, file_since(file));
+        } else {
+            break;
+        }
+    }
+    return choice.n_items;
+}
+
+/* Drop what a flush of the items has taken and locked. */
+static void release_batch(struct flush_item *items, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        (void)pthread_mutex_unlock(&items[i].file->flush_lock);
+        if (items[i].is_clean) {
+            file_put(items[i].file);
+        }
+    }
+}
+
+/* The shard, or the nodes, are away: waiting for them once is enough. */
+static void pass_over_alike(struct file_meta *meta,
+                            struct file **files,
+                            size_t n,
+                            uint32_t pool)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (files[i] != NULL && meta->pool(meta, files[i]->ino) == pool) {
+            files[i] = NULL;
+        }
+    }
+}
+
+int file_flush_many(struct file_store *store,
+                    struct file **files,
+                    size_t n,
+                    enum flush_how how,
+                    bool note)
+{
+    struct file_meta *meta = store->config.meta;
+    size_t max = n < FLUSH_FILES_MAX ? n : FLUSH_FILES_MAX;
+    struct flush_item *items = calloc(max + 1, sizeof *items);
+    size_t n_items;
+    int first_rc = 0;
+
+    if (items == NULL) {
+        return -ENOMEM;
+    }
+    while ((n_items = choose_batch(meta, files, n, items)) > 0) {
+        uint32_t pool = meta->pool(meta, items[0].file->ino);
+        int rc = flush_batch(store, items, n_items, how, note);
+
+        release_batch(items, n_items);
+        if (file_is_away(rc)) {
+            pass_over_alike(meta, files, n, pool);
+        }
+        first_rc = first_rc != 0 ? first_rc : rc;
+    }
+    free(items);
+    return first_rc;
+}
+
+/* ------------------------------------------------------------ one file's own
+ */
+
+/* With the shard's own errors. No lock is held. */
+static int flush_in_turn(struct file *file, enum flush_how how)
+{
+    int rc = file_store_commit_older(file);
+
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&file->flush_lock);
+        rc = flush_one(file, how);
+        (void)pthread_mutex_unlock(&file->flush_lock);
+    }
+    return rc;
+}
+
+/* Flush for a caller who is told of what went wrong, earlier things included.
+ */
+static int flush_and_tell(struct file *file, enum flush_how how)
+{
+    int rc = to_tell(flush_in_turn(file, how));
+    int told;
+
+    (void)pthread_mutex_lock(&file->lock);
+    file->is_new = false;
+    told = file->lost_error;
+    file->lost_error = 0;
+    /* Bytes that could not be stored earlier are stored now, or `rc` says why
+     * not. */
+    __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc != 0 ? rc : told;
+}
+
+int file_flush(struct file *file)
+{
+    return flush_and_tell(file, FLUSH_COMMIT);
+}
+
+int file_show(struct file *file)
+{
+    int rc = flush_in_turn(file, FLUSH_COMMIT);
+
+    if (is_gone(rc)) {
+        note_error(file, rc);
+    }
+    return to_tell(rc);
+}
+
+int file_close(struct file *file)
+{
+    int rc;
+
+    if (__atomic_load_n(&file->store->is_in_trouble, __ATOMIC_RELAXED)) {
+        return file_flush(file);
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    file->is_closed = true;
+    file_leave_locked(file);
+    rc = file_take_error_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc;
+}
+
+int file_settle(struct file *file)
+{
+    struct file_set set;
+
+    file_held(file, &set);
+    return set.valid != 0 ? to_tell(flush_in_turn(file, FLUSH_COMMIT)) : 0;
+}
+
+int file_fsync(struct file *file)
+{
+    int rc = flush_and_tell(file, FLUSH_INLINE);
+
+    if (rc != 0) {
+        return rc;
+    }
+    file_fold(file, false);
+    /* And the blocks that were committed without. */
+    rc = unsynced_sync(file->store->unsynced, file->ino);
+    if (rc == -EIO) {
+        (void)pthread_mutex_lock(&file->lock);
+        file->n_losses++;
+        (void)pthread_mutex_unlock(&file->lock);
+    }
+    return rc;
+}
+
+int file_sync_to_replace(struct file *file)
+{
+    int rc = file_fsync(file);
+
+    return rc != 0 ? rc
+                   : unsynced_sync_strict(file->store->unsynced, file->ino);
+}

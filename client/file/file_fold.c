@@ -1,0 +1,217 @@
+/* Small synced writes, as databases make them.
+ *
+ * To store a few pages in an object of their own takes three rounds: put, sync,
+ * commit. So file_fsync() commits them inline instead, which takes one. But
+ * shards are no place for many bytes, nor are layouts, which mounts keep in
+ * memory: what a file has gathered is *folded* into one object, by the fsync
+ * that reaches FOLD_SIZE and after a close.
+ *
+ * The object is durable before it is committed, and the shard takes it only if
+ * the file still has the version that the copy is of. So whoever dies,
+ * wherever, and whatever other mounts do: the bytes are inline as before, or in
+ * the object. What is left inline is folded by the next mount that syncs the
+ * file. While folding fails, no more goes inline. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/file/file_impl.h"
+
+/* Inline bytes at which an open file is folded, and that one fold takes. */
+#define FOLD_SIZE     ((uint64_t)1 << 20)
+#define FOLD_SIZE_MAX (2 * FOLD_SIZE)
+
+/* Bounds a commit. */
+#define FOLD_EXTENTS_MAX 8192u
+
+/* After a failure, which leaves orphaned blocks. */
+#define RETRY_MS 10000
+
+/* A copy of inline bytes in the making. */
+struct fold {
+    struct log_object *object; /* counted, or NULL */
+    uint64_t version;          /* of the file, that it is a copy of */
+    uint64_t moment;           /* see struct file_commit */
+    size_t n_extents;          /* in use */
+    struct extent extents[FOLD_EXTENTS_MAX];  /* where the copy belongs */
+    struct source *sources[FOLD_EXTENTS_MAX]; /* borrowed: each the object's */
+};
+
+bool file_may_inline_locked(const struct file *file)
+{
+    return file->attr_known && file->attr.size > 0 &&
+           file->inline_size < FOLD_SIZE;
+}
+
+/* Append an inline extent to the object. */
+static int copy_extent(struct fold *fold, const struct map_extent *from)
+{
+    struct extent *next = &fold->extents[fold->n_extents];
+    struct extent *last = fold->n_extents > 0 ? next - 1 : NULL;
+    uint64_t object_offset;
+    int rc = log_object_append(fold->object,
+                               from->source->data + from->source_offset,
+                               from->length, &object_offset);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (last != NULL && last->offset + last->length == from->offset) {
+        last->length += from->length;
+    } else {
+        *next = (struct extent){ .offset = from->offset,
+                                 .length = from->length,
+                                 .object_offset = object_offset };
+        fold->sources[fold->n_extents++] = log_object_source(fold->object);
+    }
+    return 0;
+}
+
+static bool has_room(const struct fold *fold)
+{
+    return fold->n_extents < FOLD_EXTENTS_MAX &&
+           log_object_size(fold->object) < FOLD_SIZE_MAX;
+}
+
+/* Copy what the layout has inline to a new object. */
+static int copy_locked(struct file *file, struct fold *fold)
+{
+    const struct log_env *env = file_store_env(file->store, file->policy);
+    struct map_extent extent = { .length = 0 };
+    int rc = env != NULL ? log_object_new(env, file->log.pool, NULL, NULL,
+                                          &fold->object)
+                         : -ENOMEM;
+
+    fold->version = file->layout_version;
+    while (rc == 0 && has_room(fold) &&
+           extent_map_find(&file->layout, map_extent_end(&extent), &extent)) {
+        if (extent.source->data != NULL) {
+            rc = copy_extent(fold, &extent);
+        }
+    }
+    return rc;
+}
+
+/* Errors: -ESTALE the file has changed */
+static int commit(struct file *file, struct fold *fold)
+{
+    struct file_meta *meta = file->store->config.meta;
+    struct object_info info;
+    const struct file_write write = {
+        .ino = file->ino,
+        .extents = fold->extents,
+        .n_extents = fold->n_extents,
+        .basis = { .must_match = true, .data_version = fold->version },
+    };
+    const struct file_commit what = {
+        .objects = &info,
+        .n_objects = 1,
+        .writes = &write,
+        .n_writes = 1,
+        .moment = fold->moment,
+    };
+    struct file_attr attr;
+    int rc;
+
+    (void)log_object_info(fold->object, &info);
+    rc = meta->commit(meta, &what, &attr);
+    if (rc == 0) {
+        log_object_set_committed(fold->object);
+        file_committed(file, &write, fold->sources, &attr);
+    }
+    return rc;
+}
+
+/* Fold, if more is inline than a small file has; flush_lock is held. Errors:
+ * -EAGAIN the layout is not known any more; as commit() */
+static int fold_held(struct file *file, struct fold *fold)
+{
+    int rc = -EAGAIN;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (file->layout_valid && file->layout_sure) {
+        file->inline_size = extent_map_inline_size(&file->layout);
+        rc = file->inline_size > FILE_INLINE_MAX ? copy_locked(file, fold) : 0;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (rc != 0 || fold->object == NULL) {
+        return rc;
+    }
+    rc = log_object_store(fold->object);
+    return rc != 0 ? rc : commit(file, fold);
+}
+
+/* Have the shard know what was done here, and know its layout for sure. Either
+ * may flush the file: no lock is held. */
+static int prepare(struct file *file, struct fold *fold)
+{
+    struct file_meta *meta = file->store->config.meta;
+    int rc;
+
+    fold->moment = meta->now(meta);
+    rc = meta->settle(meta);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    if (!file->layout_sure) {
+        file_drop_layout_locked(file);
+    }
+    rc = file_load_layout_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc;
+}
+
+static int run(struct file *file)
+{
+    struct fold *fold = calloc(1, sizeof *fold);
+    int rc;
+
+    if (fold == NULL) {
+        return -ENOMEM;
+    }
+    rc = prepare(file, fold);
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&file->flush_lock);
+        rc = fold_held(file, fold);
+        (void)pthread_mutex_unlock(&file->flush_lock);
+    }
+    log_object_unref(fold->object);
+    free(fold);
+    return rc;
+}
+
+static bool is_due(struct file *file, bool is_closed)
+{
+    bool due;
+
+    (void)pthread_mutex_lock(&file->lock);
+    due = file->is_synced_here && clock_mono_ms() >= file->fold_after_ms &&
+          (is_closed ? file->inline_size > FILE_INLINE_MAX || !file->layout_sure
+                     : file->inline_size >= FOLD_SIZE);
+    (void)pthread_mutex_unlock(&file->lock);
+    return due && !file_store_lacks_nodes(file->store);
+}
+
+void file_fold(struct file *file, bool is_closed)
+{
+    int rc;
+
+    if (!is_due(file, is_closed)) {
+        return;
+    }
+    rc = run(file);
+    (void)pthread_mutex_lock(&file->lock);
+    if (rc != 0) {
+        log_debug("bytes stay inline ino=%#" PRIx64 " error=\"%s\"", file->ino,
+                  err_text(rc));
+        file->layout_sure = false;
+        file->fold_after_ms = clock_mono_ms() + RETRY_MS;
+    } else if (file->layout_valid) {
+        file->inline_size = extent_map_inline_size(&file->layout);
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+}

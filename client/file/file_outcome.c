@@ -1,0 +1,138 @@
+/* What happens to `flushing`, the data that a flush has taken.
+ *
+ *   flushing --committed------------------------------> in the layout
+ *      |  |---not applied-----------------------------> back beneath `active`
+ *      |  `---can never be committed------------------> discarded, -EIO
+ *      `--no reply--> in doubt --file_resolve_held()--> one of the above
+ *
+ * Data that is in doubt stays in `flushing`, apart from newer writes, and is
+ * never sent again unless the first commit is known not to have been applied.
+ * Nothing else changes the file at the shard until then. */
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/log.h"
+
+#include "client/file/file_impl.h"
+
+void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
+{
+    struct file_meta *meta = file->store->config.meta;
+
+    log_error("discarded uncommitted writes ino=%#" PRIx64 " bytes=%" PRIu64
+              " reason=\"%s\"",
+              file->ino, size, reason);
+    file->n_losses++;
+    if (meta->discarded != NULL) {
+        meta->discarded(meta, file->ino);
+    }
+}
+
+void file_end_flush_locked(struct file *file)
+{
+    commit_ticket_unref(file->ticket);
+    file->ticket = NULL;
+    pending_clear(&file->flushing);
+    file->is_flushing = false;
+}
+
+void file_redirty_locked(struct file *file)
+{
+    if (pending_merge_older(&file->active, &file->flushing) != 0) {
+        file_discarded_locked(file, 0, "out of memory");
+        file->lost_error = -ENOMEM;
+    }
+    file->active_since = file->since;
+    file_restart_age_locked(file);
+}
+
+void file_rebase_locked(struct file *file, const struct file_attr *attr)
+{
+    struct file_basis *basis = &file->active.basis;
+
+    if (basis->is_late && attr->data_version == basis->data_version + 1 &&
+        attr->mtime_ns == file->flushing.mtime_ns) {
+        basis->data_version = attr->data_version;
+        basis->mtime_ns = attr->mtime_ns;
+    }
+}
+
+/* Fetch the file's attributes with an empty commit. Unlike a read, that never
+ * waits for a flush, so the caller may hold flush_lock. */
+static int fetch_attr(struct file *file, struct file_attr *ret_attr)
+{
+    struct file_meta *meta = file->store->config.meta;
+    const struct file_write nothing = { .ino = file->ino };
+    const struct file_commit commit = { .writes = &nothing, .n_writes = 1 };
+
+    return meta->commit(meta, &commit, ret_attr);
+}
+
+/* Derive the outcome of a commit that the shard has forgotten from the file's
+ * attributes. An applied commit raises the version and sets its own mtime. */
+static enum commit_outcome infer_locked(const struct file *file,
+                                        const struct file_attr *attr)
+{
+    const struct pending *sent = &file->flushing;
+
+    if (attr->data_version <= file->ticket_version) {
+        return COMMIT_NOT_APPLIED;
+    }
+    return sent->mtime_ns != 0 && sent->mtime_ns == attr->mtime_ns
+               ? COMMIT_APPLIED
+               : COMMIT_FORGOTTEN;
+}
+
+static void conclude_locked(struct file *file,
+                            enum commit_outcome outcome,
+                            const struct file_attr *attr)
+{
+    if (outcome == COMMIT_FORGOTTEN) {
+        outcome = infer_locked(file, attr);
+    }
+    if (outcome == COMMIT_APPLIED) {
+        file_rebase_locked(file, attr);
+    } else if (outcome == COMMIT_NOT_APPLIED && !file->flushing.is_fenced) {
+        file_redirty_locked(file);
+    } else {
+        file_discarded_locked(file, pending_bytes(&file->flushing),
+                              file->flushing.is_fenced
+                                  ? "lock expired"
+                                  : "session expired during the commit, and "
+                                    "the file has changed since");
+        file->lost_error = -EIO;
+    }
+    if (outcome != COMMIT_NOT_APPLIED) {
+        file_set_attr_locked(file, attr);
+        file_drop_layout_locked(file);
+    }
+    if (outcome == COMMIT_APPLIED &&
+        attr->mtime_ns == file->flushing.mtime_ns) {
+        file_set_base_locked(file);
+    }
+    file_end_flush_locked(file);
+}
+
+int file_resolve_held(struct file *file)
+{
+    struct file_attr attr = { 0 };
+    enum commit_outcome outcome;
+    int rc;
+
+    if (file->ticket == NULL) {
+        return 0;
+    }
+    assert(file->is_flushing);
+    rc = commit_ticket_resolve(file->ticket, &outcome);
+    if (rc == 0 && outcome != COMMIT_NOT_APPLIED) {
+        rc = fetch_attr(file, &attr);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    conclude_locked(file, outcome, &attr);
+    (void)pthread_mutex_unlock(&file->lock);
+    return 0;
+}

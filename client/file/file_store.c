@@ -1,0 +1,555 @@
+/* The file store of a mount: its life, its background thread, its memory. */
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/object/policy.h"
+
+#include "client/file/file_impl.h"
+
+#define CACHE_SIZE_MIN ((uint64_t)32 << 20)
+
+/* On two cores more threads only contend. */
+#define IO_THREADS_DEFAULT 3u
+
+#define AHEAD_MAX ((uint64_t)8 << 20)
+
+/* Age at which the background flushes a file unless told otherwise, and at
+ * which it makes committed blocks durable. */
+#define WRITEBACK_DEFAULT_MS 1000
+#define UNSYNCED_MS_MAX      500
+
+#define TICK_MS 250
+
+/* How often trouble of the background is logged. */
+#define LOG_PERIOD_MS 10000
+
+/* How long to wait for buffers that the network still holds. */
+#define RELEASE_WAIT_MS 1000
+
+/* ---------------------------------------------------------------- writeback */
+
+/* Which dirty files are meant. */
+struct wanted {
+    uint32_t shard;    /* only of this one; UINT32_MAX: of any */
+    int64_t before_ms; /* those that are dirty since then or longer, */
+    size_t max;        /* but no more than so many; */
+    uint64_t before;   /* and all whose `since` is earlier than this moment */
+};
+
+/* `*n_due` counts those that are wanted for their age. */
+static bool is_wanted_locked(const struct file *file,
+                             const struct wanted *wanted,
+                             size_t *n_due)
+{
+    bool is_due =
+        *n_due < wanted->max && file->dirty_since_ms <= wanted->before_ms;
+
+    if (wanted->shard != UINT32_MAX && file_shard(file) != wanted->shard) {
+        return false;
+    }
+    *n_due += is_due;
+    return is_due || file->since < wanted->before;
+}
+
+/* These files and all that are older than one of them, oldest first, each with
+ * a reference. The caller frees the array. Errors: -ENOMEM */
+static int collect(struct file_store *store,
+                   struct wanted wanted,
+                   struct file ***ret_files,
+                   size_t *ret_n)
+{
+    struct file **files;
+    size_t n_due = 0;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&store->lock);
+    for (struct file *file = store->dirty_first; file != NULL;
+         file = file->dirty_next) {
+        if (is_wanted_locked(file, &wanted, &n_due) &&
+            file->since > wanted.before) {
+            wanted.before = file->since;
+        }
+        n++;
+    }
+    files = calloc(n + 1, sizeof(struct file *));
+    n_due = 0;
+    n = 0;
+    for (struct file *file = store->dirty_first; files != NULL && file != NULL;
+         file = file->dirty_next) {
+        if (is_wanted_locked(file, &wanted, &n_due)) {
+            file->refs++;
+            files[n++] = file;
+        }
+    }
+    file_order_sort_locked(files, n);
+    (void)pthread_mutex_unlock(&store->lock);
+    *ret_files = files;
+    *ret_n = n;
+    return files != NULL ? 0 : -ENOMEM;
+}
+
+/* Flush and release the files; errors are noted for their next callers. */
+static int flush_collected(struct file_store *store,
+                           struct file **files,
+                           size_t n,
+                           enum flush_how how)
+{
+    struct file **left = calloc(n + 1, sizeof(struct file *));
+    int rc = left != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        left[i] = files[i];
+    }
+    if (rc == 0 && n > 0) {
+        rc = file_flush_many(store, left, n, how, true);
+    }
+    for (size_t i = 0; i < n; i++) {
+        file_put(files[i]);
+    }
+    free(left);
+    return rc;
+}
+
+/* Commit a batch of the files that are dirty since `before_ms` or longer, and
+ * what is older. `*ret_n`: how many that were. */
+static int commit_oldest(struct file_store *store,
+                         int64_t before_ms,
+                         size_t *ret_n)
+{
+    const struct wanted wanted = { .shard = UINT32_MAX,
+                                   .before_ms = before_ms,
+                                   .max = FLUSH_FILES_MAX };
+    struct file **files;
+    int rc = collect(store, wanted, &files, ret_n);
+
+    if (rc == 0) {
+        rc = flush_collected(store, files, *ret_n, FLUSH_COMMIT);
+        free(files);
+    }
+    return rc;
+}
+
+int file_store_commit_older(struct file *file)
+{
+    struct file_store *store = file->store;
+    struct file_meta *meta = store->config.meta;
+    struct wanted wanted = { .shard = file_shard(file) };
+    struct file **files;
+    size_t n;
+    int rc;
+
+    if (file_since(file) != MOMENT_NEVER) {
+        wanted.before = meta->last_change(meta, file->ino, MOMENT_NEVER);
+    }
+    if (wanted.before == 0 || file_store_lacks_nodes(store)) {
+        return 0;
+    }
+    rc = collect(store, wanted, &files, &n);
+    if (rc == 0) {
+        rc = flush_collected(store, files, n, FLUSH_COMMIT);
+        free(files);
+    }
+    return file_is_away(rc) ? rc : 0;
+}
+
+static void log_trouble(struct log_limit *limit, const char *what, int rc)
+{
+    uint64_t dropped;
+
+    if (log_limit_pass(limit, LOG_PERIOD_MS, &dropped)) {
+        log_warn("%s error=\"%s\" more=%llu", what, err_text(rc),
+                 (unsigned long long)dropped);
+    }
+}
+
+/* Wait for the next tick, or for somebody in a hurry. False: the end. */
+static bool wait_tick(struct file_store *store)
+{
+    int64_t until_ms = clock_mono_ms() + TICK_MS;
+    bool goes_on;
+
+    (void)pthread_mutex_lock(&store->lock);
+    while (!store->stopping && !store->hurry &&
+           clock_cond_wait(&store->wake, &store->lock, until_ms)) {
+    }
+    store->hurry = false;
+    goes_on = !store->stopping;
+    (void)pthread_mutex_unlock(&store->lock);
+    return goes_on;
+}
+
+static void *run_writeback(void *argument)
+{
+    struct file_store *store = argument;
+    struct log_limit flush_limit = { 0 };
+    struct log_limit sync_limit = { 0 };
+
+    while (wait_tick(store)) {
+        int64_t now_ms = clock_mono_ms();
+        size_t n;
+        int rc;
+
+        do {
+            rc = commit_oldest(store, now_ms - store->config.writeback_ms, &n);
+        } while (rc == 0 && n >= FLUSH_FILES_MAX);
+        if (rc != 0) {
+            log_trouble(&flush_limit, "cannot write back", rc);
+        }
+        rc = unsynced_write_back(store->unsynced, now_ms - UNSYNCED_MS_MAX);
+        if (rc != 0) {
+            log_trouble(&sync_limit, "cannot make data durable", rc);
+        }
+    }
+    return NULL;
+}
+
+void file_store_hurry(struct file_store *store, struct file *file)
+{
+    (void)pthread_mutex_lock(&store->lock);
+    if (file->dirty_since_ms != 0) {
+        file->dirty_since_ms = 0;
+        store->hurry = true;
+        (void)pthread_cond_signal(&store->wake);
+    }
+    (void)pthread_mutex_unlock(&store->lock);
+}
+
+/* ------------------------------------------------------------------- memory */
+
+int file_store_wait_memory(struct file_store *store, uint64_t changes)
+{
+    uint64_t before = write_memory_used(store->memory);
+    size_t n;
+    int rc;
+
+    if (write_memory_wait(store->memory, changes)) {
+        return 0;
+    }
+    rc = commit_oldest(store, INT64_MAX, &n);
+    write_memory_made_room(store->memory);
+    if (n == 0) {
+        write_memory_wait_release(store->memory, RELEASE_WAIT_MS);
+    }
+    return write_memory_used(store->memory) < before ? 0 : rc;
+}
+
+/* --------------------------------------------------------------------- life */
+
+static void set_policy(struct log_env *env, const struct objio_policy *policy)
+{
+    env->policy = *policy;
+    env->stripe_length = (size_t)policy->k * policy->unit;
+    env->stripe_buf_size = objio_stripe_buf_size(policy);
+    env->object_size_max =
+        OBJECT_SIZE_MAX / env->stripe_length * env->stripe_length;
+}
+
+/* The store's lock is held. NULL when out of memory. */
+static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
+{
+    struct policy_env *added = calloc(1, sizeof *added);
+    struct objio_policy how = policy_objects(policy, &store->config.policy);
+
+    if (added == NULL) {
+        return NULL;
+    }
+    added->policy = policy;
+    added->env = store->env;
+    set_policy(&added->env, &how);
+    added->next = store->policies;
+    store->policies = added;
+    return added;
+}
+
+const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
+{
+    struct policy_env *found;
+
+    if (policy == 0) {
+        return &store->env;
+    }
+    (void)pthread_mutex_lock(&store->lock);
+    found = store->policies;
+    while (found != NULL && found->policy != policy) {
+        found = found->next;
+    }
+    if (found == NULL) {
+        found = add_policy(store, policy);
+    }
+    (void)pthread_mutex_unlock(&store->lock);
+    return found != NULL ? &found->env : NULL;
+}
+
+static int init_parts(struct file_store *store)
+{
+    struct file_store_config *config = &store->config;
+    struct log_env *env = &store->env;
+    unsigned n_threads =
+        config->n_io_threads > 0 ? config->n_io_threads : IO_THREADS_DEFAULT;
+    uint64_t cache_limit = config->cache_size / 2;
+    int rc;
+
+    if (config->writeback_ms == 0) {
+        config->writeback_ms = WRITEBACK_DEFAULT_MS;
+    }
+    env->objio = config->objio;
+    env->meta = config->meta;
+    env->outage = &store->outage;
+    set_policy(env, &config->policy);
+    store->ahead_max =
+        cache_limit / 4 < AHEAD_MAX ? cache_limit / 4 : AHEAD_MAX;
+
+    /* Of the rest, a quarter is for buffers between two uses. */
+    rc = write_memory_new(config->cache_size / 8 * 3, env->stripe_buf_size,
+                          4 * n_threads, &store->memory);
+    env->memory = store->memory;
+    if (rc == 0) {
+        rc = io_pool_new(n_threads, &store->pool);
+        env->pool = store->pool;
+    }
+    if (rc == 0) {
+        rc = read_cache_new(config->objio, store->pool, cache_limit,
+                            &store->cache);
+    }
+    if (rc == 0) {
+        rc = unsynced_new(config->meta, config->objio, &store->unsynced);
+    }
+    return rc;
+}
+
+static void free_parts(struct file_store *store)
+{
+    while (store->policies != NULL) {
+        struct policy_env *next = store->policies->next;
+
+        free(store->policies);
+        store->policies = next;
+    }
+    io_pool_free(store->pool);
+    read_cache_free(store->cache);
+    unsynced_free(store->unsynced);
+    write_memory_free(store->memory);
+    (void)pthread_cond_destroy(&store->wake);
+    (void)pthread_mutex_destroy(&store->lock);
+    free(store);
+}
+
+int file_store_new(const struct file_store_config *config,
+                   struct file_store **ret_store)
+{
+    struct file_store *store;
+    int rc;
+
+    if (config->cache_size < CACHE_SIZE_MIN || config->policy.k == 0 ||
+        config->policy.unit == 0) {
+        return -EINVAL;
+    }
+    store = calloc(1, sizeof *store);
+    if (store == NULL) {
+        return -ENOMEM;
+    }
+    store->config = *config;
+    (void)pthread_mutex_init(&store->lock, NULL);
+    clock_cond_init(&store->wake);
+    rc = init_parts(store);
+    if (rc == 0 &&
+        pthread_create(&store->writeback, NULL, run_writeback, store) != 0) {
+        rc = -EAGAIN;
+    }
+    if (rc != 0) {
+        free_parts(store);
+        return rc;
+    }
+    *ret_store = store;
+    return 0;
+}
+
+void file_store_free(struct file_store *store)
+{
+    if (store == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&store->lock);
+    store->stopping = true;
+    (void)pthread_cond_signal(&store->wake);
+    (void)pthread_mutex_unlock(&store->lock);
+    (void)pthread_join(store->writeback, NULL);
+    for (size_t i = 0; i < FILE_BUCKETS; i++) {
+        assert(store->buckets[i] == NULL);
+    }
+    free_parts(store);
+}
+
+void file_store_get_stats(struct file_store *store,
+                          struct file_store_stats *ret_stats)
+{
+    struct read_cache_stats cache;
+
+    read_cache_get_stats(store->cache, &cache);
+    *ret_stats = (struct file_store_stats){
+        .write_bytes = write_memory_used(store->memory),
+        .read_bytes = cache.used,
+        .hits = cache.hits,
+        .misses = cache.misses,
+        .copied_bytes = cache.bytes,
+    };
+}
+
+/* ------------------------------------------------------------------- syncfs */
+
+/* As collect(), all of the shard, UINT32_MAX: of any. */
+static int collect_all(struct file_store *store,
+                       uint32_t shard,
+                       struct file ***ret_files,
+                       size_t *ret_n)
+{
+    const struct wanted wanted = { .shard = shard, .before = MOMENT_NEVER };
+
+    return collect(store, wanted, ret_files, ret_n);
+}
+
+static uint64_t count_pending(struct file_store *store)
+{
+    struct file **files;
+    uint64_t sum = 0;
+    size_t n;
+
+    if (collect_all(store, UINT32_MAX, &files, &n) != 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < n; i++) {
+        (void)pthread_mutex_lock(&files[i]->lock);
+        sum += pending_bytes(&files[i]->active) +
+               pending_bytes(&files[i]->flushing);
+        (void)pthread_mutex_unlock(&files[i]->lock);
+        file_put(files[i]);
+    }
+    free(files);
+    return sum;
+}
+
+void file_store_lose(struct file_store *store)
+{
+    struct file **files;
+    size_t n;
+
+    if (collect_all(store, UINT32_MAX, &files, &n) != 0) {
+        log_error("out of memory: bytes written before the session was lost "
+                  "may replace newer ones");
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        (void)pthread_mutex_lock(&files[i]->lock);
+        file_set_late_locked(files[i]);
+        (void)pthread_mutex_unlock(&files[i]->lock);
+        file_put(files[i]);
+    }
+    free(files);
+}
+
+int file_store_commit(struct file_store *store, uint32_t shard)
+{
+    struct file **files;
+    size_t n;
+    int rc = collect_all(store, shard, &files, &n);
+
+    if (rc == 0) {
+        rc = flush_collected(store, files, n, FLUSH_COMMIT);
+        free(files);
+    }
+    return rc;
+}
+
+int file_store_commit_closed(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+    bool is_due;
+    int rc;
+
+    if (file == NULL) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    is_due = file->is_closed && file->is_dirty;
+    (void)pthread_mutex_unlock(&file->lock);
+    rc = is_due ? file_flush(file) : 0;
+    file_put(file);
+    return rc;
+}
+
+bool file_store_has_closed(struct file_store *store)
+{
+    return __atomic_load_n(&store->n_left, __ATOMIC_SEQ_CST) > 0 &&
+           !__atomic_load_n(&store->is_in_trouble, __ATOMIC_RELAXED);
+}
+
+bool file_store_lacks_nodes(struct file_store *store)
+{
+    return objio_lacks_nodes(store->config.objio);
+}
+
+static void drop_pending(struct file *file)
+{
+    struct pending dropped;
+    bool was_dirty;
+
+    (void)pthread_mutex_lock(&file->flush_lock);
+    (void)pthread_mutex_lock(&file->lock);
+    stripe_log_seal(&file->log);
+    file_end_flush_locked(file);
+    dropped = file->active;
+    memset(&file->active, 0, sizeof file->active);
+    was_dirty = file_take_dirty_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    for (size_t i = 0; i < dropped.n_objects; i++) {
+        int rc = log_object_wait(dropped.objects[i]);
+
+        (void)rc; /* stripes on their way know the file */
+    }
+    pending_clear(&dropped);
+    (void)pthread_mutex_unlock(&file->flush_lock);
+    if (was_dirty) {
+        file_put(file);
+    }
+}
+
+void file_store_discard(struct file_store *store, uint64_t ino)
+{
+    uint64_t now = store->config.meta->now(store->config.meta);
+    struct file *file = file_find(store, ino);
+    bool is_next; /* the removal is the first change after the bytes */
+
+    if (file == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    file->removed_at = now;
+    is_next = file->is_dirty && file->since + 1 >= now;
+    (void)pthread_mutex_unlock(&file->lock);
+    if (is_next) {
+        drop_pending(file);
+    }
+    file_put(file);
+}
+
+int file_store_sync(struct file_store *store, uint64_t *ret_lost)
+{
+    struct file **files;
+    size_t n;
+    int rc = collect_all(store, UINT32_MAX, &files, &n);
+    int sync_rc;
+
+    if (rc == 0) {
+        rc = flush_collected(store, files, n, FLUSH_SYNC);
+        free(files);
+    }
+    sync_rc = unsynced_sync(store->unsynced, UNSYNCED_ALL);
+    rc = rc != 0 ? rc : sync_rc;
+    *ret_lost = rc != 0 ? count_pending(store) : 0;
+    return rc;
+}

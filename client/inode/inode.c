@@ -1,0 +1,510 @@
+#include "client/inode/inode.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/mix64.h"
+
+#include "client/inode/inode_impl.h"
+
+#define BUCKETS_MIN 1024u
+
+/* ------------------------------------------------------------- hash table */
+
+static size_t bucket_of(const struct inode_table *table, uint64_t ino)
+{
+    return (size_t)((ino * 0x9e3779b97f4a7c15u) >> 32) & (table->n_buckets - 1);
+}
+
+struct inode *inode_find_locked(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode = table->buckets[bucket_of(table, ino)];
+
+    while (inode != NULL && inode->ino != ino) {
+        inode = inode->next;
+    }
+    return inode;
+}
+
+struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino)
+{
+    return &table->traces[mix64(ino) % INODE_TRACES];
+}
+
+/* More buckets for more inodes; without memory the chains just grow. */
+static void grow_locked(struct inode_table *table)
+{
+    size_t n_old = table->n_buckets;
+    struct inode **old = table->buckets;
+    struct inode **buckets = calloc(n_old * 2, sizeof(struct inode *));
+
+    if (buckets == NULL) {
+        return;
+    }
+    table->buckets = buckets;
+    table->n_buckets = n_old * 2;
+    for (size_t i = 0; i < n_old; i++) {
+        while (old[i] != NULL) {
+            struct inode *inode = old[i];
+            struct inode **bucket = &buckets[bucket_of(table, inode->ino)];
+
+            old[i] = inode->next;
+            inode->next = *bucket;
+            *bucket = inode;
+        }
+    }
+    free(old);
+}
+
+static struct inode *add_locked(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode = calloc(1, sizeof *inode);
+    struct inode **bucket;
+
+    if (inode == NULL) {
+        return NULL;
+    }
+    inode->table = table;
+    inode->ino = ino;
+    /* It may have been known before, and changed then. */
+    inode->touched = inode_trace_locked(table, ino)->touched;
+    inode->recalled = inode_trace_locked(table, ino)->recalled;
+    inode->is_released = inode_trace_locked(table, ino)->released_ino == ino;
+    if (table->n_inodes >= table->n_buckets) {
+        grow_locked(table);
+    }
+    bucket = &table->buckets[bucket_of(table, ino)];
+    inode->next = *bucket;
+    *bucket = inode;
+    table->n_inodes++;
+    return inode;
+}
+
+static void unlink_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+    struct inode **link = &table->buckets[bucket_of(table, inode->ino)];
+
+    while (*link != inode) {
+        link = &(*link)->next;
+    }
+    *link = inode->next;
+    table->n_inodes--;
+}
+
+/* ------------------------------------------------------------------- life */
+
+int inode_table_new(int64_t attr_ms,
+                    size_t n_idle_files,
+                    struct inode_table **ret_table)
+{
+    struct inode_table *table = calloc(1, sizeof *table);
+
+    if (table == NULL) {
+        return -ENOMEM;
+    }
+    table->buckets = calloc(BUCKETS_MIN, sizeof(struct inode *));
+    if (table->buckets == NULL) {
+        free(table);
+        return -ENOMEM;
+    }
+    table->n_buckets = BUCKETS_MIN;
+    table->attr_ms = attr_ms;
+    table->idle_max = n_idle_files;
+    table->clock = 1;
+    table->own_epoch = 1;
+    (void)pthread_mutex_init(&table->kernel_lock, NULL);
+    (void)pthread_mutex_init(&table->prune_lock, NULL);
+    (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_cond_init(&table->removed, NULL);
+    *ret_table = table;
+    return 0;
+}
+
+void inode_table_set_store(struct inode_table *table, struct file_store *store)
+{
+    table->store = store;
+}
+
+void inode_table_free(struct inode_table *table)
+{
+    if (table == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < table->n_buckets; i++) {
+        while (table->buckets[i] != NULL) {
+            struct inode *inode = table->buckets[i];
+
+            table->buckets[i] = inode->next;
+            inode_put_file(inode->file);
+            free(inode->xattrs);
+            free(inode);
+        }
+    }
+    (void)pthread_cond_destroy(&table->removed);
+    (void)pthread_mutex_destroy(&table->kernel_lock);
+    (void)pthread_mutex_destroy(&table->prune_lock);
+    (void)pthread_mutex_destroy(&table->lock);
+    free(table->buckets);
+    free(table);
+}
+
+inode_stamp inode_table_now(struct inode_table *table)
+{
+    inode_stamp now;
+
+    (void)pthread_mutex_lock(&table->lock);
+    now = ++table->clock;
+    (void)pthread_mutex_unlock(&table->lock);
+    return now;
+}
+
+int inode_get(struct inode_table *table, uint64_t ino, struct inode **ret_inode)
+{
+    struct inode *inode;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode == NULL) {
+        inode = add_locked(table, ino);
+    }
+    if (inode != NULL) {
+        inode->refs++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    *ret_inode = inode;
+    return inode != NULL ? 0 : -ENOMEM;
+}
+
+struct inode *inode_find(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode != NULL) {
+        inode->refs++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return inode;
+}
+
+static inode_stamp later(inode_stamp a, inode_stamp b)
+{
+    return a > b ? a : b;
+}
+
+static void leave_trace_locked(const struct inode *inode)
+{
+    struct inode_trace *trace = inode_trace_locked(inode->table, inode->ino);
+
+    trace->touched =
+        later(trace->touched, later(inode->touched, inode->arrived));
+    trace->recalled = later(trace->recalled, inode->recalled);
+    if (inode->read_ns != 0) { /* listings have an older access time */
+        trace->recalled = ++inode->table->clock;
+    }
+}
+
+void inode_settle_and_unlock(struct inode *inode, struct file *file)
+{
+    struct inode_table *table = inode->table;
+    struct file *last = NULL;
+    bool is_free =
+        inode->refs == 0 && inode->lookups == 0 && inode->n_open == 0;
+
+    if (is_free) {
+        last = inode_take_file_locked(inode);
+        unlink_locked(inode);
+        leave_trace_locked(inode);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    inode_put_file(file);
+    inode_put_file(last);
+    if (is_free) {
+        free(inode->xattrs);
+        free(inode);
+    }
+}
+
+void inode_put(struct inode *inode)
+{
+    if (inode == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&inode->table->lock);
+    assert(inode->refs > 0);
+    inode->refs--;
+    inode_settle_and_unlock(inode, NULL);
+}
+
+uint64_t inode_number(const struct inode *inode)
+{
+    return inode->ino;
+}
+
+void inode_lookup_add(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->lookups++;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_set_found_in(struct inode *inode, uint64_t directory)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->found_in = directory;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+uint64_t inode_found_in(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    uint64_t directory;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    directory = inode != NULL ? inode->found_in : 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    return directory;
+}
+
+void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
+{
+    struct inode *inode;
+    bool must_discard;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode == NULL) {
+        (void)pthread_mutex_unlock(&table->lock);
+        return;
+    }
+    inode->lookups -= n < inode->lookups ? n : inode->lookups;
+    must_discard = inode->is_discardable && !inode_is_referenced_locked(inode);
+    inode_settle_and_unlock(inode, NULL);
+    if (must_discard) {
+        file_store_discard(table->store, ino);
+    }
+}
+
+/* -------------------------------------------------------------- attributes */
+
+/* Others may see a change of this mount before it is answered; what a commit
+ * brings is seen here before. */
+bool inode_is_fresh_locked(const struct inode *inode)
+{
+    return inode->is_sure && (inode_is_own_locked(inode) ||
+                              (inode->attr.is_shared &&
+                               inode->n_changing == inode->n_committing &&
+                               inode_is_shared_locked(inode, inode->answered)));
+}
+
+bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
+{
+    bool is_fresh;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_fresh = inode_is_fresh_locked(inode);
+    if (is_fresh) {
+        *ret_attr = inode->attr;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_fresh;
+}
+
+void inode_later_attr(struct inode *inode, Gabion__Attr *attr)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (inode->has_attr && inode->attr.data_version > attr->data_version) {
+        *attr = inode->attr;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+uint32_t inode_mode(struct inode *inode)
+{
+    uint32_t mode;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    mode = inode->has_attr ? inode->attr.mode : 0;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return mode;
+}
+
+uint32_t inode_n_links(struct inode *inode)
+{
+    uint32_t n_links;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    n_links = inode->attr.nlink;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return n_links;
+}
+
+uint64_t inode_parent(struct inode_table *table, uint64_t ino)
+{
+    const struct inode *inode;
+    uint64_t parent;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    parent = inode != NULL && inode->has_attr ? inode->attr.parent : 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    return parent;
+}
+
+bool inode_has_xattrs(struct inode *inode)
+{
+    bool has_xattrs;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    has_xattrs = inode->has_attr && inode->attr.has_xattrs;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return has_xattrs;
+}
+
+void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
+{
+    if (!inode->has_attr || inode->attr.ctime_ns != attr->ctime_ns) {
+        inode_drop_xattrs_locked(inode);
+    }
+    inode->attr = *attr;
+    inode->attr.base.n_unknown_fields = 0;
+    inode->attr.base.unknown_fields = NULL;
+    inode->has_attr = true;
+    inode->is_sure = true;
+}
+
+bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked)
+{
+    return inode->n_changing == 0 && inode->n_deferred == 0 &&
+           inode->touched <= asked && inode->arrived <= asked;
+}
+
+bool inode_attr_answer(struct inode *inode,
+                       inode_stamp asked,
+                       const Gabion__Attr *attr)
+{
+    bool is_kept;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_kept =
+        inode_is_untouched_locked(inode, asked) && inode->answered <= asked;
+    if (is_kept) {
+        inode_set_attr_locked(inode, attr);
+        inode->answered = asked;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_kept;
+}
+
+bool inode_is_untouched(struct inode_table *table,
+                        uint64_t ino,
+                        inode_stamp asked)
+{
+    const struct inode *inode;
+    bool is_untouched;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    is_untouched = inode != NULL
+                       ? inode_is_untouched_locked(inode, asked)
+                       : inode_trace_locked(table, ino)->touched <= asked;
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_untouched;
+}
+
+static void change_begin_locked(struct inode_table *table,
+                                uint64_t ino,
+                                struct inode_change *ret_change)
+{
+    struct inode *inode = inode_find_locked(table, ino);
+
+    if (inode == NULL) {
+        inode = add_locked(table, ino);
+    }
+    *ret_change = (struct inode_change){ .inode = inode };
+    if (inode != NULL) {
+        inode->refs++;
+        inode->n_changing++;
+        inode->touched = ++table->clock;
+        ret_change->began = inode->touched;
+    }
+}
+
+void inode_change_begin(struct inode_table *table,
+                        uint64_t ino,
+                        struct inode_change *ret_change)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    change_begin_locked(table, ino, ret_change);
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_change_begin_before(struct inode_table *table,
+                               uint64_t ino,
+                               uint64_t last,
+                               struct inode_change *ret_change)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    change_begin_locked(table, ino, ret_change);
+    if (ret_change->inode != NULL) {
+        ret_change->is_commit = true;
+        ret_change->is_overtaken = ret_change->inode->last_deferred > last;
+        ret_change->inode->n_committing++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_removal_begin(struct inode_table *table,
+                         uint64_t ino,
+                         struct inode_change *ret_change)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    change_begin_locked(table, ino, ret_change);
+    if (ret_change->inode != NULL) {
+        ret_change->is_removal = true;
+        ret_change->inode->n_removing++;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
+{
+    struct inode *inode = change->inode;
+    struct file *file = NULL;
+    bool is_alone;
+
+    if (inode == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&inode->table->lock);
+    assert(inode->n_changing > 0);
+    inode->n_changing--;
+    inode->n_committing -= change->is_commit;
+    if (change->is_removal) {
+        inode->n_removing--;
+        inode->is_unlinked_here |= attr != NULL && attr->nlink == 0;
+        (void)pthread_cond_broadcast(&inode->table->removed);
+    }
+    is_alone = inode->n_changing == 0 && inode->touched == change->began &&
+               !change->is_overtaken;
+    inode->touched = ++inode->table->clock;
+    inode_drop_xattrs_locked(inode);
+    if (attr != NULL) {
+        inode_set_attr_locked(inode, attr);
+        inode->answered = change->began;
+        if (change->has_extents) {
+            inode_pages_committed_locked(inode);
+        }
+        file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
+    }
+    if (attr == NULL || !is_alone) {
+        inode->is_sure = false;
+    }
+    inode->refs--;
+    inode_settle_and_unlock(inode, file);
+    change->inode = NULL;
+}

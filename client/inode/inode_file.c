@@ -1,0 +1,181 @@
+/* The open bytes of inodes, and those that are kept for the next open. */
+#include <assert.h>
+
+#include "client/inode/inode_impl.h"
+
+/* -------------------------------------------------------------- idle files */
+
+static void idle_add_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    inode->idle_previous = table->idle_newest;
+    inode->idle_next = NULL;
+    if (table->idle_newest != NULL) {
+        table->idle_newest->idle_next = inode;
+    } else {
+        table->idle_oldest = inode;
+    }
+    table->idle_newest = inode;
+    table->n_idle++;
+    inode->is_idle = true;
+}
+
+static void idle_remove_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    if (!inode->is_idle) {
+        return;
+    }
+    if (inode->idle_previous != NULL) {
+        inode->idle_previous->idle_next = inode->idle_next;
+    } else {
+        table->idle_oldest = inode->idle_next;
+    }
+    if (inode->idle_next != NULL) {
+        inode->idle_next->idle_previous = inode->idle_previous;
+    } else {
+        table->idle_newest = inode->idle_previous;
+    }
+    table->n_idle--;
+    inode->is_idle = false;
+}
+
+struct file *inode_take_file_locked(struct inode *inode)
+{
+    struct file *file = inode->file;
+
+    idle_remove_locked(inode);
+    inode->file = NULL;
+    return file;
+}
+
+void inode_put_file(struct file *file)
+{
+    if (file != NULL) {
+        file_put(file);
+    }
+}
+
+struct file *inode_retire_file_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    if (inode->file == NULL || inode->n_open > 0 || inode->n_pins > 0) {
+        return NULL;
+    }
+    if (inode->has_attr && inode->attr.nlink == 0) {
+        return inode_take_file_locked(inode);
+    }
+    if (!inode->is_idle) {
+        idle_add_locked(inode);
+    }
+    return table->n_idle > table->idle_max
+               ? inode_take_file_locked(table->idle_oldest)
+               : NULL;
+}
+
+/* -------------------------------------------------------------- open files */
+
+int inode_open(struct inode *inode, bool with_file, struct file **ret_file)
+{
+    struct inode_table *table = inode->table;
+    struct file *file;
+    struct file *surplus = NULL;
+    int rc;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode->n_open++;
+    while (inode->n_removing > 0) {
+        (void)pthread_cond_wait(&table->removed, &table->lock);
+    }
+    idle_remove_locked(inode);
+    file = inode->file;
+    (void)pthread_mutex_unlock(&table->lock);
+    *ret_file = file;
+    if (file != NULL || !with_file) {
+        return 0;
+    }
+    rc = file_get(table->store, inode->ino, &file);
+    if (rc != 0) {
+        inode_close(inode);
+        return rc;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    if (inode->file == NULL) {
+        inode->file = file;
+    } else {
+        surplus = file;
+    }
+    *ret_file = inode->file;
+    (void)pthread_mutex_unlock(&table->lock);
+    inode_put_file(surplus);
+    return 0;
+}
+
+void inode_close(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    assert(inode->n_open > 0);
+    inode->n_open--;
+    inode_settle_and_unlock(inode, inode_retire_file_locked(inode));
+}
+
+uint32_t inode_n_open(struct inode *inode)
+{
+    uint32_t n_open;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    n_open = inode->n_open;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return n_open;
+}
+
+/* Bytes may be pending although nobody has had the file open for long: then the
+ * store still has it. */
+static void find_file(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+    struct file *file =
+        table->store != NULL ? file_find(table->store, inode->ino) : NULL;
+
+    if (file == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    if (inode->file == NULL) {
+        inode->file = file;
+        file = NULL;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    inode_put_file(file);
+}
+
+struct file *inode_file_pin(struct inode *inode)
+{
+    struct file *file;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    file = inode->file;
+    if (file == NULL) {
+        (void)pthread_mutex_unlock(&inode->table->lock);
+        find_file(inode);
+        (void)pthread_mutex_lock(&inode->table->lock);
+        file = inode->file;
+    }
+    if (file != NULL) {
+        inode->n_pins++;
+        idle_remove_locked(inode);
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return file;
+}
+
+void inode_file_unpin(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    assert(inode->n_pins > 0);
+    inode->n_pins--;
+    inode_settle_and_unlock(inode, inode_retire_file_locked(inode));
+}

@@ -1,0 +1,123 @@
+/* Which inodes without a name this mount still needs.
+ *
+ * The kernel uses an inode without opening it for bind mounts, FIFOs, O_PATH
+ * descriptors and working directories, so an orphan is held until the kernel
+ * forgets it. After an unlink by this mount that happens with the last use.
+ * After an unlink by another mount the kernel may merely cache the name; it is
+ * asked to prune the inode, which has no effect on one that is in use.
+ *
+ * Pruning proves nothing for a directory, which the cached names below it keep
+ * alive, and Linux before 6.18 does not support it. Such *doubtful* orphans are
+ * held if they are small, and only the latest INODE_DOUBTFUL_MAX of them. */
+#include <sys/stat.h>
+
+#include "client/inode/inode_impl.h"
+
+bool inode_is_referenced_locked(const struct inode *inode)
+{
+    return inode != NULL && (inode->n_open > 0 || inode->lookups > 0);
+}
+
+bool inode_is_referenced(struct inode_table *table, uint64_t ino)
+{
+    bool is_referenced;
+
+    (void)pthread_mutex_lock(&table->lock);
+    is_referenced = inode_is_referenced_locked(inode_find_locked(table, ino));
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_referenced;
+}
+
+void inode_table_set_prune(struct inode_table *table,
+                           inode_prune *prune,
+                           void *context)
+{
+    (void)pthread_mutex_lock(&table->prune_lock);
+    table->prune = prune;
+    table->prune_context = context;
+    (void)pthread_mutex_unlock(&table->prune_lock);
+}
+
+static bool prune(struct inode_table *table, uint64_t ino)
+{
+    bool is_pruned;
+
+    (void)pthread_mutex_lock(&table->prune_lock);
+    is_pruned =
+        table->prune != NULL && table->prune(table->prune_context, ino) == 0;
+    (void)pthread_mutex_unlock(&table->prune_lock);
+    return is_pruned;
+}
+
+/* The first call takes the place of the oldest doubtful orphan. */
+static bool hold_doubtful_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    if (inode->doubtful_number == 0) {
+        inode->doubtful_number = ++table->n_doubtful;
+    }
+    return inode->attr.allocated <= FILE_INLINE_MAX &&
+           table->n_doubtful - inode->doubtful_number < INODE_DOUBTFUL_MAX;
+}
+
+static bool must_hold_locked(struct inode *inode, bool is_pruned)
+{
+    if (!inode_is_referenced_locked(inode)) {
+        return false;
+    }
+    if (inode->n_open > 0) {
+        return true;
+    }
+    if (inode->is_released) {
+        return false;
+    }
+    return inode->is_unlinked_here ||
+           (is_pruned && !S_ISDIR(inode->attr.mode)) ||
+           hold_doubtful_locked(inode);
+}
+
+bool inode_orphaned(struct inode_table *table, uint64_t ino)
+{
+    bool is_pruned = inode_is_referenced(table, ino) && prune(table, ino);
+    struct inode *inode;
+    bool is_held;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    is_held = must_hold_locked(inode, is_pruned);
+    if (!is_held) {
+        inode_trace_locked(table, ino)->released_ino = ino;
+    }
+    if (!is_held && inode != NULL) {
+        inode->is_released = true;
+        inode->is_sure = false;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_held;
+}
+
+bool inode_may_open_orphan(struct inode *inode)
+{
+    bool may_open;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    may_open = !inode->is_released;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return may_open;
+}
+
+bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode;
+    bool is_referenced;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    is_referenced = inode_is_referenced_locked(inode);
+    if (is_referenced) {
+        inode->is_discardable = true;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_referenced;
+}

@@ -1,0 +1,162 @@
+/* Inodes that nobody else knows, or may change. All of them are disowned at
+ * once by going on to the next epoch. */
+#include <assert.h>
+#include <errno.h>
+
+#include "common/clock.h"
+
+#include "client/inode/inode_impl.h"
+
+bool inode_is_own_locked(const struct inode *inode)
+{
+    return inode->own_epoch == inode->table->own_epoch &&
+           clock_boot_ms() < inode->table->trusted_until_ms;
+}
+
+void inode_own(struct inode *inode, const Gabion__Attr *attr)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->touched = ++inode->table->clock;
+    inode->own_epoch = inode->table->own_epoch;
+    inode->owned = inode->touched;
+    inode_set_attr_locked(inode, attr);
+    inode->attr.is_shared = false;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+bool inode_disown(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode;
+    bool was_own;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    was_own = inode != NULL && inode->own_epoch != 0;
+    if (was_own) {
+        inode->own_epoch = 0;
+        inode->listed_epoch = 0;
+        inode->is_sure = false;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    if (was_own) {
+        inode_take_from_kernel(table, ino);
+    }
+    return was_own;
+}
+
+void inode_disown_all(struct inode_table *table)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    table->own_epoch++;
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_table_trust(struct inode_table *table, int64_t until_ms)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    table->trusted_until_ms = until_ms;
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+bool inode_table_is_trusted(struct inode_table *table)
+{
+    int64_t now_ms = clock_boot_ms();
+    bool is_trusted;
+
+    (void)pthread_mutex_lock(&table->lock);
+    is_trusted = now_ms < table->trusted_until_ms;
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_trusted;
+}
+
+bool inode_is_own(struct inode *inode)
+{
+    bool is_own;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_own = inode_is_own_locked(inode);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_own;
+}
+
+bool inode_edit_own(struct inode_table *table,
+                    uint64_t ino,
+                    void (*change)(Gabion__Attr *attr, const void *context),
+                    const void *context)
+{
+    struct inode *inode;
+    bool is_known;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    is_known = inode != NULL && inode_is_own_locked(inode) &&
+               inode_is_fresh_locked(inode);
+    if (is_known) {
+        inode->touched = ++table->clock;
+        change(&inode->attr, context);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_known;
+}
+
+bool inode_may_list(struct inode *inode, bool *ret_valid)
+{
+    bool may;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    may = inode_is_own_locked(inode);
+    *ret_valid = may && inode->listed_epoch == inode->own_epoch;
+    inode->listed_epoch = may ? inode->own_epoch : 0;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return may;
+}
+
+/* ------------------------------------------------------------------ deferred
+ */
+
+int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        struct inode *inode;
+
+        if (inode_get(table, inos[i], &inode) != 0) {
+            inode_arrived(table, inos, i);
+            return -ENOMEM;
+        }
+        (void)pthread_mutex_lock(&table->lock);
+        inode->n_deferred++; /* and keep the reference */
+        (void)pthread_mutex_unlock(&table->lock);
+    }
+    return 0;
+}
+
+void inode_deferred(struct inode_table *table,
+                    const uint64_t *inos,
+                    size_t n,
+                    uint64_t order)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    for (size_t i = 0; i < n; i++) {
+        struct inode *inode = inode_find_locked(table, inos[i]);
+
+        if (inode != NULL && order > inode->last_deferred) {
+            inode->last_deferred = order;
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_arrived(struct inode_table *table, const uint64_t *inos, size_t n)
+{
+    for (size_t i = 0; i < n && inos[i] != 0; i++) {
+        struct inode *inode;
+
+        (void)pthread_mutex_lock(&table->lock);
+        inode = inode_find_locked(table, inos[i]);
+        assert(inode != NULL && inode->n_deferred > 0);
+        inode->n_deferred--;
+        inode->arrived = ++table->clock;
+        inode->refs--;
+        inode_settle_and_unlock(inode, NULL);
+    }
+}

@@ -1,0 +1,547 @@
+#include "client/inode/inode_pages.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "proto/ino.h"
+
+#include "client/inode/inode_impl.h"
+
+#define SCAN_MS 50
+
+/* The pause after a revalidation that has failed or has brought no lease. */
+#define RETRY_MS 500
+
+/* How many scans leave stale pages alone: see is_due_locked(). */
+#define SCANS_SIZE_KNOWN   1u
+#define SCANS_SIZE_UNKNOWN 7u
+#define SCANS_READING      20u
+
+struct pages_waiter {
+    struct pages_waiter *next;
+    void (*done)(const void *argument);
+    max_align_t argument[];
+};
+
+/* Revalidations at one shard, so that an unreachable shard delays no other. */
+struct pages_queue {
+    struct inode_table *table; /* borrowed */
+    struct inode *first;       /* counted; linked by pages.next_queued */
+    bool has_thread;
+};
+
+/* Guarded by the table's lock, but for `hooks` and `scanner`. */
+struct pages_worker {
+    struct inode_pages_hooks hooks;
+    pthread_t scanner;
+    pthread_cond_t changed; /* any of the members below */
+    struct inode *watched;  /* counted; linked by pages.next_watched */
+    unsigned n_invalidating;
+    unsigned n_revalidating;
+    bool is_stopped;
+    struct pages_queue queues[SHARDS_MAX];
+};
+
+/* ------------------------------------------------------------------- state */
+
+static bool is_outdated_locked(const struct inode *inode)
+{
+    return inode->pages.is_cached &&
+           inode->pages.version != inode->attr.data_version;
+}
+
+static bool is_stale_locked(const struct inode *inode)
+{
+    return inode->pages.is_marked || is_outdated_locked(inode);
+}
+
+bool inode_pages_are_valid_locked(const struct inode *inode)
+{
+    return !is_stale_locked(inode) && !inode->pages.is_invalidating;
+}
+
+/* A commit of data raises the version by one. So if the version is one more
+ * than that of the pages, no other mount has written in between. */
+void inode_pages_committed_locked(struct inode *inode)
+{
+    if (inode->pages.version + 1 == inode->attr.data_version) {
+        inode->pages.version++;
+        inode->pages.kernel_size = inode->attr.size;
+    }
+}
+
+static void mark_locked(struct inode_pages *pages, uint64_t offset)
+{
+    if (pages->is_cached &&
+        (!pages->is_marked || offset < pages->marked_from)) {
+        pages->is_marked = true;
+        pages->marked_from = offset;
+    }
+}
+
+static struct pages_worker *running_locked(const struct inode_table *table)
+{
+    struct pages_worker *worker = table->pages_worker;
+
+    return worker != NULL && !worker->is_stopped ? worker : NULL;
+}
+
+static void watch_locked(struct inode *inode)
+{
+    struct pages_worker *worker = running_locked(inode->table);
+
+    if (worker == NULL || inode->pages.is_watched || !inode->pages.is_cached) {
+        return;
+    }
+    if (worker->watched == NULL) {
+        (void)pthread_cond_broadcast(&worker->changed);
+    }
+    inode->refs++;
+    inode->pages.is_watched = true;
+    inode->pages.next_watched = worker->watched;
+    worker->watched = inode;
+}
+
+static void cache_locked(struct inode *inode, uint64_t data_version)
+{
+    if (!inode->pages.is_cached) {
+        inode->pages.is_cached = true;
+        inode->pages.version = data_version < inode->attr.data_version
+                                   ? data_version
+                                   : inode->attr.data_version;
+    }
+    watch_locked(inode);
+}
+
+bool inode_has_pages(struct inode *inode)
+{
+    bool was_opened;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    was_opened = inode->pages.was_opened;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return was_opened;
+}
+
+void inode_pages_open(struct inode *inode, bool is_read_write)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.was_opened = true;
+    inode->pages.n_read_write += is_read_write;
+    watch_locked(inode);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_pages_close(struct inode *inode, bool is_read_write)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.n_read_write -= is_read_write;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_pages_fill(struct inode *inode, uint64_t data_version)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    cache_locked(inode, data_version);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_pages_begin_read(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.n_reading++;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_pages_end_read(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.n_reading--;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_pages_written(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    cache_locked(inode, inode->attr.data_version);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+bool inode_pages_check(struct inode *inode, uint64_t data_version)
+{
+    bool is_valid;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    /* A reply that overlaps a change of this mount is not kept in the inode. */
+    if (data_version > inode->attr.data_version) {
+        mark_locked(&inode->pages, 0);
+    }
+    is_valid = inode_pages_are_valid_locked(inode);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_valid;
+}
+
+void inode_pages_mark_stale(struct inode *inode, uint64_t offset)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    mark_locked(&inode->pages, offset);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+bool inode_pages_mark_mapped(struct inode *inode)
+{
+    bool may_be_mapped;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    may_be_mapped = inode->pages.n_read_write > 0;
+    if (may_be_mapped) {
+        mark_locked(&inode->pages, 0);
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return may_be_mapped;
+}
+
+void inode_pages_tell_locked(struct inode *inode, const Gabion__Attr *attr)
+{
+    if (attr->size != inode->pages.kernel_size) {
+        inode->pages.kernel_size = attr->size;
+        inode->pages.resized_version = attr->data_version;
+        inode->pages.n_scans_stale = 0;
+    }
+}
+
+bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr)
+{
+    bool is_resized;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_resized = attr->size != inode->pages.kernel_size ||
+                 (attr->data_version == inode->pages.resized_version &&
+                  !inode->pages.is_marked && !inode->pages.is_invalidating);
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_resized;
+}
+
+void inode_pages_emptied(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.kernel_size = 0;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+/* ------------------------------------------------------------ invalidation */
+
+static bool spawn(void *(*run)(void *), void *argument)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, run, argument) != 0) {
+        return false;
+    }
+    (void)pthread_detach(thread);
+    return true;
+}
+
+/* Drop a reference. The lock is released meanwhile. */
+static void put_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+
+    inode->refs--;
+    inode_settle_and_unlock(inode, NULL);
+    (void)pthread_mutex_lock(&table->lock);
+}
+
+/* The state is reset first: a READ that began earlier has its page locked, and
+ * the kernel drops that page after the reply; a later READ records its own
+ * version. The lock is released meanwhile. */
+static void invalidate_locked(struct inode *inode)
+{
+    const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
+    struct inode_pages *pages = &inode->pages;
+    uint64_t offset = is_outdated_locked(inode) ? 0 : pages->marked_from;
+
+    pages->is_cached = pages->is_cached && offset > 0;
+    pages->is_marked = false;
+    pages->is_invalidating = true;
+    pages->n_scans_stale = 0;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    hooks->invalidate(hooks->context, inode->ino, offset);
+    (void)pthread_mutex_lock(&inode->table->lock);
+    pages->is_invalidating = false;
+}
+
+static void call_waiters(struct pages_waiter *waiter)
+{
+    while (waiter != NULL) {
+        struct pages_waiter *next = waiter->next;
+
+        waiter->done(waiter->argument);
+        free(waiter);
+        waiter = next;
+    }
+}
+
+static void *run_invalidations(void *argument)
+{
+    struct inode *inode = argument;
+    struct inode_table *table = inode->table;
+
+    (void)pthread_mutex_lock(&table->lock);
+    do {
+        struct pages_waiter *waiters = inode->pages.waiters;
+
+        inode->pages.waiters = NULL;
+        if (is_stale_locked(inode)) {
+            invalidate_locked(inode);
+        }
+        (void)pthread_mutex_unlock(&table->lock);
+        call_waiters(waiters);
+        (void)pthread_mutex_lock(&table->lock);
+    } while (inode->pages.waiters != NULL);
+    inode->pages.has_thread = false;
+    put_locked(inode);
+    table->pages_worker->n_invalidating--;
+    (void)pthread_cond_broadcast(&table->pages_worker->changed);
+    (void)pthread_mutex_unlock(&table->lock);
+    return NULL;
+}
+
+/* Returns whether a thread serves the inode's waiters. */
+static bool start_invalidation_locked(struct inode *inode)
+{
+    struct pages_worker *worker = running_locked(inode->table);
+
+    if (worker != NULL && !inode->pages.has_thread &&
+        spawn(run_invalidations, inode)) {
+        inode->refs++;
+        inode->pages.has_thread = true;
+        worker->n_invalidating++;
+    }
+    return worker != NULL && inode->pages.has_thread;
+}
+
+void inode_pages_sync(struct inode *inode,
+                      void (*done)(const void *argument),
+                      const void *argument,
+                      size_t size)
+{
+    struct pages_waiter *waiter = NULL;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (!inode_pages_are_valid_locked(inode) &&
+        start_invalidation_locked(inode)) {
+        waiter = malloc(sizeof *waiter + size);
+    }
+    if (waiter != NULL) {
+        waiter->next = inode->pages.waiters;
+        waiter->done = done;
+        memcpy(waiter->argument, argument, size);
+        inode->pages.waiters = waiter;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    if (waiter == NULL) {
+        done(argument);
+    }
+}
+
+/* ------------------------------------------------------------ revalidation */
+
+/* The lock is released meanwhile. */
+static void revalidate_locked(struct inode *inode)
+{
+    const struct inode_pages_hooks *hooks = &inode->table->pages_worker->hooks;
+    int rc;
+
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    rc = hooks->revalidate(hooks->context, inode);
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (rc == -ENOENT) {
+        inode->pages.retry_ms = INT64_MAX;
+    } else if (!inode_is_fresh_locked(inode)) {
+        inode->pages.retry_ms = clock_mono_ms() + RETRY_MS;
+    }
+}
+
+static void *run_revalidations(void *argument)
+{
+    struct pages_queue *queue = argument;
+    struct inode_table *table = queue->table;
+
+    (void)pthread_mutex_lock(&table->lock);
+    while (queue->first != NULL) {
+        struct inode *inode = queue->first;
+
+        queue->first = inode->pages.next_queued;
+        if (running_locked(table) != NULL && inode->n_open > 0) {
+            revalidate_locked(inode);
+        }
+        inode->pages.is_queued = false;
+        put_locked(inode);
+    }
+    queue->has_thread = false;
+    table->pages_worker->n_revalidating--;
+    (void)pthread_cond_broadcast(&table->pages_worker->changed);
+    (void)pthread_mutex_unlock(&table->lock);
+    return NULL;
+}
+
+static void start_revalidation_locked(struct inode *inode)
+{
+    struct inode_table *table = inode->table;
+    struct pages_queue *queue =
+        &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
+
+    if (!queue->has_thread && spawn(run_revalidations, queue)) {
+        queue->has_thread = true;
+        table->pages_worker->n_revalidating++;
+    }
+    if (queue->has_thread) {
+        inode->refs++;
+        inode->pages.is_queued = true;
+        inode->pages.next_queued = queue->first;
+        queue->first = inode;
+    }
+}
+
+/* ----------------------------------------------------------------- scanner */
+
+/* The kernel ignores a GETATTR that crosses an invalidation, which matters
+ * while it may have a new size to learn. And a thread that waits for the page
+ * of a READ cannot be killed: it would keep the device open with no worker left
+ * to reply. So the scanner prefers a quiet moment. */
+static bool is_due_locked(const struct inode *inode)
+{
+    const struct inode_pages *pages = &inode->pages;
+
+    if (pages->n_reading > 0) {
+        return pages->n_scans_stale > SCANS_READING;
+    }
+    if (inode_is_fresh_locked(inode) &&
+        pages->kernel_size == inode->attr.size) {
+        return pages->n_scans_stale > SCANS_SIZE_KNOWN;
+    }
+    return pages->n_scans_stale > SCANS_SIZE_UNKNOWN;
+}
+
+static void visit_locked(struct inode *inode)
+{
+    if (!inode_is_fresh_locked(inode) && !inode_is_own_locked(inode) &&
+        !inode->pages.is_queued && clock_mono_ms() >= inode->pages.retry_ms) {
+        start_revalidation_locked(inode);
+    }
+    if (is_stale_locked(inode)) {
+        inode->pages.n_scans_stale++;
+        if (is_due_locked(inode)) {
+            (void)start_invalidation_locked(inode);
+        }
+    }
+}
+
+/* The lock is released after each inode. */
+static void scan_locked(struct inode_table *table)
+{
+    struct inode *next = table->pages_worker->watched;
+
+    table->pages_worker->watched = NULL;
+    while (next != NULL) {
+        struct inode *inode = next;
+
+        next = inode->pages.next_watched;
+        inode->pages.is_watched = false;
+        if (inode->n_open > 0) {
+            watch_locked(inode);
+        }
+        if (inode->pages.is_watched) {
+            visit_locked(inode);
+        }
+        put_locked(inode);
+    }
+}
+
+static void *run_scanner(void *argument)
+{
+    struct inode_table *table = argument;
+    struct pages_worker *worker = table->pages_worker;
+    int64_t due_ms = 0;
+
+    (void)pthread_mutex_lock(&table->lock);
+    while (!worker->is_stopped || worker->watched != NULL) {
+        if (worker->watched == NULL) {
+            (void)pthread_cond_wait(&worker->changed, &table->lock);
+        } else if (!worker->is_stopped && clock_mono_ms() < due_ms) {
+            (void)clock_cond_wait(&worker->changed, &table->lock, due_ms);
+        } else {
+            scan_locked(table);
+            due_ms = clock_mono_ms() + SCAN_MS;
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return NULL;
+}
+
+/* -------------------------------------------------------------------- life */
+
+static void free_worker(struct inode_table *table)
+{
+    (void)pthread_cond_destroy(&table->pages_worker->changed);
+    free(table->pages_worker);
+    table->pages_worker = NULL;
+}
+
+int inode_pages_start(struct inode_table *table,
+                      const struct inode_pages_hooks *hooks)
+{
+    struct pages_worker *worker = calloc(1, sizeof *worker);
+    int rc;
+
+    if (worker == NULL) {
+        return -ENOMEM;
+    }
+    worker->hooks = *hooks;
+    clock_cond_init(&worker->changed);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker->queues[i].table = table;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    table->pages_worker = worker;
+    rc = -pthread_create(&worker->scanner, NULL, run_scanner, table);
+    if (rc != 0) {
+        free_worker(table);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return rc;
+}
+
+void inode_pages_stop(struct inode_table *table)
+{
+    struct pages_worker *worker;
+
+    (void)pthread_mutex_lock(&table->lock);
+    worker = table->pages_worker;
+    if (worker != NULL) {
+        worker->is_stopped = true;
+        (void)pthread_cond_broadcast(&worker->changed);
+        while (worker->n_invalidating > 0) {
+            (void)pthread_cond_wait(&worker->changed, &table->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_pages_join(struct inode_table *table)
+{
+    if (table == NULL || table->pages_worker == NULL) {
+        return;
+    }
+    inode_pages_stop(table);
+    (void)pthread_join(table->pages_worker->scanner, NULL);
+    (void)pthread_mutex_lock(&table->lock);
+    while (table->pages_worker->n_revalidating > 0) {
+        (void)pthread_cond_wait(&table->pages_worker->changed, &table->lock);
+    }
+    free_worker(table);
+    (void)pthread_mutex_unlock(&table->lock);
+}

@@ -1,0 +1,60 @@
+/* When the programs of this mount have last read an inode. */
+#include "client/inode/inode_impl.h"
+
+#define DAY_NS (INT64_C(86400) * 1000000000)
+
+/* Of whoever read it last, as far as known. */
+static int64_t atime_locked(const struct inode *inode)
+{
+    bool is_newer = inode->read_ns > inode->attr.ctime_ns &&
+                    inode->read_ns > inode->attr.atime_ns;
+
+    return is_newer ? inode->read_ns : inode->attr.atime_ns;
+}
+
+static bool is_due_locked(const struct inode *inode, int64_t now_ns)
+{
+    int64_t atime_ns = atime_locked(inode);
+
+    return !inode->has_attr || atime_ns <= inode->attr.mtime_ns ||
+           atime_ns <= inode->attr.ctime_ns || now_ns - atime_ns >= DAY_NS;
+}
+
+bool inode_read(struct inode *inode,
+                int64_t now_ns,
+                bool always,
+                bool *ret_unsaved)
+{
+    bool counts;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    counts = always || is_due_locked(inode, now_ns);
+    *ret_unsaved = inode->is_read_unsaved;
+    if (counts) {
+        inode->read_ns = now_ns;
+        inode->is_read_unsaved = true;
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return counts;
+}
+
+int64_t inode_save_read(struct inode *inode)
+{
+    int64_t read_ns;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    read_ns = inode->read_ns;
+    inode->is_read_unsaved = false;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return read_ns;
+}
+
+int64_t inode_last_read(struct inode *inode)
+{
+    int64_t read_ns;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    read_ns = inode->read_ns;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return read_ns;
+}

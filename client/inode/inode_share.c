@@ -1,0 +1,342 @@
+/* What may be believed under shared leases, here and by the kernel.
+ *
+ * The kernel can be told at any time to forget attributes. To make it forget a
+ * name (notify_inval_entry) takes the lock of the directory, which a call may
+ * hold that waits for another mount, which waits for this one; and a process
+ * that is killed while it waits for that lock cannot end before it has answered
+ * the call. So names are never taken from the kernel. It gets those of
+ * directories, and those that it lists, for a moment, which a recall waits out;
+ * for others it asks each time. */
+#include <errno.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "proto/ino.h"
+
+#include "client/inode/inode_impl.h"
+
+/* The kernel counts the time of an answer from when the program goes on that
+ * has waited for it: so much later, on a busy machine. */
+#define KERNEL_LATE_MS 200
+
+/* For how long it gets names; and for how long none after a recall. */
+#define NAME_MS      50
+#define CONTENDED_MS 10000
+
+static const struct inode_term *term_of(const struct inode_table *table,
+                                        uint64_t ino)
+{
+    return &table->terms[table->shards[ino_slot(ino)]];
+}
+
+void inode_table_set_shard(struct inode_table *table,
+                           unsigned slot,
+                           uint32_t shard)
+{
+    table->shards[slot] = (uint8_t)shard;
+}
+
+void inode_table_renew(struct inode_table *table,
+                       uint32_t shard,
+                       int64_t until_ms)
+{
+    (void)pthread_mutex_lock(&table->lock);
+    table->terms[shard].until_ms = until_ms;
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+static bool is_in_term_locked(const struct inode_table *table,
+                              uint64_t ino,
+                              inode_stamp asked)
+{
+    const struct inode_term *term = term_of(table, ino);
+
+    return term->recalled <= asked && clock_boot_ms() < term->until_ms;
+}
+
+bool inode_is_shared_locked(const struct inode *inode, inode_stamp asked)
+{
+    return inode->recalled <= asked &&
+           is_in_term_locked(inode->table, inode->ino, asked);
+}
+
+bool inode_is_unchanged(struct inode_table *table,
+                        uint64_t ino,
+                        inode_stamp asked)
+{
+    const struct inode *inode;
+    bool is_unchanged;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode != NULL) {
+        is_unchanged = inode_is_untouched_locked(inode, asked) &&
+                       inode_is_shared_locked(inode, asked);
+    } else {
+        const struct inode_trace *trace = inode_trace_locked(table, ino);
+
+        is_unchanged = trace->touched <= asked && trace->recalled <= asked &&
+                       is_in_term_locked(table, ino, asked);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return is_unchanged;
+}
+
+/* ------------------------------------------------------ telling the kernel */
+
+void inode_table_set_kernel(struct inode_table *table,
+                            inode_invalidate *invalidate,
+                            void *context)
+{
+    (void)pthread_mutex_lock(&table->kernel_lock);
+    table->invalidate = invalidate;
+    table->kernel = context;
+    (void)pthread_mutex_unlock(&table->kernel_lock);
+}
+
+/* How much of `wanted_ms` the inode's lease lasts for. */
+static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
+{
+    const struct inode_table *table = inode->table;
+    int64_t until_ms = inode_is_own_locked(inode)
+                           ? table->trusted_until_ms
+                           : term_of(table, inode->ino)->until_ms;
+    int64_t ms = until_ms - KERNEL_LATE_MS - clock_boot_ms();
+
+    ms = ms < wanted_ms ? ms : wanted_ms;
+    ms = ms < table->attr_ms ? ms : table->attr_ms;
+    return ms > 0 ? ms : 0;
+}
+
+int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr)
+{
+    int64_t ms = 0;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    if (inode_is_fresh_locked(inode)) {
+        *attr = inode->attr;
+        ms = lease_ms_locked(inode, SHARE_TERM_MS);
+    }
+    if (inode->n_open > 0 && !inode_pages_are_valid_locked(inode)) {
+        ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
+    }
+    inode_pages_tell_locked(inode, attr);
+    if (ms > 0) {
+        inode->attr_told_ms = clock_mono_ms();
+    }
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return ms;
+}
+
+int64_t inode_tell_name(struct inode *named,
+                        uint64_t directory,
+                        inode_stamp asked,
+                        bool is_shared)
+{
+    struct inode_table *table = named->table;
+    struct inode *inode;
+    int64_t ms = 0;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, directory);
+    if (inode != NULL && clock_mono_ms() >= inode->contended_until_ms &&
+        (is_shared ? inode_is_shared_locked(inode, asked)
+                   : inode_is_own_locked(inode) && inode->owned <= asked)) {
+        ms = lease_ms_locked(inode, NAME_MS);
+    }
+    if (ms > 0) {
+        inode->names_until_ms = clock_mono_ms() + NAME_MS + KERNEL_LATE_MS;
+        named->named_until_ms = inode->names_until_ms;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return ms;
+}
+
+/* ----------------------------------------------------------------- recalls */
+
+static void sleep_until(int64_t until_ms)
+{
+    int64_t ms;
+
+    while ((ms = until_ms - clock_mono_ms()) > 0) {
+        (void)nanosleep(&(struct timespec){ .tv_nsec = ms * 1000000 }, NULL);
+    }
+}
+
+static bool was_told_locked(const struct inode *inode, int64_t within_ms)
+{
+    return inode != NULL && inode->attr_told_ms != 0 &&
+           clock_mono_ms() - inode->attr_told_ms < within_ms;
+}
+
+static bool was_told(struct inode_table *table, uint64_t ino, int64_t within_ms)
+{
+    bool was;
+
+    (void)pthread_mutex_lock(&table->lock);
+    was = was_told_locked(inode_find_locked(table, ino), within_ms);
+    (void)pthread_mutex_unlock(&table->lock);
+    return was;
+}
+
+static int invalidate(struct inode_table *table, uint64_t ino)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&table->kernel_lock);
+    rc = table->invalidate != NULL ? table->invalidate(table->kernel, ino) : 0;
+    (void)pthread_mutex_unlock(&table->kernel_lock);
+    return rc;
+}
+
+/* The kernel ignores attributes that it has asked for before they were
+ * invalidated, but not those that make the inode known to it; and it does not
+ * say when they have come. */
+void inode_take_from_kernel(struct inode_table *table, uint64_t ino)
+{
+    int64_t began_ms = clock_mono_ms();
+    struct inode *inode;
+    int rc;
+
+    if (!was_told(table, ino, SHARE_TERM_MS + KERNEL_LATE_MS)) {
+        return;
+    }
+    while ((rc = invalidate(table, ino)) == -ENOENT &&
+           was_told(table, ino, KERNEL_LATE_MS)) {
+        sleep_until(clock_mono_ms() + 1);
+    }
+    /* A needless second invalidation would void a GETATTR in progress. */
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (rc == 0 && inode != NULL && inode->attr_told_ms < began_ms) {
+        inode->attr_told_ms = 0;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inode_recall(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, ino);
+    if (inode != NULL) {
+        inode->recalled = ++table->clock;
+        inode_drop_xattrs_locked(inode);
+        if (clock_mono_ms() >= inode->contended_until_ms) {
+            inode->quiet_version = inode->attr.data_version;
+        }
+        inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
+    } else {
+        inode_trace_locked(table, ino)->recalled = ++table->clock;
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    inode_take_from_kernel(table, ino);
+}
+
+bool inode_is_contended(struct inode *inode, uint64_t data_version)
+{
+    bool is_contended;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    is_contended = clock_mono_ms() < inode->contended_until_ms &&
+                   data_version != inode->quiet_version;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return is_contended;
+}
+
+void inode_await_names(struct inode_table *table, uint64_t directory)
+{
+    const struct inode *inode;
+    int64_t until_ms;
+
+    (void)pthread_mutex_lock(&table->lock);
+    inode = inode_find_locked(table, directory);
+    until_ms = inode != NULL ? inode->names_until_ms : 0;
+    (void)pthread_mutex_unlock(&table->lock);
+    sleep_until(until_ms);
+}
+
+/* Whether a recall of the directory will wait until then, and none is likely.
+ */
+static bool pass_on_locked(struct inode *directory, int64_t until_ms)
+{
+    if (directory == NULL || !inode_is_fresh_locked(directory) ||
+        clock_mono_ms() < directory->contended_until_ms) {
+        return false;
+    }
+    if (until_ms > directory->names_until_ms) {
+        directory->names_until_ms = until_ms;
+    }
+    return true;
+}
+
+void inode_move_name(struct inode_table *table,
+                     uint64_t ino,
+                     uint64_t from,
+                     uint64_t to)
+{
+    int64_t now_ms = clock_mono_ms();
+    const struct inode *named;
+    struct inode *source;
+    int64_t until_ms = 0;
+
+    (void)pthread_mutex_lock(&table->lock);
+    named = inode_find_locked(table, ino);
+    source = inode_find_locked(table, from);
+    if (from != to && source != NULL && now_ms < source->names_until_ms &&
+        (named == NULL || now_ms < named->named_until_ms) &&
+        !pass_on_locked(inode_find_locked(table, to), source->names_until_ms)) {
+        until_ms = source->names_until_ms;
+        source->contended_until_ms = now_ms + CONTENDED_MS; /* not each time */
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    sleep_until(until_ms);
+}
+
+/* Recall the term's inodes in a bucket, up to one that the kernel must forget,
+ * whose number is returned; else 0. */
+static uint64_t recall_next_locked(struct inode *inode,
+                                   const struct inode_term *term,
+                                   int64_t *names_until_ms)
+{
+    for (; inode != NULL; inode = inode->next) {
+        if (term_of(inode->table, inode->ino) != term ||
+            inode->swept == term->recalled || inode_is_own_locked(inode)) {
+            continue;
+        }
+        inode->swept = term->recalled;
+        inode_drop_xattrs_locked(inode);
+        if (inode->names_until_ms > *names_until_ms) {
+            *names_until_ms = inode->names_until_ms;
+        }
+        if (was_told_locked(inode, SHARE_TERM_MS + KERNEL_LATE_MS)) {
+            return inode->ino;
+        }
+    }
+    return 0;
+}
+
+/* When the table grows meanwhile, no inode moves to an earlier bucket. */
+void inode_recall_all(struct inode_table *table, uint32_t shard)
+{
+    struct inode_term *term = &table->terms[shard];
+    int64_t names_until_ms = 0;
+
+    (void)pthread_mutex_lock(&table->lock);
+    term->recalled = ++table->clock;
+    for (size_t i = 0; i < table->n_buckets;) {
+        uint64_t ino =
+            recall_next_locked(table->buckets[i], term, &names_until_ms);
+
+        if (ino == 0) {
+            i++;
+            continue;
+        }
+        (void)pthread_mutex_unlock(&table->lock);
+        inode_take_from_kernel(table, ino);
+        (void)pthread_mutex_lock(&table->lock);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    sleep_until(names_until_ms);
+}

@@ -1,0 +1,18 @@
+client_sources += files(
+  'dir_ahead.c',
+  'dir_page.c',
+  'dir_slot.c',
+  'file_meta.c',
+  'inode.c',
+  'inode_file.c',
+  'inode_orphan.c',
+  'inode_own.c',
+  'inode_pages.c',
+  'inode_read.c',
+  'inode_share.c',
+  'inode_xattr.c',
+  'layout_ahead.c',
+  'name_hints.c',
+  'read_times.c',
+  'share_keeper.c',
+)

@@ -1,0 +1,204 @@
+#include "client/inode/read_times.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+/* How long the shards may not know. */
+#define SAVE_MS 60000
+
+/* Inodes that the shards do not know of. From half of them on they are told at
+ * once; beyond, reads are not counted. */
+#define READS_MAX 16384u
+
+/* In one op: others wait while it is applied. */
+#define OP_READS_MAX 512u
+
+struct read_times {
+    struct read_times_config config;
+    pthread_t thread;
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    /* Guarded by lock. */
+    bool is_ending;
+    size_t n;
+    struct inode *read[READS_MAX]; /* counted */
+    /* The thread's own. */
+    struct inode *taken[READS_MAX];
+};
+
+/* ------------------------------------------------------------------- saving */
+
+/* Move the inodes of the first one's shard to the front, at most OP_READS_MAX.
+ * Returns how many they are. */
+static size_t gather_shard(const struct meta_client *meta,
+                           struct inode **read,
+                           size_t n)
+{
+    uint32_t shard = meta_client_shard(meta, inode_number(read[0]));
+    size_t n_found = 1;
+
+    for (size_t i = 1; i < n && n_found < OP_READS_MAX; i++) {
+        if (meta_client_shard(meta, inode_number(read[i])) == shard) {
+            struct inode *found = read[i];
+
+            read[i] = read[n_found];
+            read[n_found++] = found;
+        }
+    }
+    return n_found;
+}
+
+/* Tell the shard of its inodes. A failure costs no more than these times. */
+static void save_shard(struct session *session, struct inode **read, size_t n)
+{
+    uint64_t inos[OP_READS_MAX];
+    int64_t times[OP_READS_MAX];
+    Gabion__NoteReads body = GABION__NOTE_READS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        inos[i] = inode_number(read[i]);
+        times[i] = inode_save_read(read[i]);
+    }
+    body.n_ino = n;
+    body.ino = inos;
+    body.n_atime_ns = n;
+    body.atime_ns = times;
+    op.body_case = GABION__OP__BODY_NOTE_READS;
+    op.note_reads = &body;
+    rc = session_submit(session, inode_number(read[0]), &op, &result);
+    session_result_clear(&result);
+    if (rc != 0) {
+        log_debug("access times are not saved inodes=%zu error=%s", n,
+                  err_text(rc));
+    }
+}
+
+static void save(struct read_times *times, struct inode **read, size_t n)
+{
+    while (n > 0) {
+        size_t n_shard = gather_shard(times->config.meta, read, n);
+
+        save_shard(times->config.session, read, n_shard);
+        for (size_t i = 0; i < n_shard; i++) {
+            inode_put(read[i]);
+        }
+        read += n_shard;
+        n -= n_shard;
+    }
+}
+
+/* Until it is time to save. */
+static void wait_locked(struct read_times *times)
+{
+    int64_t until_ms = clock_mono_ms() + SAVE_MS;
+
+    while (!times->is_ending && times->n < READS_MAX / 2 &&
+           clock_cond_wait(&times->changed, &times->lock, until_ms)) {
+    }
+}
+
+static void *keep_saving(void *context)
+{
+    struct read_times *times = context;
+    bool is_ending = false;
+
+    while (!is_ending) {
+        size_t n;
+
+        (void)pthread_mutex_lock(&times->lock);
+        wait_locked(times);
+        is_ending = times->is_ending;
+        n = times->n;
+        memcpy(times->taken, times->read, n * sizeof(void *));
+        times->n = 0;
+        (void)pthread_mutex_unlock(&times->lock);
+        save(times, times->taken, n);
+    }
+    return NULL;
+}
+
+/* ------------------------------------------------------------------ reading */
+
+/* Keep the inode for the thread. */
+static void keep(struct read_times *times, struct inode *inode)
+{
+    bool is_kept;
+
+    (void)pthread_mutex_lock(&times->lock);
+    is_kept = times->n < READS_MAX &&
+              inode_get(times->config.inodes, inode_number(inode),
+                        &times->read[times->n]) == 0;
+    times->n += is_kept ? 1 : 0;
+    if (times->n == READS_MAX / 2) {
+        (void)pthread_cond_signal(&times->changed);
+    }
+    (void)pthread_mutex_unlock(&times->lock);
+    if (!is_kept) {
+        (void)inode_save_read(inode);
+    }
+}
+
+bool read_times_note(struct read_times *times, struct inode *inode)
+{
+    bool is_kept;
+
+    if (times == NULL ||
+        (times->config.no_directories && S_ISDIR(inode_mode(inode))) ||
+        !inode_read(inode, clock_real_ns(), times->config.is_strict,
+                    &is_kept)) {
+        return false;
+    }
+    if (!is_kept) {
+        keep(times, inode);
+    }
+    return true;
+}
+
+/* --------------------------------------------------------------------- life */
+
+int read_times_new(const struct read_times_config *config,
+                   struct read_times **ret_times)
+{
+    struct read_times *times = calloc(1, sizeof *times);
+    int rc;
+
+    if (times == NULL) {
+        return -ENOMEM;
+    }
+    times->config = *config;
+    (void)pthread_mutex_init(&times->lock, NULL);
+    clock_cond_init(&times->changed);
+    rc = pthread_create(&times->thread, NULL, keep_saving, times);
+    if (rc != 0) {
+        (void)pthread_cond_destroy(&times->changed);
+        (void)pthread_mutex_destroy(&times->lock);
+        free(times);
+        return -rc;
+    }
+    *ret_times = times;
+    return 0;
+}
+
+void read_times_free(struct read_times *times)
+{
+    if (times == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&times->lock);
+    times->is_ending = true;
+    (void)pthread_cond_signal(&times->changed);
+    (void)pthread_mutex_unlock(&times->lock);
+    (void)pthread_join(times->thread, NULL);
+    (void)pthread_cond_destroy(&times->changed);
+    (void)pthread_mutex_destroy(&times->lock);
+    free(times);
+}

@@ -1,0 +1,200 @@
+#include "client/inode/share_keeper.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "proto/validate.h"
+
+/* How long a shard holds a request, which is less than a call's patience with a
+ * silent node; and the pause after one that has failed. */
+#define AWAIT_MS 700
+#define RETRY_MS 250
+
+/* Of a term, so much is left for clocks that differ in speed. */
+#define DRIFT_MS 30
+
+/* See share_keeper_doubt(). */
+#define DOUBT_MS 60000
+
+/* The shares from one shard. */
+struct watch {
+    struct share_keeper *keeper; /* borrowed */
+    uint32_t shard;
+    pthread_t thread;
+    /* Guarded by the keeper's lock. */
+    bool is_running;
+    uint64_t session;       /* that has them; 0: none */
+    uint64_t acked;         /* RenewSharesRequest.acked */
+    int64_t until_ms;       /* end of the term; clock_boot_ms() */
+    int64_t doubt_until_ms; /* clock_mono_ms() */
+};
+
+struct share_keeper {
+    struct meta_client *meta;   /* borrowed */
+    struct inode_table *inodes; /* borrowed */
+    pthread_mutex_t lock;       /* guards all below; before the table's */
+    pthread_cond_t wake;        /* is_stopping, or a watch has a session */
+    bool is_stopping;
+    struct watch watches[SHARDS_MAX];
+};
+
+/* `sent_ms`: before the shard has heard that the term begins. */
+static void begin_term_locked(struct watch *watch, int64_t sent_ms)
+{
+    watch->until_ms = sent_ms + SHARE_TERM_MS - DRIFT_MS;
+    inode_table_renew(watch->keeper->inodes, watch->shard, watch->until_ms);
+}
+
+static void heed(const struct watch *watch,
+                 const Gabion__RenewSharesReply *reply,
+                 bool is_in_doubt)
+{
+    struct inode_table *inodes = watch->keeper->inodes;
+
+    for (size_t i = 0; i < reply->n_ino; i++) {
+        inode_recall(inodes, reply->ino[i]);
+    }
+    if (reply->is_all || is_in_doubt) {
+        inode_recall_all(inodes, watch->shard);
+    }
+    for (size_t i = 0; i < reply->n_ino; i++) {
+        inode_await_names(inodes, reply->ino[i]);
+    }
+}
+
+/* The lock is dropped meanwhile. Errors: those of meta_client_renew_shares() */
+static int renew_locked(struct watch *watch)
+{
+    struct share_keeper *keeper = watch->keeper;
+    Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
+    bool is_in_doubt = clock_mono_ms() < watch->doubt_until_ms;
+    int64_t sent_ms = clock_boot_ms();
+    Gabion__RenewSharesReply *reply;
+    int rc;
+
+    request.shard = watch->shard;
+    request.session = watch->session;
+    request.acked = watch->acked;
+    request.wait_ms =
+        watch->until_ms - sent_ms > SHARE_TERM_MS / 2 ? AWAIT_MS : 0;
+    (void)pthread_mutex_unlock(&keeper->lock);
+    rc = meta_client_renew_shares(keeper->meta, &request, &reply);
+    if (rc == 0) {
+        heed(watch, reply, is_in_doubt);
+    }
+    (void)pthread_mutex_lock(&keeper->lock);
+    if (rc != 0) {
+        return rc;
+    }
+    if (watch->session == request.session) {
+        watch->acked = reply->number;
+        if (reply->is_renewed) {
+            begin_term_locked(watch, sent_ms);
+        }
+    }
+    gabion__renew_shares_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+static void *keep(void *argument)
+{
+    struct watch *watch = argument;
+    struct share_keeper *keeper = watch->keeper;
+
+    (void)pthread_mutex_lock(&keeper->lock);
+    while (!keeper->is_stopping) {
+        if (watch->session == 0) {
+            (void)pthread_cond_wait(&keeper->wake, &keeper->lock);
+        } else if (renew_locked(watch) != 0 && !keeper->is_stopping) {
+            (void)clock_cond_wait(&keeper->wake, &keeper->lock,
+                                  clock_mono_ms() + RETRY_MS);
+        }
+    }
+    (void)pthread_mutex_unlock(&keeper->lock);
+    return NULL;
+}
+
+void share_keeper_attach(struct share_keeper *keeper,
+                         uint32_t shard,
+                         uint64_t session,
+                         int64_t since_ms)
+{
+    struct watch *watch = &keeper->watches[shard];
+
+    (void)pthread_mutex_lock(&keeper->lock);
+    if (watch->until_ms != 0) { /* what an earlier session was told */
+        (void)pthread_mutex_unlock(&keeper->lock);
+        inode_recall_all(keeper->inodes, shard);
+        (void)pthread_mutex_lock(&keeper->lock);
+    }
+    watch->session = session;
+    watch->acked = 0;
+    begin_term_locked(watch, since_ms);
+    if (!watch->is_running) {
+        watch->is_running =
+            pthread_create(&watch->thread, NULL, keep, watch) == 0;
+    }
+    (void)pthread_cond_broadcast(&keeper->wake);
+    (void)pthread_mutex_unlock(&keeper->lock);
+}
+
+void share_keeper_lose(struct share_keeper *keeper)
+{
+    (void)pthread_mutex_lock(&keeper->lock);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
+        keeper->watches[i].session = 0;
+        inode_table_renew(keeper->inodes, i, 0);
+    }
+    (void)pthread_mutex_unlock(&keeper->lock);
+}
+
+void share_keeper_doubt(struct share_keeper *keeper, uint32_t shard)
+{
+    (void)pthread_mutex_lock(&keeper->lock);
+    keeper->watches[shard].doubt_until_ms = clock_mono_ms() + DOUBT_MS;
+    (void)pthread_mutex_unlock(&keeper->lock);
+}
+
+int share_keeper_new(struct meta_client *meta,
+                     struct inode_table *inodes,
+                     struct share_keeper **ret_keeper)
+{
+    struct share_keeper *keeper = calloc(1, sizeof *keeper);
+
+    if (keeper == NULL) {
+        return -ENOMEM;
+    }
+    keeper->meta = meta;
+    keeper->inodes = inodes;
+    (void)pthread_mutex_init(&keeper->lock, NULL);
+    clock_cond_init(&keeper->wake);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
+        keeper->watches[i] = (struct watch){ .keeper = keeper, .shard = i };
+    }
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        inode_table_set_shard(inodes, slot, meta_client_slot_shard(meta, slot));
+    }
+    *ret_keeper = keeper;
+    return 0;
+}
+
+void share_keeper_free(struct share_keeper *keeper)
+{
+    if (keeper == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&keeper->lock);
+    keeper->is_stopping = true;
+    (void)pthread_cond_broadcast(&keeper->wake);
+    (void)pthread_mutex_unlock(&keeper->lock);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        if (keeper->watches[i].is_running) {
+            (void)pthread_join(keeper->watches[i].thread, NULL);
+        }
+    }
+    (void)pthread_cond_destroy(&keeper->wake);
+    (void)pthread_mutex_destroy(&keeper->lock);
+    free(keeper);
+}

@@ -1,0 +1,689 @@
+/* Taking leases, giving them back, and the threads that see to both: one gives
+ * leases back that are spare, or have too many names; for each shard that this
+ * mount has leases of, one hears of recalls. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/lease/leases_internal.h"
+
+/* How often it is looked whether there are too many names. */
+#define TIDY_MS 250
+
+/* A second change this soon after the first: the directory is worth a lease.
+ * For as long after that the next one is taken ahead. */
+#define CHANGES_MS 2000
+
+/* A directory that others want, or that made trouble, is left to its shard for
+ * so long. */
+#define AVOID_MS 10000
+
+/* Leases given back together, and how long those that nobody asks for must have
+ * been idle. */
+#define GIVE_MAX 1024u
+#define IDLE_MS  1000
+
+/* How long who wants a lease waits while others of the shard change hands. */
+#define EXCHANGE_MS 50
+
+/* Names of a directory that are worth fetching. */
+#define NAMES_MAX 4096u
+
+/* How long a question for recalls is held by the shard, and the pause after one
+ * that failed. */
+#define AWAIT_MS 500
+#define RETRY_MS 250
+
+/* ------------------------------------------------------------------ waiting
+ */
+
+bool lease_keeper_rest(struct leases *leases, int64_t ms)
+{
+    int64_t until_ms = clock_mono_ms() + ms;
+    bool goes_on;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    if (!leases->is_stopping) {
+        (void)clock_cond_wait(&leases->wake, &leases->lock, until_ms);
+    }
+    goes_on = !leases->is_stopping;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return goes_on;
+}
+
+static bool is_stopping(struct leases *leases)
+{
+    bool stops;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    stops = leases->is_stopping;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return stops;
+}
+
+/* --------------------------------------------------------------- giving back
+ */
+
+static struct lease_seen *seen_of(struct leases *leases, uint64_t ino)
+{
+    uint64_t hash = ino * 0x9e3779b97f4a7c15u;
+
+    return &leases->seen[(hash >> 32) % LEASES_SEEN];
+}
+
+static pthread_mutex_t *exchange_of(struct leases *leases, uint64_t ino)
+{
+    return &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
+}
+
+/* Leases of one shard. */
+static int submit_give(struct leases *leases, uint64_t *inos, size_t n)
+{
+    Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    int rc;
+
+    body.ino = inos;
+    body.n_ino = n;
+    op.body_case = GABION__OP__BODY_GIVE_LEASES;
+    op.give_leases = &body;
+    rc = session_submit(leases->config.session, inos[0], &op, &result);
+    session_result_clear(&result);
+    return rc;
+}
+
+/* leases_config.recalled for each inode, until one fails. */
+static int tell_recalled(const struct leases *leases,
+                         const uint64_t *inos,
+                         size_t n)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < n && rc == 0 && leases->config.recalled != NULL;
+         i++) {
+        rc = leases->config.recalled(leases->config.context, inos[i]);
+    }
+    return rc;
+}
+
+/* Of leases of one shard. From the first step on it is asked again; what was
+ * done here until then is brought there before others may look. */
+static int give_back(struct leases *leases, uint64_t *inos, size_t n)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(exchange_of(leases, inos[0]));
+    for (size_t i = 0; i < n; i++) {
+        struct lease_grant unused;
+
+        (void)lease_spares_take(leases, inos[i], &unused);
+    }
+    own_dirs_lock(leases->dirs);
+    for (size_t i = 0; i < n; i++) {
+        leases_forget_locked(leases, inos[i]);
+    }
+    own_dirs_unlock(leases->dirs);
+    rc = tell_recalled(leases, inos, n);
+    if (rc == 0) {
+        rc = leases_show(leases,
+                         meta_client_shard(leases->config.meta, inos[0]));
+    }
+    for (size_t i = 0; i < n; i++) {
+        inode_await_names(leases->config.inodes, inos[i]);
+    }
+    if (rc == 0) {
+        rc = submit_give(leases, inos, n);
+    }
+    (void)pthread_mutex_unlock(exchange_of(leases, inos[0]));
+    return rc;
+}
+
+/* Add to `inos` spare and idle directories of the same shard: who looks at one
+ * will often look at the others next. */
+static size_t add_idle(struct leases *leases, uint64_t inos[GIVE_MAX])
+{
+    const struct meta_client *meta = leases->config.meta;
+    uint32_t shard = meta_client_shard(meta, inos[0]);
+    int64_t before_ms = clock_mono_ms() - IDLE_MS;
+    uint64_t ino = 0;
+    size_t n = 1 + lease_spares_list(leases, shard, INT64_MAX, inos + 1);
+
+    own_dirs_lock(leases->dirs);
+    while (n < GIVE_MAX &&
+           (ino = own_dirs_next_idle(leases->dirs, ino, before_ms)) != 0) {
+        if (ino != inos[0] && meta_client_shard(meta, ino) == shard) {
+            inos[n++] = ino;
+        }
+    }
+    own_dirs_unlock(leases->dirs);
+    return n;
+}
+
+void lease_keeper_avoid(struct leases *leases, uint64_t ino)
+{
+    struct lease_seen *seen = seen_of(leases, ino);
+
+    (void)pthread_mutex_lock(&leases->lock);
+    seen->ino = ino;
+    seen->not_until = clock_mono_ms() + AVOID_MS;
+    leases->ahead_until_ms = 0;
+    (void)pthread_mutex_unlock(&leases->lock);
+}
+
+static void recalled(struct leases *leases, uint64_t ino)
+{
+    uint64_t inos[GIVE_MAX] = { ino };
+    int rc;
+
+    lease_keeper_avoid(leases, ino);
+    rc = give_back(leases, inos, add_idle(leases, inos));
+    if (rc != 0) {
+        log_warn("a recalled lease cannot be given back yet ino=%#llx error=%s",
+                 (unsigned long long)ino, err_text(rc));
+    }
+}
+
+/* ------------------------------------------------------------------- recalls
+ */
+
+static void *watch(void *argument)
+{
+    const struct lease_watch *watch = argument;
+    struct leases *leases = watch->leases;
+
+    while (!is_stopping(leases)) {
+        Gabion__AwaitRecallReply *reply;
+        int rc = meta_client_await_recall(
+            leases->config.meta, watch->shard,
+            session_number(leases->config.session), AWAIT_MS, &reply);
+
+        if (rc != 0) {
+            (void)lease_keeper_rest(leases, RETRY_MS);
+            continue;
+        }
+        for (size_t i = 0; i < reply->n_ino; i++) {
+            recalled(leases, reply->ino[i]);
+        }
+        gabion__await_recall_reply__free_unpacked(reply, NULL);
+    }
+    return NULL;
+}
+
+/* A lease of the shard is held: hear of its recall. False: that cannot be. */
+static bool watch_shard(struct leases *leases, uint32_t shard)
+{
+    struct lease_watch *entry = &leases->watches[shard];
+    bool hears;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    if (!entry->is_running && !leases->is_stopping) {
+        entry->leases = leases;
+        entry->shard = shard;
+        entry->is_running =
+            pthread_create(&entry->thread, NULL, watch, entry) == 0;
+    }
+    hears = entry->is_running && !leases->is_stopping;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return hears;
+}
+
+/* ------------------------------------------------------------------- taking
+ */
+
+/* The names of a directory, being fetched. */
+struct names {
+    struct dir_page *pages[NAMES_MAX / 1024 + 2]; /* counted */
+    size_t n_pages;
+};
+
+static void free_names(struct names *names)
+{
+    for (size_t i = 0; i < names->n_pages; i++) {
+        dir_page_unref(names->pages[i]);
+    }
+}
+
+/* Who removes a tree has just listed the directory. */
+static int get_page(const struct leases *leases,
+                    const Gabion__ReadDirRequest *query,
+                    struct dir_page **ret_page)
+{
+    struct dir_ahead *listings = leases->config.listings;
+    Gabion__ReadDirReply *reply;
+    int rc;
+
+    *ret_page = listings != NULL
+                    ? dir_ahead_read(listings, query->ino, query->after)
+                    : NULL;
+    if (*ret_page != NULL) {
+        return 0;
+    }
+    rc = meta_client_read_dir(leases->config.meta, query, &reply);
+    return rc != 0 ? rc : dir_page_new(query, reply, 0, ret_page);
+}
+
+/* Errors: -EFBIG too many; those of meta_client_read_dir() */
+static int fetch_names(const struct leases *leases,
+                       uint64_t ino,
+                       struct names *names)
+{
+    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
+    bool is_end = false;
+
+    query.ino = ino;
+    query.limit = 1024;
+    while (!is_end) {
+        const Gabion__ReadDirReply *page;
+        int rc;
+
+        if (names->n_pages == sizeof names->pages / sizeof names->pages[0]) {
+            return -EFBIG;
+        }
+        rc = get_page(leases, &query, &names->pages[names->n_pages]);
+        if (rc != 0) {
+            return rc;
+        }
+        page = names->pages[names->n_pages++]->reply;
+        is_end = page->end;
+        if (page->n_entry > 0) {
+            query.after = page->entry[page->n_entry - 1]->cookie;
+        }
+    }
+    return 0;
+}
+
+static int put_names_locked(const struct leases *leases,
+                            uint64_t ino,
+                            const struct names *names)
+{
+    int rc = own_dirs_add(leases->dirs, ino);
+
+    for (size_t i = 0; i < names->n_pages && rc == 0; i++) {
+        const Gabion__ReadDirReply *page = names->pages[i]->reply;
+
+        for (size_t j = 0; j < page->n_entry && rc == 0; j++) {
+            const Gabion__DirEntry *entry = page->entry[j];
+            const struct own_name what = {
+                entry->ino,
+                entry->mode & S_IFMT,
+            };
+            char name[NAME_LENGTH_MAX + 1];
+
+            memcpy(name, entry->name.data, entry->name.len);
+            name[entry->name.len] = '\0';
+            rc = own_dirs_put(leases->dirs, ino, name, &what);
+        }
+    }
+    return rc;
+}
+
+/* Whether the directory is still as it was leased: nobody here has changed it,
+ * and the session that has the lease lives. If that is lost while own_dirs is
+ * locked, leases_lost() finds what is own. */
+static bool is_still_so(const struct leases *leases,
+                        const struct lease_grant *grant)
+{
+    return session_is_current(leases->config.session, grant->session) &&
+           inode_is_untouched(leases->config.inodes, grant->attr.ino,
+                              grant->asked);
+}
+
+/* Let the directory be this mount's own, if it is still as it was. Errors:
+ * -EAGAIN it is not; -ENOMEM */
+static int own_directory(const struct leases *leases,
+                         const struct lease_grant *grant,
+                         const struct names *names)
+{
+    uint64_t ino = grant->attr.ino;
+    struct inode *inode;
+    int rc = inode_get(leases->config.inodes, ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    own_dirs_lock(leases->dirs);
+    rc = is_still_so(leases, grant) ? put_names_locked(leases, ino, names)
+                                    : -EAGAIN;
+    if (rc == 0) {
+        inode_own(inode, &grant->attr);
+    } else {
+        (void)own_dirs_remove(leases->dirs, ino, NULL, NULL);
+    }
+    own_dirs_unlock(leases->dirs);
+    inode_put(inode);
+    return rc;
+}
+
+/* Whether the result is a lease of the inode; then `*grant` has its attributes.
+ */
+static bool is_granted(const Gabion__OpResult *result,
+                       uint64_t ino,
+                       struct lease_grant *grant)
+{
+    if (result->error != 0 || result->n_attr == 0 ||
+        result->attr[0]->ino != ino) {
+        return false;
+    }
+    grant->attr = *result->attr[0];
+    grant->attr.base.n_unknown_fields = 0;
+    grant->attr.base.unknown_fields = NULL;
+    return true;
+}
+
+/* Ask for the lease of the first inode, and for spare ones of the others. After
+ * an error they may have been taken all the same: then they are recalled.
+ * Errors: -EAGAIN recalls cannot be heard; -EPROTO; those of session_submit()
+ */
+static int submit_take(struct leases *leases,
+                       const uint64_t *inos,
+                       size_t n,
+                       struct lease_grant *ret_grant)
+{
+    Gabion__TakeLease bodies[1 + LEASE_SPARES];
+    Gabion__Op ops[1 + LEASE_SPARES] = { GABION__OP__INIT };
+    struct session_result result;
+    int rc;
+
+    if (!watch_shard(leases, meta_client_shard(leases->config.meta, inos[0]))) {
+        return -EAGAIN;
+    }
+    for (size_t i = 0; i < n; i++) {
+        gabion__take_lease__init(&bodies[i]);
+        bodies[i].ino = inos[i];
+        gabion__op__init(&ops[i]);
+        ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
+        ops[i].take_lease = &bodies[i];
+    }
+    ret_grant->asked = inode_table_now(leases->config.inodes);
+    rc = session_submit_along(leases->config.session, inos[0], ops, n, &result);
+    ret_grant->session = ops[0].session;
+    if (rc == 0 && !is_granted(result.op, inos[0], ret_grant)) {
+        rc = -EPROTO;
+    }
+    for (size_t i = 1; rc == 0 && i < n && i < result.reply->n_result; i++) {
+        struct lease_grant spare = *ret_grant;
+
+        if (is_granted(result.reply->result[i], inos[i], &spare)) {
+            lease_spares_put(leases, &spare);
+        }
+    }
+    session_result_clear(&result);
+    return rc;
+}
+
+/* Errors: as submit_take() */
+static int get_grant(struct leases *leases,
+                     uint64_t ino,
+                     struct lease_grant *ret_grant)
+{
+    uint64_t inos[1 + LEASE_SPARES] = { ino };
+    int rc;
+
+    if (lease_spares_take(leases, ino, ret_grant) &&
+        is_still_so(leases, ret_grant)) {
+        return 0;
+    }
+    rc = leases_settle_inode(leases, ino);
+    if (rc != 0) {
+        return rc;
+    }
+    return submit_take(leases, inos,
+                       1 + lease_spares_choose(leases, ino, inos + 1),
+                       ret_grant);
+}
+
+/* Have the names of the directory that has been leased. Errors: -EFBIG they are
+ * too many; -EAGAIN */
+static int take_names(struct leases *leases, const struct lease_grant *grant)
+{
+    struct names names = { .n_pages = 0 };
+    int rc = grant->attr.size > NAMES_MAX ? -EFBIG : 0;
+
+    if (rc == 0 && grant->attr.size > 0) {
+        rc = fetch_names(leases, grant->attr.ino, &names);
+    }
+    if (rc == 0) {
+        rc = own_directory(leases, grant, &names);
+    }
+    free_names(&names);
+    return rc;
+}
+
+static int take_locked(struct leases *leases, uint64_t ino)
+{
+    struct lease_grant grant;
+    int rc = get_grant(leases, ino, &grant);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = take_names(leases, &grant);
+    if (rc != 0) {
+        int give_rc = submit_give(leases, &ino, 1);
+
+        (void)give_rc; /* else it is recalled when somebody wants it */
+    }
+    return rc;
+}
+
+/* Whether the directory is leased and all is known of it. If it is only leased,
+ * since the kernel had forgotten its inode, it is forgotten here, too. */
+static bool is_ready(struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    bool is_own = inode != NULL && inode_is_own(inode);
+    bool is_ready;
+
+    inode_put(inode);
+    own_dirs_lock(leases->dirs);
+    is_ready = is_own && own_dirs_has(leases->dirs, ino);
+    if (!is_ready) {
+        leases_forget_locked(leases, ino);
+    }
+    own_dirs_unlock(leases->dirs);
+    return is_ready;
+}
+
+/* Errors: -EAGAIN not now */
+static int take(struct leases *leases, uint64_t ino)
+{
+    int rc;
+
+    if (!clock_mutex_lock(exchange_of(leases, ino),
+                          clock_mono_ms() + EXCHANGE_MS)) {
+        return -EAGAIN;
+    }
+    rc = is_ready(leases, ino) ? 0 : take_locked(leases, ino);
+    (void)pthread_mutex_unlock(exchange_of(leases, ino));
+    return rc;
+}
+
+/* Whether a directory in which a name has been changed is worth a lease. */
+static bool is_worth_it(struct leases *leases, uint64_t directory)
+{
+    struct lease_seen *seen = seen_of(leases, directory);
+    int64_t now_ms = clock_mono_ms();
+    bool is_worth = false;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    if (seen->ino != directory) {
+        *seen = (struct lease_seen){ .ino = directory };
+    }
+    if (now_ms >= seen->not_until && !leases->is_stopping) {
+        is_worth = seen->when_ms != 0 && now_ms - seen->when_ms < CHANGES_MS;
+        seen->when_ms = now_ms;
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return is_worth;
+}
+
+/* Returns whether it is leased now. */
+static bool take_or_avoid(struct leases *leases, uint64_t directory)
+{
+    int rc = take(leases, directory);
+
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&leases->lock);
+        leases->ahead_until_ms = clock_mono_ms() + CHANGES_MS;
+        (void)pthread_mutex_unlock(&leases->lock);
+    } else if (rc != -EAGAIN) {
+        lease_keeper_avoid(leases, directory);
+    }
+    return rc == 0;
+}
+
+void leases_note_change(struct leases *leases, uint64_t directory)
+{
+    if (leases != NULL && directory != leases->config.root &&
+        is_worth_it(leases, directory)) {
+        (void)take_or_avoid(leases, directory);
+    }
+}
+
+static bool is_open(const struct leases *leases, uint64_t directory)
+{
+    struct inode *inode = inode_find(leases->config.inodes, directory);
+    bool is = inode != NULL && inode_n_open(inode) > 0;
+
+    inode_put(inode);
+    return is;
+}
+
+bool lease_keeper_is_next(struct leases *leases, uint64_t directory)
+{
+    const struct lease_seen *seen = seen_of(leases, directory);
+    int64_t now_ms = clock_mono_ms();
+    bool is = is_open(leases, directory);
+
+    (void)pthread_mutex_lock(&leases->lock);
+    is = (is || now_ms < leases->ahead_until_ms) &&
+         (seen->ino != directory || now_ms >= seen->not_until);
+    (void)pthread_mutex_unlock(&leases->lock);
+    return is && directory != leases->config.root &&
+           !leases_has(leases, directory);
+}
+
+bool leases_take_ahead(struct leases *leases, uint64_t directory)
+{
+    return leases_can_act(leases) && lease_keeper_is_next(leases, directory) &&
+           take_or_avoid(leases, directory);
+}
+
+void leases_note_new(struct leases *leases, uint64_t directory)
+{
+    int rc = leases != NULL ? take(leases, directory) : 0;
+
+    (void)rc; /* else its second change is the next occasion */
+}
+
+/* -------------------------------------------------------------- locks of files
+ */
+
+void leases_take_locks(struct leases *leases,
+                       uint64_t ino,
+                       leases_lock_taken *taken,
+                       void *context)
+{
+    struct lease_grant grant;
+
+    if (!is_worth_it(leases, ino) ||
+        pthread_mutex_trylock(exchange_of(leases, ino)) != 0) {
+        return;
+    }
+    if (submit_take(leases, &ino, 1, &grant) == 0) {
+        taken(context, grant.session, grant.asked, &grant.attr);
+    } else {
+        lease_keeper_avoid(leases, ino);
+    }
+    (void)pthread_mutex_unlock(exchange_of(leases, ino));
+}
+
+void leases_give_locks(struct leases *leases, uint64_t ino)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(exchange_of(leases, ino));
+    rc = submit_give(leases, &ino, 1);
+    (void)rc;
+    (void)pthread_mutex_unlock(exchange_of(leases, ino));
+}
+
+/* ------------------------------------------------------------------- tidying
+ */
+
+/* Give back the oldest leases until there is room for more names. */
+static void make_room(struct leases *leases)
+{
+    for (;;) {
+        uint64_t oldest = 0;
+        int rc;
+
+        own_dirs_lock(leases->dirs);
+        if (own_dirs_total(leases->dirs) > OWN_NAMES_MAX) {
+            oldest = own_dirs_oldest(leases->dirs);
+        }
+        own_dirs_unlock(leases->dirs);
+        if (oldest == 0) {
+            return;
+        }
+        rc = give_back(leases, &oldest, 1);
+        (void)rc; /* else it is recalled when somebody wants it */
+    }
+}
+
+static void give_old_spares(struct leases *leases)
+{
+    for (uint32_t i = 0; i < meta_client_n_shards(leases->config.meta); i++) {
+        uint64_t inos[LEASE_SPARES];
+        size_t n = lease_spares_list(leases, i, clock_mono_ms(), inos);
+        int rc = n > 0 ? give_back(leases, inos, n) : 0;
+
+        (void)rc; /* else they are recalled when somebody wants them */
+    }
+}
+
+static void *tidy(void *argument)
+{
+    struct leases *leases = argument;
+
+    while (lease_keeper_rest(leases, TIDY_MS)) {
+        make_room(leases);
+        give_old_spares(leases);
+    }
+    return NULL;
+}
+
+/* --------------------------------------------------------------------- life
+ */
+
+int lease_keeper_start(struct leases *leases)
+{
+    clock_cond_init(&leases->wake);
+    leases->has_tidying =
+        pthread_create(&leases->tidying, NULL, tidy, leases) == 0;
+    return leases->has_tidying ? 0 : -EAGAIN;
+}
+
+void lease_keeper_stop(struct leases *leases)
+{
+    (void)pthread_mutex_lock(&leases->lock);
+    leases->is_stopping = true;
+    (void)pthread_cond_broadcast(&leases->wake);
+    (void)pthread_mutex_unlock(&leases->lock);
+    if (leases->has_tidying) {
+        (void)pthread_join(leases->tidying, NULL);
+        leases->has_tidying = false;
+    }
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        if (leases->watches[i].is_running) {
+            (void)pthread_join(leases->watches[i].thread, NULL);
+            leases->watches[i].is_running = false;
+        }
+    }
+}

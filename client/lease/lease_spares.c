@@ -1,0 +1,158 @@
+/* Spare leases: of directories that will probably be emptied next.
+ *
+ * A lease costs a commit, which takes as long as removing dozens of files under
+ * it. So while a tree is being removed, the message that asks for one lease
+ * asks for those of the directories below and behind it, too, as far as they
+ * have been listed. Only the shard knows that they are this mount's, until one
+ * is needed; the others go back soon. */
+#include "common/clock.h"
+
+#include "client/lease/leases_internal.h"
+
+/* For so long after a directory has been removed they are taken, and for so
+ * long they are kept. */
+#define SPARE_MS 2000
+
+/* Directories that are looked at for one message. */
+#define WALK_MAX 256u
+
+/* `ino` 0: a free place. NULL: there is none. */
+static struct lease_spare *find_locked(struct leases *leases, uint64_t ino)
+{
+    for (size_t i = 0; i < LEASE_SPARES; i++) {
+        if (leases->spares[i].grant.attr.ino == ino) {
+            return &leases->spares[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---------------------------------------------------------------- choosing */
+
+void leases_note_rmdir(struct leases *leases)
+{
+    if (leases != NULL) {
+        (void)pthread_mutex_lock(&leases->lock);
+        leases->spares_until_ms = clock_mono_ms() + SPARE_MS;
+        (void)pthread_mutex_unlock(&leases->lock);
+    }
+}
+
+static size_t count_wanted(struct leases *leases)
+{
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    for (size_t i = 0; i < LEASE_SPARES; i++) {
+        n += leases->spares[i].grant.attr.ino == 0;
+    }
+    n = clock_mono_ms() < leases->spares_until_ms ? n : 0;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return n;
+}
+
+/* The directory, those behind it if their parent is being emptied, and all that
+ * are below these. Returns how many. */
+static size_t walk(struct leases *leases,
+                   uint64_t directory,
+                   uint64_t ret_inos[WALK_MAX])
+{
+    struct dir_ahead *listings = leases->config.listings;
+    uint64_t parent = inode_parent(leases->config.inodes, directory);
+    size_t n = 0;
+
+    ret_inos[n++] = directory;
+    if (leases_has(leases, parent)) {
+        n += dir_ahead_directories(listings, parent, directory,
+                                   LEASE_SPARES / 2, ret_inos + n);
+    }
+    for (size_t i = 0; i < n; i++) {
+        n += dir_ahead_directories(listings, ret_inos[i], 0, WALK_MAX - n,
+                                   ret_inos + n);
+    }
+    return n;
+}
+
+static bool is_lacking(struct leases *leases, uint64_t ino)
+{
+    bool is_spare;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    is_spare = find_locked(leases, ino) != NULL;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return !is_spare && !session_defers(leases->config.session, ino) &&
+           lease_keeper_is_next(leases, ino);
+}
+
+size_t lease_spares_choose(struct leases *leases,
+                           uint64_t directory,
+                           uint64_t ret_inos[LEASE_SPARES])
+{
+    const struct meta_client *meta = leases->config.meta;
+    uint64_t near[WALK_MAX];
+    size_t max = leases->config.listings != NULL ? count_wanted(leases) : 0;
+    size_t n_near = max > 0 ? walk(leases, directory, near) : 0;
+    size_t n = 0;
+
+    for (size_t i = 1; i < n_near && n < max; i++) {
+        if (near[i] != directory &&
+            meta_client_shard(meta, near[i]) ==
+                meta_client_shard(meta, directory) &&
+            is_lacking(leases, near[i])) {
+            ret_inos[n++] = near[i];
+        }
+    }
+    return n;
+}
+
+/* ----------------------------------------------------------------- keeping */
+
+void lease_spares_put(struct leases *leases, const struct lease_grant *grant)
+{
+    struct lease_spare *spare;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    spare =
+        find_locked(leases, grant->attr.ino); /* old listings may repeat it */
+    spare = spare != NULL ? spare : find_locked(leases, 0);
+    if (spare != NULL) { /* else it is recalled when somebody wants it */
+        *spare = (struct lease_spare){ *grant, clock_mono_ms() + SPARE_MS };
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+}
+
+bool lease_spares_take(struct leases *leases,
+                       uint64_t ino,
+                       struct lease_grant *ret_grant)
+{
+    struct lease_spare *spare;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    spare = find_locked(leases, ino);
+    if (spare != NULL) {
+        *ret_grant = spare->grant;
+        spare->grant.attr.ino = 0;
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return spare != NULL;
+}
+
+size_t lease_spares_list(struct leases *leases,
+                         uint32_t shard,
+                         int64_t now_ms,
+                         uint64_t ret_inos[LEASE_SPARES])
+{
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    for (size_t i = 0; i < LEASE_SPARES; i++) {
+        uint64_t ino = leases->spares[i].grant.attr.ino;
+
+        if (ino != 0 && leases->spares[i].until_ms <= now_ms &&
+            meta_client_shard(leases->config.meta, ino) == shard) {
+            ret_inos[n++] = ino;
+        }
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return n;
+}

@@ -1,0 +1,199 @@
+/* The thread that brings to the shards what has been done here: once a second,
+ * and when somebody wants it. Others wait for its rounds instead of doing the
+ * same themselves, so that they can stop waiting while nodes are away.
+ *
+ * A shard that is away keeps this thread, and that of the file store, for as
+ * long as calls may take, with `hard` until it is back. A second thread then
+ * makes the detour to the other shards, so that a crash takes no more there
+ * than it does otherwise. */
+#include <errno.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/lease/leases_internal.h"
+
+/* After so many changes, if not after leases_config.writeback_ms, it is time
+ * for them to go; and how often the time is looked at. */
+#define OPS_MANY 2048u
+#define TICK_MS  250
+
+/* How long others wait for a round when nodes are away, or they want something
+ * of one shard only; and how often they look whether it is so. */
+#define PATIENCE_MS 500
+#define LOOK_MS     50
+
+/* Between two visits to the shards that are there while others are away. */
+#define DETOUR_MS 1000
+
+/* Whether a round is due: somebody waits for one, or what has been done here is
+ * much, or old. `*ret_shard`: for which it is. */
+static bool begin_round(struct leases *leases,
+                        int64_t settled_ms,
+                        uint32_t *ret_shard)
+{
+    struct settling *settling = &leases->settling;
+    size_t n = session_n_deferred(leases->config.session);
+    int64_t now_ms = clock_mono_ms();
+    bool is_due = n > OPS_MANY ||
+                  (n > 0 && now_ms - settled_ms >= leases->config.writeback_ms);
+    bool begins;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    *ret_shard = is_due ? UINT32_MAX : settling->shard;
+    begins = is_due || settling->is_wanted;
+    if (begins) {
+        settling->n_begun++;
+        settling->since_ms = now_ms;
+        settling->is_wanted = false;
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return begins;
+}
+
+static void end_round(struct leases *leases, int rc)
+{
+    (void)pthread_mutex_lock(&leases->lock);
+    leases->settling.n_done = leases->settling.n_begun;
+    leases->settling.rc = rc;
+    (void)pthread_cond_broadcast(&leases->settling.done);
+    (void)pthread_mutex_unlock(&leases->lock);
+}
+
+/* Sleep until somebody wants a round, or it is time to look. False: the end. */
+static bool await_round(struct leases *leases)
+{
+    int64_t until_ms = clock_mono_ms() + TICK_MS;
+    bool goes_on;
+
+    (void)pthread_mutex_lock(&leases->lock);
+    while (!leases->is_stopping && !leases->settling.is_wanted &&
+           clock_cond_wait(&leases->settling.begin, &leases->lock, until_ms)) {
+    }
+    goes_on = !leases->is_stopping;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return goes_on;
+}
+
+static void *write_back(void *argument)
+{
+    struct leases *leases = argument;
+    int64_t settled_ms = clock_mono_ms();
+
+    while (await_round(leases)) {
+        uint32_t shard;
+
+        if (begin_round(leases, settled_ms, &shard)) {
+            int rc = leases_show(leases, shard);
+
+            end_round(leases, rc);
+            if (rc != 0) {
+                log_warn("names not written back yet ops=%zu error=%s",
+                         session_n_deferred(leases->config.session),
+                         err_text(rc));
+            }
+            settled_ms = shard == UINT32_MAX ? clock_mono_ms() : settled_ms;
+        } else if (session_n_deferred(leases->config.session) == 0) {
+            settled_ms = clock_mono_ms();
+        }
+    }
+    return NULL;
+}
+
+/* While bytes lack nodes, too, this thread would only wait as the others do. */
+static void *make_detours(void *argument)
+{
+    struct leases *leases = argument;
+
+    while (lease_keeper_rest(leases, DETOUR_MS)) {
+        uint32_t shards[SHARDS_MAX];
+        size_t n = file_store_lacks_nodes(leases->config.files)
+                       ? 0
+                       : session_list_others(leases->config.session, shards);
+
+        for (size_t i = 0; i < n; i++) {
+            int rc = leases_show(leases, shards[i]);
+
+            (void)rc; /* it is tried again */
+        }
+    }
+    return NULL;
+}
+
+static void want_round_locked(struct leases *leases, uint32_t shard)
+{
+    struct settling *settling = &leases->settling;
+
+    settling->shard =
+        settling->is_wanted && settling->shard != shard ? UINT32_MAX : shard;
+    settling->is_wanted = true;
+    (void)pthread_cond_signal(&settling->begin);
+}
+
+/* Whether the round that runs takes too long to be waited for: by who wants
+ * something of one shard, or because nodes or shards are away. */
+static bool is_held_up(const struct leases *leases,
+                       uint32_t shard,
+                       int64_t now_ms)
+{
+    const struct settling *settling = &leases->settling;
+
+    return settling->n_done != settling->n_begun &&
+           now_ms - settling->since_ms >= PATIENCE_MS &&
+           (shard != UINT32_MAX || file_is_away(settling->rc) ||
+            file_store_lacks_nodes(leases->config.files) ||
+            session_lacks_shard(leases->config.session));
+}
+
+int lease_writeback_settle(struct leases *leases, uint32_t shard)
+{
+    struct settling *settling = &leases->settling;
+    uint64_t round;
+    int rc = 0;
+
+    if (pthread_equal(pthread_self(), leases->writeback)) {
+        return leases_show(leases, shard);
+    }
+    (void)pthread_mutex_lock(&leases->lock);
+    want_round_locked(leases, shard);
+    round = settling->n_begun + 1;
+    while (rc == 0 && settling->n_done < round && !leases->is_stopping) {
+        if (is_held_up(leases, shard, clock_mono_ms())) {
+            rc = -EAGAIN;
+        } else {
+            (void)clock_cond_wait(&settling->done, &leases->lock,
+                                  clock_mono_ms() + LOOK_MS);
+        }
+    }
+    rc = rc == 0 ? settling->rc : rc;
+    (void)pthread_mutex_unlock(&leases->lock);
+    return file_is_away(rc) ? -EAGAIN : rc;
+}
+
+int lease_writeback_start(struct leases *leases)
+{
+    clock_cond_init(&leases->settling.begin);
+    clock_cond_init(&leases->settling.done);
+    leases->has_writeback =
+        pthread_create(&leases->writeback, NULL, write_back, leases) == 0;
+    leases->has_detour =
+        pthread_create(&leases->detour, NULL, make_detours, leases) == 0;
+    return leases->has_writeback && leases->has_detour ? 0 : -EAGAIN;
+}
+
+void lease_writeback_stop(struct leases *leases)
+{
+    (void)pthread_mutex_lock(&leases->lock);
+    leases->is_stopping = true;
+    (void)pthread_cond_signal(&leases->settling.begin);
+    (void)pthread_cond_broadcast(&leases->settling.done);
+    (void)pthread_mutex_unlock(&leases->lock);
+    if (leases->has_writeback) {
+        (void)pthread_join(leases->writeback, NULL);
+        leases->has_writeback = false;
+    }
+    if (leases->has_detour) {
+        (void)pthread_join(leases->detour, NULL);
+        leases->has_detour = false;
+    }
+}

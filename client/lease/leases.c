@@ -1,0 +1,353 @@
+/* What is leased, what others come to know of it, and what becomes of it when a
+ * shard refuses a change or the session is lost. */
+#include "client/lease/leases.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "common/log.h"
+
+#include "client/lease/leases_internal.h"
+
+/* How often refusals are logged. */
+#define REFUSALS_MS 1000
+
+/* ------------------------------------------------------------------ settling
+ */
+
+int leases_show(struct leases *leases, uint32_t shard)
+{
+    /* Names that are made from now on may have bytes that are not committed. */
+    uint64_t last = session_last_deferred(leases->config.session);
+    int rc = file_store_commit(leases->config.files, shard);
+
+    if (file_is_away(rc)) {
+        return rc; /* no better with names */
+    }
+    /* Else it is their files' trouble, whose next callers are told. */
+    return session_flush(leases->config.session, shard, last);
+}
+
+/* Names alone when bytes wait for nodes to come back; and none of shards that
+ * do not answer. */
+static int settle_all(struct leases *leases)
+{
+    uint64_t last = session_last_deferred(leases->config.session);
+    int rc = lease_writeback_settle(leases, UINT32_MAX);
+
+    if (rc == -EAGAIN) {
+        session_flush_reachable(leases->config.session, last);
+        rc = 0;
+    }
+    return rc;
+}
+
+/* Names, or bytes that close(2) would have committed without a lease. */
+static bool keeps_any(struct leases *leases)
+{
+    return leases != NULL && (session_n_deferred(leases->config.session) > 0 ||
+                              file_store_has_closed(leases->config.files));
+}
+
+int leases_settle(struct leases *leases)
+{
+    return keeps_any(leases) ? settle_all(leases) : 0;
+}
+
+uint64_t leases_losses_told(struct leases *leases)
+{
+    uint64_t told = 0;
+
+    if (leases != NULL) {
+        (void)pthread_mutex_lock(&leases->lock);
+        told = leases->losses_told;
+        (void)pthread_mutex_unlock(&leases->lock);
+    }
+    return told;
+}
+
+int leases_sync(struct leases *leases, uint64_t *told)
+{
+    int rc = keeps_any(leases) ? leases_show(leases, UINT32_MAX) : 0;
+    uint64_t n_lost;
+
+    if (rc != 0 || leases == NULL) {
+        return rc;
+    }
+    n_lost = session_n_lost(leases->config.session);
+    (void)pthread_mutex_lock(&leases->lock);
+    if (*told < n_lost) {
+        *told = n_lost;
+        rc = -EIO;
+    }
+    if (leases->losses_told < *told) {
+        leases->losses_told = *told;
+    }
+    (void)pthread_mutex_unlock(&leases->lock);
+    return rc;
+}
+
+int leases_settle_inode(struct leases *leases, uint64_t ino)
+{
+    uint32_t shard;
+    int rc;
+
+    if (leases == NULL || !session_defers(leases->config.session, ino)) {
+        return 0;
+    }
+    shard = meta_client_shard(leases->config.meta, ino);
+    rc = lease_writeback_settle(leases, shard);
+    if (rc == -EAGAIN && !file_store_lacks_nodes(leases->config.files)) {
+        return leases_show(leases, shard); /* others hold the keeper up */
+    }
+    return rc == -EAGAIN
+               ? session_flush(leases->config.session, shard,
+                               session_last_deferred(leases->config.session))
+               : rc;
+}
+
+/* ------------------------------------------------------------------- looking
+ */
+
+static void disown_child(void *context, uint64_t ino)
+{
+    const struct leases *leases = context;
+
+    if (!own_dirs_has(leases->dirs, ino)) {
+        (void)inode_disown(leases->config.inodes, ino);
+    }
+}
+
+void leases_forget_locked(struct leases *leases, uint64_t ino)
+{
+    (void)own_dirs_remove(leases->dirs, ino, disown_child, leases);
+    (void)inode_disown(leases->config.inodes, ino);
+}
+
+bool leases_can_act(const struct leases *leases)
+{
+    return leases != NULL && inode_table_is_trusted(leases->config.inodes);
+}
+
+int leases_find(struct leases *leases,
+                uint64_t parent,
+                const char *name,
+                uint64_t *ret_ino)
+{
+    struct own_name what = { .ino = 0 };
+    int rc;
+
+    if (!leases_can_act(leases)) {
+        return -EREMOTE;
+    }
+    own_dirs_lock(leases->dirs);
+    rc = own_dirs_find(leases->dirs, parent, name, &what);
+    own_dirs_unlock(leases->dirs);
+    *ret_ino = what.ino;
+    return rc;
+}
+
+size_t leases_count(struct leases *leases)
+{
+    uint64_t ino = 0;
+    size_t n = 0;
+
+    if (leases == NULL) {
+        return 0;
+    }
+    own_dirs_lock(leases->dirs);
+    while ((ino = own_dirs_next_idle(leases->dirs, ino, INT64_MAX)) != 0) {
+        n++;
+    }
+    own_dirs_unlock(leases->dirs);
+    return n;
+}
+
+bool leases_has(struct leases *leases, uint64_t directory)
+{
+    bool has;
+
+    if (!leases_can_act(leases)) {
+        return false;
+    }
+    own_dirs_lock(leases->dirs);
+    has = own_dirs_has(leases->dirs, directory);
+    own_dirs_unlock(leases->dirs);
+    return has;
+}
+
+/* ------------------------------------------------- what the shards have done
+ */
+
+/* In a directory that is not leased, or not any more, others see the inode. */
+static void note_name_locked(struct leases *leases,
+                             uint64_t parent,
+                             const char *name,
+                             uint64_t ino,
+                             uint32_t type)
+{
+    const struct own_name what = { .ino = ino, .type = type & S_IFMT };
+
+    if (!own_dirs_has(leases->dirs, parent)) {
+        disown_child(leases, ino);
+    } else if (ino == 0) {
+        own_dirs_take(leases->dirs, parent, name);
+    } else if (own_dirs_put(leases->dirs, parent, name, &what) != 0) {
+        leases_forget_locked(leases, parent);
+    }
+}
+
+void leases_note_name(struct leases *leases,
+                      uint64_t parent,
+                      const char *name,
+                      uint64_t ino,
+                      uint32_t type)
+{
+    if (leases != NULL) {
+        own_dirs_lock(leases->dirs);
+        note_name_locked(leases, parent, name, ino, type);
+        own_dirs_unlock(leases->dirs);
+    }
+}
+
+void leases_doubt(struct leases *leases, uint64_t directory, uint64_t ino)
+{
+    if (leases != NULL) {
+        own_dirs_lock(leases->dirs);
+        leases_forget_locked(leases, directory);
+        disown_child(leases, ino);
+        own_dirs_unlock(leases->dirs);
+    }
+}
+
+int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
+{
+    if (leases == NULL || leases_has(leases, directory) ||
+        leases_has(leases, ino)) {
+        return 0;
+    }
+    (void)inode_disown(leases->config.inodes, ino);
+    return file_store_commit_closed(leases->config.files, ino);
+}
+
+/* What else than directory_of() the op is about, and is not as it seems. */
+static uint64_t subject_of(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return op->create->ino;
+    case GABION__OP__BODY_LINK:
+        return op->link->ino;
+    case GABION__OP__BODY_SET_ATTR:
+        return op->set_attr->ino;
+    case GABION__OP__BODY_UNLINK:
+        return op->unlink->ino;
+    case GABION__OP__BODY_RENAME:
+        return op->rename->new_parent;
+    default:
+        return 0;
+    }
+}
+
+static uint64_t directory_of(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return op->create->parent;
+    case GABION__OP__BODY_LINK:
+        return op->link->parent;
+    case GABION__OP__BODY_UNLINK:
+        return op->unlink->parent;
+    case GABION__OP__BODY_RENAME:
+        return op->rename->parent;
+    default:
+        return 0;
+    }
+}
+
+/* From now on the shard is asked about all that the op was about. */
+void leases_refused(struct leases *leases, const Gabion__Op *op, int rc)
+{
+    uint64_t directory = directory_of(op);
+    uint64_t subject = subject_of(op);
+    uint64_t dropped;
+
+    if (log_limit_pass(&leases->refusals, REFUSALS_MS, &dropped)) {
+        log_error("a change was refused after its program was told that it is "
+                  "done op=%d directory=%#llx ino=%#llx error=%s more=%llu",
+                  (int)op->body_case, (unsigned long long)directory,
+                  (unsigned long long)subject, err_text(rc),
+                  (unsigned long long)dropped);
+    }
+    own_dirs_lock(leases->dirs);
+    leases_forget_locked(leases, directory);
+    leases_forget_locked(leases, subject);
+    own_dirs_unlock(leases->dirs);
+    lease_keeper_avoid(leases, directory);
+}
+
+void leases_lost(struct leases *leases)
+{
+    if (leases == NULL) {
+        return;
+    }
+    own_dirs_lock(leases->dirs);
+    while (own_dirs_oldest(leases->dirs) != 0) {
+        (void)own_dirs_remove(leases->dirs, own_dirs_oldest(leases->dirs), NULL,
+                              NULL);
+    }
+    inode_disown_all(leases->config.inodes);
+    own_dirs_unlock(leases->dirs);
+}
+
+/* --------------------------------------------------------------------- life */
+
+int leases_new(const struct leases_config *config, struct leases **ret_leases)
+{
+    struct leases *leases = calloc(1, sizeof *leases);
+    int rc;
+
+    if (leases == NULL) {
+        return -ENOMEM;
+    }
+    leases->config = *config;
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        (void)pthread_mutex_init(&leases->exchanges[i], NULL);
+    }
+    (void)pthread_mutex_init(&leases->lock, NULL);
+    rc = own_dirs_new(&leases->dirs);
+    if (rc == 0) {
+        rc = lease_keeper_start(leases);
+    }
+    if (rc == 0) {
+        rc = lease_writeback_start(leases);
+    }
+    if (rc != 0) {
+        leases_stop(leases);
+        leases_free(leases);
+        return rc;
+    }
+    *ret_leases = leases;
+    return 0;
+}
+
+void leases_stop(struct leases *leases)
+{
+    if (leases != NULL) {
+        lease_keeper_stop(leases);
+        lease_writeback_stop(leases);
+    }
+}
+
+void leases_free(struct leases *leases)
+{
+    if (leases != NULL) {
+        own_dirs_free(leases->dirs);
+        (void)pthread_mutex_destroy(&leases->lock);
+        for (size_t i = 0; i < SHARDS_MAX; i++) {
+            (void)pthread_mutex_destroy(&leases->exchanges[i]);
+        }
+        free(leases);
+    }
+}

@@ -1,0 +1,435 @@
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+#include "client/lock/file_locks_internal.h"
+
+/* --------------------------------------------------------------- give back */
+
+/* To give back a lock that nobody has shows whether the session lives: if it
+ * does not, file_locks_lose() has been called when the answer is here. */
+static int confirm_session(struct file_locks *locks, uint64_t ino)
+{
+    Gabion__LockFile none = GABION__LOCK_FILE__INIT;
+    struct file_lock_view unused;
+
+    none.ino = ino;
+    return held_submit(locks, &none, &unused);
+}
+
+/* Locks by fcntl(2), or flock(2) if `whole`, that the shard may have. */
+static struct held *find_by_owner_locked(struct file_locks *locks,
+                                         uint64_t ino,
+                                         uint64_t owner,
+                                         bool whole)
+{
+    struct held *held = *held_bucket(locks, ino);
+
+    while (held != NULL &&
+           !(held->is_held && held_is_of(held, ino, owner, whole))) {
+        held = held->next;
+    }
+    return held;
+}
+
+bool file_locks_has(struct file_locks *locks,
+                    uint64_t ino,
+                    uint64_t owner,
+                    bool whole)
+{
+    bool has;
+
+    (void)pthread_mutex_lock(&locks->lock);
+    has = find_by_owner_locked(locks, ino, owner, whole) != NULL;
+    (void)pthread_mutex_unlock(&locks->lock);
+    return has;
+}
+
+void file_locks_give(struct file_locks *locks, uint64_t ino, uint64_t owner)
+{
+    struct own_file *file;
+
+    (void)pthread_mutex_lock(&locks->lock);
+    file = own_locks_find_locked(locks, ino);
+    if (file != NULL && file->ranges != NULL) {
+        lock_ranges_drop_owner(&file->ranges, owner);
+        lock_keeper_wake_locked(locks, ino);
+    }
+    if (find_by_owner_locked(locks, ino, owner, false) != NULL) {
+        held_give_locked(locks, ino, owner, false);
+        held_tidy_locked(locks, ino);
+    }
+    lost_locks_close_locked(locks, ino, owner, NULL);
+    (void)pthread_mutex_unlock(&locks->lock);
+}
+
+static struct held *find_by_holder_locked(struct file_locks *locks,
+                                          uint64_t ino,
+                                          const struct file_lock_holder *holder)
+{
+    struct held *held = *held_bucket(locks, ino);
+
+    while (held != NULL && held->holder != holder) {
+        held = held->next;
+    }
+    return held;
+}
+
+/* Returns the file if its locks are leased; then programs of this mount alone
+ * have locks of it, and see what was written anyway. */
+static struct own_file *drop_own_locked(struct file_locks *locks,
+                                        uint64_t ino,
+                                        const struct file_lock_holder *holder)
+{
+    struct own_file *file = own_locks_find_locked(locks, ino);
+
+    if (file != NULL) {
+        lock_ranges_drop_holder(&file->ranges, holder);
+        lock_keeper_wake_locked(locks, ino);
+    }
+    return file;
+}
+
+bool file_locks_begin_close(struct file_locks *locks,
+                            uint64_t ino,
+                            struct file_lock_holder *holder)
+{
+    bool has = false;
+
+    if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&locks->lock);
+    (void)drop_own_locked(locks, ino, holder);
+    lost_locks_close_locked(locks, ino, 0, holder);
+    for (struct held *held = *held_bucket(locks, ino); held != NULL;
+         held = held->next) {
+        held->is_giving = held->is_giving || held->holder == holder;
+        has = has || (held->holder == holder && held->is_held);
+    }
+    (void)pthread_mutex_unlock(&locks->lock);
+    return has;
+}
+
+void file_locks_close(struct file_locks *locks,
+                      uint64_t ino,
+                      struct file_lock_holder *holder,
+                      bool is_last)
+{
+    struct own_file *file;
+    struct held *held;
+
+    if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
+        return;
+    }
+    (void)pthread_mutex_lock(&locks->lock);
+    file = drop_own_locked(locks, ino, holder);
+    if (file != NULL && is_last && file->ranges == NULL) {
+        own_locks_give_locked(locks, file);
+    }
+    while ((held = find_by_holder_locked(locks, ino, holder)) != NULL) {
+        held->holder = NULL;
+        locks->n_owed++;
+        held_settle_locked(locks, held);
+    }
+    lost_locks_close_locked(locks, ino, 0, holder);
+    held_tidy_locked(locks, ino);
+    (void)pthread_mutex_unlock(&locks->lock);
+}
+
+/* -------------------------------------------------------------- take, find */
+
+/* Wait while a lock on the file is being given back here. Errors: -EINTR */
+static int await_giving_locked(struct file_locks *locks, uint64_t ino)
+{
+    for (;;) {
+        const struct held *held = *held_bucket(locks, ino);
+
+        while (held != NULL && !(held->is_giving && held->ino == ino)) {
+            held = held->next;
+        }
+        if (held == NULL) {
+            return 0;
+        }
+        if (meta_client_is_interrupted(locks->config.meta)) {
+            return -EINTR;
+        }
+        lock_keeper_pause_locked(locks);
+    }
+}
+
+/* Whether an op that ended so has certainly not given a lock. */
+static bool is_refusal(int rc)
+{
+    return rc == -EBUSY || rc == -ENOLCK || rc == -ENOENT;
+}
+
+static int take(struct file_locks *locks,
+                const Gabion__LockFile *lock,
+                struct file_lock_holder *holder,
+                struct file_lock_view *ret_view)
+{
+    struct held *held;
+    int rc;
+
+    (void)pthread_mutex_lock(&locks->lock);
+    rc = await_giving_locked(locks, lock->ino);
+    if (rc == 0 && own_locks_find_locked(locks, lock->ino) != NULL) {
+        rc = -EREMOTE; /* leased meanwhile */
+    }
+    held = rc == 0 ? held_get_locked(locks, lock, holder) : NULL;
+    if (held == NULL) {
+        (void)pthread_mutex_unlock(&locks->lock);
+        return rc != 0 ? rc : -ENOMEM;
+    }
+    held->n_trying++;
+    (void)pthread_mutex_unlock(&locks->lock);
+    rc = held_submit(locks, lock, ret_view);
+    (void)pthread_mutex_lock(&locks->lock);
+    held->n_trying--;
+    held->is_held = held->is_held || !is_refusal(rc);
+    if (rc == 0 &&
+        !session_is_current(locks->config.session, ret_view->session)) {
+        rc = -EIO; /* it has gone with the session that had it */
+    }
+    held_tidy_locked(locks, lock->ino);
+    (void)pthread_mutex_unlock(&locks->lock);
+    return rc;
+}
+
+/* Part of the file may stay locked. */
+static int give(struct file_locks *locks, const Gabion__LockFile *lock)
+{
+    struct file_lock_view unused;
+    int rc = held_submit(locks, lock, &unused);
+
+    (void)pthread_mutex_lock(&locks->lock);
+    if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
+        held_mark_locked(locks, lock, false, 0);
+        held_tidy_locked(locks, lock->ino);
+    }
+    lock_keeper_wake_locked(locks, lock->ino);
+    (void)pthread_mutex_unlock(&locks->lock);
+    return rc;
+}
+
+/* Errors: -EREMOTE the file's locks are not leased; -EBUSY; -ENOMEM */
+static int set_own_locked(struct file_locks *locks,
+                          const Gabion__LockFile *lock,
+                          struct file_lock_holder *holder)
+{
+    struct own_file *file = own_locks_find_locked(locks, lock->ino);
+    int rc;
+
+    if (file == NULL) {
+        return -EREMOTE;
+    }
+    if (lock->type != FILE_LOCK_NONE &&
+        lock_ranges_find(file->ranges, lock) != NULL) {
+        return -EBUSY;
+    }
+    rc = lock_ranges_set(&file->ranges, lock, holder);
+    __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
+    if (lock->type == FILE_LOCK_NONE) {
+        lock_keeper_wake_locked(locks, lock->ino);
+    }
+    return rc;
+}
+
+int file_locks_set_own(struct file_locks *locks,
+                       const Gabion__LockFile *lock,
+                       struct file_lock_holder *holder)
+{
+    int rc = 0;
+
+    if (clock_boot_ms() >= session_alive_until(locks->config.session)) {
+        rc = confirm_session(locks, lock->ino);
+    }
+    (void)pthread_mutex_lock(&locks->lock);
+    if (rc == 0) {
+        rc = await_giving_locked(locks, lock->ino);
+    }
+    if (rc == 0) {
+        rc = set_own_locked(locks, lock, holder);
+    }
+    (void)pthread_mutex_unlock(&locks->lock);
+    return rc;
+}
+
+int file_locks_set(struct file_locks *locks,
+                   const Gabion__LockFile *lock,
+                   struct file_lock_holder *holder,
+                   struct file_lock_view *ret_view)
+{
+    int rc;
+
+    ret_view->attr.ino = 0;
+    do {
+        rc = file_locks_set_own(locks, lock, holder);
+        if (rc == -EREMOTE && lock->type == FILE_LOCK_NONE) {
+            rc = give(locks, lock);
+        } else if (rc == -EREMOTE &&
+                   !own_locks_take(locks, lock->ino, ret_view)) {
+            rc = take(locks, lock, holder, ret_view);
+        }
+    } while (rc == -EREMOTE);
+    return rc;
+}
+
+/* What fcntl(2) tells of a lock that is in the way. */
+static void describe(const Gabion__LockFile *other,
+                     bool is_here,
+                     Gabion__LockFile *ret_found)
+{
+    ret_found->type = other->type;
+    ret_found->first = other->first;
+    ret_found->last = other->last;
+    ret_found->pid = is_here ? other->pid : 0;
+    ret_found->owner = is_here ? other->owner : 0;
+}
+
+/* Errors: -EREMOTE the file's locks are not leased */
+static int find_own(struct file_locks *locks,
+                    const Gabion__LockFile *lock,
+                    Gabion__LockFile *ret_found)
+{
+    const struct lock_range *range = NULL;
+    const struct own_file *file;
+
+    (void)pthread_mutex_lock(&locks->lock);
+    file = own_locks_find_locked(locks, lock->ino);
+    if (file != NULL) {
+        range = lock_ranges_find(file->ranges, lock);
+    }
+    if (range != NULL) {
+        describe(&range->lock, true, ret_found);
+    }
+    (void)pthread_mutex_unlock(&locks->lock);
+    return file != NULL ? 0 : -EREMOTE;
+}
+
+int file_locks_find(struct file_locks *locks,
+                    const Gabion__LockFile *lock,
+                    Gabion__LockFile *ret_found)
+{
+    Gabion__FindLockReply *reply;
+    int rc;
+
+    gabion__lock_file__init(ret_found);
+    rc = find_own(locks, lock, ret_found);
+    if (rc == -EREMOTE) {
+        rc = meta_client_find_lock(locks->config.meta, lock, &reply);
+    } else {
+        return rc;
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (reply->lock != NULL) {
+        describe(reply->lock,
+                 reply->session == session_number(locks->config.session),
+                 ret_found);
+    }
+    gabion__find_lock_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+/* -------------------------------------------------------------------- life */
+
+void file_locks_lose(struct file_locks *locks)
+{
+    (void)pthread_mutex_lock(&locks->lock);
+    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
+        for (struct held *held = locks->buckets[i]; held != NULL;
+             held = held->next) {
+            if (held->is_held && held->holder != NULL) {
+                const Gabion__LockFile lock = { .ino = held->ino,
+                                                .owner = held->owner,
+                                                .whole = held->whole };
+
+                lost_locks_add_locked(locks, &lock, held->holder);
+            }
+            held->is_held = false;
+        }
+        held_tidy_locked(locks, i);
+    }
+    own_locks_lose_locked(locks);
+    (void)pthread_mutex_unlock(&locks->lock);
+}
+
+int file_locks_check(struct file_locks *locks,
+                     uint64_t ino,
+                     const struct file_lock_holder *holder)
+{
+    int rc = 0;
+
+    if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
+        return 0;
+    }
+    if (clock_boot_ms() >= session_alive_until(locks->config.session)) {
+        rc = confirm_session(locks, ino);
+    }
+    return __atomic_load_n(&holder->is_lost, __ATOMIC_ACQUIRE) ? -EIO : rc;
+}
+
+int file_locks_new(const struct file_locks_config *config,
+                   struct file_locks **ret_locks)
+{
+    struct file_locks *locks = calloc(1, sizeof *locks);
+    int rc;
+
+    if (locks == NULL) {
+        return -ENOMEM;
+    }
+    locks->config = *config;
+    (void)pthread_mutex_init(&locks->lock, NULL);
+    clock_cond_init(&locks->changed);
+    rc = -pthread_create(&locks->keeper, NULL, lock_keeper_run, locks);
+    if (rc != 0) {
+        (void)pthread_cond_destroy(&locks->changed);
+        (void)pthread_mutex_destroy(&locks->lock);
+        free(locks);
+        return rc;
+    }
+    *ret_locks = locks;
+    return 0;
+}
+
+void file_locks_stop(struct file_locks *locks)
+{
+    bool was_stopped;
+
+    if (locks == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&locks->lock);
+    was_stopped = locks->is_stopped;
+    locks->is_stopped = true;
+    (void)pthread_cond_broadcast(&locks->changed);
+    (void)pthread_mutex_unlock(&locks->lock);
+    if (!was_stopped) {
+        (void)pthread_join(locks->keeper, NULL);
+    }
+}
+
+void file_locks_free(struct file_locks *locks)
+{
+    if (locks == NULL) {
+        return;
+    }
+    file_locks_stop(locks);
+    own_locks_free(locks);
+    lost_locks_free(locks);
+    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
+        while (locks->buckets[i] != NULL) {
+            struct held *held = locks->buckets[i];
+
+            locks->buckets[i] = held->next;
+            free(held);
+        }
+    }
+    (void)pthread_cond_destroy(&locks->changed);
+    (void)pthread_mutex_destroy(&locks->lock);
+    free(locks);
+}

@@ -1,0 +1,205 @@
+/* The locks that programs of this mount have at shards, which grant them. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/file/file_fence.h"
+#include "client/lock/file_locks_internal.h"
+
+/* Before a shard is told again that a lock is given back. */
+#define OWED_PAUSE_MS 1000
+
+struct held **held_bucket(struct file_locks *locks, uint64_t ino)
+{
+    return &locks->buckets[ino % FILE_LOCKS_BUCKETS];
+}
+
+bool held_is_of(const struct held *held,
+                uint64_t ino,
+                uint64_t owner,
+                bool whole)
+{
+    return held->ino == ino && held->owner == owner && held->whole == whole;
+}
+
+struct held *held_get_locked(struct file_locks *locks,
+                             const Gabion__LockFile *lock,
+                             struct file_lock_holder *holder)
+{
+    struct held **bucket = held_bucket(locks, lock->ino);
+    struct held *held = *bucket;
+
+    while (held != NULL &&
+           (!held_is_of(held, lock->ino, lock->owner, lock->whole) ||
+            held->holder != holder)) {
+        held = held->next;
+    }
+    if (held != NULL) {
+        return held;
+    }
+    held = calloc(1, sizeof *held);
+    if (held != NULL) {
+        held->ino = lock->ino;
+        held->owner = lock->owner;
+        held->whole = lock->whole;
+        held->holder = holder;
+        held->next = *bucket;
+        *bucket = held;
+        __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
+    }
+    return held;
+}
+
+void held_tidy_locked(struct file_locks *locks, uint64_t ino)
+{
+    struct held **place = held_bucket(locks, ino);
+
+    while (*place != NULL) {
+        struct held *held = *place;
+
+        if (held->is_held || held->n_trying > 0 || held->is_giving) {
+            place = &held->next;
+            continue;
+        }
+        locks->n_owed -= held->holder == NULL;
+        *place = held->next;
+        free(held);
+    }
+}
+
+int held_submit(struct file_locks *locks,
+                const Gabion__LockFile *lock,
+                struct file_lock_view *ret_view)
+{
+    Gabion__LockFile body = *lock;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    const Gabion__Attr *attr;
+    int rc;
+
+    op.body_case = GABION__OP__BODY_LOCK_FILE;
+    op.lock_file = &body;
+    ret_view->asked = inode_table_now(locks->config.inodes);
+    rc = session_submit(locks->config.session, lock->ino, &op, &result);
+    ret_view->session = op.session;
+    attr = session_result_attr(&result, lock->ino);
+    if (rc == 0 && lock->type != FILE_LOCK_NONE) {
+        rc = attr != NULL ? 0 : -EPROTO;
+    }
+    if (rc == 0 && attr != NULL) {
+        ret_view->attr = *attr;
+    }
+    session_result_clear(&result);
+    return rc;
+}
+
+void held_mark_locked(struct file_locks *locks,
+                      const Gabion__LockFile *lock,
+                      bool is_giving,
+                      int rc)
+{
+    struct held *held = *held_bucket(locks, lock->ino);
+
+    for (; held != NULL; held = held->next) {
+        if (held_is_of(held, lock->ino, lock->owner, lock->whole)) {
+            held->is_giving = is_giving;
+            held->is_held = held->is_held && rc != 0;
+            held->due_ms = clock_mono_ms() + OWED_PAUSE_MS;
+        }
+    }
+}
+
+void held_give_locked(struct file_locks *locks,
+                      uint64_t ino,
+                      uint64_t owner,
+                      bool whole)
+{
+    Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
+    struct file *file = file_locks_find_file(locks, ino);
+    struct file_lock_view unused;
+    int rc;
+
+    if (file != NULL) {
+        file_unlocked(file);
+        file_put(file);
+    }
+    lock.ino = ino;
+    lock.owner = owner;
+    lock.whole = whole;
+    lock.last = INT64_MAX;
+    held_mark_locked(locks, &lock, true, -EINPROGRESS);
+    (void)pthread_mutex_unlock(&locks->lock);
+    rc = held_submit(locks, &lock, &unused);
+    if (rc != 0) {
+        log_warn("a lock is not given back yet ino=%#llx error=%s",
+                 (unsigned long long)ino, err_text(rc));
+    }
+    (void)pthread_mutex_lock(&locks->lock);
+    held_mark_locked(locks, &lock, false, rc);
+    lock_keeper_wake_locked(locks, ino);
+}
+
+/* Whether the owner may have locks of this kind by another holder, too: they
+ * are one at the shard. */
+static bool is_elsewhere_locked(struct file_locks *locks,
+                                const struct held *held)
+{
+    const struct held *other = *held_bucket(locks, held->ino);
+
+    while (other != NULL &&
+           !(other != held && (other->is_held || other->n_trying > 0) &&
+             held_is_of(other, held->ino, held->owner, held->whole))) {
+        other = other->next;
+    }
+    return other != NULL;
+}
+
+void held_settle_locked(struct file_locks *locks, struct held *held)
+{
+    if (is_elsewhere_locked(locks, held)) {
+        held->is_held = false;
+        held->is_giving = false;
+    } else if (held->is_held) {
+        held_give_locked(locks, held->ino, held->owner, held->whole);
+    }
+}
+
+bool held_any_locked(const struct file_locks *locks, uint64_t ino)
+{
+    const struct held *held = locks->buckets[ino % FILE_LOCKS_BUCKETS];
+
+    while (held != NULL && held->ino != ino) {
+        held = held->next;
+    }
+    return held != NULL;
+}
+
+int held_note_locked(struct file_locks *locks,
+                     const Gabion__LockFile *lock,
+                     struct file_lock_holder *holder)
+{
+    struct held *held = held_get_locked(locks, lock, holder);
+
+    if (held != NULL) {
+        held->is_held = true;
+    }
+    return held != NULL ? 0 : -ENOMEM;
+}
+
+int held_give_file_locked(struct file_locks *locks, uint64_t ino)
+{
+    struct held *held = *held_bucket(locks, ino);
+
+    while (held != NULL) {
+        if (held->ino == ino && held->is_held) {
+            held_give_locked(locks, ino, held->owner, held->whole);
+            if (held->is_held) {
+                return -EAGAIN;
+            }
+        }
+        held = held->next;
+    }
+    return 0;
+}

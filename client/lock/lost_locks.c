@@ -1,0 +1,181 @@
+/* Locks that have expired while their programs still rely on them.
+ *
+ * A program can change a locked file through other descriptors than the one it
+ * has locked, by path, or through a child process. The kernel does not identify
+ * the descriptor of fchmod(2) or of a dirty page either. A lost lock therefore
+ * fences the whole file on this mount, until the close that would have released
+ * the lock. Only descriptors that hold a new lock are exempt. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/file/file_fence.h"
+#include "client/lock/file_locks_internal.h"
+
+/* How long a change waits for a lost lock to be closed. close(2) returns before
+ * the kernel's RELEASE request has been served. */
+#define RELEASE_WAIT_MS 200
+
+struct lost_lock {
+    struct lost_lock *next; /* owned */
+    uint64_t ino;
+    uint64_t owner;
+    bool whole;
+    const struct file_lock_holder *holder; /* borrowed */
+};
+
+struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino)
+{
+    return locks->config.files != NULL ? file_find(locks->config.files, ino)
+                                       : NULL;
+}
+
+void lost_locks_add_locked(struct file_locks *locks,
+                           const Gabion__LockFile *lock,
+                           struct file_lock_holder *holder)
+{
+    struct lost_lock *lost = malloc(sizeof *lost);
+    struct file *file = file_locks_find_file(locks, lock->ino);
+
+    __atomic_store_n(&holder->is_lost, true, __ATOMIC_RELEASE);
+    log_warn("a program has lost its lock ino=%#llx",
+             (unsigned long long)lock->ino);
+    if (lost != NULL) {
+        *lost = (struct lost_lock){ .next = locks->lost,
+                                    .ino = lock->ino,
+                                    .owner = lock->owner,
+                                    .whole = lock->whole,
+                                    .holder = holder };
+        locks->lost = lost;
+        (void)__atomic_add_fetch(&locks->n_lost, 1, __ATOMIC_SEQ_CST);
+    } else {
+        log_error("out of memory: only the locked descriptor is fenced "
+                  "ino=%#llx",
+                  (unsigned long long)lock->ino);
+    }
+    if (file != NULL) {
+        file_fence(file);
+        file_put(file);
+    }
+}
+
+void lost_locks_close_locked(struct file_locks *locks,
+                             uint64_t ino,
+                             uint64_t owner,
+                             const struct file_lock_holder *holder)
+{
+    struct lost_lock **link = &locks->lost;
+
+    while (*link != NULL) {
+        struct lost_lock *lost = *link;
+
+        if (lost->ino != ino ||
+            (holder != NULL ? lost->holder != holder
+                            : lost->whole || lost->owner != owner)) {
+            link = &lost->next;
+            continue;
+        }
+        *link = lost->next;
+        free(lost);
+        (void)__atomic_sub_fetch(&locks->n_lost, 1, __ATOMIC_SEQ_CST);
+        (void)pthread_cond_broadcast(&locks->changed);
+    }
+}
+
+void lost_locks_free(struct file_locks *locks)
+{
+    while (locks->lost != NULL) {
+        struct lost_lock *next = locks->lost->next;
+
+        free(locks->lost);
+        locks->lost = next;
+    }
+}
+
+static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
+{
+    const struct lost_lock *lost = locks->lost;
+
+    while (lost != NULL && lost->ino != ino) {
+        lost = lost->next;
+    }
+    return lost != NULL;
+}
+
+static bool has_live_lock_locked(struct file_locks *locks,
+                                 uint64_t ino,
+                                 const struct file_lock_holder *holder)
+{
+    const struct own_file *file = own_locks_find_locked(locks, ino);
+    const struct lock_range *range = file != NULL ? file->ranges : NULL;
+    const struct held *held = *held_bucket(locks, ino);
+
+    while (range != NULL && range->holder != holder) {
+        range = range->next;
+    }
+    while (held != NULL && !(held->is_held && held->holder == holder)) {
+        held = held->next;
+    }
+    return range != NULL || held != NULL;
+}
+
+int file_locks_check_change(struct file_locks *locks,
+                            uint64_t ino,
+                            const struct file_lock_holder *holder,
+                            bool is_writeback)
+{
+    int64_t until_ms;
+    bool is_fenced;
+
+    if (holder != NULL && __atomic_load_n(&holder->is_lost, __ATOMIC_ACQUIRE)) {
+        return -EIO;
+    }
+    if (__atomic_load_n(&locks->n_lost, __ATOMIC_SEQ_CST) == 0) {
+        return 0;
+    }
+    until_ms = clock_mono_ms() + RELEASE_WAIT_MS;
+    (void)pthread_mutex_lock(&locks->lock);
+    is_fenced = has_lost_locked(locks, ino) &&
+                (holder == NULL || is_writeback ||
+                 !has_live_lock_locked(locks, ino, holder));
+    while (is_fenced && !is_writeback &&
+           clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
+        is_fenced = has_lost_locked(locks, ino);
+    }
+    (void)pthread_mutex_unlock(&locks->lock);
+    return is_fenced ? -EIO : 0;
+}
+
+/* The file that a synchronous op changes, or 0. */
+static uint64_t changed_ino(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_SET_ATTR:
+        return op->set_attr->ino;
+    case GABION__OP__BODY_SET_XATTR:
+        return op->set_xattr->ino;
+    case GABION__OP__BODY_REMOVE_XATTR:
+        return op->remove_xattr->ino;
+    case GABION__OP__BODY_ALLOCATE:
+        return op->allocate->ino;
+    case GABION__OP__BODY_CLONE:
+        return op->clone->ino;
+    default:
+        return 0;
+    }
+}
+
+bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op)
+{
+    uint64_t ino = changed_ino(op);
+    struct file *file = ino != 0 ? file_locks_find_file(locks, ino) : NULL;
+    bool is_fenced = false;
+
+    if (file != NULL) {
+        is_fenced = file_is_fenced(file);
+        file_put(file);
+    }
+    return is_fenced;
+}

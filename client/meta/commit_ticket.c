@@ -1,0 +1,223 @@
+#include "client/meta/commit_ticket.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+#include "client/meta/session_impl.h"
+
+enum ticket_state {
+    TICKET_SENDING,
+    TICKET_IN_DOUBT,
+    TICKET_RESOLVED, /* the only state that is not in the shard's list */
+};
+
+struct commit_ticket {
+    struct session *session; /* borrowed; its lock guards all that changes */
+    uint32_t shard;
+    uint64_t number;            /* of the session */
+    struct commit_ticket *next; /* borrowed: in the shard's list */
+    unsigned refs;
+    enum ticket_state state;
+    uint64_t sequence;           /* of the op; while sending, a lower bound */
+    enum commit_outcome outcome; /* once resolved */
+};
+
+/* Keep the acknowledged mark below the ops of all listed tickets. */
+static void hold_results_locked(struct session_shard *shard)
+{
+    uint64_t lowest = 0;
+
+    for (const struct commit_ticket *ticket = shard->tickets; ticket != NULL;
+         ticket = ticket->next) {
+        if (ticket->number == shard->number &&
+            (lowest == 0 || ticket->sequence < lowest)) {
+            lowest = ticket->sequence;
+        }
+    }
+    sequence_window_hold(&shard->window, lowest);
+}
+
+static void unlist_locked(struct commit_ticket *ticket)
+{
+    struct session_shard *shard = &ticket->session->shards[ticket->shard];
+    struct commit_ticket **link = &shard->tickets;
+    bool was_full = sequence_window_is_full(&shard->window);
+
+    while (*link != ticket) {
+        link = &(*link)->next;
+    }
+    *link = ticket->next;
+    ticket->state = TICKET_RESOLVED;
+    hold_results_locked(shard);
+    if (was_full) {
+        (void)pthread_cond_broadcast(&ticket->session->room);
+    }
+}
+
+struct commit_ticket *commit_ticket_ref(struct commit_ticket *ticket)
+{
+    (void)pthread_mutex_lock(&ticket->session->lock);
+    ticket->refs++;
+    (void)pthread_mutex_unlock(&ticket->session->lock);
+    return ticket;
+}
+
+void commit_ticket_unref(struct commit_ticket *ticket)
+{
+    bool is_last;
+
+    if (ticket == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&ticket->session->lock);
+    is_last = --ticket->refs == 0;
+    if (is_last && ticket->state != TICKET_RESOLVED) {
+        unlist_locked(ticket);
+    }
+    (void)pthread_mutex_unlock(&ticket->session->lock);
+    if (is_last) {
+        free(ticket);
+    }
+}
+
+/* ESTALE means that the session has expired, or that a later op has reported
+ * the commit as abandoned before it arrived. A heartbeat distinguishes them. */
+static int classify_stale(const struct commit_ticket *ticket,
+                          enum commit_outcome *ret_outcome)
+{
+    int rc = -ESTALE;
+
+    if (session_number(ticket->session) == ticket->number) {
+        session_beat(ticket->session, ticket->number, &ticket->shard, 1, &rc);
+    }
+    *ret_outcome = rc == 0 ? COMMIT_NOT_APPLIED : COMMIT_FORGOTTEN;
+    return rc == -ESTALE ? session_renew(ticket->session, ticket->number) : rc;
+}
+
+/* The no-op is sent under the commit's own session even if the mount has
+ * replaced that: this shard may not have expired it yet. */
+static int query(const struct commit_ticket *ticket,
+                 enum commit_outcome *ret_outcome)
+{
+    Gabion__GiveLeases nothing = GABION__GIVE_LEASES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = { .shard = ticket->shard,
+                                          .ops = &first,
+                                          .n_ops = 1 };
+    Gabion__SubmitReply *reply;
+    int rc;
+
+    op.session = ticket->number;
+    op.sequence = ticket->sequence;
+    op.now_ns = clock_real_ns();
+    op.body_case = GABION__OP__BODY_GIVE_LEASES;
+    op.give_leases = &nothing;
+    rc = meta_client_submit(ticket->session->meta, &submission, &reply);
+    if (rc == 0) {
+        const Gabion__OpResult *result = reply->result[0];
+
+        /* Only the result of an applied commit has attributes. */
+        *ret_outcome = result->n_attr > 0 ? COMMIT_APPLIED : COMMIT_NOT_APPLIED;
+        rc = result->error == ESTALE ? -ESTALE : 0;
+        gabion__submit_reply__free_unpacked(reply, NULL);
+    }
+    return rc == -ESTALE ? classify_stale(ticket, ret_outcome) : rc;
+}
+
+int commit_ticket_resolve(struct commit_ticket *ticket,
+                          enum commit_outcome *ret_outcome)
+{
+    struct session *session = ticket->session;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    assert(ticket->state != TICKET_SENDING);
+    if (ticket->state == TICKET_IN_DOUBT) {
+        (void)pthread_mutex_unlock(&session->lock);
+        rc = query(ticket, ret_outcome);
+        (void)pthread_mutex_lock(&session->lock);
+    }
+    /* Of concurrent queries only the first counts: once it has released the
+     * mark, the shard may have dropped the result. */
+    if (rc == 0 && ticket->state == TICKET_IN_DOUBT) {
+        ticket->outcome = *ret_outcome;
+        unlist_locked(ticket);
+    }
+    *ret_outcome = ticket->outcome;
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}
+
+/* Resolve all commits to the shard that are in doubt. The session's lock is
+ * released meanwhile. */
+static int resolve_all_locked(struct session *session,
+                              const struct session_shard *shard)
+{
+    struct commit_ticket *ticket = shard->tickets;
+    int rc = 0;
+
+    while (rc == 0 && ticket != NULL) {
+        enum commit_outcome outcome;
+
+        /* A ticket leaves the list before it is freed.
+         * NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
+        if (ticket->state != TICKET_IN_DOUBT) {
+            ticket = ticket->next;
+            continue;
+        }
+        ticket->refs++;
+        (void)pthread_mutex_unlock(&session->lock);
+        rc = commit_ticket_resolve(ticket, &outcome);
+        commit_ticket_unref(ticket);
+        (void)pthread_mutex_lock(&session->lock);
+        ticket = shard->tickets;
+    }
+    return rc;
+}
+
+int commit_ticket_new(struct session *session,
+                      uint32_t shard,
+                      uint64_t number,
+                      struct commit_ticket **ret_ticket)
+{
+    struct session_shard *state = &session->shards[shard];
+    struct commit_ticket *ticket = malloc(sizeof *ticket);
+    int rc = ticket != NULL ? session_attach(session, shard, 0) : -ENOMEM;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (rc == 0) {
+        rc = resolve_all_locked(session, state);
+    }
+    if (rc == 0 && state->number != number) {
+        rc = -EIO;
+    }
+    if (rc == 0) {
+        *ticket = (struct commit_ticket){ .session = session,
+                                          .shard = shard,
+                                          .number = number,
+                                          .next = state->tickets,
+                                          .refs = 1,
+                                          .state = TICKET_SENDING,
+                                          .sequence = state->window.next };
+        state->tickets = ticket;
+        hold_results_locked(state);
+        *ret_ticket = ticket;
+    } else {
+        free(ticket);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}
+
+void commit_ticket_set_in_doubt(struct commit_ticket *ticket, uint64_t sequence)
+{
+    (void)pthread_mutex_lock(&ticket->session->lock);
+    assert(ticket->state == TICKET_SENDING && sequence >= ticket->sequence);
+    ticket->state = TICKET_IN_DOUBT;
+    ticket->sequence = sequence;
+    (void)pthread_mutex_unlock(&ticket->session->lock);
+}

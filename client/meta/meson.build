@@ -1,0 +1,13 @@
+client_sources += files(
+  'commit_ticket.c',
+  'meta_call.c',
+  'meta_client.c',
+  'sequence_window.c',
+  'session.c',
+  'session_defer.c',
+  'session_keeper.c',
+  'session_mark.c',
+  'session_numbers.c',
+  'session_queue.c',
+  'shard_routes.c',
+)

@@ -1,0 +1,383 @@
+#include "client/meta/meta_call.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/metadata.pb-c.h"
+
+/* One attempt ends after this, so that a request given up by its program does
+ * not hold it for the whole timeout. */
+#define ATTEMPT_MS    5000
+#define PATIENCE_MS   1000 /* with a node that answers nobody */
+#define SLICE_MS      50   /* how often patience is looked at */
+#define PAUSE_MIN_MS  10
+#define PAUSE_MAX_MS  200
+#define PAUSE_STEP_MS 50 /* how often a pause looks for an interruption */
+
+/* Even a caller that does not retry follows hints as often as this. */
+#define HINTS_MAX 4u
+
+/* What every reply of the service begins with. */
+struct reply_head {
+    ProtobufCMessage base;
+    int32_t error;
+    char *detail;
+    uint32_t leader;
+};
+
+#define ASSERT_REPLY_HEAD(type)                                              \
+    _Static_assert(                                                          \
+        offsetof(type, error) == offsetof(struct reply_head, error) &&       \
+            offsetof(type, detail) == offsetof(struct reply_head, detail) && \
+            offsetof(type, leader) == offsetof(struct reply_head, leader),   \
+        "every reply begins with error, detail and leader")
+
+ASSERT_REPLY_HEAD(Gabion__SubmitReply);
+ASSERT_REPLY_HEAD(Gabion__HeartbeatReply);
+ASSERT_REPLY_HEAD(Gabion__AttrReply);
+ASSERT_REPLY_HEAD(Gabion__ReadDirReply);
+ASSERT_REPLY_HEAD(Gabion__ReadLinkReply);
+ASSERT_REPLY_HEAD(Gabion__GetXattrReply);
+ASSERT_REPLY_HEAD(Gabion__GetLayoutReply);
+ASSERT_REPLY_HEAD(Gabion__FindLockReply);
+ASSERT_REPLY_HEAD(Gabion__RenewSharesReply);
+ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);
+
+/* What a call has been through so far. */
+struct trouble {
+    unsigned n_hints;    /* refusals that said where to go */
+    unsigned n_failed;   /* attempts that found nobody */
+    int64_t pause_ms;    /* the next one */
+    int64_t patience_ms; /* with the next attempt */
+};
+
+/* ------------------------------------------------------------- one attempt */
+
+static void finished(struct rpc_call *rpc)
+{
+    (void)rpc; /* is_finished says so */
+}
+
+static void start(struct rpc_queue *queue,
+                  const struct meta_call *call,
+                  const struct shard_target *target,
+                  int64_t deadline_ms,
+                  struct rpc_call *ret_rpc)
+{
+    *ret_rpc = (struct rpc_call){ .method = call->method,
+                                  .lane = RPC_CONTROL,
+                                  .request = call->request,
+                                  .reply_type = call->reply_type,
+                                  .deadline_ms = deadline_ms,
+                                  .done = finished };
+    rpc_call_start(queue, target->peer, ret_rpc);
+}
+
+/* Errno that a shard sends: positive, in the kernel's range. */
+static int decode_error(int32_t error)
+{
+    return error > 0 && error < 4096 ? -error : -EPROTO;
+}
+
+/* Whether the failure says something of the node: there has to have been time
+ * for an answer. */
+static bool is_silence(int rc, const struct shard_target *target)
+{
+    return rc == -EHOSTUNREACH ||
+           (rc == -ETIMEDOUT &&
+            clock_mono_ms() - target->asked_ms >= PATIENCE_MS);
+}
+
+/* Take the finished call's outcome, and learn from it. -EREMCHG: the target
+ * does not lead; `*ret_at_once` tells whether to ask another one at once. */
+static int conclude(struct meta_caller *caller,
+                    const struct meta_call *call,
+                    const struct shard_target *target,
+                    struct rpc_call *rpc,
+                    ProtobufCMessage **ret_reply,
+                    bool *ret_at_once)
+{
+    /* Cancelled by us: it was stuck. */
+    int rc = rpc->rc == -ECANCELED ? -ETIMEDOUT : rpc->rc;
+    const struct reply_head *head;
+    ProtobufCMessage *reply;
+
+    *ret_at_once = false;
+    if (rc != 0) {
+        rpc_call_clear(rpc);
+        if (is_silence(rc, target)) {
+            shard_routes_failed(caller->routes, target);
+        }
+        return rc;
+    }
+    reply = rpc_call_take_reply(rpc);
+    rpc_call_clear(rpc);
+    head = (const struct reply_head *)reply;
+    rc = head->error != 0 ? decode_error(head->error) : 0;
+    if (rc == -EREMCHG) {
+        *ret_at_once =
+            shard_routes_refused(caller->routes, target, head->leader);
+    } else {
+        shard_routes_answered(caller->routes, target);
+    }
+    if (rc != 0) {
+        assert(rc < 0);
+        log_debug("metadata call refused method=%s shard=%u node=%u error=%s "
+                  "detail=%s",
+                  call->method, call->shard, target->node, err_text(rc),
+                  head->detail);
+        protobuf_c_message_free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+/* What came of one attempt. */
+struct outcome {
+    struct shard_target target; /* who was asked */
+    ProtobufCMessage *reply;    /* owned: NULL after an error */
+    bool at_once;               /* see conclude() */
+};
+
+static int attempt(struct meta_caller *caller,
+                   struct meta_call *call,
+                   int64_t patience_ms,
+                   int64_t deadline_ms,
+                   struct outcome *ret_outcome)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
+    struct shard_target *target = &ret_outcome->target;
+    bool is_given_up = false;
+    struct rpc_call rpc;
+
+    *ret_outcome = (struct outcome){ .reply = NULL };
+    if (queue == NULL) {
+        return -ENOMEM;
+    }
+    shard_routes_pick(caller->routes, call->shard, target);
+    call->attempts++;
+    start(queue, call, target, deadline_ms, &rpc);
+    while (!rpc.is_finished) {
+        (void)rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS);
+        if (!rpc.is_finished && !is_given_up &&
+            shard_routes_is_stuck(caller->routes, target, patience_ms)) {
+            rpc_call_cancel(&rpc);
+            is_given_up = true;
+        }
+    }
+    return conclude(caller, call, target, &rpc, &ret_outcome->reply,
+                    &ret_outcome->at_once);
+}
+
+/* ----------------------------------------------------------------- retries */
+
+static bool is_interrupted(const struct meta_caller *caller)
+{
+    return caller->is_interrupted != NULL && caller->is_interrupted();
+}
+
+static bool is_stopping(struct meta_caller *caller)
+{
+    return __atomic_load_n(&caller->stopping, __ATOMIC_RELAXED);
+}
+
+/* Errors: -EINTR the request was given up during the pause. */
+static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
+{
+    int64_t end_ms = clock_mono_ms() + pause_ms;
+
+    for (int64_t now = clock_mono_ms(); now < end_ms; now = clock_mono_ms()) {
+        int64_t step_ms =
+            end_ms - now < PAUSE_STEP_MS ? end_ms - now : PAUSE_STEP_MS;
+        struct timespec step = { .tv_nsec = step_ms * 1000000 };
+
+        if (is_interrupted(caller)) {
+            return -EINTR;
+        }
+        (void)nanosleep(&step, NULL);
+    }
+    return 0;
+}
+
+/* Whether the leader may yet be found, or have time. */
+static bool is_passing(int rc)
+{
+    return rc == -EREMCHG || rc == -EHOSTUNREACH || rc == -ETIMEDOUT ||
+           rc == -EAGAIN;
+}
+
+/* What a caller hears who has given up. */
+static int last_error(int rc)
+{
+    return rc == -EREMCHG || rc == -EAGAIN ? -ETIMEDOUT : rc;
+}
+
+/* `give_up_ms`: INT64_MAX for a hard call. */
+static bool is_worth_a_retry(struct meta_caller *caller,
+                             const struct trouble *trouble,
+                             int rc,
+                             int64_t give_up_ms)
+{
+    if (!is_passing(rc) || clock_mono_ms() >= give_up_ms) {
+        return false;
+    }
+    return !is_stopping(caller) ||
+           (rc == -EREMCHG && trouble->n_hints < HINTS_MAX);
+}
+
+/* How long to wait before the next attempt. */
+static int64_t next_pause(struct trouble *trouble,
+                          const struct shard_target *target,
+                          int rc,
+                          bool at_once)
+{
+    int64_t pause_ms = trouble->pause_ms;
+
+    if (rc == -EREMCHG && trouble->n_hints++ == 0 && at_once) {
+        return 0;
+    }
+    if (rc == -ETIMEDOUT && trouble->patience_ms < ATTEMPT_MS) {
+        trouble->patience_ms *= 2;
+    }
+    if (rc != -EREMCHG && rc != -EAGAIN &&
+        ++trouble->n_failed % target->n_replicas != 0) {
+        return 0;
+    }
+    trouble->pause_ms =
+        pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+    return pause_ms;
+}
+
+int meta_call_run(struct meta_caller *caller,
+                  struct meta_call *call,
+                  ProtobufCMessage **ret_reply)
+{
+    struct trouble trouble = { .pause_ms = PAUSE_MIN_MS,
+                               .patience_ms = PATIENCE_MS };
+    int64_t give_up_ms = call->deadline_ms != 0 ? call->deadline_ms
+                         : caller->hard         ? INT64_MAX
+                                        : clock_mono_ms() + caller->timeout_ms;
+
+    for (;;) {
+        int64_t deadline_ms = clock_mono_ms() + ATTEMPT_MS;
+        struct outcome outcome;
+        int rc;
+
+        rc = attempt(caller, call, trouble.patience_ms,
+                     deadline_ms < give_up_ms ? deadline_ms : give_up_ms,
+                     &outcome);
+        if (rc == 0) {
+            *ret_reply = outcome.reply;
+        }
+        if (!is_worth_a_retry(caller, &trouble, rc, give_up_ms)) {
+            return last_error(rc);
+        }
+        log_debug("metadata call goes on method=%s shard=%u node=%u error=%s",
+                  call->method, call->shard, outcome.target.node, err_text(rc));
+        rc = pause_for(
+            caller, next_pause(&trouble, &outcome.target, rc, outcome.at_once));
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+/* ------------------------------------------------------------ many at once */
+
+/* Start what is not done, wait for all of it. */
+static void run_round(struct meta_caller *caller,
+                      struct rpc_queue *queue,
+                      struct meta_shot *shots,
+                      size_t n,
+                      int64_t deadline_ms)
+{
+    size_t n_running = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        struct meta_shot *shot = &shots[i];
+
+        if (!shot->is_done) {
+            shard_routes_pick(caller->routes, shot->call.shard, &shot->target);
+            shot->call.attempts++;
+            start(queue, &shot->call, &shot->target, deadline_ms, &shot->rpc);
+            n_running++;
+        }
+    }
+    while (n_running > 0) {
+        (void)rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS);
+        n_running = 0;
+        for (size_t i = 0; i < n; i++) {
+            struct meta_shot *shot = &shots[i];
+
+            if (shot->is_done || shot->rpc.is_finished) {
+                continue;
+            }
+            n_running++;
+            if (shard_routes_is_stuck(caller->routes, &shot->target,
+                                      PATIENCE_MS)) {
+                rpc_call_cancel(&shot->rpc);
+            }
+        }
+    }
+}
+
+/* Returns how many are still to be answered. */
+static size_t conclude_round(struct meta_caller *caller,
+                             struct meta_shot *shots,
+                             size_t n,
+                             bool *ret_at_once)
+{
+    size_t n_left = 0;
+
+    *ret_at_once = false;
+    for (size_t i = 0; i < n; i++) {
+        struct meta_shot *shot = &shots[i];
+        bool at_once;
+
+        if (shot->is_done) {
+            continue;
+        }
+        shot->rc = conclude(caller, &shot->call, &shot->target, &shot->rpc,
+                            &shot->reply, &at_once);
+        shot->is_done = !is_passing(shot->rc);
+        n_left += !shot->is_done;
+        *ret_at_once = *ret_at_once || at_once;
+    }
+    return n_left;
+}
+
+void meta_call_scatter(struct meta_caller *caller,
+                       struct meta_shot *shots,
+                       size_t n,
+                       int64_t deadline_ms)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
+    int64_t pause_ms = PAUSE_MIN_MS;
+    size_t n_left = n;
+    bool at_once;
+
+    for (size_t i = 0; i < n; i++) {
+        shots[i].rc = -ENOMEM;
+        shots[i].reply = NULL;
+        shots[i].is_done = queue == NULL;
+    }
+    while (queue != NULL && n_left > 0) {
+        run_round(caller, queue, shots, n, deadline_ms);
+        n_left = conclude_round(caller, shots, n, &at_once);
+        if (n_left == 0 || is_stopping(caller) ||
+            clock_mono_ms() >= deadline_ms) {
+            break;
+        }
+        if (!at_once || pause_ms > PAUSE_MIN_MS) {
+            (void)pause_for(caller, pause_ms);
+        }
+        pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+    }
+    for (size_t i = 0; i < n; i++) {
+        shots[i].rc = last_error(shots[i].rc);
+    }
+}

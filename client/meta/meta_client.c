@@ -1,0 +1,624 @@
+#include "client/meta/meta_client.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "proto/ino.h"
+#include "proto/validate.h"
+#include "proto/wire.h"
+
+#include "client/meta/meta_call.h"
+
+#define STATS_MS 2000 /* df(1) does not wait for longer */
+
+#define RECALL_MS 1000 /* for the way of an answer that was held */
+
+/* Times that a name is looked up when what it stands for is gone each time that
+ * its own shard is asked. */
+#define LOOKUPS_MAX 10u
+
+struct meta_client {
+    struct meta_caller caller;
+    uint64_t cluster; /* its id */
+    meta_attach attach;
+    void *context; /* borrowed, for attach */
+};
+
+int meta_client_new(const struct meta_client_config *config,
+                    struct meta_client **ret_client)
+{
+    struct meta_client *client = calloc(1, sizeof *client);
+    int rc;
+
+    if (client == NULL) {
+        return -ENOMEM;
+    }
+    client->cluster = config->map->id;
+    client->caller.rpc = config->rpc;
+    client->caller.timeout_ms = config->timeout_ms;
+    client->caller.hard = config->hard;
+    client->caller.is_interrupted = config->is_interrupted;
+    rc = shard_routes_new(config->rpc, config->map, &client->caller.routes);
+    if (rc != 0) {
+        free(client);
+        return rc;
+    }
+    *ret_client = client;
+    return 0;
+}
+
+void meta_client_free(struct meta_client *client)
+{
+    if (client != NULL) {
+        shard_routes_free(client->caller.routes);
+        free(client);
+    }
+}
+
+int meta_client_set_map(struct meta_client *client,
+                        const struct cluster_map *map)
+{
+    return shard_routes_set_map(client->caller.routes, map);
+}
+
+void meta_client_set_attach(struct meta_client *client,
+                            meta_attach attach,
+                            void *context)
+{
+    client->attach = attach;
+    client->context = context;
+}
+
+void meta_client_stop_retrying(struct meta_client *client)
+{
+    __atomic_store_n(&client->caller.stopping, true, __ATOMIC_RELAXED);
+}
+
+int64_t meta_client_give_up_ms(const struct meta_client *client)
+{
+    return client->caller.hard ? INT64_MAX
+                               : clock_mono_ms() + client->caller.timeout_ms;
+}
+
+bool meta_client_is_interrupted(const struct meta_client *client)
+{
+    return client->caller.is_interrupted != NULL &&
+           client->caller.is_interrupted();
+}
+
+/* ------------------------------------------------------------------ shards */
+
+size_t meta_client_n_shards(const struct meta_client *client)
+{
+    return shard_routes_count(client->caller.routes);
+}
+
+uint32_t meta_client_slot_shard(const struct meta_client *client, unsigned slot)
+{
+    return shard_routes_of_slot(client->caller.routes, slot);
+}
+
+uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino)
+{
+    return meta_client_slot_shard(client, ino_slot(ino));
+}
+
+/* Read something of the inode at its shard, where the session is known, and is
+ * put into the request at `session`. */
+static int read_shard(struct meta_client *client,
+                      uint64_t ino,
+                      struct meta_call *call,
+                      uint64_t *session,
+                      ProtobufCMessage **ret_reply)
+{
+    uint32_t shard = meta_client_shard(client, ino);
+    int rc = 0;
+
+    if (client->attach != NULL) {
+        rc = client->attach(client->context, shard, ino, session);
+    }
+    call->shard = shard;
+    return rc != 0 ? rc : meta_call_run(&client->caller, call, ret_reply);
+}
+
+/* ------------------------------------------------------------- attributes */
+
+static bool is_attr_sane(const Gabion__Attr *attr)
+{
+    switch (attr->mode & S_IFMT) {
+    case S_IFREG:
+    case S_IFDIR:
+    case S_IFLNK:
+    case S_IFIFO:
+    case S_IFSOCK:
+    case S_IFCHR:
+    case S_IFBLK:
+        return attr->ino != 0 && attr->size <= INT64_MAX;
+    default:
+        return false;
+    }
+}
+
+static void copy_attr(const Gabion__Attr *attr, Gabion__Attr *ret_attr)
+{
+    *ret_attr = *attr;
+    ret_attr->base.n_unknown_fields = 0;
+    ret_attr->base.unknown_fields = NULL;
+}
+
+static int call_for_attr(struct meta_client *client,
+                         uint64_t ino,
+                         struct meta_call *call,
+                         uint64_t *session,
+                         Gabion__Attr *ret_attr,
+                         bool *ret_shared)
+{
+    ProtobufCMessage *message;
+    const Gabion__AttrReply *reply;
+    int rc;
+
+    call->reply_type = &gabion__attr_reply__descriptor;
+    rc = read_shard(client, ino, call, session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (const Gabion__AttrReply *)message;
+    if (reply->attr == NULL || !is_attr_sane(reply->attr)) {
+        rc = -EPROTO;
+    } else {
+        copy_attr(reply->attr, ret_attr);
+        *ret_shared = reply->is_shared;
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
+}
+
+int meta_client_find_name(struct meta_client *client,
+                          uint64_t parent,
+                          const char *name,
+                          Gabion__Attr *ret_attr,
+                          bool *ret_shared)
+{
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    struct meta_call call = { .method = "/gabion.Meta/Lookup",
+                              .request = &request.base };
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, parent);
+    request.parent = parent;
+    request.name = wire_text(name);
+    return call_for_attr(client, parent, &call, &request.session, ret_attr,
+                         ret_shared);
+}
+
+bool meta_client_is_hearsay(const struct meta_client *client,
+                            uint64_t parent,
+                            const Gabion__Attr *attr)
+{
+    return attr->data_version == 0 || meta_client_shard(client, attr->ino) !=
+                                          meta_client_shard(client, parent);
+}
+
+int meta_client_lookup(struct meta_client *client,
+                       uint64_t parent,
+                       const char *name,
+                       Gabion__Attr *ret_attr)
+{
+    for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
+        Gabion__Attr attr;
+        bool is_shared;
+        int rc = meta_client_find_name(client, parent, name, &attr, &is_shared);
+
+        if (rc == 0 && meta_client_is_hearsay(client, parent, &attr)) {
+            rc = meta_client_get_attr(client, attr.ino, &attr);
+            if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
+                continue; /* removed between the two questions */
+            }
+        }
+        if (rc == 0) {
+            *ret_attr = attr;
+        }
+        return rc;
+    }
+    return -EIO;
+}
+
+int meta_client_get_attr(struct meta_client *client,
+                         uint64_t ino,
+                         Gabion__Attr *ret_attr)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    struct meta_call call = { .method = "/gabion.Meta/GetAttr",
+                              .request = &request.base };
+    Gabion__Attr attr;
+    bool is_shared;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, ino);
+    request.ino = ino;
+    rc = call_for_attr(client, ino, &call, &request.session, &attr, &is_shared);
+    if (rc == 0 && attr.ino != ino) {
+        rc = -EPROTO;
+    }
+    if (rc == 0) {
+        *ret_attr = attr;
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------ other reads */
+
+/* Entries in ascending order, with names that the kernel can take. */
+static bool is_dir_page_sane(const Gabion__ReadDirReply *reply,
+                             const Gabion__ReadDirRequest *query)
+{
+    uint64_t last = query->after;
+
+    if (reply->n_entry > query->limit || (reply->n_entry == 0 && !reply->end)) {
+        return false;
+    }
+    if (reply->attr != NULL &&
+        (!is_attr_sane(reply->attr) || reply->attr->ino != query->ino)) {
+        return false;
+    }
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        const Gabion__DirEntry *entry = reply->entry[i];
+
+        if (entry->cookie <= last || entry->cookie > INT64_MAX - 2 ||
+            entry->ino == 0 || validate_name(&entry->name, NULL) != 0) {
+            return false;
+        }
+        if (entry->attr != NULL &&
+            (!is_attr_sane(entry->attr) || entry->attr->ino != entry->ino)) {
+            return false;
+        }
+        last = entry->cookie;
+    }
+    return true;
+}
+
+/* What a shard says of inodes at others is not to be believed. */
+static void drop_hearsay(const struct meta_client *client,
+                         uint32_t shard,
+                         Gabion__ReadDirReply *reply)
+{
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        Gabion__DirEntry *entry = reply->entry[i];
+
+        if (entry->attr != NULL &&
+            meta_client_shard(client, entry->ino) != shard) {
+            gabion__attr__free_unpacked(entry->attr, NULL);
+            entry->attr = NULL;
+        }
+    }
+}
+
+int meta_client_read_dir(struct meta_client *client,
+                         const Gabion__ReadDirRequest *query,
+                         Gabion__ReadDirReply **ret_reply)
+{
+    Gabion__ReadDirRequest request = *query;
+    struct meta_call call = { .method = "/gabion.Meta/ReadDir",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__read_dir_reply__descriptor };
+    ProtobufCMessage *message;
+    Gabion__ReadDirReply *reply;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, request.ino);
+    rc = read_shard(client, request.ino, &call, &request.session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (Gabion__ReadDirReply *)message;
+    if (!is_dir_page_sane(reply, query)) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    drop_hearsay(client, request.shard, reply);
+    *ret_reply = reply;
+    return 0;
+}
+
+int meta_client_read_link(struct meta_client *client,
+                          uint64_t ino,
+                          Gabion__ReadLinkReply **ret_reply)
+{
+    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
+    struct meta_call call = { .method = "/gabion.Meta/ReadLink",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__read_link_reply__descriptor };
+    ProtobufCMessage *message;
+    Gabion__ReadLinkReply *reply;
+    uint64_t session; /* what a link says never changes */
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, ino);
+    request.ino = ino;
+    rc = read_shard(client, ino, &call, &session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (Gabion__ReadLinkReply *)message;
+    if (reply->target.len == 0 || reply->target.len > SYMLINK_LENGTH_MAX ||
+        memchr(reply->target.data, '\0', reply->target.len) != NULL) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int meta_client_find_lock(struct meta_client *client,
+                          const Gabion__LockFile *lock,
+                          Gabion__FindLockReply **ret_reply)
+{
+    Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
+    struct meta_call call = { .method = "/gabion.Meta/FindLock",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__find_lock_reply__descriptor };
+    Gabion__LockFile wanted = *lock;
+    ProtobufCMessage *message;
+    Gabion__FindLockReply *reply;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, lock->ino);
+    request.lock = &wanted;
+    rc = read_shard(client, lock->ino, &call, &request.session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (Gabion__FindLockReply *)message;
+    if (reply->lock != NULL && validate_lock(reply->lock, NULL) != 0) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+static bool is_xattr_sane(const Gabion__GetXattrReply *reply)
+{
+    for (size_t i = 0; i < reply->n_name; i++) {
+        const ProtobufCBinaryData *name = &reply->name[i];
+
+        if (name->len == 0 || name->len > NAME_LENGTH_MAX ||
+            memchr(name->data, '\0', name->len) != NULL) {
+            return false;
+        }
+    }
+    return reply->value.len <= XATTR_VALUE_MAX;
+}
+
+int meta_client_get_xattr(struct meta_client *client,
+                          uint64_t ino,
+                          const char *name,
+                          Gabion__GetXattrReply **ret_reply)
+{
+    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    struct meta_call call = { .method = "/gabion.Meta/GetXattr",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__get_xattr_reply__descriptor };
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, ino);
+    request.ino = ino;
+    if (name != NULL) {
+        request.name = wire_text(name);
+    }
+    rc = read_shard(client, ino, &call, &request.session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    if (!is_xattr_sane((const Gabion__GetXattrReply *)message)) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = (Gabion__GetXattrReply *)message;
+    return 0;
+}
+
+int meta_client_get_layout(struct meta_client *client,
+                           const Gabion__GetLayoutRequest *query,
+                           Gabion__GetLayoutReply **ret_reply)
+{
+    Gabion__GetLayoutRequest request = *query;
+    struct meta_call call = { .method = "/gabion.Meta/GetLayout",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__get_layout_reply__descriptor };
+    ProtobufCMessage *message;
+    Gabion__GetLayoutReply *reply;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, request.ino);
+    rc = read_shard(client, request.ino, &call, &request.session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (Gabion__GetLayoutReply *)message;
+    if (validate_layout_reply(reply, NULL) != 0 || reply->attr == NULL ||
+        !is_attr_sane(reply->attr) || reply->n_extent > query->limit ||
+        (reply->n_extent == 0 && !reply->end)) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int meta_client_await_recall(struct meta_client *client,
+                             uint32_t shard,
+                             uint64_t session,
+                             uint32_t wait_ms,
+                             Gabion__AwaitRecallReply **ret_reply)
+{
+    Gabion__AwaitRecallRequest request = GABION__AWAIT_RECALL_REQUEST__INIT;
+    struct meta_call call = { .shard = shard,
+                              .method = "/gabion.Meta/AwaitRecall",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__await_recall_reply__descriptor,
+                              .deadline_ms =
+                                  clock_mono_ms() + wait_ms + RECALL_MS };
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = shard;
+    request.session = session;
+    request.wait_ms = wait_ms;
+    rc = meta_call_run(&client->caller, &call, &message);
+    if (rc == 0) {
+        *ret_reply = (Gabion__AwaitRecallReply *)message;
+    }
+    return rc;
+}
+
+int meta_client_renew_shares(struct meta_client *client,
+                             const Gabion__RenewSharesRequest *query,
+                             Gabion__RenewSharesReply **ret_reply)
+{
+    Gabion__RenewSharesRequest request = *query;
+    struct meta_call call = {
+        .shard = query->shard,
+        .method = "/gabion.Meta/RenewShares",
+        .request = &request.base,
+        .reply_type = &gabion__renew_shares_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + SHARE_TERM_MS,
+    };
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = client->cluster;
+    rc = meta_call_run(&client->caller, &call, &message);
+    if (rc == 0) {
+        *ret_reply = (Gabion__RenewSharesReply *)message;
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------- all the shards */
+
+int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
+{
+    size_t n = meta_client_n_shards(client);
+    Gabion__ShardStatsRequest requests[SHARDS_MAX];
+    struct meta_shot shots[SHARDS_MAX];
+    uint64_t sum = 0;
+    int rc = 0;
+
+    memset(shots, 0, n * sizeof shots[0]);
+    for (size_t i = 0; i < n; i++) {
+        gabion__shard_stats_request__init(&requests[i]);
+        requests[i].cluster = client->cluster;
+        requests[i].shard = (uint32_t)i;
+        shots[i].call.shard = (uint32_t)i;
+        shots[i].call.method = "/gabion.Meta/ShardStats";
+        shots[i].call.request = &requests[i].base;
+        shots[i].call.reply_type = &gabion__shard_stats_reply__descriptor;
+    }
+    meta_call_scatter(&client->caller, shots, n, clock_mono_ms() + STATS_MS);
+    for (size_t i = 0; i < n; i++) {
+        rc = rc == 0 ? shots[i].rc : rc;
+        if (shots[i].reply != NULL) {
+            sum += ((Gabion__ShardStatsReply *)shots[i].reply)->n_inodes;
+            protobuf_c_message_free_unpacked(shots[i].reply, NULL);
+        }
+    }
+    *ret_n = sum;
+    return rc;
+}
+
+void meta_client_heartbeat(struct meta_client *client,
+                           struct meta_beat *beats,
+                           size_t n,
+                           int64_t deadline_ms)
+{
+    struct meta_shot shots[SHARDS_MAX];
+
+    memset(shots, 0, n * sizeof shots[0]);
+    for (size_t i = 0; i < n; i++) {
+        beats[i].request.cluster = client->cluster;
+        shots[i].call.shard = beats[i].request.shard;
+        shots[i].call.method = "/gabion.Meta/Heartbeat";
+        shots[i].call.request = &beats[i].request.base;
+        shots[i].call.reply_type = &gabion__heartbeat_reply__descriptor;
+    }
+    meta_call_scatter(&client->caller, shots, n, deadline_ms);
+    for (size_t i = 0; i < n; i++) {
+        beats[i].rc = shots[i].rc;
+        beats[i].reply = (Gabion__HeartbeatReply *)shots[i].reply;
+    }
+}
+
+/* ----------------------------------------------------------------- changes */
+
+static bool is_result_sane(const Gabion__OpResult *result)
+{
+    if (result->error < 0 || result->error >= 4096) {
+        return false;
+    }
+    for (size_t i = 0; i < result->n_attr; i++) {
+        /* All zeros: the inode is gone. */
+        if (result->attr[i]->ino != 0 && !is_attr_sane(result->attr[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_submit_reply_sane(const Gabion__SubmitReply *reply, size_t n)
+{
+    bool is_sane = reply->n_result == n;
+
+    for (size_t i = 0; is_sane && i < n; i++) {
+        is_sane = is_result_sane(reply->result[i]);
+    }
+    return is_sane;
+}
+
+int meta_client_submit(struct meta_client *client,
+                       struct meta_submission *submission,
+                       Gabion__SubmitReply **ret_reply)
+{
+    Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
+    struct meta_call call = { .shard = submission->shard,
+                              .method = "/gabion.Meta/Submit",
+                              .request = &request.base,
+                              .reply_type = &gabion__submit_reply__descriptor,
+                              .deadline_ms = submission->deadline_ms };
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = submission->shard;
+    request.op = submission->ops;
+    request.n_op = submission->n_ops;
+    rc = meta_call_run(&client->caller, &call, &message);
+    submission->attempts = call.attempts;
+    if (rc != 0) {
+        return rc;
+    }
+    if (!is_submit_reply_sane((const Gabion__SubmitReply *)message,
+                              submission->n_ops)) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = (Gabion__SubmitReply *)message;
+    return 0;
+}

@@ -1,0 +1,713 @@
+#include "client/meta/session.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/meta/session_impl.h"
+
+/* Until the shard has said when sessions expire. */
+#define EXPIRY_DEFAULT_MS 15000
+
+/* The shard that numbers the sessions. */
+#define NUMBERING_SHARD 0u
+
+/* New sessions that one shard may refuse in a row. */
+#define ATTACHES_MAX 3u
+
+/* How often who waits for room in a window looks at the time. */
+#define ROOM_SLICE_MS 50
+
+/* Taking leave of all shards takes no longer. */
+#define CLOSE_MS 5000
+
+/* --------------------------------------------------------------- submitting */
+
+void session_result_clear(struct session_result *result)
+{
+    if (result->reply != NULL) {
+        gabion__submit_reply__free_unpacked(result->reply, NULL);
+    }
+    result->reply = NULL;
+    result->op = NULL;
+}
+
+const Gabion__Attr *session_result_attr(const struct session_result *result,
+                                        uint64_t ino)
+{
+    for (size_t i = 0; result->op != NULL && i < result->op->n_attr; i++) {
+        if (result->op->attr[i]->ino == ino) {
+            return result->op->attr[i];
+        }
+    }
+    return NULL;
+}
+
+void session_tell_given_up_locked(const struct session_shard *shard,
+                                  Gabion__Op *op,
+                                  struct given_up *space)
+{
+    op->n_given_up = shard->window.n_given_up;
+    op->given_up = space->sequences;
+    memcpy(space->sequences, shard->window.given_up,
+           op->n_given_up * sizeof space->sequences[0]);
+}
+
+void session_end_given_up(Gabion__Op *op)
+{
+    op->n_given_up = 0;
+    op->given_up = NULL;
+}
+
+/* Wait for room in a window. Errors: -ETIMEDOUT */
+static int wait_for_room_locked(struct session *session, int64_t deadline_ms)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    if (now_ms >= deadline_ms) {
+        return -ETIMEDOUT;
+    }
+    (void)clock_cond_wait(&session->room, &session->lock,
+                          now_ms + ROOM_SLICE_MS);
+    return 0;
+}
+
+/* Those ops that the window has no room for are left out. */
+static void number_ops_locked(struct session_shard *shard,
+                              struct meta_submission *submission)
+{
+    size_t n = 0;
+
+    while (n < submission->n_ops && !sequence_window_is_full(&shard->window)) {
+        Gabion__Op *op = submission->ops[n++];
+
+        op->session = shard->number;
+        op->sequence = sequence_window_begin(&shard->window);
+        op->acked = sequence_window_acked(&shard->window);
+        op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
+    }
+    submission->n_ops = n;
+}
+
+static bool is_commit(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+}
+
+/* Give the ops their places in the session at the shard. `*ret_attached` false:
+ * the session is not known there (any more). Errors: -ETIMEDOUT so many are
+ * under way that there is none; -EIO a commit is bound to another session */
+static int begin_ops(struct session *session,
+                     struct meta_submission *submission,
+                     int64_t deadline_ms,
+                     struct given_up *space,
+                     bool *ret_attached)
+{
+    struct session_shard *shard = &session->shards[submission->shard];
+    const Gabion__Op *op = submission->ops[0];
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    while (rc == 0 && shard->number == session->number &&
+           sequence_window_is_full(&shard->window)) {
+        rc = wait_for_room_locked(session, deadline_ms);
+    }
+    if (is_commit(op) && op->session != 0 && op->session != session->number) {
+        rc = -EIO;
+    }
+    *ret_attached = shard->number == session->number;
+    if (rc == 0 && *ret_attached) {
+        number_ops_locked(shard, submission);
+        session_tell_given_up_locked(shard, submission->ops[0], space);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}
+
+void session_tell_unanswered(struct session *session, uint32_t index, int rc)
+{
+    bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
+                     rc == -ESTALE || rc == -EACCES;
+
+    if (!is_answer && session->unanswered != NULL) {
+        session->unanswered(session->context, index);
+    }
+}
+
+/* `rc`: of meta_client_submit() */
+static void end_ops(struct session *session,
+                    const struct meta_submission *submission,
+                    int rc)
+{
+    struct session_shard *shard = &session->shards[submission->shard];
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (size_t i = 0; i < submission->n_ops; i++) {
+        const Gabion__Op *op = submission->ops[i];
+
+        if (op->session == shard->number) {
+            (rc == 0 ? sequence_window_end
+                     : sequence_window_give_up)(&shard->window, op->sequence);
+        }
+    }
+    (void)pthread_cond_broadcast(&session->room);
+    (void)pthread_mutex_unlock(&session->lock);
+    session_end_given_up(submission->ops[0]);
+    session_tell_unanswered(session, submission->shard, rc);
+}
+
+/* The result is that of the first op. */
+static int submit_once(struct session *session,
+                       struct meta_submission *submission,
+                       struct session_result *ret_result)
+{
+    int64_t deadline_ms = submission->deadline_ms;
+    int64_t room_ms =
+        deadline_ms != 0 ? deadline_ms : meta_client_give_up_ms(session->meta);
+    struct given_up space;
+    bool is_attached = false;
+    int rc = 0;
+
+    memset(ret_result, 0, sizeof *ret_result);
+    while (rc == 0 && !is_attached) {
+        rc = session_attach(session, submission->shard, deadline_ms);
+        if (rc == 0) {
+            rc = begin_ops(session, submission, room_ms, &space, &is_attached);
+        }
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc =
+        session->is_fenced != NULL &&
+                session->is_fenced(session->context, submission->ops[0])
+            ? -EIO
+            : meta_client_submit(session->meta, submission, &ret_result->reply);
+    end_ops(session, submission, rc);
+    if (rc != 0) {
+        return rc;
+    }
+    ret_result->op = ret_result->reply->result[0];
+    rc = -ret_result->op->error;
+    if (rc != 0) {
+        session_result_clear(ret_result);
+    }
+    return rc;
+}
+
+/* -------------------------------------------- opening and attaching a session
+ */
+
+/* Tell the shard of the session; this op is its first there. `number` 0: the
+ * shard chooses one, and an attempt whose answer got lost leaves a session
+ * behind that soon expires. */
+static int submit_open(struct session *session,
+                       uint32_t index,
+                       uint64_t number,
+                       int64_t deadline_ms,
+                       uint64_t *ret_number)
+{
+    Gabion__OpenSession body;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = {
+        .shard = index, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
+    };
+    Gabion__SubmitReply *reply;
+    int rc;
+
+    gabion__open_session__init(&body);
+    body.host = session->host;
+    body.takes_shares = session->attached != NULL;
+    op.session = number;
+    op.sequence = 1;
+    op.now_ns = clock_real_ns();
+    op.body_case = GABION__OP__BODY_OPEN_SESSION;
+    op.open_session = &body;
+    rc = meta_client_submit(session->meta, &submission, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = -reply->result[0]->error;
+    *ret_number = reply->result[0]->ino;
+    gabion__submit_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+static int open_new(struct session *session, uint64_t *ret_number)
+{
+    int rc = submit_open(session, NUMBERING_SHARD, 0, 0, ret_number);
+
+    return rc == 0 && *ret_number == 0 ? -EPROTO : rc;
+}
+
+int64_t session_heard_until(const struct session_shard *shard, int64_t sent_ms)
+{
+    return sent_ms + shard->expiry_ms - shard->expiry_ms / 5;
+}
+
+/* The session is known at the shard, by an op of sequence 1 that was sent after
+ * `since_ms`. */
+static void attached_locked(struct session *session,
+                            uint32_t index,
+                            uint64_t number,
+                            int64_t since_ms)
+{
+    struct session_shard *shard = &session->shards[index];
+
+    if (session->attached != NULL) {
+        session->attached(session->context, index, number, since_ms);
+    }
+    shard->number = number;
+    shard->numbers = (struct ino_range){ 0, 0 };
+    shard->spare = (struct ino_range){ 0, 0 };
+    shard->next_beat_ms = clock_mono_ms();
+    shard->alive_until_ms = session_heard_until(shard, since_ms);
+    sequence_window_init(&shard->window);
+    sequence_window_end(&shard->window, sequence_window_begin(&shard->window));
+    (void)pthread_cond_broadcast(&session->room);
+    (void)pthread_cond_broadcast(&session->changed);
+}
+
+/* The other shards are told of the number when they are needed. */
+static void adopt_number_locked(struct session *session,
+                                uint64_t number,
+                                int64_t since_ms)
+{
+    session->number = number;
+    session->serial = 0;
+    attached_locked(session, NUMBERING_SHARD, number, since_ms);
+}
+
+int64_t session_alive_until(struct session *session)
+{
+    int64_t until_ms = INT64_MAX;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        const struct session_shard *shard = &session->shards[i];
+
+        if (shard->number == session->number &&
+            shard->alive_until_ms < until_ms) {
+            until_ms = shard->alive_until_ms;
+        }
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return until_ms;
+}
+
+void session_tell_alive(struct session *session)
+{
+    if (session->alive != NULL) {
+        session->alive(session->context, session_alive_until(session));
+    }
+}
+
+static bool is_attached(struct session *session,
+                        uint32_t index,
+                        uint64_t *ret_number)
+{
+    bool is_attached;
+
+    (void)pthread_mutex_lock(&session->lock);
+    *ret_number = session->number;
+    is_attached = session->shards[index].number == session->number;
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_attached;
+}
+
+/* Several threads may do so at once: the shard takes the first, and the others
+ * for repetitions of it. A repetition that comes after later ops is refused,
+ * but then the session is known. */
+int session_attach(struct session *session, uint32_t index, int64_t deadline_ms)
+{
+    uint64_t number;
+    uint64_t same;
+    unsigned n_tries = 0;
+    int rc = 0;
+
+    while (rc == 0 && !is_attached(session, index, &number)) {
+        int64_t since_ms = clock_boot_ms();
+
+        if (n_tries++ == ATTACHES_MAX) {
+            return -EIO;
+        }
+        rc = submit_open(session, index, number, deadline_ms, &same);
+        rc = rc == -EEXIST ? 0 : rc;
+        (void)pthread_mutex_lock(&session->lock);
+        if (session->shards[index].number == session->number) {
+            rc = 0;
+        } else if (rc == 0 && session->number == number) {
+            attached_locked(session, index, number, since_ms);
+        }
+        (void)pthread_mutex_unlock(&session->lock);
+        if (rc == -ESTALE) {
+            rc = session_renew(session, number);
+        }
+    }
+    return rc;
+}
+
+/* Before reads: they must see what has been deferred. */
+static int attach_to_read(void *context,
+                          uint32_t index,
+                          uint64_t ino,
+                          uint64_t *ret_number)
+{
+    struct session *session = context;
+    int rc = session_attach(session, index, 0);
+
+    if (rc == 0 && session_defers(session, ino)) {
+        rc = session->settle(session->context, ino);
+    }
+    if (rc == 0) {
+        (void)is_attached(session, index, ret_number);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------- losing a session */
+
+static int replace_session(struct session *session, uint64_t lost)
+{
+    int64_t since_ms = clock_boot_ms();
+    uint64_t number;
+    int rc = open_new(session, &number);
+
+    if (rc != 0) {
+        return rc;
+    }
+    log_warn("session was lost, opened a new one old=%016llx new=%016llx",
+             (unsigned long long)lost, (unsigned long long)number);
+    if (session->lost != NULL) {
+        session->lost(session->context, number);
+    }
+    (void)pthread_mutex_lock(&session->lock);
+    adopt_number_locked(session, number, since_ms);
+    (void)pthread_mutex_unlock(&session->lock);
+    session_tell_alive(session);
+    return 0;
+}
+
+/* By one thread while others wait for what comes of it. */
+int session_renew(struct session *session, uint64_t lost)
+{
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (session->is_renewing) {
+        while (session->is_renewing) {
+            (void)pthread_cond_wait(&session->changed, &session->lock);
+        }
+        /* The signal that ended that attempt was for another caller. */
+        rc = session->renewal_rc != -EINTR ? session->renewal_rc : 0;
+    }
+    rc = session->number != lost ? 0 : rc;
+    if (session->number != lost || rc != 0) {
+        (void)pthread_mutex_unlock(&session->lock);
+        return rc;
+    }
+    session->is_renewing = true;
+    (void)pthread_mutex_unlock(&session->lock);
+    rc = replace_session(session, lost);
+    (void)pthread_mutex_lock(&session->lock);
+    session->is_renewing = false;
+    session->renewal_rc = rc;
+    (void)pthread_cond_broadcast(&session->changed);
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}
+
+/* The shard said that the session is unknown: make sure, then open a new one.
+ * Errors: -EEXIST the session lives after all; those of the calls. */
+static int replace_if_lost(struct session *session,
+                           uint32_t index,
+                           uint64_t number)
+{
+    int rc;
+
+    session_beat(session, number, &index, 1, &rc);
+    if (rc != -ESTALE) {
+        return rc == 0 ? -EEXIST : rc;
+    }
+    return session_renew(session, number);
+}
+
+/* Once more for a new session, if the shard has forgotten this one. Not so a
+ * commit: whether its data is still valid is for its caller to decide. */
+static int submit(struct session *session,
+                  struct meta_submission *submission,
+                  struct session_result *ret_result)
+{
+    const Gabion__Op *op = submission->ops[0];
+    int rc = submit_once(session, submission, ret_result);
+
+    if (rc != -ESTALE) {
+        return rc;
+    }
+    rc = replace_if_lost(session, submission->shard, op->session);
+    if (rc == -EEXIST) {
+        return -ESTALE; /* what the op is about, not the session */
+    }
+    if (rc != 0 || submission->attempts > 1 || is_commit(op)) {
+        return -EIO;
+    }
+    rc = submit_once(session, submission, ret_result);
+    return rc == -ESTALE ? -EIO : rc;
+}
+
+int session_submit_to(struct session *session,
+                      uint32_t index,
+                      Gabion__Op *op,
+                      int64_t deadline_ms,
+                      struct session_result *ret_result)
+{
+    struct meta_submission submission = {
+        .shard = index, .ops = &op, .n_ops = 1, .deadline_ms = deadline_ms
+    };
+
+    return submit(session, &submission, ret_result);
+}
+
+int session_replace_if_lost(struct session *session,
+                            uint32_t index,
+                            uint64_t number)
+{
+    int rc = replace_if_lost(session, index, number);
+
+    return rc == -EEXIST ? -EIO : rc;
+}
+
+/* Who changes names, attributes or extents has settled before, and may hold a
+ * lock that settling needs. These ops come unprepared. */
+static bool is_unsettled(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_LOCK_FILE ||
+           op->body_case == GABION__OP__BODY_TAKE_LEASE ||
+           op->body_case == GABION__OP__BODY_GIVE_LEASES ||
+           op->body_case == GABION__OP__BODY_NOTE_READS;
+}
+
+int session_submit_along(struct session *session,
+                         uint64_t ino,
+                         Gabion__Op *ops,
+                         size_t n,
+                         struct session_result *ret_result)
+{
+    Gabion__Op *list[SESSION_MESSAGE_OPS] = { ops };
+    struct meta_submission submission = {
+        .shard = meta_client_shard(session->meta, ino),
+        .ops = list,
+        .n_ops = n < SESSION_MESSAGE_OPS ? n : SESSION_MESSAGE_OPS,
+        .deadline_ms = meta_client_give_up_ms(session->meta),
+    };
+    int rc = session_flush_inode(session, ino, is_unsettled(ops),
+                                 submission.deadline_ms);
+
+    for (size_t i = 1; i < submission.n_ops; i++) {
+        list[i] = &ops[i];
+    }
+    memset(ret_result, 0, sizeof *ret_result);
+    return rc != 0 ? rc : submit(session, &submission, ret_result);
+}
+
+int session_submit(struct session *session,
+                   uint64_t ino,
+                   Gabion__Op *op,
+                   struct session_result *ret_result)
+{
+    return session_submit_along(session, ino, op, 1, ret_result);
+}
+
+int session_submit_writes(struct session *session,
+                          Gabion__Op *op,
+                          uint64_t last,
+                          struct session_result *ret_result)
+{
+    uint32_t index =
+        meta_client_shard(session->meta, op->commit_writes->file[0]->ino);
+    struct session_shard *shard = &session->shards[index];
+    bool must_queue;
+
+    memset(ret_result, 0, sizeof *ret_result);
+    (void)pthread_mutex_lock(&session->lock);
+    must_queue = shard->n_deferred > 0 || shard->is_sending;
+    (void)pthread_mutex_unlock(&session->lock);
+    if (!must_queue) {
+        return session_submit_to(session, index, op, 0, ret_result);
+    }
+    op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
+    return session_submit_queued(session, index, op, last, ret_result);
+}
+
+/* --------------------------------------------------------------- its number */
+
+bool session_is_current(struct session *session, uint64_t number)
+{
+    bool is_current;
+
+    (void)pthread_mutex_lock(&session->lock);
+    is_current = session->number == number && !session->is_renewing;
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_current;
+}
+
+uint64_t session_number(struct session *session)
+{
+    uint64_t number;
+
+    (void)pthread_mutex_lock(&session->lock);
+    number = session->number;
+    (void)pthread_mutex_unlock(&session->lock);
+    return number;
+}
+
+/* --------------------------------------------------------------------- life */
+
+static void init_locks(struct session *session)
+{
+
+    (void)pthread_mutex_init(&session->beat_lock, NULL);
+    (void)pthread_mutex_init(&session->lock, NULL);
+    clock_cond_init(&session->room);
+    clock_cond_init(&session->changed);
+}
+
+static void free_session(struct session *session)
+{
+    session_drop_deferred(session);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        free(session->shards[i].held);
+    }
+    (void)pthread_cond_destroy(&session->changed);
+    (void)pthread_cond_destroy(&session->room);
+    (void)pthread_mutex_destroy(&session->lock);
+    (void)pthread_mutex_destroy(&session->beat_lock);
+    free(session->shards);
+    free(session->host);
+    free(session);
+}
+
+static int new_session(const struct session_config *config,
+                       struct session **ret_session)
+{
+    struct session *session = calloc(1, sizeof *session);
+
+    if (session == NULL) {
+        return -ENOMEM;
+    }
+    init_locks(session);
+    session->meta = config->meta;
+    session->is_open = config->is_open;
+    session->is_referenced = config->is_referenced;
+    session->refused = config->refused;
+    session->arrived = config->arrived;
+    session->settle = config->settle;
+    session->alive = config->alive;
+    session->lost = config->lost;
+    session->attached = config->attached;
+    session->unanswered = config->unanswered;
+    session->is_fenced = config->is_fenced;
+    session->ops_max = config->ops_max;
+    session->context = config->context;
+    session->host = strdup(config->host);
+    session->shards = calloc(meta_client_n_shards(config->meta),
+                             sizeof(struct session_shard));
+    if (session->host == NULL || session->shards == NULL) {
+        free_session(session);
+        return -ENOMEM;
+    }
+    session->n_shards = meta_client_n_shards(config->meta);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        session->shards[i].expiry_ms = EXPIRY_DEFAULT_MS;
+    }
+    *ret_session = session;
+    return 0;
+}
+
+int session_open(const struct session_config *config,
+                 struct session **ret_session,
+                 struct errmsg *msg)
+{
+    int64_t since_ms = clock_boot_ms();
+    struct session *session;
+    uint64_t number;
+    int rc = new_session(config, &session);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = open_new(session, &number);
+    if (rc != 0) {
+        errmsg_set(msg, "the metadata service does not register this mount: %s",
+                   err_text(rc));
+        free_session(session);
+        return rc;
+    }
+    adopt_number_locked(session, number, since_ms);
+    session_tell_alive(session);
+    rc = -pthread_create(&session->keeper, NULL, session_keep, session);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
+        free_session(session);
+        return rc;
+    }
+    meta_client_set_attach(session->meta, attach_to_read, session);
+    *ret_session = session;
+    return 0;
+}
+
+static int say_goodbye(struct session *session,
+                       uint32_t index,
+                       int64_t deadline_ms)
+{
+    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = {
+        .shard = index, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
+    };
+    int rc;
+
+    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+    op.close_session = &body;
+    rc = submit_once(session, &submission, &result);
+    session_result_clear(&result);
+    return rc;
+}
+
+int session_close(struct session *session)
+{
+    int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
+    int first_rc = 0;
+
+    if (session == NULL) {
+        return 0;
+    }
+    meta_client_set_attach(session->meta, NULL, NULL);
+    (void)pthread_mutex_lock(&session->lock);
+    session->is_closing = true;
+    (void)pthread_cond_broadcast(&session->changed);
+    (void)pthread_mutex_unlock(&session->lock);
+    (void)pthread_join(session->keeper, NULL);
+
+    /* The one that numbers the sessions last: while it knows this one there may
+     * be something of it elsewhere. */
+    for (size_t i = session->n_shards; i-- > 0;) {
+        int rc = 0;
+
+        if (session->shards[i].number == session->number) {
+            rc = clock_mono_ms() < deadline_ms
+                     ? say_goodbye(session, (uint32_t)i, deadline_ms)
+                     : -ETIMEDOUT;
+        }
+        first_rc = first_rc != 0 ? first_rc : rc;
+    }
+    free_session(session);
+    return first_rc;
+}

@@ -1,0 +1,515 @@
+/* Ops that programs have been answered for and that are not at their shard yet.
+ *
+ * Each shard has a queue of them, oldest first. Its front goes out in messages
+ * of many ops, by one thread at a time. An op that is submitted while others
+ * wait takes its place in the queue, and its thread sends all up to there: so
+ * the shard applies ops in the order of the calls. What was sent keeps its
+ * sequence number until it is answered, however often that takes, and is
+ * applied once.
+ *
+ * When the session is lost, so are the leases that allowed deferring, and it is
+ * not known what the shard has applied. All of it is submitted again for the
+ * new session. Ops name the inodes that they mean, so that they do no harm to
+ * what others have put there, and it shows what had been done before. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+#include "client/meta/session_impl.h"
+
+/* Bytes of ops after which no more are added to a message. */
+#define MESSAGE_BYTES ((size_t)2 << 20)
+
+/* How often who waits looks whether he is interrupted. */
+#define SLICE_MS 50
+
+/* ----------------------------------------------------------------- sending */
+
+/* Let this thread alone send what has been deferred to the shard. A signal,
+ * which may be any, ends no wait that is short. Errors: -ETIMEDOUT, -EINTR
+ * another one still does */
+static int begin_sending_locked(struct session *session,
+                                struct session_shard *shard,
+                                int64_t deadline_ms)
+{
+    int64_t since_ms = clock_mono_ms();
+
+    while (shard->is_sending) {
+        int64_t now_ms = clock_mono_ms();
+
+        if (now_ms >= deadline_ms) {
+            return -ETIMEDOUT;
+        }
+        if (now_ms - since_ms > SESSION_SLOW_MS &&
+            meta_client_is_interrupted(session->meta)) {
+            return -EINTR;
+        }
+        (void)clock_cond_wait(&session->room, &session->lock,
+                              now_ms + SLICE_MS);
+    }
+    shard->is_sending = true;
+    shard->sending_since_ms = clock_mono_ms();
+    return 0;
+}
+
+static void end_sending_locked(struct session *session,
+                               struct session_shard *shard,
+                               int rc)
+{
+    shard->is_sending = false;
+    shard->is_stuck = rc != 0;
+    (void)pthread_cond_broadcast(&session->room);
+}
+
+/* The first op of the queue has been answered, or never will be. */
+static void settle_first(struct session *session,
+                         struct session_shard *shard,
+                         int rc)
+{
+    struct deferred *first = shard->first_deferred;
+
+    (void)pthread_mutex_lock(&session->lock);
+    session->n_lost += rc != 0 && first->result == NULL;
+    shard->sending_since_ms = clock_mono_ms(); /* it gets on */
+    session_queue_take_locked(session, shard);
+    if (first->op->sequence != 0 && first->op->session == shard->number) {
+        sequence_window_end(&shard->window, first->op->sequence);
+        (void)pthread_cond_broadcast(&session->room);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    if (first->result != NULL) {
+        first->rc = rc;
+        first->is_done = true;
+        return;
+    }
+    if (rc != 0) {
+        session->refused(session->context, first->op, rc);
+    }
+    if (session->arrived != NULL) {
+        session->arrived(session->context, first->inos, SESSION_CONCERNS_MAX);
+    }
+    session_deferred_free(first);
+}
+
+/* Let the new session have what an earlier one has deferred. A directory is not
+ * leased again by that: nobody knows its names here any more. */
+static void take_over(struct deferred *deferred, uint64_t number)
+{
+    Gabion__Op *op = deferred->op;
+
+    deferred->number = number;
+    deferred->is_again = true;
+    op->session = 0;
+    op->sequence = 0;
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        op->create->lease = false;
+    }
+}
+
+/* Errors: -EIO this thread's own op was of an earlier session: it may have been
+ * applied or not */
+static int take_over_lost(struct session *session, struct session_shard *shard)
+{
+    size_t n = 0;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (struct deferred *d = shard->first_deferred; d != NULL; d = d->next) {
+        if (d->number != session->number && d->result != NULL) {
+            rc = -EIO;
+        } else if (d->number != session->number) {
+            take_over(d, session->number);
+            n++;
+        }
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    if (n > 0) {
+        log_warn("changes of the lost session are made again ops=%zu", n);
+    }
+    return rc;
+}
+
+/* Whether nothing is lost with the op that the shard refuses: it has applied it
+ * before, or what was to have other attributes is gone. */
+static bool is_no_loss(const struct deferred *deferred,
+                       const Gabion__OpResult *result)
+{
+    const Gabion__Op *op = deferred->op;
+
+    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        return result->error == ENOENT;
+    }
+    if (!deferred->is_again) {
+        return false;
+    }
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return result->error == EEXIST && result->ino == op->create->ino;
+    case GABION__OP__BODY_LINK:
+        return result->error == EEXIST && result->ino == op->link->ino;
+    case GABION__OP__BODY_UNLINK:
+    case GABION__OP__BODY_RENAME:
+        return result->error == ENOENT;
+    default:
+        return false;
+    }
+}
+
+/* Whether the shard knows the session that the op is of. */
+static bool is_known_locked(const struct session *session,
+                            const struct session_shard *shard,
+                            const struct deferred *deferred)
+{
+    return shard->number == session->number &&
+           deferred->number == session->number;
+}
+
+/* The kernel refers to the victim during every unlink, and usually forgets it
+ * right afterwards. The shard can then free it without making it an orphan. */
+static void update_held_open(const struct session *session, Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_UNLINK && op->held_open &&
+        session->is_referenced != NULL) {
+        op->held_open =
+            session->is_referenced(session->context, op->unlink->ino);
+    }
+}
+
+/* Give the op its place in the session, if it has none. Once there is none
+ * left, who `may_wait` waits for others. False: the session is not known at the
+ * shard, or another one has taken its place; or there is none left. */
+static bool begin_one_locked(struct session *session,
+                             struct session_shard *shard,
+                             const struct deferred *deferred,
+                             bool may_wait)
+{
+    Gabion__Op *op = deferred->op;
+
+    while (op->sequence == 0 && is_known_locked(session, shard, deferred) &&
+           sequence_window_is_full(&shard->window)) {
+        if (!may_wait) {
+            return false;
+        }
+        (void)pthread_cond_wait(&session->room, &session->lock);
+    }
+    if (!is_known_locked(session, shard, deferred)) {
+        return false;
+    }
+    if (op->sequence == 0) {
+        update_held_open(session, op);
+        op->session = session->number;
+        op->sequence = sequence_window_begin(&shard->window);
+    }
+    return true;
+}
+
+/* Give the first `n` ops of the queue their places. Returns how many have one:
+ * those that were sent before are the first, and need an answer before there
+ * are places for others. 0: the session is not known at the shard any more. */
+static size_t begin_ops(struct session *session,
+                        struct session_shard *shard,
+                        size_t n,
+                        struct given_up *space)
+{
+    struct deferred *next = shard->first_deferred;
+    size_t n_begun = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    while (n_begun < n &&
+           begin_one_locked(session, shard, next, n_begun == 0)) {
+        next = next->next;
+        n_begun++;
+    }
+    next = shard->first_deferred;
+    if (n_begun > 0) {
+        session_tell_given_up_locked(shard, next->op, space);
+    }
+    for (size_t i = 0; i < n_begun; i++, next = next->next) {
+        next->op->acked = sequence_window_acked(&shard->window);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return n_begun;
+}
+
+/* The first ops of the queue, at most `limit`. Only who sends takes anything
+ * away there. */
+static size_t list_front(struct session *session,
+                         const struct session_shard *shard,
+                         size_t limit,
+                         Gabion__Op *ops[SESSION_MESSAGE_OPS])
+{
+    const struct deferred *next;
+    size_t size = 0;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    next = shard->first_deferred;
+    while (n < limit && n < SESSION_MESSAGE_OPS && size < MESSAGE_BYTES) {
+        ops[n++] = next->op;
+        size += next->size;
+        next = next->next;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return n;
+}
+
+/* How many ops the reply has results for: behind them the session was not known
+ * any more. */
+static size_t count_known(const Gabion__SubmitReply *reply)
+{
+    size_t n = 0;
+
+    while (n < reply->n_result && reply->result[n]->error != ESTALE) {
+        n++;
+    }
+    return n;
+}
+
+/* Settle the ops that the reply has the first `n` results for. Who waits for
+ * the last one gets the reply; else it is freed. */
+static void take_reply(struct session *session,
+                       struct session_shard *shard,
+                       Gabion__SubmitReply *reply,
+                       size_t n)
+{
+    bool is_taken = false;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct deferred *first = shard->first_deferred;
+        const Gabion__OpResult *answer = reply->result[i];
+
+        if (first->result != NULL) {
+            first->result->reply = reply;
+            first->result->op = answer;
+            is_taken = true;
+        }
+        settle_first(session, shard,
+                     is_no_loss(first, answer) ? 0 : -answer->error);
+    }
+    if (!is_taken) {
+        gabion__submit_reply__free_unpacked(reply, NULL);
+    }
+}
+
+/* Send the first ops of the queue in one message, at most `limit` of them.
+ * `*ret_done`: how many have been settled. Errors: of session_attach(),
+ * session_replace_if_lost() and meta_client_submit() */
+static int send_front(struct session *session,
+                      uint32_t index,
+                      size_t limit,
+                      int64_t deadline_ms,
+                      size_t *ret_done)
+{
+    struct session_shard *shard = &session->shards[index];
+    Gabion__Op *ops[SESSION_MESSAGE_OPS];
+    size_t n = list_front(session, shard, limit, ops);
+    struct meta_submission submission = { .shard = index,
+                                          .ops = ops,
+                                          .deadline_ms = deadline_ms };
+    struct given_up space;
+    Gabion__SubmitReply *reply;
+    uint64_t number;
+    int rc = session_attach(session, index, deadline_ms);
+
+    *ret_done = 0;
+    n = rc == 0 ? begin_ops(session, shard, n, &space) : 0;
+    if (n == 0) {
+        return rc; /* again, with what a new session leaves */
+    }
+    submission.n_ops = n;
+    number = ops[0]->session;
+    rc = meta_client_submit(session->meta, &submission, &reply);
+    session_end_given_up(ops[0]);
+    session_tell_unanswered(session, index, rc);
+    if (rc == -ESTALE) {
+        return session_replace_if_lost(session, index, number);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_done = count_known(reply);
+    if (*ret_done < n) {
+        rc = session_replace_if_lost(session, index, number);
+    }
+    if (rc == -EIO) { /* it lives: what the op is about is stale */
+        *ret_done = n;
+        rc = 0;
+    }
+    take_reply(session, shard, reply, *ret_done);
+    return rc;
+}
+
+/* Whether the shard does not take the message as it is. */
+static bool is_refusal(int rc)
+{
+    return rc == -ENOSPC || rc == -ENOLCK || rc == -EINVAL;
+}
+
+/* A shard refuses whole messages for want of room, but must not be kept from
+ * what makes room: the ops go one by one, and one that does not fit is refused.
+ * Errors: as send_front() */
+static int send_one(struct session *session,
+                    uint32_t index,
+                    int64_t deadline_ms,
+                    size_t *ret_done)
+{
+    int rc = send_front(session, index, 1, deadline_ms, ret_done);
+
+    if (is_refusal(rc)) {
+        settle_first(session, &session->shards[index], rc);
+        *ret_done = 1;
+        rc = 0;
+    }
+    return rc;
+}
+
+/* Of `n` ops the last ones go together, as many as may: they are what the very
+ * last one is about. */
+static size_t next_limit(size_t n)
+{
+    return n > SESSION_MESSAGE_OPS ? n - SESSION_MESSAGE_OPS : n;
+}
+
+/* Send the first `n` ops of the queue. Errors: as send_front() */
+static int send_first(struct session *session,
+                      uint32_t index,
+                      size_t n,
+                      int64_t deadline_ms)
+{
+    struct session_shard *shard = &session->shards[index];
+    int rc = take_over_lost(session, shard);
+
+    while (rc == 0 && n > 0) {
+        size_t n_done;
+
+        rc = send_front(session, index, next_limit(n), deadline_ms, &n_done);
+        if (is_refusal(rc)) {
+            rc = send_one(session, index, deadline_ms, &n_done);
+        }
+        n -= n_done;
+        if (rc == 0) {
+            rc = take_over_lost(session, shard);
+        }
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------- calls */
+
+int session_settle(struct session *session)
+{
+    return session->settle != NULL ? session->settle(session->context, 0) : 0;
+}
+
+static int flush_shard(struct session *session,
+                       uint32_t index,
+                       uint64_t last,
+                       int64_t deadline_ms)
+{
+    struct session_shard *shard = &session->shards[index];
+    size_t n;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (session_queue_count_locked(shard, last) > 0) {
+        rc = begin_sending_locked(session, shard, deadline_ms);
+        n = rc == 0 ? session_queue_count_locked(shard, last) : 0;
+        if (rc == 0) {
+            (void)pthread_mutex_unlock(&session->lock);
+            rc = send_first(session, index, n, deadline_ms);
+            (void)pthread_mutex_lock(&session->lock);
+            end_sending_locked(session, shard, rc);
+        }
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}
+
+int session_flush(struct session *session, uint32_t shard, uint64_t last)
+{
+    int64_t deadline_ms = meta_client_give_up_ms(session->meta);
+    int first_rc = 0;
+
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        int rc = shard == UINT32_MAX || shard == i
+                     ? flush_shard(session, i, last, deadline_ms)
+                     : 0;
+
+        first_rc = first_rc != 0 ? first_rc : rc;
+    }
+    return first_rc;
+}
+
+void session_flush_reachable(struct session *session, uint64_t last)
+{
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        bool is_stuck;
+
+        (void)pthread_mutex_lock(&session->lock);
+        is_stuck = session_queue_is_stuck_locked(&session->shards[i]);
+        (void)pthread_mutex_unlock(&session->lock);
+        if (!is_stuck) {
+            int rc = flush_shard(session, i, last,
+                                 clock_mono_ms() + SESSION_SLOW_MS);
+
+            (void)rc; /* they stay deferred */
+        }
+    }
+}
+
+int session_flush_inode(struct session *session,
+                        uint64_t ino,
+                        bool with_bytes,
+                        int64_t deadline_ms)
+{
+    uint32_t index = meta_client_shard(session->meta, ino);
+    uint64_t last = session_last_about(session, ino, UINT64_MAX);
+    int rc = 0;
+
+    if (last == 0) {
+        return 0;
+    }
+    if (with_bytes && session->settle != NULL) {
+        rc = session->settle(session->context, ino);
+    }
+    return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
+}
+
+int session_submit_queued(struct session *session,
+                          uint32_t index,
+                          Gabion__Op *op,
+                          uint64_t last,
+                          struct session_result *ret_result)
+{
+    struct session_shard *shard = &session->shards[index];
+    int64_t deadline_ms = meta_client_give_up_ms(session->meta);
+    struct deferred waiting = { .op = op, .result = ret_result };
+    size_t place = 0;
+    int rc;
+
+    (void)pthread_mutex_lock(&session->lock);
+    rc = begin_sending_locked(session, shard, deadline_ms);
+    if (rc == 0) {
+        place = session_queue_put_locked(session, shard, last, &waiting);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = send_first(session, index, place, deadline_ms);
+    (void)pthread_mutex_lock(&session->lock);
+    if (!waiting.is_done) {
+        session_queue_withdraw_locked(shard, &waiting);
+    }
+    end_sending_locked(session, shard, rc);
+    (void)pthread_mutex_unlock(&session->lock);
+    rc = waiting.is_done ? waiting.rc : rc;
+    if (rc != 0) {
+        session_result_clear(ret_result);
+    }
+    return rc;
+}

@@ -1,0 +1,309 @@
+/* What the session's own thread does: tell every shard that the session lives,
+ * look at the inodes that have lost their last name, fetch inode numbers ahead
+ * of need. Nothing that it waits for at one shard may keep the others from
+ * hearing of it for long. */
+#include <errno.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/validate.h"
+
+#include "client/meta/session_impl.h"
+
+#define BEATS_PER_EXPIRY 5
+
+/* A heartbeat's answer with this many orphans has more behind it. */
+#define ORPHANS_MANY 512u
+
+/* After new orphans the next heartbeat comes early: it lets the shard free
+ * them. */
+#define ORPHANS_MS 500
+
+/* What the keeper waits for at one shard, and after what was in vain. */
+#define BEAT_MS  1000
+#define WORK_MS  1000
+#define RETRY_MS 250
+
+/* ----------------------------------------------------------------- orphans */
+
+/* Drop from `held` what has been closed since it was told of. */
+static void forget_closed(const struct session *session,
+                          struct session_shard *shard)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < shard->n_held; i++) {
+        if (session->is_open(session->context, shard->held[i])) {
+            shard->held[n++] = shard->held[i];
+        }
+    }
+    shard->n_held = n;
+}
+
+/* Look at the inodes that have lost their last name: from now on those that are
+ * not open here must not be opened without asking the shard. Out of memory they
+ * count as not seen: the shard tells of them again. */
+static void look_at_orphans(const struct session *session,
+                            struct session_shard *shard,
+                            const Gabion__HeartbeatReply *reply)
+{
+    for (size_t i = 0; i < reply->n_orphan; i++) {
+        const Gabion__Orphan *orphan = reply->orphan[i];
+
+        if (session->is_open(session->context, orphan->ino)) {
+            uint64_t *held =
+                realloc(shard->held, (shard->n_held + 1) * sizeof *held);
+
+            if (held == NULL) {
+                return;
+            }
+            held[shard->n_held++] = orphan->ino;
+            shard->held = held;
+        }
+        if (orphan->number > shard->orphans_seen) {
+            shard->orphans_seen = orphan->number;
+        }
+    }
+}
+
+/* -------------------------------------------------------------- heartbeats */
+
+static void log_silence(struct session_shard *shard, uint32_t index, int rc)
+{
+    bool is_silent = rc != 0 && rc != -ESTALE;
+
+    if (is_silent && !shard->is_silent) {
+        log_warn("metadata shard does not answer shard=%u error=%s", index,
+                 err_text(rc));
+    } else if (!is_silent && shard->is_silent) {
+        log_info("metadata shard answers again shard=%u", index);
+    }
+    shard->is_silent = is_silent;
+}
+
+static void fill_beat(const struct session *session,
+                      uint64_t number,
+                      uint32_t index,
+                      struct meta_beat *beat)
+{
+    struct session_shard *shard = &session->shards[index];
+
+    if (shard->beat_number != number) {
+        shard->beat_before = shard->beat_number;
+        shard->beat_number = number;
+        shard->orphans_seen = 0;
+        shard->n_held = 0;
+    }
+    forget_closed(session, shard);
+    gabion__heartbeat_request__init(&beat->request);
+    beat->request.shard = index;
+    beat->request.session = number;
+    beat->request.replaces = shard->beat_before;
+    beat->request.orphans_seen = shard->orphans_seen;
+    beat->request.held = shard->held;
+    beat->request.n_held = shard->n_held;
+}
+
+/* When the next one is due. */
+static void set_next_beat(struct session *session,
+                          struct session_shard *shard,
+                          const struct meta_beat *beat,
+                          int64_t sent_ms)
+{
+    int64_t pause_ms = RETRY_MS;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (beat->rc == 0) {
+        if (beat->reply->expiry_ms > 0) {
+            shard->expiry_ms = beat->reply->expiry_ms;
+        }
+        shard->alive_until_ms = session_heard_until(shard, sent_ms);
+        pause_ms = shard->expiry_ms / BEATS_PER_EXPIRY;
+        if (beat->reply->n_orphan >= ORPHANS_MANY) {
+            pause_ms = 0;
+        } else if (beat->reply->n_orphan > 0 && pause_ms > ORPHANS_MS) {
+            pause_ms = ORPHANS_MS;
+        }
+    }
+    shard->next_beat_ms = clock_mono_ms() + pause_ms;
+    (void)pthread_mutex_unlock(&session->lock);
+}
+
+void session_beat(struct session *session,
+                  uint64_t number,
+                  const uint32_t *shards,
+                  size_t n,
+                  int *rcs)
+{
+    struct meta_beat beats[SHARDS_MAX];
+    int64_t sent_ms = clock_boot_ms();
+
+    (void)pthread_mutex_lock(&session->beat_lock);
+    for (size_t i = 0; i < n; i++) {
+        fill_beat(session, number, shards[i], &beats[i]);
+    }
+    meta_client_heartbeat(session->meta, beats, n, clock_mono_ms() + BEAT_MS);
+    for (size_t i = 0; i < n; i++) {
+        struct session_shard *shard = &session->shards[shards[i]];
+
+        rcs[i] = beats[i].rc;
+        log_silence(shard, shards[i], rcs[i]);
+        set_next_beat(session, shard, &beats[i], sent_ms);
+        if (rcs[i] == 0) {
+            look_at_orphans(session, shard, beats[i].reply);
+            gabion__heartbeat_reply__free_unpacked(beats[i].reply, NULL);
+        }
+    }
+    (void)pthread_mutex_unlock(&session->beat_lock);
+    session_tell_alive(session);
+}
+
+int64_t session_overdue_ms_locked(const struct session_shard *shard)
+{
+    int64_t heard_ms = shard->alive_until_ms - session_heard_until(shard, 0);
+    int64_t due_ms = heard_ms + shard->expiry_ms / BEATS_PER_EXPIRY;
+    int64_t now_ms = clock_boot_ms();
+
+    return shard->number != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
+}
+
+/* ------------------------------------------------------------------ keeping */
+
+/* What is to be done next. */
+struct chores {
+    uint64_t number;            /* of the session */
+    uint32_t beats[SHARDS_MAX]; /* shards to tell that the session lives */
+    size_t n_beats;
+    uint32_t attach; /* to one that an earlier session was known at */
+    uint32_t refill; /* numbers of this one; both n_shards: none */
+};
+
+static void find_chores_locked(struct session *session, struct chores *chores)
+{
+    int64_t now_ms = clock_mono_ms();
+    uint32_t n = (uint32_t)session->n_shards;
+
+    chores->number = session->number;
+    chores->n_beats = 0;
+    chores->attach = n;
+    chores->refill = n;
+    for (uint32_t i = 0; i < n; i++) {
+        const struct session_shard *shard = &session->shards[i];
+
+        if (shard->number == 0) {
+            continue;
+        }
+        if (shard->number == session->number && shard->wants_refill &&
+            !shard->is_refilling) {
+            chores->refill = i;
+        }
+        if (shard->next_beat_ms > now_ms) {
+            continue;
+        }
+        if (shard->number == session->number) {
+            chores->beats[chores->n_beats++] = i;
+        } else {
+            chores->attach = i;
+        }
+    }
+}
+
+static void beat(struct session *session, const struct chores *chores)
+{
+    int rcs[SHARDS_MAX];
+    bool is_lost = false;
+
+    session_beat(session, chores->number, chores->beats, chores->n_beats, rcs);
+    for (size_t i = 0; i < chores->n_beats; i++) {
+        is_lost = is_lost || rcs[i] == -ESTALE;
+    }
+    if (is_lost && session_renew(session, chores->number) != 0) {
+        log_debug("cannot open a new session yet");
+    }
+}
+
+/* Numbers ahead of need are not worth a wait; they are fetched when they are
+ * needed if not now. */
+static void refill(struct session *session, uint32_t index)
+{
+    struct session_shard *shard = &session->shards[index];
+
+    (void)pthread_mutex_lock(&session->lock);
+    shard->wants_refill = false;
+    if (!shard->is_refilling &&
+        session_refill_locked(session, index, clock_mono_ms() + WORK_MS) != 0) {
+        log_debug("cannot reserve inode numbers ahead of need shard=%u", index);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+}
+
+static void attach_again(struct session *session, uint32_t index)
+{
+    int rc = session_attach(session, index, clock_mono_ms() + WORK_MS);
+
+    if (rc != 0) {
+        (void)pthread_mutex_lock(&session->lock);
+        session->shards[index].next_beat_ms = clock_mono_ms() + RETRY_MS;
+        (void)pthread_mutex_unlock(&session->lock);
+    }
+}
+
+static bool has_chores(const struct session *session,
+                       const struct chores *chores)
+{
+    return chores->n_beats > 0 || chores->attach < session->n_shards ||
+           chores->refill < session->n_shards;
+}
+
+/* Until something is due, or somebody wants something. */
+static void wait_locked(struct session *session)
+{
+    int64_t until_ms = INT64_MAX;
+
+    for (size_t i = 0; i < session->n_shards; i++) {
+        const struct session_shard *shard = &session->shards[i];
+
+        if (shard->number != 0 && shard->next_beat_ms < until_ms) {
+            until_ms = shard->next_beat_ms;
+        }
+    }
+    if (until_ms > clock_mono_ms() + BEAT_MS) {
+        until_ms = clock_mono_ms() + BEAT_MS;
+    }
+    (void)clock_cond_wait(&session->changed, &session->lock, until_ms);
+}
+
+static void do_chores(struct session *session, const struct chores *chores)
+{
+    if (chores->n_beats > 0) {
+        beat(session, chores);
+    }
+    if (chores->attach < session->n_shards) {
+        attach_again(session, chores->attach);
+    }
+    if (chores->refill < session->n_shards) {
+        refill(session, chores->refill);
+    }
+}
+
+void *session_keep(void *context)
+{
+    struct session *session = context;
+    struct chores chores;
+
+    (void)pthread_mutex_lock(&session->lock);
+    while (!session->is_closing) {
+        find_chores_locked(session, &chores);
+        if (!has_chores(session, &chores)) {
+            wait_locked(session);
+            continue;
+        }
+        (void)pthread_mutex_unlock(&session->lock);
+        do_chores(session, &chores);
+        (void)pthread_mutex_lock(&session->lock);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return NULL;
+}

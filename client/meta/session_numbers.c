@@ -1,0 +1,122 @@
+/* The numbers that a session gives to new inodes and objects. */
+#include <errno.h>
+#include <sys/random.h>
+
+#include "proto/ino.h"
+
+#include "client/meta/session_impl.h"
+
+/* A restore or a recovery advances session numbers at least this far. */
+#define SESSION_AFTER_RESTORE (UINT64_C(1) << 32)
+
+static int reserve_range(struct session *session,
+                         uint32_t index,
+                         int64_t deadline_ms,
+                         struct ino_range *ret_range)
+{
+    Gabion__ReserveInodes body = GABION__RESERVE_INODES__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    int rc;
+
+    body.count = INO_RANGE;
+    op.body_case = GABION__OP__BODY_RESERVE_INODES;
+    op.reserve_inodes = &body;
+    rc = session_submit_to(session, index, &op, deadline_ms, &result);
+    if (rc == 0) {
+        ret_range->next = ino_sequence(result.op->ino);
+        ret_range->end = ret_range->next + INO_RANGE;
+    }
+    session_result_clear(&result);
+    return rc == 0 && ret_range->next == 0 ? -EPROTO : rc;
+}
+
+int session_refill_locked(struct session *session,
+                          uint32_t index,
+                          int64_t deadline_ms)
+{
+    struct session_shard *shard = &session->shards[index];
+    struct ino_range range = { 0, 0 };
+    uint64_t number = shard->number;
+    int rc;
+
+    shard->is_refilling = true;
+    (void)pthread_mutex_unlock(&session->lock);
+    rc = reserve_range(session, index, deadline_ms, &range);
+    (void)pthread_mutex_lock(&session->lock);
+    shard->is_refilling = false;
+    if (rc == 0 && shard->number == number) {
+        shard->spare = range;
+    }
+    (void)pthread_cond_broadcast(&session->changed);
+    return rc;
+}
+
+/* Let the keeper fetch the next range while there are some of this one. */
+static void want_refill_locked(struct session *session,
+                               struct session_shard *shard)
+{
+    if (shard->numbers.end - shard->numbers.next < INO_RANGE / 2 &&
+        shard->spare.next == shard->spare.end && !shard->is_refilling &&
+        !shard->wants_refill) {
+        shard->wants_refill = true;
+        (void)pthread_cond_broadcast(&session->changed);
+    }
+}
+
+int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
+{
+    uint32_t index = meta_client_slot_shard(session->meta, slot);
+    struct session_shard *shard = &session->shards[index];
+    struct ino_range *numbers = &shard->numbers;
+    int rc = session_attach(session, index, 0);
+
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&session->lock);
+    while (rc == 0 && numbers->next == numbers->end) {
+        if (shard->spare.next != shard->spare.end) {
+            *numbers = shard->spare;
+            shard->spare = (struct ino_range){ 0, 0 };
+        } else if (shard->is_refilling) {
+            (void)pthread_cond_wait(&session->changed, &session->lock);
+        } else {
+            rc = session_refill_locked(session, index, 0);
+        }
+    }
+    if (rc == 0) {
+        *ret_ino = ino_make(slot, numbers->next++);
+        want_refill_locked(session, shard);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return rc;
+}
+
+/* The value from which a session counts its objects. After a restore, session
+ * numbers are unique only with high probability. The count then starts at a
+ * random value, because a repeated object id repeats an AES-CTR key stream. */
+static uint64_t first_serial(uint64_t number)
+{
+    uint64_t random = 0;
+
+    if (number >= SESSION_AFTER_RESTORE) {
+        /* Does not fail for so few bytes once the kernel has entropy. */
+        (void)getrandom(&random, sizeof random, 0);
+    }
+    /* The upper half of the range is left for counting. */
+    return random >> (OBJECT_SHARD_BITS + 1);
+}
+
+void session_new_object(struct session *session,
+                        uint32_t shard,
+                        struct object_id *ret_id)
+{
+    (void)pthread_mutex_lock(&session->lock);
+    if (session->serial == 0) {
+        session->serial = first_serial(session->number);
+    }
+    ret_id->session = session->number;
+    ret_id->serial = object_serial(shard, ++session->serial);
+    (void)pthread_mutex_unlock(&session->lock);
+}

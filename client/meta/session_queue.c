@@ -1,0 +1,354 @@
+/* The queues of deferred ops, one for each shard: who is in them, and where in
+ * them an op belongs. session_defer.c sends them. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+
+#include "client/meta/session_impl.h"
+
+/* Ops that may wait at one shard, at most. */
+#define DEFERRED_MAX 16384u
+
+/* --------------------------------------------------------------- concerned */
+
+static uint32_t *concern_of(struct session *session, uint64_t ino)
+{
+    uint64_t hash = ino * 0x9e3779b97f4a7c15u;
+
+    return &session->concerned[(hash >> 32) % SESSION_CONCERNED];
+}
+
+static void count_concerns_locked(struct session *session,
+                                  const struct deferred *deferred,
+                                  bool comes)
+{
+    for (size_t i = 0; i < SESSION_CONCERNS_MAX; i++) {
+        if (deferred->inos[i] != 0) {
+            *concern_of(session, deferred->inos[i]) += comes ? 1 : UINT32_MAX;
+        }
+    }
+}
+
+bool session_defers(struct session *session, uint64_t ino)
+{
+    bool defers;
+
+    (void)pthread_mutex_lock(&session->lock);
+    defers = *concern_of(session, ino) != 0;
+    (void)pthread_mutex_unlock(&session->lock);
+    return defers;
+}
+
+size_t session_n_deferred(struct session *session)
+{
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        n += session->shards[i].n_deferred;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return n;
+}
+
+uint64_t session_last_deferred(struct session *session)
+{
+    uint64_t last;
+
+    (void)pthread_mutex_lock(&session->lock);
+    last = session->last_order;
+    (void)pthread_mutex_unlock(&session->lock);
+    return last;
+}
+
+uint64_t session_n_lost(struct session *session)
+{
+    uint64_t n;
+
+    (void)pthread_mutex_lock(&session->lock);
+    n = session->n_lost;
+    (void)pthread_mutex_unlock(&session->lock);
+    return n;
+}
+
+/* --------------------------------------------------------------- the queue */
+
+void session_deferred_free(struct deferred *deferred)
+{
+    gabion__op__free_unpacked(deferred->op, NULL);
+    free(deferred);
+}
+
+/* A copy of the op. NULL when out of memory. */
+static struct deferred *copy_op(const Gabion__Op *op)
+{
+    struct deferred *deferred = calloc(1, sizeof *deferred);
+    size_t size = gabion__op__get_packed_size(op);
+    uint8_t *bytes = malloc(size + 1);
+
+    if (deferred != NULL && bytes != NULL) {
+        (void)gabion__op__pack(op, bytes);
+        deferred->op = gabion__op__unpack(NULL, size, bytes);
+        deferred->size = size;
+    }
+    free(bytes);
+    if (deferred != NULL && deferred->op == NULL) {
+        free(deferred);
+        return NULL;
+    }
+    return deferred;
+}
+
+/* Put it behind `before`; NULL: in front. */
+static void insert_locked(struct session *session,
+                          struct session_shard *shard,
+                          struct deferred *before,
+                          struct deferred *deferred)
+{
+    struct deferred **link =
+        before != NULL ? &before->next : &shard->first_deferred;
+
+    deferred->number = session->number;
+    deferred->order = before != NULL ? before->order : 0;
+    deferred->next = *link;
+    *link = deferred;
+    if (shard->last_deferred == before) {
+        shard->last_deferred = deferred;
+    }
+    shard->n_deferred++;
+    count_concerns_locked(session, deferred, true);
+}
+
+void session_queue_take_locked(struct session *session,
+                               struct session_shard *shard)
+{
+    struct deferred *first = shard->first_deferred;
+
+    shard->first_deferred = first->next;
+    if (first->next == NULL) {
+        shard->last_deferred = NULL;
+    }
+    shard->n_deferred--;
+    count_concerns_locked(session, first, false);
+}
+
+/* Whether what is being sent has had no answer for so long. */
+static bool is_unanswered_locked(const struct session_shard *shard,
+                                 int64_t for_ms)
+{
+    return shard->is_sending &&
+           clock_mono_ms() - shard->sending_since_ms > for_ms;
+}
+
+bool session_queue_is_stuck_locked(const struct session_shard *shard)
+{
+    return shard->is_stuck || is_unanswered_locked(shard, SESSION_SLOW_MS);
+}
+
+static bool is_away_locked(const struct session_shard *shard)
+{
+    return is_unanswered_locked(shard, SESSION_AWAY_MS) ||
+           session_overdue_ms_locked(shard) > SESSION_AWAY_MS;
+}
+
+bool session_lacks_shard(struct session *session)
+{
+    bool lacks = false;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        const struct session_shard *shard = &session->shards[i];
+
+        lacks = lacks || shard->is_stuck || is_away_locked(shard);
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return lacks;
+}
+
+/* Shards that were lost together are found out within one period of heartbeats:
+ * when the first of them counts as away, none has answered lately. */
+size_t session_list_others(struct session *session,
+                           uint32_t ret_shards[SHARDS_MAX])
+{
+    bool is_any_away = false;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        const struct session_shard *shard = &session->shards[i];
+
+        is_any_away = is_any_away || is_away_locked(shard);
+        if (shard->number == session->number &&
+            session_overdue_ms_locked(shard) <= SESSION_SLOW_MS &&
+            !is_unanswered_locked(shard, SESSION_SLOW_MS)) {
+            ret_shards[n++] = i;
+        }
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_any_away ? n : 0;
+}
+
+/* Ops that may wait at one shard. */
+static size_t deferred_max(const struct session *session)
+{
+    uint32_t ops_max = session->ops_max != NULL
+                           ? __atomic_load_n(session->ops_max, __ATOMIC_RELAXED)
+                           : 0;
+
+    return ops_max != 0 && ops_max < DEFERRED_MAX ? ops_max : DEFERRED_MAX;
+}
+
+int session_defer(struct session *session,
+                  const Gabion__Op *op,
+                  const uint64_t *inos,
+                  size_t n_inos)
+{
+    uint32_t index = meta_client_shard(session->meta, inos[0]);
+    struct session_shard *shard = &session->shards[index];
+    struct deferred *deferred = copy_op(op);
+    int rc = 0;
+
+    if (deferred == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(deferred->inos, inos, n_inos * sizeof inos[0]);
+    if (deferred->op->now_ns == 0) {
+        deferred->op->now_ns = clock_real_ns();
+    }
+    (void)pthread_mutex_lock(&session->lock);
+    if (shard->n_deferred >= deferred_max(session) ||
+        session_queue_is_stuck_locked(shard)) {
+        rc = -EAGAIN;
+    } else {
+        insert_locked(session, shard, shard->last_deferred, deferred);
+        deferred->order = ++session->last_order;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    if (rc != 0) {
+        session_deferred_free(deferred);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ places */
+
+size_t session_queue_count_locked(const struct session_shard *shard,
+                                  uint64_t last)
+{
+    const struct deferred *next = shard->first_deferred;
+    size_t n = 0;
+
+    while (next != NULL && next->order <= last) {
+        next = next->next;
+        n++;
+    }
+    return n;
+}
+
+static bool concerns(const struct deferred *deferred, uint64_t ino)
+{
+    for (size_t i = 0; i < SESSION_CONCERNS_MAX; i++) {
+        if (deferred->inos[i] == ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t session_last_about(struct session *session,
+                            uint64_t ino,
+                            uint64_t last)
+{
+    uint32_t index = meta_client_shard(session->meta, ino);
+    const struct deferred *next = NULL;
+    uint64_t found = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    if (*concern_of(session, ino) != 0) {
+        next = session->shards[index].first_deferred;
+    }
+    for (; next != NULL && next->order <= last; next = next->next) {
+        found = concerns(next, ino) ? next->order : found;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return found;
+}
+
+size_t session_queue_put_locked(struct session *session,
+                                struct session_shard *shard,
+                                uint64_t last,
+                                struct deferred *op)
+{
+    struct deferred *next = shard->first_deferred;
+    struct deferred *before = NULL;
+    size_t place = 1;
+
+    while (next != NULL && (next->op->sequence != 0 || next->order <= last)) {
+        before = next;
+        next = next->next;
+        place++;
+    }
+    insert_locked(session, shard, before, op);
+    if (op->op->session != 0) {
+        op->number = op->op->session; /* see session_submit_writes() */
+    }
+    return place;
+}
+
+uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first)
+{
+    uint32_t index = meta_client_shard(session->meta, ino);
+    const struct deferred *next;
+    uint64_t reach;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&session->lock);
+    next = session->shards[index].first_deferred;
+    for (; next != NULL && next->order < first; next = next->next) {
+        n++;
+    }
+    /* A few older ones are not worth a message of their own. */
+    n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
+    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1; next = next->next) {
+        n++;
+    }
+    reach = next != NULL ? next->order - 1 : session->last_order;
+    (void)pthread_mutex_unlock(&session->lock);
+    return reach;
+}
+
+void session_queue_withdraw_locked(struct session_shard *shard,
+                                   const struct deferred *op)
+{
+    struct deferred *before = NULL;
+    struct deferred *d = shard->first_deferred;
+
+    while (d != op) {
+        before = d;
+        d = d->next;
+    }
+    *(before != NULL ? &before->next : &shard->first_deferred) = op->next;
+    if (shard->last_deferred == op) {
+        shard->last_deferred = before;
+    }
+    shard->n_deferred--;
+    if (op->op->sequence != 0 && op->op->session == shard->number) {
+        sequence_window_give_up(&shard->window, op->op->sequence);
+    }
+}
+
+void session_drop_deferred(struct session *session)
+{
+    for (size_t i = 0; i < session->n_shards; i++) {
+        struct session_shard *shard = &session->shards[i];
+
+        while (shard->first_deferred != NULL) {
+            struct deferred *first = shard->first_deferred;
+
+            session_queue_take_locked(session, shard);
+            session_deferred_free(first);
+        }
+    }
+}

@@ -1,0 +1,222 @@
+#include "common/crypto/key_file.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/tls/pem_file.h"
+
+/* Longest line: most are comments. */
+#define LINE_SIZE 1024u
+
+static int hex_digit(char c)
+{
+    static const char digits[] = "0123456789abcdef";
+    const char *at =
+        c != '\0' ? strchr(digits, tolower((unsigned char)c)) : NULL;
+
+    return at != NULL ? (int)(at - digits) : -1;
+}
+
+/* "NUMBER HEX". Errors: -EINVAL */
+static int parse_line(char *line, struct key_file *file)
+{
+    char *end = NULL;
+    char *number = strtok_r(line, " \t\r\n", &end);
+    const char *digits = strtok_r(NULL, " \t\r\n", &end);
+    struct cipher_key *key;
+    unsigned i;
+
+    if (number == NULL || number[0] == '#') {
+        return 0;
+    }
+    i = (unsigned)(number[0] - '0');
+    if (number[1] != '\0' || i < 1 || i > OBJECT_KEYS_MAX || digits == NULL ||
+        strlen(digits) != (size_t)2 * CIPHER_KEY_SIZE ||
+        strtok_r(NULL, " \t\r\n", &end) != NULL ||
+        (file->present & 1u << i) != 0) {
+        return -EINVAL;
+    }
+    key = &file->keys[i];
+    for (unsigned j = 0; j < CIPHER_KEY_SIZE; j++) {
+        int high = hex_digit(digits[(size_t)2 * j]);
+        int low = hex_digit(digits[(size_t)2 * j + 1]);
+
+        if (high < 0 || low < 0) {
+            return -EINVAL;
+        }
+        key->bytes[j] = (uint8_t)(high << 4 | low);
+    }
+    file->present |= 1u << i;
+    file->newest = i;
+    return 0;
+}
+
+static int parse(FILE *stream,
+                 const char *path,
+                 struct key_file *file,
+                 struct errmsg *msg)
+{
+    char line[LINE_SIZE];
+    unsigned n_lines = 0;
+    int rc = 0;
+
+    while (rc == 0 && fgets(line, sizeof line, stream) != NULL) {
+        n_lines++;
+        rc = parse_line(line, file);
+    }
+    OPENSSL_cleanse(line, sizeof line);
+    if (rc != 0) {
+        errmsg_set(msg,
+                   "%s:%u: this is no key: each has a line of its own, with a "
+                   "number of 1..%u and %u hexadecimal digits",
+                   path, n_lines, OBJECT_KEYS_MAX, 2 * CIPHER_KEY_SIZE);
+    } else if (ferror(stream)) {
+        errmsg_set(msg, "%s: cannot be read", path);
+        rc = -EIO;
+    }
+    return rc;
+}
+
+int key_file_read(const char *path,
+                  struct key_file *ret_file,
+                  struct errmsg *msg)
+{
+    FILE *stream = fopen(path, "re");
+    struct stat stat;
+    int rc = 0;
+
+    *ret_file = (struct key_file){ .newest = 0 };
+    if (stream == NULL) {
+        rc = -errno;
+        errmsg_set(msg, "%s: the keys of encrypted data cannot be read: %s",
+                   path, err_text(rc));
+        return rc;
+    }
+    (void)setvbuf(stream, NULL, _IONBF, 0); /* leaves no copy in a buffer */
+    if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
+        errmsg_set(msg, "%s: everybody can read this secret: chmod 600 %s",
+                   path, path);
+        rc = -EACCES;
+    }
+    if (rc == 0) {
+        rc = parse(stream, path, ret_file, msg);
+    }
+    (void)fclose(stream);
+    if (rc != 0) {
+        key_file_clear(ret_file);
+    }
+    return rc;
+}
+
+void key_file_clear(struct key_file *file)
+{
+    OPENSSL_cleanse(file, sizeof *file);
+}
+
+static int write_text(const char *path,
+                      const char *text,
+                      bool replaces,
+                      struct errmsg *msg)
+{
+    int rc = pem_file_write(path, text, replaces);
+
+    if (rc != 0) {
+        errmsg_set(msg, "%s: cannot be written: %s", path, err_text(rc));
+    }
+    return rc;
+}
+
+/* Errors: as of parse(), which names `path`; -ENOMEM */
+static int parse_text(const char *text,
+                      const char *path,
+                      struct key_file *ret_file,
+                      struct errmsg *msg)
+{
+    size_t size = strlen(text);
+    char *copy = strdup(text);
+    FILE *stream = copy != NULL ? fmemopen(copy, size, "r") : NULL;
+    int rc = -ENOMEM;
+
+    if (stream != NULL) {
+        (void)setvbuf(stream, NULL, _IONBF, 0);
+        rc = parse(stream, path, ret_file, msg);
+        (void)fclose(stream);
+    }
+    if (copy != NULL) {
+        OPENSSL_cleanse(copy, size);
+        free(copy);
+    }
+    return rc;
+}
+
+static bool has_all(const struct key_file *file, const struct key_file *wanted)
+{
+    bool has = true;
+
+    for (unsigned i = 1; i <= OBJECT_KEYS_MAX; i++) {
+        has = has && ((wanted->present & 1u << i) == 0 ||
+                      ((file->present & 1u << i) != 0 &&
+                       CRYPTO_memcmp(&file->keys[i], &wanted->keys[i],
+                                     CIPHER_KEY_SIZE) == 0));
+    }
+    return has;
+}
+
+/* Whether the file has no key that the text lacks. */
+static int check_old(const char *path, const char *text, struct errmsg *msg)
+{
+    struct key_file new = { .newest = 0 };
+    struct key_file old;
+    int rc;
+
+    if (access(path, F_OK) != 0) {
+        return 0;
+    }
+    rc = key_file_read(path, &old, msg);
+    if (rc == 0) {
+        rc = parse_text(text, path, &new, msg);
+    }
+    if (rc == 0 && !has_all(&new, &old)) {
+        errmsg_set(
+            msg, "%s has other keys, which may be the only copy: move it away",
+            path);
+        rc = -EEXIST;
+    }
+    key_file_clear(&old);
+    key_file_clear(&new);
+    return rc;
+}
+
+int key_file_save(const char *path, const char *text, struct errmsg *msg)
+{
+    int rc = check_old(path, text, msg);
+
+    return rc == 0 ? write_text(path, text, true, msg) : rc;
+}
+
+int key_file_create(const char *path, struct errmsg *msg)
+{
+    uint8_t key[CIPHER_KEY_SIZE];
+    char text[LINE_SIZE] = "1 ";
+    size_t length = 2;
+    int rc = getrandom(key, sizeof key, 0) == sizeof key ? 0 : -EIO;
+
+    for (unsigned i = 0; i < sizeof key; i++) {
+        length +=
+            (size_t)snprintf(text + length, sizeof text - length, "%02x%s",
+                             key[i], i + 1 == sizeof key ? "\n" : "");
+    }
+    if (rc == 0) {
+        rc = write_text(path, text, false, msg);
+    }
+    OPENSSL_cleanse(text, sizeof text);
+    OPENSSL_cleanse(key, sizeof key);
+    return rc;
+}

@@ -1,0 +1,148 @@
+#include "common/crypto/key_ring.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+struct entry {
+    struct entry *next; /* owned */
+    uint32_t realm;
+    uint32_t number;
+    struct cipher_key key;
+};
+
+struct key_ring {
+    struct key_source source;
+    uint32_t newest;       /* atomic */
+    pthread_mutex_t lock;  /* guards entries */
+    struct entry *entries; /* owned: most programs need one or two */
+};
+
+int key_ring_new(const struct key_source *source, struct key_ring **ret_ring)
+{
+    struct key_ring *ring = calloc(1, sizeof *ring);
+
+    if (ring == NULL) {
+        return -ENOMEM;
+    }
+    ring->source = *source;
+    (void)pthread_mutex_init(&ring->lock, NULL);
+    *ret_ring = ring;
+    return 0;
+}
+
+void key_ring_free(struct key_ring *ring)
+{
+    if (ring == NULL) {
+        return;
+    }
+    while (ring->entries != NULL) {
+        struct entry *entry = ring->entries;
+
+        ring->entries = entry->next;
+        cipher_forget(&entry->key);
+        free(entry);
+    }
+    (void)pthread_mutex_destroy(&ring->lock);
+    free(ring);
+}
+
+void key_ring_set_newest(struct key_ring *ring, uint32_t number)
+{
+    if (number != 0) {
+        __atomic_store_n(&ring->newest, number, __ATOMIC_RELAXED);
+    }
+}
+
+static uint32_t get_newest(struct key_ring *ring)
+{
+    uint32_t newest = __atomic_load_n(&ring->newest, __ATOMIC_RELAXED);
+
+    if (newest == 0 && ring->source.find_newest != NULL) {
+        ring->source.find_newest(ring->source.context);
+        newest = __atomic_load_n(&ring->newest, __ATOMIC_RELAXED);
+    }
+    return newest;
+}
+
+int key_ring_choose(struct key_ring *ring, struct object_id *id)
+{
+    uint32_t newest = ring != NULL ? get_newest(ring) : 0;
+
+    if (newest == 0) {
+        return -ENOKEY;
+    }
+    object_id_set_key(id, newest);
+    return 0;
+}
+
+static bool look_up(struct key_ring *ring,
+                    uint32_t realm,
+                    uint32_t number,
+                    struct cipher_key *ret_key)
+{
+    const struct entry *entry;
+
+    (void)pthread_mutex_lock(&ring->lock);
+    entry = ring->entries;
+    while (entry != NULL &&
+           (entry->realm != realm || entry->number != number)) {
+        entry = entry->next;
+    }
+    if (entry != NULL) {
+        *ret_key = entry->key;
+    }
+    (void)pthread_mutex_unlock(&ring->lock);
+    return entry != NULL;
+}
+
+/* Two threads may add the same one: it does no harm. */
+static int add(struct key_ring *ring,
+               uint32_t realm,
+               uint32_t number,
+               const struct cipher_key *key)
+{
+    struct entry *entry = malloc(sizeof *entry);
+
+    if (entry == NULL) {
+        return -ENOMEM;
+    }
+    *entry = (struct entry){ .realm = realm, .number = number, .key = *key };
+    (void)pthread_mutex_lock(&ring->lock);
+    entry->next = ring->entries;
+    ring->entries = entry;
+    (void)pthread_mutex_unlock(&ring->lock);
+    return 0;
+}
+
+int key_ring_get_realm(struct key_ring *ring,
+                       uint32_t realm,
+                       uint32_t number,
+                       struct cipher_key *ret_key)
+{
+    int rc;
+
+    if (ring == NULL) {
+        return -ENOKEY;
+    }
+    if (look_up(ring, realm, number, ret_key)) {
+        return 0;
+    }
+    rc = ring->source.find(ring->source.context, realm, number, ret_key);
+    return rc == 0 ? add(ring, realm, number, ret_key) : rc;
+}
+
+int key_ring_get(struct key_ring *ring,
+                 const struct object_id *id,
+                 struct cipher_key *ret_key)
+{
+    struct cipher_key realm;
+    int rc = key_ring_get_realm(ring, object_id_realm(id), object_id_key(id),
+                                &realm);
+
+    if (rc == 0) {
+        rc = cipher_object_key(&realm, id, ret_key);
+        cipher_forget(&realm);
+    }
+    return rc;
+}

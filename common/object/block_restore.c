@@ -1,0 +1,150 @@
+#include "common/object/block_restore.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/object/objio_impl.h"
+#include "common/object/stripe.h"
+
+/* A node that is said to have the block gets this long. */
+#define COPY_TIMEOUT_MS 5000
+
+/* One stripe of an object. */
+struct place {
+    const struct object_info *object; /* borrowed */
+    uint32_t stripe;
+    uint32_t length;     /* bytes of the object in it */
+    uint32_t block_size; /* of each of its blocks */
+};
+
+size_t block_restore_buf_size(const struct object_info *object)
+{
+    return (size_t)(object->k + object->m) * object->unit;
+}
+
+/* -------------------------------------------------------------------- copy */
+
+static void copied(struct block_op *op)
+{
+    *(bool *)op->context = true;
+}
+
+/* Errors: as struct block_op */
+static int copy(struct objio *objio,
+                const struct place *place,
+                uint32_t index,
+                uint32_t source,
+                struct buf *buf)
+{
+    struct block_io *io = objio->config.io;
+    struct block_queue *queue = io->queue(io);
+    bool is_done = false;
+    struct block_op op = {
+        .type = BLOCK_GET,
+        .node = source,
+        .key = { place->object->id, place->stripe, index },
+        .length = place->block_size,
+        .target = buf->data,
+        .deadline_ms = clock_mono_ms() + COPY_TIMEOUT_MS,
+        .done = copied,
+        .context = &is_done,
+    };
+
+    if (queue == NULL) {
+        return -ENOMEM;
+    }
+    io->start(io, queue, &op);
+    while (!is_done) {
+        (void)io->wait(io, queue, op.deadline_ms + COPY_TIMEOUT_MS);
+    }
+    return op.rc == 0 && op.result_length != place->block_size ? -EBADMSG
+                                                               : op.rc;
+}
+
+/* ----------------------------------------------------------------- rebuild */
+
+/* Read bytes of the stripe, and zeros behind its end: what the writer coded. */
+static int read_padded(struct objio *objio,
+                       const struct place *place,
+                       uint32_t start,
+                       uint32_t length,
+                       uint8_t *target)
+{
+    struct object_info object = *place->object;
+    uint64_t begin = (uint64_t)place->stripe * object.k * object.unit;
+    uint32_t n = start >= place->length           ? 0
+                 : length > place->length - start ? place->length - start
+                                                  : length;
+    int rc = 0;
+
+    object.as_stored = true;
+    if (n > 0) {
+        rc = objio_read(objio, &object, begin + start, n, target);
+    }
+    memset(target + n, 0, length - n);
+    return rc;
+}
+
+/* Compute a parity block from the whole stripe. */
+static int rebuild_parity(struct objio *objio,
+                          const struct place *place,
+                          struct buf *buf)
+{
+    const struct object_info *object = place->object;
+    uint8_t *blocks[EC_BLOCKS_MAX];
+    const struct ec *codec;
+    int rc = objio_codec(objio, object->k, object->m, &codec);
+
+    if (rc == 0) {
+        rc = read_padded(objio, place, 0, object->k * place->block_size,
+                         buf->data);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    for (uint32_t i = 0; i < object->k + object->m; i++) {
+        blocks[i] = buf->data + (size_t)i * place->block_size;
+    }
+    ec_encode(codec, blocks, blocks + object->k, place->block_size);
+    return 0;
+}
+
+static bool is_valid(const struct lost_block *block)
+{
+    const struct object_info *object = block->object;
+
+    return stripe_is_valid(object->k, object->unit) && object->m <= EC_M_MAX &&
+           object->size > 0 && object->size <= OBJECT_SIZE_MAX &&
+           block->index < object->k + object->m &&
+           block->stripe < stripe_count(object->size, object->k, object->unit);
+}
+
+int block_restore(struct objio *objio,
+                  const struct lost_block *block,
+                  struct buf *buf,
+                  size_t *ret_offset,
+                  uint32_t *ret_length)
+{
+    const struct object_info *object = block->object;
+    struct place place = { .object = object, .stripe = block->stripe };
+
+    if (!is_valid(block)) {
+        return -EINVAL;
+    }
+    place.length =
+        stripe_length(object->size, object->k, object->unit, block->stripe);
+    place.block_size = stripe_block_size(place.length, object->k);
+    *ret_length = place.block_size;
+    *ret_offset = 0;
+    if (block->source != 0 &&
+        copy(objio, &place, block->index, block->source, buf) == 0) {
+        return 0;
+    }
+    if (block->index < object->k) {
+        return read_padded(objio, &place, block->index * place.block_size,
+                           place.block_size, buf->data);
+    }
+    *ret_offset = (size_t)block->index * place.block_size;
+    return rebuild_parity(objio, &place, buf);
+}

@@ -1,0 +1,15 @@
+common_sources += files(
+  'block_restore.c',
+  'ec.c',
+  'object_read.c',
+  'object_sync.c',
+  'object_write.c',
+  'objio.c',
+  'placement.c',
+  'placement_plan.c',
+  'placement_share.c',
+  'placement_spares.c',
+  'policy.c',
+  'stripe.c',
+  'stripe_read.c',
+)

@@ -1,0 +1,142 @@
+#include "common/object/objio.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/object/objio_impl.h"
+
+int objio_new(const struct objio_config *config, struct objio **ret_objio)
+{
+    struct objio *objio = calloc(1, sizeof *objio);
+
+    if (objio == NULL) {
+        return -ENOMEM;
+    }
+    objio->config = *config;
+    objio->config.placement = NULL;
+    objio->place.placement = placement_ref(config->placement);
+    objio->place.layout = config->layout;
+    (void)pthread_mutex_init(&objio->place_lock, NULL);
+    (void)pthread_mutex_init(&objio->lock, NULL);
+    *ret_objio = objio;
+    return 0;
+}
+
+void objio_free(struct objio *objio)
+{
+    if (objio == NULL) {
+        return;
+    }
+    for (unsigned k = 0; k <= EC_K_MAX; k++) {
+        for (unsigned m = 0; m <= EC_M_MAX; m++) {
+            ec_free(objio->codecs[k][m]);
+        }
+    }
+    (void)pthread_mutex_destroy(&objio->lock);
+    (void)pthread_mutex_destroy(&objio->place_lock);
+    placement_unref(objio->place.placement);
+    free(objio);
+}
+
+void objio_set_placement(struct objio *objio,
+                         struct placement *placement,
+                         uint64_t layout)
+{
+    struct placement *old;
+
+    (void)pthread_mutex_lock(&objio->place_lock);
+    old = objio->place.placement;
+    objio->place.placement = placement_ref(placement);
+    objio->place.layout = layout;
+    (void)pthread_mutex_unlock(&objio->place_lock);
+    placement_unref(old);
+}
+
+void objio_set_patient(struct objio *objio, bool is_patient)
+{
+    __atomic_store_n(&objio->is_patient, is_patient, __ATOMIC_RELAXED);
+}
+
+struct objio_place objio_take_place(struct objio *objio)
+{
+    struct objio_place place;
+
+    (void)pthread_mutex_lock(&objio->place_lock);
+    place = objio->place;
+    (void)placement_ref(place.placement);
+    (void)pthread_mutex_unlock(&objio->place_lock);
+    return place;
+}
+
+size_t objio_stripe_buf_size(const struct objio_policy *policy)
+{
+    return (size_t)(policy->k + policy->m) * policy->unit;
+}
+
+int objio_codec(struct objio *objio,
+                uint32_t k,
+                uint32_t m,
+                const struct ec **ret_codec)
+{
+    struct ec **slot;
+    struct ec *codec;
+    int rc = 0;
+
+    if (k > EC_K_MAX || m > EC_M_MAX) {
+        return -EINVAL;
+    }
+    slot = &objio->codecs[k][m];
+    codec = __atomic_load_n(slot, __ATOMIC_ACQUIRE);
+    if (codec == NULL) {
+        (void)pthread_mutex_lock(&objio->lock);
+        codec = *slot;
+        if (codec == NULL) {
+            rc = ec_new(k, m, &codec);
+        }
+        if (rc == 0) {
+            __atomic_store_n(slot, codec, __ATOMIC_RELEASE);
+        }
+        (void)pthread_mutex_unlock(&objio->lock);
+    }
+    if (rc == 0) {
+        *ret_codec = codec;
+    }
+    return rc;
+}
+
+bool objio_is_passing(int rc)
+{
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -ECANCELED ||
+           rc == -ESTALE || rc == -ENOMEM;
+}
+
+bool objio_must_retry(const struct objio *objio, int rc)
+{
+    return objio->config.is_hard && (rc == -ETIMEDOUT || rc == -EHOSTUNREACH);
+}
+
+int64_t objio_longer_pause(int64_t pause_ms)
+{
+    return earlier(2 * pause_ms, RETRY_MS_MAX);
+}
+
+bool objio_lacks_nodes(struct objio *objio)
+{
+    return __atomic_load_n(&objio->n_waiting, __ATOMIC_RELAXED) > 0;
+}
+
+void objio_get_stats(struct objio *objio, struct objio_stats *ret_stats)
+{
+    const struct objio_stats *stats = &objio->stats;
+
+    ret_stats->blocks_put =
+        __atomic_load_n(&stats->blocks_put, __ATOMIC_RELAXED);
+    ret_stats->blocks_got =
+        __atomic_load_n(&stats->blocks_got, __ATOMIC_RELAXED);
+    ret_stats->reads_degraded =
+        __atomic_load_n(&stats->reads_degraded, __ATOMIC_RELAXED);
+    ret_stats->blocks_damaged =
+        __atomic_load_n(&stats->blocks_damaged, __ATOMIC_RELAXED);
+    ret_stats->writes_degraded =
+        __atomic_load_n(&stats->writes_degraded, __ATOMIC_RELAXED);
+}

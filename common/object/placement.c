@@ -1,0 +1,293 @@
+#include "common/object/placement.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/mix64.h"
+#include "common/object/placement_plan.h"
+#include "common/object/placement_spares.h"
+
+#define NODE_ID_MAX UINT16_MAX
+#define WEIGHT_MAX  1000000u
+
+struct placement {
+    int refs;         /* atomic */
+    uint32_t width;   /* nodes listed per partition */
+    uint32_t *zones;  /* owned: by node id; NULL: none recorded */
+    uint32_t n_zones; /* elements of `zones` */
+    uint32_t table[]; /* node ids: [partition][position] */
+};
+
+static int placement_alloc(uint32_t width, struct placement **ret_placement)
+{
+    struct placement *placement;
+    size_t n = (size_t)PLACEMENT_PARTITIONS * width;
+
+    placement = calloc(1, sizeof *placement + n * sizeof *placement->table);
+    if (placement == NULL) {
+        return -ENOMEM;
+    }
+    placement->refs = 1;
+    placement->width = width;
+    *ret_placement = placement;
+    return 0;
+}
+
+static int check_nodes(const struct placement_node *nodes,
+                       size_t n_nodes,
+                       uint32_t weight_min)
+{
+    uint8_t seen[(NODE_ID_MAX + 1) / 8] = { 0 };
+
+    if (n_nodes == 0 || n_nodes > PLACEMENT_NODES_MAX) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < n_nodes; i++) {
+        uint32_t id = nodes[i].id;
+
+        if (id == 0 || id > NODE_ID_MAX || nodes[i].weight < weight_min ||
+            nodes[i].weight > WEIGHT_MAX || (seen[id / 8] >> id % 8 & 1) != 0) {
+            return -EINVAL;
+        }
+        seen[id / 8] = (uint8_t)(seen[id / 8] | 1U << id % 8);
+    }
+    return 0;
+}
+
+static uint32_t min_width(uint32_t wanted, size_t n_nodes)
+{
+    return wanted < n_nodes ? wanted : (uint32_t)n_nodes;
+}
+
+int placement_new(const struct placement_node *nodes,
+                  size_t n_nodes,
+                  uint32_t width,
+                  struct placement **ret_placement)
+{
+    struct placement *placement = NULL;
+    int rc = check_nodes(nodes, n_nodes, 1);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (width == 0 || width > PLACEMENT_WIDTH_MAX) {
+        return -EINVAL;
+    }
+    rc = placement_alloc(min_width(width, n_nodes), &placement);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = placement_plan(nodes, n_nodes, placement->width, placement->table);
+    if (rc != 0) {
+        placement_unref(placement);
+        return rc;
+    }
+    *ret_placement = placement;
+    return 0;
+}
+
+/* Those that may hold new blocks. Errors: -ENOMEM */
+static int choose_usable(const struct placement_node *nodes,
+                         size_t n_nodes,
+                         struct placement_node **ret_usable,
+                         size_t *ret_n)
+{
+    struct placement_node *usable = calloc(n_nodes, sizeof *usable);
+    size_t n = 0;
+
+    if (usable == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (nodes[i].weight > 0) {
+            usable[n++] = nodes[i];
+        }
+    }
+    *ret_usable = usable;
+    *ret_n = n;
+    return 0;
+}
+
+/* The first `n` columns of one table become those of another; what `from` does
+ * not have is 0. */
+static void copy_columns(const uint32_t *from,
+                         uint32_t from_width,
+                         uint32_t n,
+                         uint32_t *to,
+                         uint32_t to_width)
+{
+    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
+        for (uint32_t i = 0; i < n; i++) {
+            to[row * to_width + i] =
+                i < from_width ? from[row * from_width + i] : 0;
+        }
+    }
+}
+
+/* Errors: -ENOSPC, -ENOMEM */
+static int plan_homes(const struct placement *old,
+                      uint32_t n_homes,
+                      const struct placement_node *nodes,
+                      size_t n_nodes,
+                      struct placement *placement)
+{
+    struct placement_node *usable = NULL;
+    uint32_t *homes = calloc(PLACEMENT_PARTITIONS, n_homes * sizeof *homes);
+    size_t n_usable = 0;
+    int rc = homes != NULL ? choose_usable(nodes, n_nodes, &usable, &n_usable)
+                           : -ENOMEM;
+
+    if (rc == 0 && n_usable < n_homes) {
+        rc = -ENOSPC;
+    }
+    if (rc == 0) {
+        copy_columns(old->table, old->width, n_homes, homes, n_homes);
+        rc = placement_plan(usable, n_usable, n_homes, homes);
+    }
+    if (rc == 0) {
+        copy_columns(homes, n_homes, n_homes, placement->table,
+                     placement->width);
+    }
+    free(usable);
+    free(homes);
+    return rc;
+}
+
+int placement_edit(const struct placement *old,
+                   uint32_t n_homes,
+                   const struct placement_node *nodes,
+                   size_t n_nodes,
+                   struct placement **ret_placement)
+{
+    struct placement_lists lists = { old->table, old->width };
+    struct placement *placement = NULL;
+    int rc = check_nodes(nodes, n_nodes, 0);
+
+    if (rc != 0 || n_homes == 0 || n_homes > PLACEMENT_WIDTH_MAX) {
+        return -EINVAL;
+    }
+    if (n_homes > n_nodes) {
+        return -ENOSPC;
+    }
+    rc = placement_alloc(min_width(PLACEMENT_WIDTH_MAX, n_nodes), &placement);
+    if (rc == 0) {
+        rc = plan_homes(old, n_homes, nodes, n_nodes, placement);
+    }
+    if (rc != 0) {
+        placement_unref(placement);
+        return rc;
+    }
+    placement_add_spares(&lists, nodes, n_nodes, n_homes, placement->width,
+                         placement->table);
+    *ret_placement = placement;
+    return 0;
+}
+
+/* Whether the ids of a list are in range and distinct. */
+static bool is_list(const uint32_t *list, uint32_t width)
+{
+    for (uint32_t i = 0; i < width; i++) {
+        if (list[i] == 0 || list[i] > NODE_ID_MAX) {
+            return false;
+        }
+        for (uint32_t j = 0; j < i; j++) {
+            if (list[i] == list[j]) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+int placement_decode(const uint32_t *table,
+                     uint32_t width,
+                     struct placement **ret_placement)
+{
+    struct placement *placement = NULL;
+    int rc;
+
+    if (width == 0 || width > PLACEMENT_WIDTH_MAX) {
+        return -EINVAL;
+    }
+    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
+        if (!is_list(table + row * width, width)) {
+            return -EINVAL;
+        }
+    }
+    rc = placement_alloc(width, &placement);
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(placement->table, table,
+           (size_t)PLACEMENT_PARTITIONS * width * sizeof *table);
+    *ret_placement = placement;
+    return 0;
+}
+
+int placement_set_zones(struct placement *placement,
+                        const struct placement_node *nodes,
+                        size_t n_nodes)
+{
+    uint32_t id_max = 0;
+
+    assert(placement->zones == NULL);
+    for (size_t i = 0; i < n_nodes; i++) {
+        id_max = nodes[i].id > id_max ? nodes[i].id : id_max;
+    }
+    placement->zones = calloc((size_t)id_max + 1, sizeof *placement->zones);
+    if (placement->zones == NULL) {
+        return -ENOMEM;
+    }
+    placement->n_zones = id_max + 1;
+    for (size_t i = 0; i < n_nodes; i++) {
+        placement->zones[nodes[i].id] = nodes[i].zone;
+    }
+    return 0;
+}
+
+uint32_t placement_zone(const struct placement *placement, uint32_t node)
+{
+    return node < placement->n_zones ? placement->zones[node] : 0;
+}
+
+struct placement *placement_ref(struct placement *placement)
+{
+    (void)__atomic_fetch_add(&placement->refs, 1, __ATOMIC_RELAXED);
+    return placement;
+}
+
+void placement_unref(struct placement *placement)
+{
+    if (placement != NULL &&
+        __atomic_sub_fetch(&placement->refs, 1, __ATOMIC_ACQ_REL) == 0) {
+        free(placement->zones);
+        free(placement);
+    }
+}
+
+uint32_t placement_width(const struct placement *placement)
+{
+    return placement->width;
+}
+
+const uint32_t *placement_table(const struct placement *placement)
+{
+    return placement->table;
+}
+
+uint32_t placement_partition(const struct object_id *object)
+{
+    uint64_t hash = mix64(mix64(object->session) + object->serial);
+
+    return (uint32_t)(hash % PLACEMENT_PARTITIONS);
+}
+
+const uint32_t *placement_nodes(const struct placement *placement,
+                                const struct object_id *object)
+{
+    return placement->table +
+           (size_t)placement_partition(object) * placement->width;
+}

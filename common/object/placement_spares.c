@@ -1,0 +1,168 @@
+#include "common/object/placement_spares.h"
+
+#include <assert.h>
+#include <stdbool.h>
+#include <string.h>
+
+#include "common/mix64.h"
+
+/* What is known of a node by its id. */
+enum standing {
+    STRANGER = 0, /* not of the cluster */
+    LEAVING,      /* may hold no new blocks */
+    JOINING,      /* may, and was in no list before */
+    STAYING       /* may, and was in some */
+};
+
+/* The spares of one list in the making. All nodes of two lists fit in. */
+struct spares {
+    const uint8_t *standing; /* borrowed: by id, enum standing */
+    const uint32_t *homes;   /* borrowed */
+    uint32_t n_homes;
+    uint32_t n;
+    uint32_t ids[2 * PLACEMENT_WIDTH_MAX];
+};
+
+static bool is_listed(const struct spares *spares, uint32_t id)
+{
+    for (uint32_t i = 0; i < spares->n_homes; i++) {
+        if (spares->homes[i] == id) {
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < spares->n; i++) {
+        if (spares->ids[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void insert(struct spares *spares, uint32_t place, uint32_t id)
+{
+    assert(spares->n < 2 * PLACEMENT_WIDTH_MAX && place <= spares->n);
+    memmove(&spares->ids[place + 1], &spares->ids[place],
+            (spares->n - place) * sizeof *spares->ids);
+    spares->ids[place] = id;
+    spares->n++;
+}
+
+static void drop(struct spares *spares, uint32_t place)
+{
+    spares->n--;
+    memmove(&spares->ids[place], &spares->ids[place + 1],
+            (spares->n - place) * sizeof *spares->ids);
+}
+
+/* Append nodes of a piece of the old list: either those that may hold new
+ * blocks or those that may not. */
+static void take_over(struct spares *spares,
+                      const uint32_t *ids,
+                      uint32_t n,
+                      bool leaving)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        uint8_t standing = spares->standing[ids[i]];
+
+        if (standing != STRANGER && (standing == LEAVING) == leaving &&
+            !is_listed(spares, ids[i])) {
+            insert(spares, spares->n, ids[i]);
+        }
+    }
+}
+
+/* A lot of the node for this list. */
+static uint32_t lot(uint32_t row, uint32_t id, uint32_t n)
+{
+    return (uint32_t)(mix64(((uint64_t)row << 32 | id) + 1) % n);
+}
+
+/* Nodes that join come anywhere among the first `n_plain` spares, each into as
+ * many lists as the others are in. */
+static void admit(struct spares *spares,
+                  const struct placement_node *nodes,
+                  size_t n_nodes,
+                  uint32_t row,
+                  uint32_t n_plain)
+{
+    for (size_t i = 0; i < n_nodes; i++) {
+        uint32_t place;
+
+        if (spares->standing[nodes[i].id] != JOINING ||
+            is_listed(spares, nodes[i].id)) {
+            continue;
+        }
+        place = lot(row, nodes[i].id, (uint32_t)n_nodes - spares->n_homes);
+        if (place <= n_plain && spares->n < 2 * PLACEMENT_WIDTH_MAX) {
+            insert(spares, place, nodes[i].id);
+            n_plain++;
+        }
+    }
+}
+
+/* Fill up with nodes that have come into no list yet, or were cut off. */
+static void complete(struct spares *spares,
+                     const struct placement_node *nodes,
+                     size_t n_nodes,
+                     uint32_t row,
+                     uint32_t n_wanted)
+{
+    size_t first = lot(row, 0, (uint32_t)n_nodes);
+
+    for (size_t i = 0; i < n_nodes && spares->n < n_wanted; i++) {
+        uint32_t id = nodes[(first + i) % n_nodes].id;
+
+        if (!is_listed(spares, id)) {
+            insert(spares, lot(row, id, spares->n + 1), id);
+        }
+    }
+}
+
+static void judge_nodes(const struct placement_lists *old,
+                        const struct placement_node *nodes,
+                        size_t n_nodes,
+                        uint8_t *standing)
+{
+    for (size_t i = 0; i < n_nodes; i++) {
+        standing[nodes[i].id] = nodes[i].weight == 0 ? LEAVING : JOINING;
+    }
+    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * old->width; i++) {
+        uint8_t *of = &standing[old->table[i]];
+
+        *of = *of == JOINING ? STAYING : *of;
+    }
+}
+
+void placement_add_spares(const struct placement_lists *old,
+                          const struct placement_node *nodes,
+                          size_t n_nodes,
+                          uint32_t n_homes,
+                          uint32_t width,
+                          uint32_t *table)
+{
+    uint8_t standing[UINT16_MAX + 1] = { STRANGER };
+    uint32_t n_old_homes = n_homes < old->width ? n_homes : old->width;
+    uint32_t n_wanted = width - n_homes;
+
+    judge_nodes(old, nodes, n_nodes, standing);
+    for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
+        const uint32_t *list = old->table + (size_t)row * old->width;
+        uint32_t *homes = table + (size_t)row * width;
+        struct spares spares = { .standing = standing,
+                                 .homes = homes,
+                                 .n_homes = n_homes };
+        uint32_t n_plain;
+
+        take_over(&spares, list + n_old_homes, old->width - n_old_homes, false);
+        n_plain = spares.n;
+        take_over(&spares, list + n_old_homes, old->width - n_old_homes, true);
+        take_over(&spares, list, n_old_homes, false);
+        take_over(&spares, list, n_old_homes, true);
+        admit(&spares, nodes, n_nodes, row, n_plain);
+        complete(&spares, nodes, n_nodes, row, n_wanted);
+        while (spares.n > n_wanted) {
+            drop(&spares, n_wanted / 2);
+        }
+        memcpy(homes + n_homes, spares.ids, n_wanted * sizeof *homes);
+    }
+}

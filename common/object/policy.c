@@ -1,0 +1,163 @@
+#include "common/object/policy.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/config.h"
+#include "common/object/ec.h"
+
+#define M_BITS    8u
+#define K_BITS    8u
+#define SUFFIX    ",encrypted"
+#define ENCRYPTED (1u << (K_BITS + M_BITS))
+
+/* "K+M" */
+static int parse_coding(const char *text, uint64_t *ret_k, uint64_t *ret_m)
+{
+    char k[8];
+    size_t length = strcspn(text, "+");
+
+    if (text[length] != '+' || length >= sizeof k) {
+        return -EINVAL;
+    }
+    memcpy(k, text, length);
+    k[length] = '\0';
+    if (config_parse_uint(k, 1, EC_K_MAX, ret_k) != 0 ||
+        config_parse_uint(text + length + 1, 0, EC_M_MAX, ret_m) != 0) {
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int policy_parse(const char *text,
+                 uint32_t *ret_k,
+                 uint32_t *ret_m,
+                 struct errmsg *msg)
+{
+    uint64_t k = 1;
+    uint64_t m = 0;
+    int rc = -EINVAL;
+
+    if (strncmp(text, "ec:", 3) == 0) {
+        rc = parse_coding(text + 3, &k, &m);
+    } else if (strncmp(text, "copies:", 7) == 0) {
+        rc = config_parse_uint(text + 7, 1, EC_M_MAX + 1, &m);
+        m--;
+    }
+    if (rc != 0) {
+        errmsg_set(msg,
+                   "'%s' is neither ec:K+M (K 1..%u, M 0..%u) nor copies:N "
+                   "(N 1..%u)",
+                   text, EC_K_MAX, EC_M_MAX, EC_M_MAX + 1);
+        return -EINVAL;
+    }
+    *ret_k = (uint32_t)k;
+    *ret_m = (uint32_t)m;
+    return 0;
+}
+
+int policy_parse_choice(const char *text,
+                        uint32_t *ret_k,
+                        uint32_t *ret_m,
+                        bool *ret_is_encrypted,
+                        struct errmsg *msg)
+{
+    char coding[POLICY_TEXT_SIZE];
+    size_t length = strcspn(text, ",");
+
+    *ret_is_encrypted = text[length] != '\0';
+    if (length >= sizeof coding ||
+        (*ret_is_encrypted && strcmp(text + length, SUFFIX) != 0)) {
+        errmsg_set(msg, "'%s' is no policy: only " SUFFIX " may follow", text);
+        return -EINVAL;
+    }
+    memcpy(coding, text, length);
+    coding[length] = '\0';
+    if (strcmp(coding, "default") == 0) {
+        *ret_k = 0;
+        *ret_m = 0;
+        return 0;
+    }
+    return policy_parse(coding, ret_k, ret_m, msg);
+}
+
+static void print(uint32_t k, uint32_t m, const char *suffix, char *ret_text)
+{
+    if (k == 1) {
+        (void)snprintf(ret_text, POLICY_TEXT_SIZE, "copies:%" PRIu32 "%s",
+                       m + 1, suffix);
+    } else {
+        (void)snprintf(ret_text, POLICY_TEXT_SIZE,
+                       "ec:%" PRIu32 "+%" PRIu32 "%s", k, m, suffix);
+    }
+}
+
+void policy_print(uint32_t k, uint32_t m, char *ret_text)
+{
+    print(k, m, "", ret_text);
+}
+
+void policy_print_choice(uint32_t policy, char *ret_text)
+{
+    print(policy_k(policy), policy_m(policy),
+          policy_is_encrypted(policy) ? SUFFIX : "", ret_text);
+}
+
+uint32_t policy_pack(uint32_t k, uint32_t m)
+{
+    return k << M_BITS | m;
+}
+
+uint32_t policy_k(uint32_t policy)
+{
+    return policy >> M_BITS & ((1u << K_BITS) - 1);
+}
+
+uint32_t policy_m(uint32_t policy)
+{
+    return policy & ((1u << M_BITS) - 1);
+}
+
+uint32_t policy_encrypt(uint32_t policy)
+{
+    return policy | ENCRYPTED;
+}
+
+bool policy_is_encrypted(uint32_t policy)
+{
+    return (policy & ENCRYPTED) != 0;
+}
+
+uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m)
+{
+    uint32_t policy = policy_pack(k, m);
+
+    return object_id_key(id) != 0 ? policy_encrypt(policy) : policy;
+}
+
+struct objio_policy policy_objects(uint32_t policy,
+                                   const struct objio_policy *usual)
+{
+    uint32_t k = policy_k(policy);
+    uint32_t m = policy_m(policy);
+
+    if (policy == 0) {
+        return *usual;
+    }
+    return (struct objio_policy){
+        .k = k,
+        .m = m,
+        .unit = usual->unit,
+        .min_write = m > 0 ? k + 1 : k,
+        .is_encrypted = policy_is_encrypted(policy),
+    };
+}
+
+bool policy_is_valid(uint32_t policy)
+{
+    return policy == 0 ||
+           (policy < 2 * ENCRYPTED && policy_k(policy) >= 1 &&
+            policy_k(policy) <= EC_K_MAX && policy_m(policy) <= EC_M_MAX);
+}

@@ -1,0 +1,501 @@
+/* Queues, and the calls on them, from their start to their results. */
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <grpc/byte_buffer.h>
+#include <grpc/grpc.h>
+#include <grpc/slice.h>
+#include <grpc/support/time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_event.h"
+#include "common/rpc/rpc_message.h"
+#include "common/rpc/rpc_metrics.h"
+#include "common/rpc/rpc_peer.h"
+
+/* Only its thread touches a queue of its own cq. One on a server's is touched
+ * by any: so the list of what is in flight is locked. */
+struct rpc_queue {
+    struct rpc_client *client;       /* borrowed */
+    grpc_completion_queue *cq;       /* owned, borrowed if is_shared */
+    bool is_shared;                  /* cq is a server's, whose poller waits */
+    pthread_mutex_t lock;            /* guards in_flight if is_shared */
+    pthread_cond_t idle;             /* with lock: n_busy fell to 0 */
+    size_t n_busy;                   /* under lock: calls that have not ended */
+    struct rpc_call_impl *in_flight; /* doubly linked; borrowed */
+    struct rpc_call *unstarted; /* failed before gRPC, first in first out; */
+    struct rpc_call **unstarted_end; /* borrowed */
+};
+
+struct rpc_call_impl {
+    struct rpc_event event;     /* the tag; first */
+    struct rpc_call *call;      /* borrowed */
+    struct rpc_queue *queue;    /* borrowed */
+    struct rpc_peer *peer;      /* borrowed */
+    struct rpc_call_impl *prev; /* in queue->in_flight */
+    struct rpc_call_impl *next;
+    struct rpc_channels *channels; /* counted, as long as `grpc` is there */
+    grpc_call *grpc;               /* owned until the batch has completed */
+    bool is_cancelled;
+    int64_t started_ns;       /* clock_mono_ns() */
+    struct rpc_message reply; /* its header is call->reply meanwhile */
+    char *reason;             /* owned: see rpc_call_reason(); may be NULL */
+
+    /* gRPC writes these until the batch has completed. */
+    grpc_byte_buffer *sent;     /* owned */
+    grpc_byte_buffer *received; /* owned; NULL when no message came */
+    grpc_metadata_array initial_metadata;
+    grpc_metadata_array trailing_metadata;
+    grpc_status_code status;
+    grpc_slice details;
+};
+
+/* ------------------------------------------------------------------- queues */
+
+static int new_queue(struct rpc_client *client,
+                     grpc_completion_queue *cq,
+                     struct rpc_queue **ret_queue)
+{
+    struct rpc_queue *queue = calloc(1, sizeof *queue);
+
+    if (queue == NULL) {
+        return -ENOMEM;
+    }
+    queue->client = client;
+    queue->is_shared = cq != NULL;
+    queue->cq = cq != NULL ? cq : grpc_completion_queue_create_for_next(NULL);
+    (void)pthread_mutex_init(&queue->lock, NULL);
+    (void)pthread_cond_init(&queue->idle, NULL);
+    queue->unstarted_end = &queue->unstarted;
+    rpc_client_add_queue(client);
+    *ret_queue = queue;
+    return 0;
+}
+
+int rpc_queue_new(struct rpc_client *client, struct rpc_queue **ret_queue)
+{
+    return new_queue(client, NULL, ret_queue);
+}
+
+int rpc_queue_new_on(struct rpc_client *client,
+                     grpc_completion_queue *cq,
+                     struct rpc_queue **ret_queue)
+{
+    return new_queue(client, cq, ret_queue);
+}
+
+/* Cancel what is in flight on a server's queue and wait until the poller has
+ * run each `done`. */
+static void drain_shared(struct rpc_queue *queue)
+{
+    (void)pthread_mutex_lock(&queue->lock);
+    for (struct rpc_call_impl *impl = queue->in_flight; impl != NULL;
+         impl = impl->next) {
+        rpc_call_cancel(impl->call);
+    }
+    while (queue->n_busy > 0) {
+        (void)pthread_cond_wait(&queue->idle, &queue->lock);
+    }
+    (void)pthread_mutex_unlock(&queue->lock);
+}
+
+static void drain_own(struct rpc_queue *queue)
+{
+    /* A `done` may start further calls; those go the same way. */
+    while (queue->in_flight != NULL || queue->unstarted != NULL) {
+        for (struct rpc_call_impl *impl = queue->in_flight; impl != NULL;
+             impl = impl->next) {
+            rpc_call_cancel(impl->call);
+        }
+        (void)rpc_queue_wait(queue, INT64_MAX);
+    }
+    grpc_completion_queue_shutdown(queue->cq);
+    while (grpc_completion_queue_next(queue->cq,
+                                      gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL)
+               .type != GRPC_QUEUE_SHUTDOWN) {
+    }
+    grpc_completion_queue_destroy(queue->cq);
+}
+
+void rpc_queue_free(struct rpc_queue *queue)
+{
+    if (queue == NULL) {
+        return;
+    }
+    if (queue->is_shared) {
+        drain_shared(queue);
+    } else {
+        drain_own(queue);
+    }
+    rpc_client_remove_queue(queue->client);
+    (void)pthread_cond_destroy(&queue->idle);
+    (void)pthread_mutex_destroy(&queue->lock);
+    free(queue);
+}
+
+/* --------------------------------------------------------- starting a call */
+
+static void start_batch(struct rpc_call_impl *impl)
+{
+    grpc_op ops[6];
+    grpc_call_error error;
+
+    memset(ops, 0, sizeof ops);
+    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
+    ops[1].op = GRPC_OP_SEND_MESSAGE;
+    ops[1].data.send_message.send_message = impl->sent;
+    ops[2].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
+    ops[3].op = GRPC_OP_RECV_INITIAL_METADATA;
+    ops[3].data.recv_initial_metadata.recv_initial_metadata =
+        &impl->initial_metadata;
+    ops[4].op = GRPC_OP_RECV_MESSAGE;
+    ops[4].data.recv_message.recv_message = &impl->received;
+    ops[5].op = GRPC_OP_RECV_STATUS_ON_CLIENT;
+    ops[5].data.recv_status_on_client.trailing_metadata =
+        &impl->trailing_metadata;
+    ops[5].data.recv_status_on_client.status = &impl->status;
+    ops[5].data.recv_status_on_client.status_details = &impl->details;
+    error = grpc_call_start_batch(impl->grpc, ops, sizeof ops / sizeof *ops,
+                                  &impl->event, NULL);
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+}
+
+static void lock_shared(struct rpc_queue *queue)
+{
+    if (queue->is_shared) {
+        (void)pthread_mutex_lock(&queue->lock);
+    }
+}
+
+static void unlock_shared(struct rpc_queue *queue)
+{
+    if (queue->is_shared) {
+        (void)pthread_mutex_unlock(&queue->lock);
+    }
+}
+
+static void link_impl(struct rpc_queue *queue, struct rpc_call_impl *impl)
+{
+    queue->n_busy++;
+    impl->next = queue->in_flight;
+    if (impl->next != NULL) {
+        impl->next->prev = impl;
+    }
+    queue->in_flight = impl;
+}
+
+static void unlink_impl(struct rpc_queue *queue, struct rpc_call_impl *impl)
+{
+    if (impl->prev != NULL) {
+        impl->prev->next = impl->next;
+    } else {
+        queue->in_flight = impl->next;
+    }
+    if (impl->next != NULL) {
+        impl->next->prev = impl->prev;
+    }
+}
+
+static void run_event(struct rpc_event *event, bool is_ok);
+
+static int try_start(struct rpc_queue *queue,
+                     struct rpc_peer *peer,
+                     struct rpc_call *call)
+{
+    struct rpc_call_impl *impl = calloc(1, sizeof *impl);
+    int rc;
+
+    if (impl == NULL) {
+        return -ENOMEM;
+    }
+    rc = rpc_message_pack(call->request, call->payload, call->payload_offset,
+                          call->payload_size, &impl->sent);
+    if (rc != 0) {
+        free(impl);
+        return rc;
+    }
+    impl->event.run = run_event;
+    impl->call = call;
+    impl->queue = queue;
+    impl->peer = peer;
+    impl->started_ns = clock_mono_ns();
+    grpc_metadata_array_init(&impl->initial_metadata);
+    grpc_metadata_array_init(&impl->trailing_metadata);
+    impl->details = grpc_empty_slice();
+    impl->channels = rpc_peer_take_channels(peer);
+    impl->grpc = grpc_channel_create_call(
+        impl->channels->lanes[call->lane], NULL, GRPC_PROPAGATE_DEFAULTS,
+        queue->cq, grpc_slice_from_static_string(call->method), NULL,
+        rpc_deadline(call->deadline_ms), NULL);
+    call->impl = impl;
+    /* The lock is held to the end: until then no `done` runs, after which the
+     * call is its owner's. */
+    lock_shared(queue);
+    link_impl(queue, impl);
+    start_batch(impl);
+    unlock_shared(queue);
+    return 0;
+}
+
+static void reset_results(struct rpc_call *call)
+{
+    call->rc = 0;
+    call->reply = NULL;
+    call->impl = NULL;
+    call->next = NULL;
+    call->is_finished = false;
+}
+
+void rpc_call_start(struct rpc_queue *queue,
+                    struct rpc_peer *peer,
+                    struct rpc_call *call)
+{
+    assert(!queue->is_shared);
+    reset_results(call);
+    call->rc = try_start(queue, peer, call);
+    if (call->rc != 0) {
+        *queue->unstarted_end = call;
+        queue->unstarted_end = &call->next;
+    }
+}
+
+int rpc_call_post(struct rpc_queue *queue,
+                  struct rpc_peer *peer,
+                  struct rpc_call *call)
+{
+    assert(queue->is_shared);
+    reset_results(call);
+    return try_start(queue, peer, call);
+}
+
+void rpc_call_cancel(struct rpc_call *call)
+{
+    struct rpc_call_impl *impl = call->impl;
+
+    if (impl != NULL && impl->grpc != NULL && !impl->is_cancelled) {
+        impl->is_cancelled = true;
+        (void)grpc_call_cancel(impl->grpc, NULL);
+    }
+}
+
+/* -------------------------------------------------------- finishing a call */
+
+/* What gRPC's own layers and rpc_request.c mean by a status. */
+static int status_error(const struct rpc_call_impl *impl)
+{
+    switch (impl->status) {
+    case GRPC_STATUS_OK:
+        return 0;
+    case GRPC_STATUS_CANCELLED:
+        return impl->is_cancelled ? -ECANCELED : -EHOSTUNREACH;
+    case GRPC_STATUS_DEADLINE_EXCEEDED:
+        return -ETIMEDOUT;
+    case GRPC_STATUS_UNAVAILABLE:
+        return -EHOSTUNREACH;
+    case GRPC_STATUS_UNIMPLEMENTED:
+        return -ENOSYS;
+    case GRPC_STATUS_RESOURCE_EXHAUSTED:
+        return -EMSGSIZE;
+    case GRPC_STATUS_PERMISSION_DENIED:
+    case GRPC_STATUS_UNAUTHENTICATED:
+        return -EACCES;
+    case GRPC_STATUS_INVALID_ARGUMENT:
+        return -EINVAL;
+    case GRPC_STATUS_ABORTED:
+        return -EAGAIN;
+    default:
+        return -EPROTO;
+    }
+}
+
+static void note_failure(struct rpc_call_impl *impl)
+{
+    impl->reason = strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
+                           GRPC_SLICE_LENGTH(impl->details));
+    log_debug("rpc failed method=%s peer=%s error=%s status=%d detail=\"%s\"",
+              impl->call->method, impl->peer->address, err_text(impl->call->rc),
+              (int)impl->status, rpc_call_reason(impl->call));
+}
+
+static void decode_reply(struct rpc_call_impl *impl)
+{
+    struct rpc_call *call = impl->call;
+    grpc_byte_buffer *received = impl->received;
+
+    impl->received = NULL;
+    call->rc = rpc_message_unpack(call->reply_type, received, &impl->reply);
+    if (call->rc == -EBADMSG) {
+        call->rc = -EPROTO;
+    }
+    call->reply = impl->reply.header;
+}
+
+/* One that has been answered may have failed all the same. */
+static void count_call(const struct rpc_call_impl *impl)
+{
+    const struct rpc_call *call = impl->call;
+
+    rpc_client_count(impl->queue->client, rpc_metrics_name(call->method),
+                     call->rc != 0 ? call->rc : rpc_metrics_error(call->reply),
+                     clock_mono_ns() - impl->started_ns);
+}
+
+/* Give back all that only the call in flight needs. */
+static void end_grpc_call(struct rpc_call_impl *impl)
+{
+    grpc_metadata_array_destroy(&impl->initial_metadata);
+    grpc_metadata_array_destroy(&impl->trailing_metadata);
+    grpc_slice_unref(impl->details);
+    grpc_byte_buffer_destroy(impl->sent);
+    impl->sent = NULL;
+    if (impl->received != NULL) {
+        grpc_byte_buffer_destroy(impl->received);
+        impl->received = NULL;
+    }
+    grpc_call_unref(impl->grpc);
+    impl->grpc = NULL;
+    rpc_channels_unref(impl->channels);
+    impl->channels = NULL;
+}
+
+static void run_done(struct rpc_call *call)
+{
+    call->is_finished = true;
+    if (call->done != NULL) {
+        call->done(call);
+    }
+}
+
+/* The last touch of the queue by a call. */
+static void leave_queue(struct rpc_queue *queue)
+{
+    lock_shared(queue);
+    queue->n_busy--;
+    if (queue->is_shared && queue->n_busy == 0) {
+        (void)pthread_cond_broadcast(&queue->idle);
+    }
+    unlock_shared(queue);
+}
+
+static void finish(struct rpc_call_impl *impl)
+{
+    struct rpc_queue *queue = impl->queue;
+    struct rpc_call *call = impl->call;
+
+    lock_shared(queue);
+    unlink_impl(queue, impl);
+    unlock_shared(queue);
+    rpc_peer_note(impl->peer, impl->status);
+    call->rc = status_error(impl);
+    if (call->rc == 0) {
+        decode_reply(impl);
+    }
+    count_call(impl);
+    if (call->rc != 0) {
+        note_failure(impl);
+    }
+    end_grpc_call(impl);
+    run_done(call);
+    leave_queue(queue);
+}
+
+/* On a server's poller. */
+static void run_event(struct rpc_event *event, bool is_ok)
+{
+    (void)is_ok; /* the status tells */
+    finish((struct rpc_call_impl *)event);
+}
+
+int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
+{
+    struct rpc_call *call = queue->unstarted;
+    grpc_event event;
+
+    if (call != NULL) {
+        queue->unstarted = call->next;
+        if (queue->unstarted == NULL) {
+            queue->unstarted_end = &queue->unstarted;
+        }
+        run_done(call);
+        return 0;
+    }
+    rpc_client_begin_wait(queue->client);
+    event =
+        grpc_completion_queue_next(queue->cq, rpc_deadline(deadline_ms), NULL);
+    rpc_client_end_wait(queue->client);
+    if (event.type != GRPC_OP_COMPLETE) {
+        return -ETIMEDOUT;
+    }
+    finish(event.tag);
+    return 0;
+}
+
+int rpc_call_sync(struct rpc_client *client,
+                  struct rpc_peer *peer,
+                  struct rpc_call *call)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(client);
+
+    if (queue == NULL) {
+        call->rc = -ENOMEM;
+        run_done(call);
+        return call->rc;
+    }
+    rpc_call_start(queue, peer, call);
+    while (!call->is_finished) {
+        (void)rpc_queue_wait(queue, INT64_MAX);
+    }
+    return call->rc;
+}
+
+/* ----------------------------------------------------------------- results */
+
+const char *rpc_call_reason(const struct rpc_call *call)
+{
+    return call->impl != NULL && call->impl->reason != NULL ? call->impl->reason
+                                                            : "";
+}
+
+size_t rpc_call_payload_size(const struct rpc_call *call)
+{
+    return call->impl != NULL ? call->impl->reply.payload_size : 0;
+}
+
+void rpc_call_copy_payload(const struct rpc_call *call, void *target)
+{
+    if (call->impl != NULL) {
+        rpc_message_copy_payload(&call->impl->reply, target);
+    }
+}
+
+ProtobufCMessage *rpc_call_take_reply(struct rpc_call *call)
+{
+    ProtobufCMessage *reply = call->reply;
+
+    if (reply != NULL) {
+        assert(call->impl->reply.header == reply);
+        call->impl->reply.header = NULL;
+        call->reply = NULL;
+    }
+    return reply;
+}
+
+void rpc_call_clear(struct rpc_call *call)
+{
+    if (call->impl != NULL) {
+        assert(call->impl->grpc == NULL);
+        rpc_message_close(&call->impl->reply);
+        free(call->impl->reason);
+        free(call->impl);
+        call->impl = NULL;
+    }
+    call->reply = NULL;
+    call->rc = 0;
+}

@@ -1,0 +1,49 @@
+#include "common/rpc/rpc_caller.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <grpc/grpc.h>
+#include <grpc/grpc_security.h>
+#include <grpc/support/alloc.h>
+
+#include "common/tls/identity.h"
+
+/* Errors: -EINVAL it is none of ours */
+static int parse_uri(const grpc_auth_property *uri, struct role *ret_role)
+{
+    size_t n = strlen(IDENTITY_URI_PREFIX);
+
+    /* What has a NUL inside is not what it seems. */
+    if (strlen(uri->value) != uri->value_length ||
+        strncmp(uri->value, IDENTITY_URI_PREFIX, n) != 0) {
+        return -EINVAL;
+    }
+    return role_parse(uri->value + n, ret_role);
+}
+
+int rpc_caller_find(struct grpc_call *call, struct rpc_caller *ret_caller)
+{
+    grpc_auth_context *context = grpc_call_auth_context(call);
+    grpc_auth_property_iterator uris =
+        grpc_auth_context_find_properties_by_name(context,
+                                                  GRPC_PEER_URI_PROPERTY_NAME);
+    const grpc_auth_property *uri;
+    int rc = -EACCES;
+
+    while (rc != 0 && (uri = grpc_auth_property_iterator_next(&uris)) != NULL) {
+        rc = parse_uri(uri, &ret_caller->role) == 0 ? 0 : -EACCES;
+    }
+    grpc_auth_context_release(context);
+    ret_caller->call = call;
+    return rc;
+}
+
+void rpc_caller_address(const struct rpc_caller *caller, char *text)
+{
+    char *peer = grpc_call_get_peer(caller->call);
+
+    (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE, "%s", peer);
+    gpr_free(peer);
+}

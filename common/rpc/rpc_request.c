@@ -1,0 +1,398 @@
+/* A request's life; all steps but the handler's run on the poller that owns the
+ * completion queue, so that the pollers share nothing:
+ *
+ *   arm ──▶ ARMED ──call arrives──▶ SERVING ──rpc_reply, rpc_refuse──▶ ANSWERED
+ *              ▲              (decoded, with its handler)                 │
+ *              └───────── recycle ◀──── batch completed ◀─────────────────┘
+ *
+ * Each poller keeps `armed_max` requests armed for each method, until
+ * SERVING_MAX of the method are in service: further calls then wait inside
+ * gRPC with their messages, of each connection as many as it may have streams.
+ * One more, of no method, is armed for calls that name none of ours. */
+#include "common/rpc/rpc_request.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <grpc/byte_buffer.h>
+#include <grpc/grpc.h>
+#include <grpc/slice.h>
+#include <grpc/support/alloc.h>
+#include <grpc/support/time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/metrics.h"
+#include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_event.h"
+#include "common/rpc/rpc_message.h"
+#include "common/rpc/rpc_metrics.h"
+#include "common/rpc/rpc_server_internal.h"
+
+#define SERVING_MAX 256
+
+/* The same for requests with a field `wait_ms`, which are held until there is
+ * something to tell: every mount has some. */
+#define WAITING_MAX 16384
+
+/* Garbage is logged at most this often. */
+#define GARBAGE_PERIOD_MS 60000
+
+enum request_state {
+    REQUEST_ARMED,
+    REQUEST_SERVING,
+    REQUEST_ANSWERED
+};
+
+struct rpc_request {
+    struct rpc_event event;    /* gRPC's tag; first, so that it leads back */
+    struct request_lane *lane; /* borrowed */
+    struct rpc_request *next;  /* in lane->spare */
+    enum request_state state;
+    grpc_call *call;    /* owned from arrival until the answer is complete */
+    int64_t arrived_ns; /* clock_mono_ns() */
+    struct rpc_message message; /* decoded; empty once answered */
+
+    /* gRPC writes these while armed. */
+    grpc_byte_buffer *received; /* owned until decoded; NULL: no message */
+    grpc_metadata_array metadata;
+    grpc_call_details details; /* unknown methods only */
+    gpr_timespec deadline;
+
+    /* gRPC uses these while answered. */
+    grpc_byte_buffer *sent; /* owned; NULL: none */
+    grpc_slice text;        /* of the status */
+    int was_cancelled;
+};
+
+/* ---------------------------------------------------------------- requests */
+
+static void run_event(struct rpc_event *event, bool is_ok);
+
+static struct rpc_request *take_request(struct request_lane *lane)
+{
+    struct rpc_request *request = lane->spare;
+
+    if (request != NULL) {
+        lane->spare = request->next;
+        return request;
+    }
+    request = calloc(1, sizeof *request);
+    if (request != NULL) {
+        request->event.run = run_event;
+        request->lane = lane;
+    }
+    return request;
+}
+
+static void put_request(struct rpc_request *request)
+{
+    struct request_lane *lane = request->lane;
+
+    request->next = lane->spare;
+    lane->spare = request;
+}
+
+static int arm_one(struct request_lane *lane)
+{
+    struct rpc_request *request = take_request(lane);
+    grpc_call_error error;
+
+    if (request == NULL) {
+        return -ENOMEM;
+    }
+    request->state = REQUEST_ARMED;
+    request->call = NULL;
+    request->received = NULL;
+    request->sent = NULL;
+    grpc_metadata_array_init(&request->metadata);
+    if (lane->method != NULL) {
+        error = grpc_server_request_registered_call(
+            lane->grpc, lane->handle, &request->call, &request->deadline,
+            &request->metadata, &request->received, lane->cq, lane->cq,
+            &request->event);
+    } else {
+        grpc_call_details_init(&request->details);
+        error = grpc_server_request_call(lane->grpc, &request->call,
+                                         &request->details, &request->metadata,
+                                         lane->cq, lane->cq, &request->event);
+    }
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+    lane->n_armed++;
+    return 0;
+}
+
+static bool has_room(const struct request_lane *lane)
+{
+    size_t n = lane->n_serving + lane->n_armed;
+
+    return n < SERVING_MAX ||
+           (n < WAITING_MAX && lane->method != NULL &&
+            protobuf_c_message_descriptor_get_field_by_name(
+                lane->method->request_type, "wait_ms") != NULL);
+}
+
+/* Arm what is missing. Out of memory, less is armed until the next try. */
+int rpc_request_arm(struct request_lane *lane)
+{
+    int rc = 0;
+
+    while (rc == 0 && lane->n_armed < lane->armed_max && has_room(lane)) {
+        rc = arm_one(lane);
+    }
+    return rc;
+}
+
+void rpc_request_free_spare(struct request_lane *lane)
+{
+    struct rpc_request *request;
+
+    while ((request = lane->spare) != NULL) {
+        lane->spare = request->next;
+        free(request);
+    }
+}
+
+/* ----------------------------------------------------------------- answers */
+
+static void count_call(const struct rpc_request *request, int error)
+{
+    if (request->lane->calls != NULL) {
+        metric_calls_add(request->lane->calls, error,
+                         clock_mono_ns() - request->arrived_ns);
+    }
+}
+
+/* The last touch of the request by whoever answers: the poller may recycle it
+ * before this returns. */
+static void start_answer(struct rpc_request *request,
+                         grpc_status_code status,
+                         const char *text)
+{
+    grpc_op ops[4];
+    grpc_call_error error;
+    size_t n = 0;
+
+    assert(request->state == REQUEST_SERVING);
+    rpc_message_close(&request->message);
+    request->state = REQUEST_ANSWERED;
+    request->text =
+        text != NULL ? grpc_slice_from_copied_string(text) : grpc_empty_slice();
+    memset(ops, 0, sizeof ops);
+    ops[n++].op = GRPC_OP_SEND_INITIAL_METADATA;
+    if (request->sent != NULL) {
+        ops[n].op = GRPC_OP_SEND_MESSAGE;
+        ops[n++].data.send_message.send_message = request->sent;
+    }
+    ops[n].op = GRPC_OP_SEND_STATUS_FROM_SERVER;
+    ops[n].data.send_status_from_server.status = status;
+    if (text != NULL) {
+        ops[n].data.send_status_from_server.status_details = &request->text;
+    }
+    n++;
+    ops[n].op = GRPC_OP_RECV_CLOSE_ON_SERVER;
+    ops[n++].data.recv_close_on_server.cancelled = &request->was_cancelled;
+    error = grpc_call_start_batch(request->call, ops, n, &request->event, NULL);
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+}
+
+void rpc_reply(struct rpc_request *request,
+               const ProtobufCMessage *reply,
+               struct buf *payload,
+               size_t payload_offset,
+               size_t payload_size)
+{
+    int rc = rpc_message_pack(reply, payload, payload_offset, payload_size,
+                              &request->sent);
+
+    count_call(request, rc == 0 ? rpc_metrics_error(reply) : rc);
+    if (rc == 0) {
+        start_answer(request, GRPC_STATUS_OK, NULL);
+    } else {
+        request->sent = NULL;
+        start_answer(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
+                     "the answer is too long");
+    }
+}
+
+static grpc_status_code refusal_status(int error)
+{
+    switch (error) {
+    case -EINVAL:
+        return GRPC_STATUS_INVALID_ARGUMENT;
+    case -EACCES:
+        return GRPC_STATUS_PERMISSION_DENIED;
+    case -ENOSYS:
+        return GRPC_STATUS_UNIMPLEMENTED;
+    case -ENOMEM:
+    case -EAGAIN:
+        return GRPC_STATUS_ABORTED;
+    default:
+        return GRPC_STATUS_INTERNAL;
+    }
+}
+
+void rpc_refuse(struct rpc_request *request, int error, const char *detail)
+{
+    count_call(request, error);
+    start_answer(request, refusal_status(error), detail);
+}
+
+const ProtobufCMessage *rpc_request_message(const struct rpc_request *request)
+{
+    return request->message.header;
+}
+
+int rpc_request_caller(const struct rpc_request *request,
+                       struct rpc_caller *ret_caller)
+{
+    return rpc_caller_find(request->call, ret_caller);
+}
+
+const char *rpc_request_method(const struct rpc_request *request)
+{
+    return request->lane->method->path;
+}
+
+size_t rpc_request_payload_size(const struct rpc_request *request)
+{
+    return request->message.payload_size;
+}
+
+size_t rpc_request_payload_iov(const struct rpc_request *request,
+                               const struct iovec **ret_iov)
+{
+    *ret_iov = request->message.iov;
+    return request->message.n_iov;
+}
+
+/* ----------------------------------------------------------------- serving */
+
+static void log_garbage(const struct rpc_request *request)
+{
+    uint64_t n_dropped;
+    char *peer;
+
+    if (log_limit_pass(request->lane->garbage, GARBAGE_PERIOD_MS, &n_dropped) ==
+        0) {
+        return;
+    }
+    peer = grpc_call_get_peer(request->call);
+    log_warn("malformed request refused method=%s peer=%s more=%llu",
+             request->lane->method->path, peer, (unsigned long long)n_dropped);
+    gpr_free(peer);
+}
+
+static void serve(struct rpc_request *request)
+{
+    const struct rpc_method *method = request->lane->method;
+    grpc_byte_buffer *received = request->received;
+    struct errmsg why;
+    int rc;
+
+    if (method == NULL) {
+        rpc_refuse(request, -ENOSYS, "no such method");
+        return;
+    }
+    rc = rpc_server_admit(request->lane->server, request->call, method->path,
+                          &why);
+    if (rc != 0) {
+        rpc_refuse(request, rc, why.text);
+        return;
+    }
+    if (received == NULL) {
+        /* The caller gave up before its message was complete. */
+        count_call(request, -ECANCELED);
+        start_answer(request, GRPC_STATUS_CANCELLED, NULL);
+        return;
+    }
+    if (grpc_byte_buffer_length(received) > RPC_MESSAGE_SIZE_MAX) {
+        /* gRPC's own limit is that of streams. */
+        count_call(request, -EMSGSIZE);
+        start_answer(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
+                     "the request is too long");
+        return;
+    }
+    request->received = NULL;
+    rc = rpc_message_unpack(method->request_type, received, &request->message);
+    if (rc == -ENOMEM) {
+        rpc_refuse(request, rc, "out of memory");
+    } else if (rc != 0) {
+        log_garbage(request);
+        rpc_refuse(request, -EINVAL, "malformed request");
+    } else {
+        method->handler(request, method->context);
+    }
+}
+
+/* Give back what gRPC wrote while the request was armed. */
+static void release_arrival(struct rpc_request *request)
+{
+    grpc_metadata_array_destroy(&request->metadata);
+    if (request->lane->method == NULL) {
+        grpc_call_details_destroy(&request->details);
+    }
+}
+
+static void release_call(struct rpc_request *request)
+{
+    if (request->received != NULL) {
+        grpc_byte_buffer_destroy(request->received);
+        request->received = NULL;
+    }
+    if (request->call != NULL) {
+        grpc_call_unref(request->call);
+        request->call = NULL;
+    }
+}
+
+static void on_arrival(struct rpc_request *request, bool is_ok)
+{
+    struct request_lane *lane = request->lane;
+
+    lane->n_armed--;
+    if (!is_ok || !rpc_server_enter(lane->server)) {
+        /* Shutting down: not armed again. */
+        release_arrival(request);
+        release_call(request);
+        put_request(request);
+        return;
+    }
+    lane->n_serving++;
+    (void)rpc_request_arm(lane);
+    release_arrival(request);
+    request->state = REQUEST_SERVING;
+    request->arrived_ns = clock_mono_ns();
+    serve(request);
+}
+
+static void on_answered(struct rpc_request *request)
+{
+    struct request_lane *lane = request->lane;
+
+    grpc_slice_unref(request->text);
+    if (request->sent != NULL) {
+        grpc_byte_buffer_destroy(request->sent);
+        request->sent = NULL;
+    }
+    release_call(request);
+    put_request(request);
+    lane->n_serving--;
+    (void)rpc_request_arm(lane);
+    rpc_server_leave(lane->server);
+}
+
+static void run_event(struct rpc_event *event, bool is_ok)
+{
+    struct rpc_request *request = (struct rpc_request *)event;
+
+    if (request->state == REQUEST_ARMED) {
+        on_arrival(request, is_ok);
+    } else {
+        on_answered(request);
+    }
+}

@@ -1,0 +1,481 @@
+#include "common/rpc/rpc_server.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <grpc/grpc.h>
+#include <grpc/support/time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/metrics.h"
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_credentials.h"
+#include "common/rpc/rpc_event.h"
+#include "common/rpc/rpc_metrics.h"
+#include "common/rpc/rpc_request.h"
+#include "common/rpc/rpc_server_internal.h"
+#include "common/rpc/rpc_server_stream.h"
+#include "common/rpc_address.h"
+
+#define ARMED_PER_METHOD 32
+
+struct poller {
+    grpc_completion_queue *cq;  /* owned */
+    struct request_lane *lanes; /* owned: n_methods + 1, the last for unknown */
+    pthread_t thread;
+    bool is_running; /* thread is to be joined */
+};
+
+struct rpc_server {
+    struct rpc_event shut_down; /* gRPC's tag; first, so that it leads back */
+    grpc_server *grpc;          /* owned */
+    struct rpc_server_streams *streams; /* owned */
+    struct rpc_method *methods;         /* owned */
+    size_t n_methods;
+    struct rpc_guard guard;     /* its identity is the badge's */
+    struct rpc_badge *badge;    /* owned */
+    struct metric_table *calls; /* owned */
+    struct poller *pollers;     /* owned */
+    unsigned n_pollers;
+    int port;
+    bool is_started;
+    struct log_limit garbage;
+
+    /* Stopping. The count and the flag are atomic, see rpc_server_enter(). */
+    size_t n_serving;
+    bool is_closed; /* calls that still arrive are dropped */
+    pthread_mutex_t lock;
+    pthread_cond_t idle; /* with lock: n_serving fell to 0, or is_shut_down */
+    bool is_shut_down;   /* under lock: gRPC has ended its listeners */
+};
+
+/* ------------------------------------------------------------ being in service
+ *
+ * rpc_server_stop() must not close a queue on which an answer may still be
+ * started. A poller counts a call and then looks at is_closed; stop sets
+ * is_closed and then looks at the count: one of them sees the other. */
+
+void rpc_server_leave(struct rpc_server *server)
+{
+    if (__atomic_sub_fetch(&server->n_serving, 1, __ATOMIC_SEQ_CST) == 0 &&
+        __atomic_load_n(&server->is_closed, __ATOMIC_SEQ_CST)) {
+        (void)pthread_mutex_lock(&server->lock);
+        (void)pthread_cond_broadcast(&server->idle);
+        (void)pthread_mutex_unlock(&server->lock);
+    }
+}
+
+bool rpc_server_enter(struct rpc_server *server)
+{
+    (void)__atomic_add_fetch(&server->n_serving, 1, __ATOMIC_SEQ_CST);
+    if (__atomic_load_n(&server->is_closed, __ATOMIC_SEQ_CST)) {
+        rpc_server_leave(server);
+        return false;
+    }
+    return true;
+}
+
+int rpc_server_admit(const struct rpc_server *server,
+                     grpc_call *call,
+                     const char *method,
+                     struct errmsg *why)
+{
+    const struct rpc_guard *guard = &server->guard;
+    struct rpc_caller caller;
+
+    if (!rpc_badge_is_secure(server->badge) || guard->admit == NULL) {
+        return 0;
+    }
+    if (rpc_caller_find(call, &caller) != 0) {
+        errmsg_set(why, "the certificate does not say who this is");
+        return -EACCES;
+    }
+    return guard->admit(guard->context, &caller, method, why);
+}
+
+/* ----------------------------------------------------------------- pollers */
+
+static void on_shut_down(struct rpc_event *event, bool is_ok)
+{
+    struct rpc_server *server = (struct rpc_server *)event;
+
+    (void)is_ok;
+    (void)pthread_mutex_lock(&server->lock);
+    server->is_shut_down = true;
+    (void)pthread_cond_broadcast(&server->idle);
+    (void)pthread_mutex_unlock(&server->lock);
+}
+
+/* Handle one event; false when the queue has ended. */
+static bool poll_once(struct poller *poller)
+{
+    grpc_event event = grpc_completion_queue_next(
+        poller->cq, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    struct rpc_event *tag = event.tag;
+
+    if (event.type == GRPC_QUEUE_SHUTDOWN) {
+        return false;
+    }
+    tag->run(tag, event.success != 0);
+    return true;
+}
+
+static void *poll_queue(void *context)
+{
+    while (poll_once(context)) {
+    }
+    return NULL;
+}
+
+/* -------------------------------------------------------------- life cycle */
+
+static int bind_port(struct rpc_server *server,
+                     const char *listen,
+                     struct errmsg *msg)
+{
+    char wildcard[RPC_TARGET_SIZE_MAX];
+    grpc_server_credentials *credentials;
+    int rc = rpc_credentials_server(server->badge, listen, &credentials, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (rpc_badge_is_secure(server->badge)) {
+        rpc_grpc_watch_handshakes();
+        listen = rpc_address_reachable(listen, wildcard);
+    }
+    server->port =
+        grpc_server_add_http2_port(server->grpc, listen, credentials);
+    grpc_server_credentials_release(credentials);
+    return server->port > 0 ? 0 : rpc_address_diagnose(listen, msg);
+}
+
+static int init_poller(struct rpc_server *server, struct poller *poller)
+{
+    poller->cq = grpc_completion_queue_create_for_next(NULL);
+    grpc_server_register_completion_queue(server->grpc, poller->cq, NULL);
+    poller->lanes = calloc(server->n_methods + 1, sizeof *poller->lanes);
+    return poller->lanes != NULL ? 0 : -ENOMEM;
+}
+
+static void init_lanes(struct rpc_server *server, size_t i, void *handle)
+{
+    const char *name = i < server->n_methods
+                           ? rpc_metrics_name(server->methods[i].path)
+                           : "unknown";
+    struct metric_calls *calls = metric_table_get(server->calls, name);
+
+    for (unsigned p = 0; p < server->n_pollers; p++) {
+        bool is_known = i < server->n_methods;
+
+        server->pollers[p].lanes[i] = (struct request_lane){
+            .server = server,
+            .grpc = server->grpc,
+            .cq = server->pollers[p].cq,
+            .method = is_known ? &server->methods[i] : NULL,
+            .handle = handle,
+            .calls = calls,
+            .garbage = &server->garbage,
+            .armed_max = is_known ? ARMED_PER_METHOD : 1,
+        };
+    }
+}
+
+/* Errors: -EINVAL a method twice. */
+static int register_methods(struct rpc_server *server)
+{
+    for (size_t i = 0; i < server->n_methods; i++) {
+        void *handle = grpc_server_register_method(
+            server->grpc, server->methods[i].path, NULL,
+            GRPC_SRM_PAYLOAD_READ_INITIAL_BYTE_BUFFER, 0);
+
+        if (handle == NULL) {
+            return -EINVAL;
+        }
+        init_lanes(server, i, handle);
+    }
+    init_lanes(server, server->n_methods, NULL);
+    return 0;
+}
+
+static int copy_methods(struct rpc_server *server,
+                        const struct rpc_method *methods,
+                        size_t n_methods)
+{
+    server->methods = calloc(n_methods + 1, sizeof *methods);
+    if (server->methods == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n_methods; i++) {
+        server->methods[i] = methods[i];
+    }
+    server->n_methods = n_methods;
+    return 0;
+}
+
+static struct rpc_server *alloc_server(unsigned n_pollers)
+{
+    struct rpc_server *server = calloc(1, sizeof *server);
+
+    if (server == NULL) {
+        return NULL;
+    }
+    server->pollers = calloc(n_pollers, sizeof *server->pollers);
+    if (server->pollers == NULL) {
+        free(server);
+        return NULL;
+    }
+    server->n_pollers = n_pollers;
+    (void)pthread_mutex_init(&server->lock, NULL);
+    (void)pthread_cond_init(&server->idle, NULL);
+    server->shut_down.run = on_shut_down;
+    rpc_grpc_ref();
+    server->grpc = grpc_server_create(rpc_args_server(), NULL);
+    return server;
+}
+
+int rpc_server_new_guarded(const struct rpc_guard *guard,
+                           const struct rpc_method *methods,
+                           size_t n_methods,
+                           unsigned n_pollers,
+                           struct rpc_server **ret_server,
+                           struct errmsg *msg)
+{
+    const char *listen = guard->listen;
+    struct rpc_server *server;
+    int rc = rpc_address_check_listen(listen);
+
+    if (rc != 0 || n_pollers == 0) {
+        errmsg_set(msg, "cannot listen at %s: %s", listen,
+                   rc != 0 ? "not an address like host:port" : "no pollers");
+        return -EINVAL;
+    }
+    server = alloc_server(n_pollers);
+    if (server == NULL) {
+        errmsg_set(msg, "cannot listen at %s: out of memory", listen);
+        return -ENOMEM;
+    }
+    server->guard = *guard;
+    rc = rpc_badge_new(guard->identity, guard->admit == NULL, &server->badge);
+    if (rc == 0) {
+        rc = rpc_server_streams_new(server, server->grpc, &server->streams);
+    }
+    if (rc == 0) {
+        rc = metric_table_new(&server->calls);
+    }
+    if (rc == 0) {
+        rc = copy_methods(server, methods, n_methods);
+    }
+    for (unsigned i = 0; rc == 0 && i < n_pollers; i++) {
+        rc = init_poller(server, &server->pollers[i]);
+    }
+    if (rc == 0) {
+        rc = register_methods(server);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot listen at %s: %s", listen, err_text(rc));
+    } else {
+        rc = bind_port(server, listen, msg);
+    }
+    if (rc != 0) {
+        rpc_server_free(server);
+        return rc;
+    }
+    *ret_server = server;
+    return 0;
+}
+
+int rpc_server_new(const char *listen,
+                   const struct rpc_method *methods,
+                   size_t n_methods,
+                   unsigned n_pollers,
+                   struct rpc_server **ret_server,
+                   struct errmsg *msg)
+{
+    const struct rpc_guard nobody = { .listen = listen };
+
+    return rpc_server_new_guarded(&nobody, methods, n_methods, n_pollers,
+                                  ret_server, msg);
+}
+
+int rpc_server_add_stream(struct rpc_server *server,
+                          const struct rpc_stream_method *method)
+{
+    void *handle;
+    int rc = 0;
+
+    assert(!server->is_started);
+    handle = grpc_server_register_method(server->grpc, method->path, NULL,
+                                         GRPC_SRM_PAYLOAD_NONE, 0);
+    if (handle == NULL) {
+        return -EINVAL;
+    }
+    for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
+        rc = rpc_server_streams_add(server->streams, method, handle,
+                                    server->pollers[p].cq);
+    }
+    return rc;
+}
+
+int rpc_server_start(struct rpc_server *server)
+{
+    int rc = 0;
+
+    assert(!server->is_started);
+    server->is_started = true;
+    grpc_server_start(server->grpc);
+    for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
+        struct poller *poller = &server->pollers[p];
+
+        for (size_t i = 0; rc == 0 && i <= server->n_methods; i++) {
+            rc = rpc_request_arm(&poller->lanes[i]);
+        }
+    }
+    if (rc == 0) {
+        rc = rpc_server_streams_arm(server->streams);
+    }
+    for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
+        struct poller *poller = &server->pollers[p];
+
+        rc = -pthread_create(&poller->thread, NULL, poll_queue, poller);
+        poller->is_running = rc == 0;
+    }
+    if (rc != 0) {
+        rpc_server_stop(server, 0);
+        return -ENOMEM;
+    }
+    return 0;
+}
+
+void rpc_server_identify(struct rpc_server *server, struct identity *identity)
+{
+    if (rpc_badge_is_secure(server->badge)) {
+        rpc_badge_change(server->badge, identity);
+    }
+}
+
+int rpc_server_port(const struct rpc_server *server)
+{
+    return server->port;
+}
+
+const struct metric_table *rpc_server_calls(const struct rpc_server *server)
+{
+    return server->calls;
+}
+
+int rpc_server_queue(struct rpc_server *server,
+                     struct rpc_client *client,
+                     struct rpc_queue **ret_queue)
+{
+    return rpc_queue_new_on(client, server->pollers[0].cq, ret_queue);
+}
+
+/* Wait until gRPC has shut down, `deadline_ms` at most. */
+static void await_shut_down(struct rpc_server *server, int64_t deadline_ms)
+{
+    const struct timespec deadline = { .tv_sec = (time_t)(deadline_ms / 1000),
+                                       .tv_nsec = (long)(deadline_ms % 1000) *
+                                                  1000000 };
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&server->lock);
+    while (!server->is_shut_down && rc == 0) {
+        rc = pthread_cond_clockwait(&server->idle, &server->lock,
+                                    CLOCK_MONOTONIC, &deadline);
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+}
+
+/* Wait until gRPC has shut down and every request has been answered. */
+static void await_idle(struct rpc_server *server)
+{
+    __atomic_store_n(&server->is_closed, true, __ATOMIC_SEQ_CST);
+    (void)pthread_mutex_lock(&server->lock);
+    while (!server->is_shut_down ||
+           __atomic_load_n(&server->n_serving, __ATOMIC_SEQ_CST) > 0) {
+        (void)pthread_cond_wait(&server->idle, &server->lock);
+    }
+    (void)pthread_mutex_unlock(&server->lock);
+}
+
+/* Let the pollers end, once nothing can be started on their queues any more. */
+static void end_pollers(struct rpc_server *server)
+{
+    for (unsigned p = 0; p < server->n_pollers; p++) {
+        struct poller *poller = &server->pollers[p];
+
+        if (poller->cq == NULL) {
+            continue;
+        }
+        grpc_completion_queue_shutdown(poller->cq);
+        if (poller->is_running) {
+            (void)pthread_join(poller->thread, NULL);
+        } else {
+            (void)poll_queue(poller);
+        }
+    }
+}
+
+void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
+{
+    struct poller *first = &server->pollers[0];
+
+    if (server->is_closed) {
+        return;
+    }
+    grpc_server_shutdown_and_notify(server->grpc, first->cq,
+                                    &server->shut_down);
+    rpc_server_streams_end(server->streams);
+    if (first->is_running) {
+        await_shut_down(server, clock_mono_ms() + grace_ms);
+    }
+    grpc_server_cancel_all_calls(server->grpc);
+    /* Without a poller nobody but this thread handles the event. */
+    while (!first->is_running && !server->is_shut_down) {
+        (void)poll_once(first);
+    }
+    await_idle(server);
+    end_pollers(server);
+}
+
+static void free_poller(struct rpc_server *server, struct poller *poller)
+{
+    if (poller->cq != NULL) {
+        grpc_completion_queue_destroy(poller->cq);
+    }
+    for (size_t i = 0; poller->lanes != NULL && i <= server->n_methods; i++) {
+        rpc_request_free_spare(&poller->lanes[i]);
+    }
+    free(poller->lanes);
+}
+
+void rpc_server_free(struct rpc_server *server)
+{
+    if (server == NULL) {
+        return;
+    }
+    assert(!server->is_started || server->is_closed);
+    if (server->pollers[0].cq != NULL) {
+        rpc_server_stop(server, 0);
+    }
+    grpc_server_destroy(server->grpc);
+    for (unsigned p = 0; p < server->n_pollers; p++) {
+        free_poller(server, &server->pollers[p]);
+    }
+    rpc_server_streams_free(server->streams);
+    rpc_grpc_unref();
+    rpc_badge_free(server->badge);
+    (void)pthread_cond_destroy(&server->idle);
+    (void)pthread_mutex_destroy(&server->lock);
+    free(server->pollers);
+    free(server->methods);
+    metric_table_free(server->calls);
+    free(server);
+}

@@ -1,0 +1,443 @@
+/* A stream's life, all of it on the poller of its completion queue:
+ *
+ *   arm ──▶ ARMED ──opened──▶ OPEN ──frame refused, client's end──▶ ENDED
+ *                              │ ▲                                    │
+ *                    received ─▼ │ frame accepted: receive    status is sent
+ *                              frame()
+ *
+ * An open stream has up to three batches under way: `close` from the start,
+ * which gRPC completes when the call is over; `receive`, one at a time; and
+ * `end`, which sends the status. When none is left the stream is freed. */
+#include "common/rpc/rpc_server_stream.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <grpc/byte_buffer.h>
+#include <grpc/byte_buffer_reader.h>
+#include <grpc/slice.h>
+
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_event.h"
+#include "common/rpc/rpc_server_internal.h"
+
+#define ARMED_PER_LANE 4u
+#define OPEN_MAX       256u
+
+struct server_stream;
+
+/* A method as one poller sees it. Only that poller touches it, once it runs. */
+struct stream_lane {
+    struct stream_lane *next;           /* in the streams' list */
+    struct rpc_server_streams *streams; /* borrowed */
+    struct rpc_stream_method method;
+    void *handle;              /* gRPC's name of the method */
+    grpc_completion_queue *cq; /* borrowed */
+    unsigned n_armed;
+    unsigned n_open;
+};
+
+struct rpc_server_streams {
+    struct rpc_server *server; /* borrowed */
+    grpc_server *grpc;         /* borrowed */
+    struct stream_lane *lanes; /* owned; fixed once armed */
+    pthread_mutex_t lock;      /* guards what follows */
+    struct server_stream *open;
+    bool is_ending;
+};
+
+struct stream_event {
+    struct rpc_event event;       /* gRPC's tag; first, so that it leads back */
+    struct server_stream *stream; /* borrowed */
+};
+
+struct server_stream {
+    struct stream_lane *lane;   /* borrowed */
+    struct server_stream *prev; /* in streams->open */
+    struct server_stream *next;
+    grpc_call *call; /* owned, from arrival on */
+    void *state;     /* the method's */
+    bool is_opened;  /* `closed` is due */
+    bool is_welcome; /* a frame was accepted, the client has been told */
+    bool is_ended;   /* the status is being sent */
+    bool is_over;    /* `close` has completed */
+    unsigned n_batches;
+
+    struct stream_event arrival;
+    struct stream_event receive;
+    struct stream_event end;
+    struct stream_event close;
+
+    /* gRPC writes or reads these until the batch has completed. */
+    grpc_metadata_array metadata; /* of arrival */
+    gpr_timespec deadline;
+    grpc_metadata welcome;
+    grpc_byte_buffer *received;
+    int was_cancelled;
+};
+
+static void on_arrival(struct rpc_event *event, bool is_ok);
+static void on_received(struct rpc_event *event, bool is_ok);
+static void on_ended(struct rpc_event *event, bool is_ok);
+static void on_over(struct rpc_event *event, bool is_ok);
+
+static struct server_stream *stream_of(struct rpc_event *event)
+{
+    return ((struct stream_event *)event)->stream;
+}
+
+/* ------------------------------------------------------------------- arming */
+
+static void init_event(struct server_stream *stream,
+                       struct stream_event *event,
+                       void (*run)(struct rpc_event *event, bool is_ok))
+{
+    event->event.run = run;
+    event->stream = stream;
+}
+
+static int arm_one(struct stream_lane *lane)
+{
+    struct server_stream *stream = calloc(1, sizeof *stream);
+    grpc_call_error error;
+
+    if (stream == NULL) {
+        return -ENOMEM;
+    }
+    stream->lane = lane;
+    init_event(stream, &stream->arrival, on_arrival);
+    init_event(stream, &stream->receive, on_received);
+    init_event(stream, &stream->end, on_ended);
+    init_event(stream, &stream->close, on_over);
+    grpc_metadata_array_init(&stream->metadata);
+    error = grpc_server_request_registered_call(
+        lane->streams->grpc, lane->handle, &stream->call, &stream->deadline,
+        &stream->metadata, NULL, lane->cq, lane->cq, &stream->arrival.event);
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+    lane->n_armed++;
+    return 0;
+}
+
+/* Arm what is missing. Out of memory, less is armed until the next try. */
+static int arm(struct stream_lane *lane)
+{
+    int rc = 0;
+
+    while (rc == 0 && lane->n_armed < ARMED_PER_LANE &&
+           lane->n_open + lane->n_armed < OPEN_MAX) {
+        rc = arm_one(lane);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ batches */
+
+static void start_batch(struct server_stream *stream,
+                        const grpc_op *ops,
+                        size_t n,
+                        struct stream_event *event)
+{
+    grpc_call_error error =
+        grpc_call_start_batch(stream->call, ops, n, &event->event, NULL);
+
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+    stream->n_batches++;
+}
+
+static void await_close(struct server_stream *stream)
+{
+    grpc_op op;
+
+    memset(&op, 0, sizeof op);
+    op.op = GRPC_OP_RECV_CLOSE_ON_SERVER;
+    op.data.recv_close_on_server.cancelled = &stream->was_cancelled;
+    start_batch(stream, &op, 1, &stream->close);
+}
+
+/* Receive the next frame; with `welcome` tell the client that it is heard. */
+static void receive(struct server_stream *stream, bool welcome)
+{
+    grpc_metadata *metadata = &stream->welcome;
+    grpc_op ops[2];
+
+    metadata->key = grpc_slice_from_static_string(RPC_STREAM_WELCOME);
+    metadata->value = grpc_slice_from_static_string("1");
+    memset(ops, 0, sizeof ops);
+    ops[0].op = GRPC_OP_RECV_MESSAGE;
+    ops[0].data.recv_message.recv_message = &stream->received;
+    ops[1].op = GRPC_OP_SEND_INITIAL_METADATA;
+    ops[1].data.send_initial_metadata.metadata = metadata;
+    ops[1].data.send_initial_metadata.count = 1;
+    stream->is_welcome = stream->is_welcome || welcome;
+    start_batch(stream, ops, welcome ? 2 : 1, &stream->receive);
+}
+
+static grpc_status_code end_status(int error)
+{
+    switch (error) {
+    case 0:
+        return GRPC_STATUS_OK;
+    case -EACCES:
+        return GRPC_STATUS_PERMISSION_DENIED;
+    case -ENOMEM:
+    case -EAGAIN:
+        return GRPC_STATUS_ABORTED;
+    default:
+        return GRPC_STATUS_INVALID_ARGUMENT;
+    }
+}
+
+static void end(struct server_stream *stream, int error)
+{
+    grpc_op ops[2];
+
+    if (stream->is_ended || stream->is_over) {
+        return;
+    }
+    stream->is_ended = true;
+    memset(ops, 0, sizeof ops);
+    ops[0].op = GRPC_OP_SEND_STATUS_FROM_SERVER;
+    ops[0].data.send_status_from_server.status = end_status(error);
+    ops[1].op = GRPC_OP_SEND_INITIAL_METADATA;
+    start_batch(stream, ops, stream->is_welcome ? 1 : 2, &stream->end);
+}
+
+/* ------------------------------------------------------------------- events */
+
+static bool enlist(struct server_stream *stream)
+{
+    struct rpc_server_streams *streams = stream->lane->streams;
+    bool is_ending;
+
+    (void)pthread_mutex_lock(&streams->lock);
+    is_ending = streams->is_ending;
+    if (!is_ending) {
+        stream->next = streams->open;
+        if (stream->next != NULL) {
+            stream->next->prev = stream;
+        }
+        streams->open = stream;
+    }
+    (void)pthread_mutex_unlock(&streams->lock);
+    return !is_ending;
+}
+
+static void delist(struct server_stream *stream)
+{
+    struct rpc_server_streams *streams = stream->lane->streams;
+
+    (void)pthread_mutex_lock(&streams->lock);
+    if (stream->prev != NULL) {
+        stream->prev->next = stream->next;
+    } else {
+        streams->open = stream->next;
+    }
+    if (stream->next != NULL) {
+        stream->next->prev = stream->prev;
+    }
+    (void)pthread_mutex_unlock(&streams->lock);
+}
+
+static void on_arrival(struct rpc_event *event, bool is_ok)
+{
+    struct server_stream *stream = stream_of(event);
+    struct stream_lane *lane = stream->lane;
+    struct rpc_server *server = lane->streams->server;
+    bool is_served = is_ok && rpc_server_enter(server);
+    struct errmsg why;
+    int rc;
+
+    lane->n_armed--;
+    grpc_metadata_array_destroy(&stream->metadata);
+    if (is_served && !enlist(stream)) {
+        rpc_server_leave(server);
+        is_served = false;
+    }
+    if (!is_served) {
+        /* Shutting down: not armed again. */
+        if (stream->call != NULL) {
+            grpc_call_unref(stream->call);
+        }
+        free(stream);
+        return;
+    }
+    lane->n_open++;
+    (void)arm(lane);
+    await_close(stream);
+    rc = rpc_server_admit(server, stream->call, lane->method.path, &why);
+    if (rc == 0) {
+        rc = lane->method.opened(lane->method.context, &stream->state);
+    }
+    stream->is_opened = rc == 0;
+    if (rc == 0) {
+        receive(stream, false);
+    } else {
+        end(stream, rc);
+    }
+}
+
+/* The end of a batch. */
+static void settle(struct server_stream *stream)
+{
+    struct stream_lane *lane = stream->lane;
+
+    if (--stream->n_batches > 0) {
+        return;
+    }
+    assert(stream->is_over);
+    delist(stream);
+    if (stream->is_opened) {
+        lane->method.closed(stream->state);
+    }
+    grpc_call_unref(stream->call);
+    free(stream);
+    lane->n_open--;
+    (void)arm(lane);
+    rpc_server_leave(lane->streams->server);
+}
+
+/* Hand over a frame in one piece. */
+static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
+{
+    const struct rpc_stream_method *method = &stream->lane->method;
+    const grpc_slice_buffer *slices = &frame->data.raw.slice_buffer;
+    grpc_byte_buffer_reader reader;
+    grpc_slice whole;
+    int rc;
+
+    if (frame->type != GRPC_BB_RAW ||
+        frame->data.raw.compression != GRPC_COMPRESS_NONE) {
+        return -EINVAL;
+    }
+    if (slices->count == 1) {
+        return method->frame(stream->state,
+                             GRPC_SLICE_START_PTR(slices->slices[0]),
+                             GRPC_SLICE_LENGTH(slices->slices[0]));
+    }
+    if (grpc_byte_buffer_reader_init(&reader, frame) == 0) {
+        return -EINVAL;
+    }
+    whole = grpc_byte_buffer_reader_readall(&reader);
+    grpc_byte_buffer_reader_destroy(&reader);
+    rc = method->frame(stream->state, GRPC_SLICE_START_PTR(whole),
+                       GRPC_SLICE_LENGTH(whole));
+    grpc_slice_unref(whole);
+    return rc;
+}
+
+static void on_received(struct rpc_event *event, bool is_ok)
+{
+    struct server_stream *stream = stream_of(event);
+    grpc_byte_buffer *frame = stream->received;
+    int rc;
+
+    (void)is_ok;
+    stream->received = NULL;
+    if (frame == NULL) {
+        /* The client has ended the stream, or it broke. */
+        end(stream, 0);
+    } else {
+        rc = deliver(stream, frame);
+        grpc_byte_buffer_destroy(frame);
+        if (rc == 0) {
+            receive(stream, !stream->is_welcome);
+        } else {
+            end(stream, rc);
+        }
+    }
+    settle(stream);
+}
+
+static void on_ended(struct rpc_event *event, bool is_ok)
+{
+    (void)is_ok;
+    settle(stream_of(event));
+}
+
+static void on_over(struct rpc_event *event, bool is_ok)
+{
+    struct server_stream *stream = stream_of(event);
+
+    (void)is_ok;
+    stream->is_over = true;
+    settle(stream);
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int rpc_server_streams_new(struct rpc_server *server,
+                           grpc_server *grpc,
+                           struct rpc_server_streams **ret_streams)
+{
+    struct rpc_server_streams *streams = calloc(1, sizeof *streams);
+
+    if (streams == NULL) {
+        return -ENOMEM;
+    }
+    streams->server = server;
+    streams->grpc = grpc;
+    (void)pthread_mutex_init(&streams->lock, NULL);
+    *ret_streams = streams;
+    return 0;
+}
+
+int rpc_server_streams_add(struct rpc_server_streams *streams,
+                           const struct rpc_stream_method *method,
+                           void *handle,
+                           grpc_completion_queue *cq)
+{
+    struct stream_lane *lane = calloc(1, sizeof *lane);
+
+    if (lane == NULL) {
+        return -ENOMEM;
+    }
+    lane->streams = streams;
+    lane->method = *method;
+    lane->handle = handle;
+    lane->cq = cq;
+    lane->next = streams->lanes;
+    streams->lanes = lane;
+    return 0;
+}
+
+int rpc_server_streams_arm(struct rpc_server_streams *streams)
+{
+    int rc = 0;
+
+    for (struct stream_lane *lane = streams->lanes; rc == 0 && lane != NULL;
+         lane = lane->next) {
+        rc = arm(lane);
+    }
+    return rc;
+}
+
+void rpc_server_streams_end(struct rpc_server_streams *streams)
+{
+    (void)pthread_mutex_lock(&streams->lock);
+    streams->is_ending = true;
+    for (struct server_stream *stream = streams->open; stream != NULL;
+         stream = stream->next) {
+        (void)grpc_call_cancel(stream->call, NULL);
+    }
+    (void)pthread_mutex_unlock(&streams->lock);
+}
+
+void rpc_server_streams_free(struct rpc_server_streams *streams)
+{
+    struct stream_lane *lane;
+
+    if (streams == NULL) {
+        return;
+    }
+    while ((lane = streams->lanes) != NULL) {
+        streams->lanes = lane->next;
+        free(lane);
+    }
+    (void)pthread_mutex_destroy(&streams->lock);
+    free(streams);
+}

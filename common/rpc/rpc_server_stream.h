@@ -1,0 +1,29 @@
+/* The streams of an rpc_server. For rpc_server.c only. */
+#pragma once
+
+#include <grpc/grpc.h>
+
+#include "common/rpc/rpc_server.h"
+
+struct rpc_server_streams;
+
+/* `server` and `grpc` are borrowed. Errors: -ENOMEM */
+MUST_CHECK int rpc_server_streams_new(struct rpc_server *server,
+                                      grpc_server *grpc,
+                                      struct rpc_server_streams **ret_streams);
+
+/* Serve `method`, registered as `handle`, on the poller of `cq`.
+ * Errors: -ENOMEM */
+MUST_CHECK int rpc_server_streams_add(struct rpc_server_streams *streams,
+                                      const struct rpc_stream_method *method,
+                                      void *handle,
+                                      grpc_completion_queue *cq);
+
+/* Take streams from now on. Errors: -ENOMEM */
+MUST_CHECK int rpc_server_streams_arm(struct rpc_server_streams *streams);
+
+/* Cancel the open streams and take no more. The pollers see to the rest. */
+void rpc_server_streams_end(struct rpc_server_streams *streams);
+
+/* After the pollers have ended. NULL is allowed. */
+void rpc_server_streams_free(struct rpc_server_streams *streams);

@@ -1,0 +1,606 @@
+/* Who collects completions: rpc_stream_send() takes those that have come before
+ * it concludes that a frame must wait behind another one; as gRPC writes to the
+ * socket on the calling thread, the completion of the last frame is nearly
+ * always there. Only when a frame does wait is the thread woken, to go on when
+ * the one before it is through. Otherwise the thread looks now and then whether
+ * a connection has come or gone.
+ *
+ * gRPC's I/O is moved by any thread that polls (rpc_client.c): a server's, or,
+ * in a process without one, this thread, for as long as a stream is not up or a
+ * frame waits. */
+#include "common/rpc/rpc_stream.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include <grpc/byte_buffer.h>
+#include <grpc/grpc.h>
+#include <grpc/slice.h>
+#include <grpc/support/time.h>
+
+#include "common/clock.h"
+#include "common/clock_pause.h"
+#include "common/log.h"
+#include "common/rpc/rpc_args.h"
+#include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_message.h"
+#include "common/rpc/rpc_peer.h"
+
+#define NAP_MS_UP   100
+#define NAP_MS_DOWN 50
+#define POLL_MS     100
+
+/* Pauses before connecting again, when the last connection ended at once. */
+#define PAUSE_MS_MIN 50
+#define PAUSE_MS_MAX 1000
+
+#define QUEUE_BYTES_MAX ((size_t)32 << 20)
+
+enum stream_state {
+    STREAM_PAUSING,
+    STREAM_CONNECTING,
+    STREAM_UP
+};
+
+struct stream_event {
+    /* With the lock held. */
+    void (*handle)(struct rpc_stream *stream, bool is_ok);
+    struct rpc_stream *stream; /* borrowed */
+};
+
+struct waiting_frame {
+    struct waiting_frame *next;
+    struct buf *data; /* counted */
+};
+
+struct rpc_streams {
+    struct rpc_client *client; /* borrowed */
+    grpc_completion_queue *cq; /* owned */
+    pthread_t thread;
+    pthread_mutex_t lock;    /* guards all of the streams, too */
+    pthread_cond_t wake;     /* n_waiting, n_streams or is_stopping changed */
+    struct rpc_stream *list; /* by next */
+    size_t n_waiting;        /* streams that have frames waiting */
+    bool is_stopping;
+};
+
+struct rpc_stream {
+    struct rpc_streams *streams; /* borrowed */
+    struct rpc_stream *next;     /* in streams->list */
+    struct rpc_stream_config config;
+    enum stream_state state;
+    int64_t pause_ms;     /* the next pause */
+    int64_t pause_end_ms; /* clock_mono_ms(), in STREAM_PAUSING */
+    bool is_closing;
+    bool is_ended; /* `end` has completed: the connection is to be released */
+    bool is_write_due; /* a frame is with gRPC */
+    unsigned n_batches;
+    struct rpc_stream_status status;
+
+    struct waiting_frame *first; /* owned */
+    struct waiting_frame **last;
+
+    grpc_call *call;               /* owned; NULL in STREAM_PAUSING */
+    struct rpc_channels *channels; /* counted; of the call */
+    struct stream_event begin;
+    struct stream_event write;
+    struct stream_event end;
+
+    /* gRPC writes or reads these until the batch has completed. */
+    grpc_byte_buffer *opening; /* owned */
+    grpc_byte_buffer *sent;    /* owned */
+    size_t sent_size;
+    grpc_metadata_array initial_metadata;
+    grpc_metadata_array trailing_metadata;
+    grpc_status_code code;
+    grpc_slice details;
+};
+
+/* ------------------------------------------------------------------ batches */
+
+static void unref_frame(void *buf)
+{
+    buf_unref((struct buf *)buf);
+}
+
+/* Consumes a reference. */
+static grpc_byte_buffer *to_bytes(struct buf *frame)
+{
+    grpc_slice slice = grpc_slice_new_with_user_data(frame->data, frame->size,
+                                                     unref_frame, frame);
+    grpc_byte_buffer *bytes = grpc_raw_byte_buffer_create(&slice, 1);
+
+    grpc_slice_unref(slice);
+    return bytes;
+}
+
+static void start_batch(struct rpc_stream *stream,
+                        const grpc_op *ops,
+                        size_t n,
+                        struct stream_event *event)
+{
+    grpc_call_error error =
+        grpc_call_start_batch(stream->call, ops, n, event, NULL);
+
+    assert(error == GRPC_CALL_OK);
+    (void)error;
+    stream->n_batches++;
+}
+
+static void await_end(struct rpc_stream *stream)
+{
+    grpc_op op;
+
+    grpc_metadata_array_init(&stream->trailing_metadata);
+    stream->details = grpc_empty_slice();
+    memset(&op, 0, sizeof op);
+    op.op = GRPC_OP_RECV_STATUS_ON_CLIENT;
+    op.data.recv_status_on_client.trailing_metadata =
+        &stream->trailing_metadata;
+    op.data.recv_status_on_client.status = &stream->code;
+    op.data.recv_status_on_client.status_details = &stream->details;
+    start_batch(stream, &op, 1, &stream->end);
+}
+
+/* The server answers with its metadata once it has accepted the opening. */
+static void send_opening(struct rpc_stream *stream)
+{
+    grpc_op ops[3];
+
+    grpc_metadata_array_init(&stream->initial_metadata);
+    memset(ops, 0, sizeof ops);
+    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
+    ops[0].flags = GRPC_INITIAL_METADATA_WAIT_FOR_READY |
+                   GRPC_INITIAL_METADATA_WAIT_FOR_READY_EXPLICITLY_SET;
+    ops[1].op = GRPC_OP_SEND_MESSAGE;
+    ops[1].data.send_message.send_message = stream->opening;
+    ops[2].op = GRPC_OP_RECV_INITIAL_METADATA;
+    ops[2].data.recv_initial_metadata.recv_initial_metadata =
+        &stream->initial_metadata;
+    start_batch(stream, ops, 3, &stream->begin);
+}
+
+static void write_frame(struct rpc_stream *stream, struct buf *frame)
+{
+    grpc_op op;
+
+    stream->sent_size = frame->size;
+    stream->sent = to_bytes(frame);
+    memset(&op, 0, sizeof op);
+    op.op = GRPC_OP_SEND_MESSAGE;
+    op.data.send_message.send_message = stream->sent;
+    stream->is_write_due = true;
+    stream->status.n_sent++;
+    start_batch(stream, &op, 1, &stream->write);
+}
+
+/* -------------------------------------------------------------------- queue */
+
+static int put_waiting(struct rpc_stream *stream, struct buf *frame)
+{
+    struct waiting_frame *waiting = malloc(sizeof *waiting);
+
+    if (waiting == NULL) {
+        return -ENOMEM;
+    }
+    if (stream->first == NULL && stream->streams->n_waiting++ == 0) {
+        (void)pthread_cond_broadcast(&stream->streams->wake);
+    }
+    waiting->next = NULL;
+    waiting->data = buf_ref(frame);
+    *stream->last = waiting;
+    stream->last = &waiting->next;
+    return 0;
+}
+
+/* The caller's reference, or NULL. */
+static struct buf *take_waiting(struct rpc_stream *stream)
+{
+    struct waiting_frame *waiting = stream->first;
+    struct buf *frame;
+
+    if (waiting == NULL) {
+        return NULL;
+    }
+    frame = waiting->data;
+    stream->first = waiting->next;
+    if (stream->first == NULL) {
+        stream->last = &stream->first;
+        stream->streams->n_waiting--;
+    }
+    free(waiting);
+    return frame;
+}
+
+static void drop_waiting(struct rpc_stream *stream)
+{
+    struct buf *frame;
+
+    while ((frame = take_waiting(stream)) != NULL) {
+        stream->status.n_dropped++;
+        stream->status.queued_bytes -= frame->size;
+        buf_unref(frame);
+    }
+}
+
+/* -------------------------------------------------------------- connections */
+
+static void pause(struct rpc_stream *stream)
+{
+    stream->state = STREAM_PAUSING;
+    stream->pause_end_ms = clock_mono_ms() + stream->pause_ms;
+    stream->pause_ms *= 2;
+    if (stream->pause_ms > PAUSE_MS_MAX) {
+        stream->pause_ms = PAUSE_MS_MAX;
+    }
+}
+
+static void connect_stream(struct rpc_stream *stream)
+{
+    struct buf *opening;
+
+    if (stream->config.opening(stream->config.context, &opening) != 0) {
+        pause(stream);
+        return;
+    }
+    stream->state = STREAM_CONNECTING;
+    stream->is_ended = false;
+    stream->status.n_opened++;
+    stream->opening = to_bytes(opening);
+    stream->channels = rpc_peer_take_channels(stream->config.peer);
+    stream->call = grpc_channel_create_call(
+        stream->channels->lanes[RPC_CONTROL], NULL, GRPC_PROPAGATE_DEFAULTS,
+        stream->streams->cq,
+        grpc_slice_from_static_string(stream->config.method), NULL,
+        gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    await_end(stream);
+    send_opening(stream);
+}
+
+static void log_end(const struct rpc_stream *stream)
+{
+    log_debug("stream ended method=%s peer=%s status=%d detail=\"%.*s\"",
+              stream->config.method, rpc_peer_address(stream->config.peer),
+              (int)stream->code, (int)GRPC_SLICE_LENGTH(stream->details),
+              (const char *)GRPC_SLICE_START_PTR(stream->details));
+}
+
+/* All batches of the connection have completed. */
+static void release_connection(struct rpc_stream *stream)
+{
+    assert(stream->is_ended && stream->first == NULL);
+    log_end(stream);
+    grpc_slice_unref(stream->details);
+    grpc_metadata_array_destroy(&stream->trailing_metadata);
+    grpc_metadata_array_destroy(&stream->initial_metadata);
+    grpc_byte_buffer_destroy(stream->opening);
+    grpc_call_unref(stream->call);
+    stream->call = NULL;
+    rpc_channels_unref(stream->channels);
+    pause(stream);
+}
+
+static void settle(struct rpc_stream *stream)
+{
+    if (--stream->n_batches == 0) {
+        release_connection(stream);
+    }
+}
+
+/* A server that refuses the opening also sends metadata, but not this. */
+static bool is_welcome(const struct rpc_stream *stream)
+{
+    const grpc_metadata_array *array = &stream->initial_metadata;
+
+    for (size_t i = 0; i < array->count; i++) {
+        if (grpc_slice_str_cmp(array->metadata[i].key, RPC_STREAM_WELCOME) ==
+            0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_begun(struct rpc_stream *stream, bool is_ok)
+{
+    if (is_ok && is_welcome(stream) && !stream->is_ended &&
+        !stream->is_closing) {
+        stream->state = STREAM_UP;
+        stream->status.is_up = true;
+        stream->pause_ms = PAUSE_MS_MIN;
+    }
+    settle(stream);
+}
+
+static void on_written(struct rpc_stream *stream, bool is_ok)
+{
+    struct buf *frame;
+
+    grpc_byte_buffer_destroy(stream->sent);
+    stream->sent = NULL;
+    stream->is_write_due = false;
+    stream->status.queued_bytes -= stream->sent_size;
+    if (!is_ok) {
+        /* `end` is about to come. */
+        drop_waiting(stream);
+    }
+    frame = take_waiting(stream);
+    if (frame != NULL) {
+        write_frame(stream, frame);
+    }
+    settle(stream);
+}
+
+static void on_ended(struct rpc_stream *stream, bool is_ok)
+{
+    (void)is_ok;
+    stream->is_ended = true;
+    stream->state = STREAM_CONNECTING;
+    stream->status.is_up = false;
+    drop_waiting(stream);
+    settle(stream);
+}
+
+/* Handle what has completed, waiting for the first until `deadline_ms`. */
+static void collect(struct rpc_streams *streams, int64_t deadline_ms)
+{
+    gpr_timespec deadline =
+        gpr_time_from_millis(clock_system_ms(deadline_ms), GPR_CLOCK_MONOTONIC);
+
+    for (;;) {
+        grpc_event event =
+            grpc_completion_queue_next(streams->cq, deadline, NULL);
+        struct stream_event *tag = event.tag;
+
+        if (event.type != GRPC_OP_COMPLETE) {
+            return;
+        }
+        (void)pthread_mutex_lock(&streams->lock);
+        tag->handle(tag->stream, event.success != 0);
+        (void)pthread_mutex_unlock(&streams->lock);
+        deadline = gpr_time_from_millis(0, GPR_CLOCK_MONOTONIC);
+    }
+}
+
+/* ------------------------------------------------------------------- thread */
+
+static bool is_connecting(const struct rpc_streams *streams)
+{
+    for (const struct rpc_stream *stream = streams->list; stream != NULL;
+         stream = stream->next) {
+        if (stream->state != STREAM_UP) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Connect the streams whose pause is over. */
+static void reconnect(struct rpc_streams *streams)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    for (struct rpc_stream *stream = streams->list; stream != NULL;
+         stream = stream->next) {
+        if (stream->state == STREAM_PAUSING && now_ms >= stream->pause_end_ms &&
+            !stream->is_closing) {
+            connect_stream(stream);
+        }
+    }
+}
+
+/* Sleep for a while, or until a frame waits. */
+static void nap_locked(struct rpc_streams *streams, bool connecting)
+{
+    int64_t end_ms = clock_mono_ms() + (connecting ? NAP_MS_DOWN : NAP_MS_UP);
+    const struct timespec deadline = clock_system_timespec(end_ms);
+    int rc = 0;
+
+    while (rc == 0 && streams->n_waiting == 0 && !streams->is_stopping) {
+        rc = pthread_cond_clockwait(&streams->wake, &streams->lock,
+                                    CLOCK_MONOTONIC, &deadline);
+    }
+}
+
+static void *run_streams(void *context)
+{
+    struct rpc_streams *streams = context;
+    bool polls = rpc_client_polls(streams->client);
+
+    (void)pthread_mutex_lock(&streams->lock);
+    while (!streams->is_stopping) {
+        bool connecting = is_connecting(streams);
+        bool is_busy = streams->n_waiting > 0 || (polls && connecting);
+
+        if (!is_busy) {
+            nap_locked(streams, connecting);
+        }
+        (void)pthread_mutex_unlock(&streams->lock);
+        collect(streams, is_busy ? clock_mono_ms() + POLL_MS : 0);
+        (void)pthread_mutex_lock(&streams->lock);
+        reconnect(streams);
+    }
+    (void)pthread_mutex_unlock(&streams->lock);
+    return NULL;
+}
+
+int rpc_streams_new(struct rpc_client *client, struct rpc_streams **ret_streams)
+{
+    struct rpc_streams *streams = calloc(1, sizeof *streams);
+
+    if (streams == NULL) {
+        return -ENOMEM;
+    }
+    rpc_grpc_ref();
+    streams->client = client;
+    streams->cq = grpc_completion_queue_create_for_next(NULL);
+    (void)pthread_mutex_init(&streams->lock, NULL);
+    (void)pthread_cond_init(&streams->wake, NULL);
+    if (pthread_create(&streams->thread, NULL, run_streams, streams) != 0) {
+        streams->is_stopping = true;
+        grpc_completion_queue_shutdown(streams->cq);
+        grpc_completion_queue_destroy(streams->cq);
+        rpc_grpc_unref();
+        free(streams);
+        return -EAGAIN;
+    }
+    *ret_streams = streams;
+    return 0;
+}
+
+void rpc_streams_free(struct rpc_streams *streams)
+{
+    if (streams == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&streams->lock);
+    assert(streams->list == NULL);
+    streams->is_stopping = true;
+    (void)pthread_cond_broadcast(&streams->wake);
+    (void)pthread_mutex_unlock(&streams->lock);
+    (void)pthread_join(streams->thread, NULL);
+    grpc_completion_queue_shutdown(streams->cq);
+    while (grpc_completion_queue_next(streams->cq,
+                                      gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL)
+               .type != GRPC_QUEUE_SHUTDOWN) {
+    }
+    grpc_completion_queue_destroy(streams->cq);
+    (void)pthread_cond_destroy(&streams->wake);
+    (void)pthread_mutex_destroy(&streams->lock);
+    rpc_grpc_unref();
+    free(streams);
+}
+
+/* ------------------------------------------------------------------ streams */
+
+static void init_event(struct rpc_stream *stream,
+                       struct stream_event *event,
+                       void (*handle)(struct rpc_stream *stream, bool is_ok))
+{
+    event->handle = handle;
+    event->stream = stream;
+}
+
+int rpc_stream_open(struct rpc_streams *streams,
+                    const struct rpc_stream_config *config,
+                    struct rpc_stream **ret_stream)
+{
+    struct rpc_stream *stream = calloc(1, sizeof *stream);
+
+    if (stream == NULL) {
+        return -ENOMEM;
+    }
+    stream->streams = streams;
+    stream->config = *config;
+    if (stream->config.queue_max == 0) {
+        stream->config.queue_max = QUEUE_BYTES_MAX;
+    }
+    stream->pause_ms = PAUSE_MS_MIN;
+    stream->last = &stream->first;
+    init_event(stream, &stream->begin, on_begun);
+    init_event(stream, &stream->write, on_written);
+    init_event(stream, &stream->end, on_ended);
+    (void)pthread_mutex_lock(&streams->lock);
+    stream->next = streams->list;
+    streams->list = stream;
+    connect_stream(stream);
+    (void)pthread_mutex_unlock(&streams->lock);
+    *ret_stream = stream;
+    return 0;
+}
+
+static void delist_locked(struct rpc_stream *stream)
+{
+    struct rpc_stream **link = &stream->streams->list;
+
+    while (*link != stream) {
+        link = &(*link)->next;
+    }
+    *link = stream->next;
+}
+
+void rpc_stream_close(struct rpc_stream *stream)
+{
+    struct rpc_streams *streams;
+
+    if (stream == NULL) {
+        return;
+    }
+    streams = stream->streams;
+    (void)pthread_mutex_lock(&streams->lock);
+    stream->is_closing = true;
+    drop_waiting(stream);
+    if (stream->call != NULL) {
+        (void)grpc_call_cancel(stream->call, NULL);
+    }
+    while (stream->n_batches > 0) {
+        /* The thread may collect them, too: so wait in small steps. */
+        (void)pthread_mutex_unlock(&streams->lock);
+        collect(streams, clock_mono_ms() + 2);
+        (void)pthread_mutex_lock(&streams->lock);
+    }
+    delist_locked(stream);
+    (void)pthread_mutex_unlock(&streams->lock);
+    free(stream);
+}
+
+static bool can_write(const struct rpc_stream *stream)
+{
+    return stream->state == STREAM_UP && !stream->is_write_due;
+}
+
+static int send_locked(struct rpc_stream *stream, struct buf *frame)
+{
+    struct rpc_stream_status *status = &stream->status;
+    int rc = 0;
+
+    if (stream->state != STREAM_UP) {
+        return -EHOSTUNREACH;
+    }
+    if (!stream->is_write_due) {
+        status->queued_bytes += frame->size;
+        write_frame(stream, buf_ref(frame));
+        return 0;
+    }
+    if (status->queued_bytes + frame->size > stream->config.queue_max) {
+        return -EAGAIN;
+    }
+    rc = put_waiting(stream, frame);
+    if (rc == 0) {
+        status->queued_bytes += frame->size;
+    }
+    return rc;
+}
+
+int rpc_stream_send(struct rpc_stream *stream, struct buf *frame)
+{
+    struct rpc_streams *streams = stream->streams;
+    int rc = -EMSGSIZE;
+
+    (void)pthread_mutex_lock(&streams->lock);
+    if (frame->size <= RPC_STREAM_FRAME_MAX) {
+        if (!can_write(stream)) {
+            (void)pthread_mutex_unlock(&streams->lock);
+            collect(streams, 0);
+            (void)pthread_mutex_lock(&streams->lock);
+        }
+        rc = send_locked(stream, frame);
+    }
+    if (rc != 0) {
+        stream->status.n_dropped++;
+    }
+    (void)pthread_mutex_unlock(&streams->lock);
+    return rc;
+}
+
+void rpc_stream_get_status(struct rpc_stream *stream,
+                           struct rpc_stream_status *ret_status)
+{
+    (void)pthread_mutex_lock(&stream->streams->lock);
+    *ret_status = stream->status;
+    (void)pthread_mutex_unlock(&stream->streams->lock);
+}

@@ -1,0 +1,7 @@
+common_sources += files(
+  'io_pool.c',
+  'keeper.c',
+  'task_pool.c',
+  'turns.c',
+  'work_queue.c',
+)

@@ -1,0 +1,338 @@
+#include "common/tls/identity.h"
+
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <openssl/err.h>
+#include <openssl/x509_vfy.h>
+#include <openssl/x509v3.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "common/tls/pem_file.h"
+
+struct identity {
+    unsigned n_refs; /* atomic */
+    struct role role;
+    int64_t made_s;    /* since the epoch */
+    int64_t expires_s; /* likewise */
+    char *certificate; /* owned, as what follows */
+    char *key;
+    char *authorities;
+};
+
+/* Some threads of gRPC are never joined: they may be in a handshake, or have
+ * OpenSSL's state to free, while the program ends. So OpenSSL must not be torn
+ * down at exit(3), which only the first of all calls can tell it. */
+__attribute__((constructor)) static void keep_openssl(void)
+{
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
+
+/* ------------------------------------------------------------------ checks */
+
+/* The text of a URI of ours, or NULL. */
+static const char *role_text(const GENERAL_NAME *name)
+{
+    size_t n = strlen(IDENTITY_URI_PREFIX);
+    const char *uri;
+
+    if (name->type != GEN_URI) {
+        return NULL;
+    }
+    uri = (const char *)ASN1_STRING_get0_data(name->d.ia5);
+    return strncmp(uri, IDENTITY_URI_PREFIX, n) == 0 ? uri + n : NULL;
+}
+
+/* Errors: -EINVAL */
+static int find_role(const X509 *certificate, struct role *ret_role)
+{
+    GENERAL_NAMES *names =
+        X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
+    int rc = -EINVAL;
+
+    for (int i = 0; rc != 0 && i < sk_GENERAL_NAME_num(names); i++) {
+        const char *text = role_text(sk_GENERAL_NAME_value(names, i));
+
+        rc = text != NULL ? role_parse(text, ret_role) : -EINVAL;
+    }
+    GENERAL_NAMES_free(names);
+    return rc;
+}
+
+static int check_role(X509 *certificate,
+                      const char *path,
+                      struct role *ret_role,
+                      struct errmsg *msg)
+{
+    if (find_role(certificate, ret_role) != 0) {
+        errmsg_set(msg,
+                   "%s: the certificate has no role: a URI such as "
+                   "gabion:client/laptop among its alternative names",
+                   path);
+        return -EINVAL;
+    }
+    if (ret_role->kind == ROLE_NODE &&
+        X509_check_host(certificate, IDENTITY_HOST, 0, 0, NULL) != 1) {
+        errmsg_set(msg,
+                   "%s: the certificate of a node needs the alternative name "
+                   "DNS:" IDENTITY_HOST,
+                   path);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int64_t to_seconds(const ASN1_TIME *time)
+{
+    struct tm tm = { 0 };
+
+    return ASN1_TIME_to_tm(time, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
+}
+
+/* Say why the certificate does not hold; returns the errno for that. */
+static int complain(int error, const char *path, X509 *own, struct errmsg *msg)
+{
+    time_t end = (time_t)to_seconds(X509_get0_notAfter(own));
+    struct tm tm;
+    char date[32];
+
+    if (error == X509_V_ERR_CERT_HAS_EXPIRED) {
+        (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end, &tm));
+        errmsg_set(msg, "%s: the certificate has expired, on %s", path, date);
+        return -EKEYEXPIRED;
+    }
+    if (error == X509_V_ERR_CERT_NOT_YET_VALID) {
+        errmsg_set(msg,
+                   "%s: the certificate is not valid yet: is this machine's "
+                   "clock right?",
+                   path);
+    } else {
+        errmsg_set(msg,
+                   "%s: the certificate does not come from an authority in the "
+                   "same file: %s",
+                   path, X509_verify_cert_error_string(error));
+    }
+    return -EINVAL;
+}
+
+static int check_signed(const struct pem_file *file,
+                        const char *path,
+                        struct errmsg *msg)
+{
+    X509_STORE *store = X509_STORE_new();
+    X509_STORE_CTX *check = X509_STORE_CTX_new();
+    int error = X509_V_ERR_OUT_OF_MEM;
+
+    for (int i = 0; store != NULL && i < sk_X509_num(file->others); i++) {
+        (void)X509_STORE_add_cert(store, sk_X509_value(file->others, i));
+    }
+    if (store != NULL && check != NULL &&
+        X509_STORE_CTX_init(check, store, file->certificate, NULL) == 1) {
+        error = X509_verify_cert(check) == 1 ? X509_V_OK
+                                             : X509_STORE_CTX_get_error(check);
+    }
+    X509_STORE_CTX_free(check);
+    X509_STORE_free(store);
+    ERR_clear_error();
+    return error == X509_V_OK ? 0
+                              : complain(error, path, file->certificate, msg);
+}
+
+/* -------------------------------------------------------------------- life */
+
+static int print_parts(struct identity *identity, const struct pem_file *file)
+{
+    BIO *certificate = BIO_new(BIO_s_mem());
+    BIO *key = BIO_new(BIO_s_secmem());
+    BIO *authorities = BIO_new(BIO_s_mem());
+    int rc =
+        certificate != NULL && key != NULL && authorities != NULL ? 0 : -ENOMEM;
+
+    if (rc == 0) {
+        rc = pem_put_certificate(certificate, file->certificate);
+    }
+    if (rc == 0) {
+        rc = pem_put_key(key, file->key);
+    }
+    for (int i = 0; rc == 0 && i < sk_X509_num(file->others); i++) {
+        rc = pem_put_certificate(authorities, sk_X509_value(file->others, i));
+    }
+    if (rc != 0) {
+        (void)BIO_free(certificate);
+        (void)BIO_free(key);
+        (void)BIO_free(authorities);
+        return rc;
+    }
+    identity->certificate = pem_take_text(certificate);
+    identity->key = pem_take_text(key);
+    identity->authorities = pem_take_text(authorities);
+    return identity->certificate != NULL && identity->key != NULL &&
+                   identity->authorities != NULL
+               ? 0
+               : -ENOMEM;
+}
+
+/* What the file says, once it is checked. */
+static int fill(struct identity *identity,
+                const struct pem_file *file,
+                const char *path,
+                struct errmsg *msg)
+{
+    int rc = check_signed(file, path, msg);
+
+    if (rc == 0) {
+        rc = check_role(file->certificate, path, &identity->role, msg);
+    }
+    if (rc == 0) {
+        identity->made_s = to_seconds(X509_get0_notBefore(file->certificate));
+        identity->expires_s = to_seconds(X509_get0_notAfter(file->certificate));
+        rc = print_parts(identity, file);
+    }
+    return rc;
+}
+
+/* Closes the file. */
+static int make(struct pem_file *file,
+                const char *path,
+                struct identity **ret_identity,
+                struct errmsg *msg)
+{
+    struct identity *identity = calloc(1, sizeof *identity);
+    int rc = -ENOMEM;
+
+    if (identity != NULL) {
+        identity->n_refs = 1;
+        rc = fill(identity, file, path, msg);
+    }
+    pem_file_close(file);
+    if (rc != 0) {
+        identity_unref(identity);
+        return rc;
+    }
+    *ret_identity = identity;
+    return 0;
+}
+
+int identity_load(const char *path,
+                  struct identity **ret_identity,
+                  struct errmsg *msg)
+{
+    struct pem_file file;
+    int rc = pem_file_read(path, &file, msg);
+
+    return rc == 0 ? make(&file, path, ret_identity, msg) : rc;
+}
+
+int identity_parse(const char *text,
+                   const char *name,
+                   struct identity **ret_identity,
+                   struct errmsg *msg)
+{
+    struct pem_file file;
+    int rc = pem_file_parse(text, name, &file, msg);
+
+    return rc == 0 ? make(&file, name, ret_identity, msg) : rc;
+}
+
+int identity_load_changed(const char *path,
+                          struct identity_stamp *stamp,
+                          struct identity **ret_identity,
+                          struct errmsg *msg)
+{
+    struct identity_stamp now;
+    struct stat stat_now;
+
+    if (stat(path, &stat_now) != 0) {
+        return -errno;
+    }
+    now.changed_ns = (int64_t)stat_now.st_ctim.tv_sec * 1000000000 +
+                     stat_now.st_ctim.tv_nsec;
+    now.inode = stat_now.st_ino;
+    if (now.changed_ns == stamp->changed_ns && now.inode == stamp->inode) {
+        return -EALREADY;
+    }
+    *stamp = now;
+    return identity_load(path, ret_identity, msg);
+}
+
+int identity_new_nameless(const char *authorities,
+                          struct identity **ret_identity)
+{
+    struct identity *identity = calloc(1, sizeof *identity);
+
+    if (identity == NULL) {
+        return -ENOMEM;
+    }
+    identity->n_refs = 1;
+    identity->authorities = strdup(authorities);
+    if (identity->authorities == NULL) {
+        identity_unref(identity);
+        return -ENOMEM;
+    }
+    *ret_identity = identity;
+    return 0;
+}
+
+struct identity *identity_ref(struct identity *identity)
+{
+    if (identity == NULL) {
+        return NULL;
+    }
+    (void)__atomic_add_fetch(&identity->n_refs, 1, __ATOMIC_RELAXED);
+    return identity;
+}
+
+void identity_unref(struct identity *identity)
+{
+    if (identity == NULL ||
+        __atomic_sub_fetch(&identity->n_refs, 1, __ATOMIC_ACQ_REL) > 0) {
+        return;
+    }
+    if (identity->key != NULL) {
+        OPENSSL_cleanse(identity->key, strlen(identity->key));
+    }
+    free(identity->certificate);
+    free(identity->key);
+    free(identity->authorities);
+    free(identity);
+}
+
+bool identity_is_same(const struct identity *a, const struct identity *b)
+{
+    return a == b || (a != NULL && b != NULL && a->certificate != NULL &&
+                      b->certificate != NULL &&
+                      strcmp(a->certificate, b->certificate) == 0);
+}
+
+const struct role *identity_role(const struct identity *identity)
+{
+    return identity->certificate != NULL ? &identity->role : NULL;
+}
+
+int64_t identity_made_s(const struct identity *identity)
+{
+    return identity->made_s;
+}
+
+int64_t identity_expires_s(const struct identity *identity)
+{
+    return identity->expires_s;
+}
+
+const char *identity_certificate(const struct identity *identity)
+{
+    return identity->certificate;
+}
+
+const char *identity_key(const struct identity *identity)
+{
+    return identity->key;
+}
+
+const char *identity_authorities(const struct identity *identity)
+{
+    return identity->authorities;
+}

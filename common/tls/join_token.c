@@ -1,0 +1,204 @@
+/* As bytes, numbers most significant byte first, in base64 with "-_" (RFC 4648,
+ * section 5):
+ *
+ *   1 version   2 node   8 made_ms   4 valid_s   32 fingerprint   16 seal
+ *   3 checksum of all that, for whoever has missed a letter */
+#include "common/tls/join_token.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/checksum.h"
+#include "common/tls/authority.h"
+
+#define VERSION     1u
+#define SIZE        66u
+#define SEALED_SIZE 47u /* what is before the seal */
+#define SUMMED_SIZE 63u /* what is before the checksum */
+
+/* A token may come from a clock that is so far ahead. */
+#define CLOCK_SKEW_MS 300000
+
+static const char digits[] =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
+/* ------------------------------------------------------------------- bytes */
+
+static uint8_t *put(uint8_t *at, uint64_t number, unsigned size)
+{
+    for (unsigned i = 0; i < size; i++) {
+        at[i] = (uint8_t)(number >> 8 * (size - 1 - i));
+    }
+    return at + size;
+}
+
+static uint64_t get(const uint8_t **at, unsigned size)
+{
+    uint64_t number = 0;
+
+    for (unsigned i = 0; i < size; i++) {
+        number = number << 8 | *(*at)++;
+    }
+    return number;
+}
+
+static void put_head(const struct join_token *token, uint8_t bytes[SIZE])
+{
+    uint8_t *at = put(bytes, VERSION, 1);
+
+    at = put(at, token->node, 2);
+    at = put(at, (uint64_t)token->made_ms, 8);
+    at = put(at, token->valid_s, 4);
+    memcpy(at, token->fingerprint, sizeof token->fingerprint);
+}
+
+static uint32_t sum(const uint8_t bytes[SIZE])
+{
+    return checksum_crc32c(bytes, SUMMED_SIZE) & 0xffffff;
+}
+
+/* -------------------------------------------------------------------- text */
+
+static void encode(const uint8_t bytes[SIZE], char text[JOIN_TOKEN_SIZE])
+{
+    for (size_t i = 0; i < SIZE; i += 3) {
+        uint32_t group = (uint32_t)bytes[i] << 16 |
+                         (uint32_t)bytes[i + 1] << 8 | bytes[i + 2];
+
+        for (unsigned j = 0; j < 4; j++) {
+            *text++ = digits[group >> (18 - 6 * j) & 63];
+        }
+    }
+    *text = '\0';
+}
+
+static bool decode(const char *text, uint8_t bytes[SIZE])
+{
+    if (strlen(text) != JOIN_TOKEN_SIZE - 1 ||
+        strspn(text, digits) != JOIN_TOKEN_SIZE - 1) {
+        return false;
+    }
+    for (size_t i = 0; i < SIZE; i += 3) {
+        uint32_t group = 0;
+
+        for (unsigned j = 0; j < 4; j++) {
+            group = group << 6 | (uint32_t)(strchr(digits, *text++) - digits);
+        }
+        (void)put(bytes + i, group, 3);
+    }
+    return true;
+}
+
+/* ------------------------------------------------------------------- tokens */
+
+int join_token_make(const struct authority *authority,
+                    uint32_t node,
+                    int64_t made_ms,
+                    uint32_t valid_s,
+                    char text[JOIN_TOKEN_SIZE])
+{
+    struct join_token token = { .node = node,
+                                .made_ms = made_ms,
+                                .valid_s = valid_s };
+    uint8_t bytes[SIZE];
+    int rc = authority_fingerprint(authority, token.fingerprint);
+
+    put_head(&token, bytes);
+    if (rc == 0) {
+        rc = authority_seal(authority, bytes, SEALED_SIZE, bytes + SEALED_SIZE,
+                            JOIN_TOKEN_SEAL_SIZE);
+    }
+    if (rc == 0) {
+        (void)put(bytes + SUMMED_SIZE, sum(bytes), SIZE - SUMMED_SIZE);
+        encode(bytes, text);
+    }
+    return rc;
+}
+
+int join_token_parse(const char *text,
+                     struct join_token *ret_token,
+                     struct errmsg *msg)
+{
+    uint8_t bytes[SIZE];
+    const uint8_t *at = bytes;
+    const uint8_t *end = bytes + SUMMED_SIZE;
+    struct join_token token;
+
+    if (!decode(text, bytes) || get(&end, SIZE - SUMMED_SIZE) != sum(bytes)) {
+        errmsg_set(msg,
+                   "this is no join token, or not all of it: they have %d "
+                   "letters, digits and -_",
+                   JOIN_TOKEN_SIZE - 1);
+        return -EINVAL;
+    }
+    if (get(&at, 1) != VERSION) {
+        errmsg_set(msg, "the join token is of another version of Gabion");
+        return -EINVAL;
+    }
+    token.node = (uint32_t)get(&at, 2);
+    token.made_ms = (int64_t)get(&at, 8);
+    token.valid_s = (uint32_t)get(&at, 4);
+    memcpy(token.fingerprint, at, sizeof token.fingerprint);
+    memcpy(token.seal, at + sizeof token.fingerprint, sizeof token.seal);
+    if (token.node == 0 || token.made_ms < 0 || token.made_ms > INT64_MAX / 2 ||
+        token.valid_s > JOIN_TOKEN_VALID_S_MAX) {
+        errmsg_set(msg, "the join token makes no sense");
+        return -EINVAL;
+    }
+    *ret_token = token;
+    return 0;
+}
+
+static int check_time(const struct join_token *token,
+                      int64_t now_ms,
+                      struct errmsg *msg)
+{
+    int64_t end_ms = token->made_ms + (int64_t)token->valid_s * 1000;
+    time_t end_s = (time_t)(end_ms / 1000);
+    struct tm tm;
+    char date[32];
+
+    if (now_ms >= end_ms) {
+        (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end_s, &tm));
+        errmsg_set(msg,
+                   "the join token has expired, on %s: make another by 'gabion "
+                   "node token %" PRIu32 "'",
+                   date, token->node);
+        return -EKEYEXPIRED;
+    }
+    if (token->made_ms > now_ms + CLOCK_SKEW_MS) {
+        errmsg_set(msg, "the join token is from the future: are the clocks of "
+                        "both machines right?");
+        return -EKEYEXPIRED;
+    }
+    return 0;
+}
+
+int join_token_check(const struct join_token *token,
+                     const struct authority *authority,
+                     int64_t now_ms,
+                     struct errmsg *msg)
+{
+    uint8_t bytes[SIZE];
+    uint8_t seal[JOIN_TOKEN_SEAL_SIZE];
+    uint8_t difference = 0;
+    int rc;
+
+    put_head(token, bytes);
+    rc = authority_seal(authority, bytes, SEALED_SIZE, seal, sizeof seal);
+    if (rc != 0) {
+        return rc;
+    }
+    /* In the same time wherever they differ. */
+    for (size_t i = 0; i < sizeof seal; i++) {
+        difference = (uint8_t)(difference | (seal[i] ^ token->seal[i]));
+    }
+    if (difference != 0) {
+        errmsg_set(msg, "the join token is none of this cluster's authority");
+        return -EACCES;
+    }
+    return check_time(token, now_ms, msg);
+}

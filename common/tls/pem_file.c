@@ -1,0 +1,298 @@
+#include "common/tls/pem_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+int pem_no_password(char *buffer, /* NOLINT: its type is OpenSSL's */
+                    int size,
+                    int is_writing,
+                    void *data)
+{
+    (void)buffer;
+    (void)size;
+    (void)is_writing;
+    (void)data;
+    return -1;
+}
+
+static int check_mode(BIO *file, const char *path, struct errmsg *msg)
+{
+    struct stat stat;
+    FILE *stream = NULL;
+
+    (void)BIO_get_fp(file, &stream);
+    if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
+        errmsg_set(msg, "%s: everybody can read this secret: chmod 600 %s",
+                   path, path);
+        return -EACCES;
+    }
+    return 0;
+}
+
+static int read_certificates(BIO *file, struct pem_file *pem)
+{
+    X509 *certificate;
+
+    pem->others = sk_X509_new_null();
+    if (pem->others == NULL) {
+        return -ENOMEM;
+    }
+    while ((certificate =
+                PEM_read_bio_X509(file, NULL, pem_no_password, NULL)) != NULL) {
+        if (pem->certificate == NULL) {
+            pem->certificate = certificate;
+        } else if (sk_X509_push(pem->others, certificate) == 0) {
+            X509_free(certificate);
+            return -ENOMEM;
+        }
+    }
+    /* The end of the file counts as an error. */
+    ERR_clear_error();
+    return 0;
+}
+
+static int read_all(BIO *file,
+                    const char *path,
+                    struct pem_file *pem,
+                    struct errmsg *msg)
+{
+    int rc = read_certificates(file, pem);
+
+    if (rc != 0) {
+        return rc;
+    }
+    (void)BIO_reset(file);
+    pem->key = PEM_read_bio_PrivateKey(file, NULL, pem_no_password, NULL);
+    ERR_clear_error();
+    if (pem->certificate == NULL || pem->key == NULL) {
+        errmsg_set(msg, "%s: no %s in PEM format is there", path,
+                   pem->certificate == NULL ? "certificate"
+                                            : "key without a password");
+        return -EINVAL;
+    }
+    if (X509_check_private_key(pem->certificate, pem->key) != 1) {
+        ERR_clear_error();
+        errmsg_set(msg, "%s: the key is not that of the first certificate",
+                   path);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int read_parts(BIO *file,
+                      const char *path,
+                      struct pem_file *ret_file,
+                      struct errmsg *msg)
+{
+    struct pem_file pem = { NULL };
+    int rc = read_all(file, path, &pem, msg);
+
+    if (rc != 0) {
+        pem_file_close(&pem);
+        return rc;
+    }
+    *ret_file = pem;
+    return 0;
+}
+
+int pem_file_read(const char *path,
+                  struct pem_file *ret_file,
+                  struct errmsg *msg)
+{
+    BIO *file;
+    int rc;
+
+    errno = 0;
+    file = BIO_new_file(path, "re");
+    if (file == NULL) {
+        rc = errno != 0 ? -errno : -ENOMEM;
+        ERR_clear_error();
+        errmsg_set(msg, "%s: %s", path, err_text(rc));
+        return rc;
+    }
+    rc = check_mode(file, path, msg);
+    if (rc == 0) {
+        rc = read_parts(file, path, ret_file, msg);
+    }
+    (void)BIO_free(file);
+    return rc;
+}
+
+int pem_file_parse(const char *text,
+                   const char *name,
+                   struct pem_file *ret_file,
+                   struct errmsg *msg)
+{
+    BIO *file = BIO_new_mem_buf(text, -1);
+    int rc = file != NULL ? read_parts(file, name, ret_file, msg) : -ENOMEM;
+
+    (void)BIO_free(file);
+    return rc;
+}
+
+void pem_file_close(struct pem_file *file)
+{
+    X509_free(file->certificate);
+    sk_X509_pop_free(file->others, X509_free);
+    EVP_PKEY_free(file->key);
+    memset(file, 0, sizeof *file);
+}
+
+/* ----------------------------------------------------------------- writing */
+
+static int write_text(int fd, const char *text)
+{
+    size_t n = strlen(text);
+
+    errno = EIO;
+    return write(fd, text, n) == (ssize_t)n && fsync(fd) == 0 ? 0 : -errno;
+}
+
+/* Make a file that was not there. */
+static int write_new(const char *path, const char *text)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int rc;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    rc = write_text(fd, text);
+    if (close(fd) != 0 && rc == 0) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        (void)unlink(path);
+    }
+    return rc;
+}
+
+/* Have the names in the directory of `path` survive. */
+static int sync_names(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    char *dir =
+        slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
+    int fd = dir != NULL ? open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    free(dir);
+    return rc;
+}
+
+/* Have `draft` belong to whom the file `path` belongs to, if there is one. */
+static int keep_owner(const char *path, const char *draft)
+{
+    struct stat old;
+
+    if (stat(path, &old) != 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    return chown(draft, old.st_uid, old.st_gid) == 0 &&
+                   chmod(draft, old.st_mode & (mode_t)~S_IRWXO) == 0
+               ? 0
+               : -errno;
+}
+
+/* Have the draft for oneself, empty, until it is closed: several programs may
+ * replace the same file. Another's that was cut short is taken over; one that
+ * has got its name while this one waited is none any more. */
+static int open_draft(const char *draft, int *ret_fd)
+{
+    struct stat opened;
+    struct stat named;
+    int rc;
+
+    for (;;) {
+        int fd = open(draft, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+
+        if (fd < 0) {
+            return -errno;
+        }
+        if (flock(fd, LOCK_EX) != 0 || fstat(fd, &opened) != 0) {
+            rc = -errno;
+            (void)close(fd);
+            return rc;
+        }
+        if (lstat(draft, &named) == 0 && named.st_ino == opened.st_ino) {
+            *ret_fd = fd;
+            return 0;
+        }
+        (void)close(fd);
+    }
+}
+
+static int replace_by(const char *path, const char *draft, const char *text)
+{
+    int fd = -1;
+    int rc = open_draft(draft, &fd);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ftruncate(fd, 0) == 0 ? write_text(fd, text) : -errno;
+    if (rc == 0) {
+        rc = keep_owner(path, draft);
+    }
+    if (rc == 0 && rename(draft, path) != 0) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        (void)unlink(draft);
+    }
+    (void)close(fd);
+    return rc;
+}
+
+static int replace(const char *path, const char *text)
+{
+    char *draft;
+    int rc;
+
+    if (asprintf(&draft, "%s.new", path) < 0) {
+        return -ENOMEM;
+    }
+    rc = replace_by(path, draft, text);
+    free(draft);
+    return rc;
+}
+
+int pem_file_write(const char *path, const char *text, bool replaces)
+{
+    int rc = replaces ? replace(path, text) : write_new(path, text);
+
+    return rc == 0 ? sync_names(path) : rc;
+}
+
+int pem_put_certificate(BIO *text, X509 *certificate)
+{
+    return PEM_write_bio_X509(text, certificate) == 1 ? 0 : -ENOMEM;
+}
+
+int pem_put_key(BIO *text, const EVP_PKEY *key)
+{
+    return PEM_write_bio_PrivateKey(text, key, NULL, NULL, 0, NULL, NULL) == 1
+               ? 0
+               : -ENOMEM;
+}
+
+char *pem_take_text(BIO *text)
+{
+    char *data = NULL;
+    long size = BIO_get_mem_data(text, &data);
+    char *copy = size >= 0 ? strndup(data, (size_t)size) : NULL;
+
+    (void)BIO_free(text);
+    return copy;
+}

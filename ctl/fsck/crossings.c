@@ -1,0 +1,617 @@
+#include "ctl/fsck/crossings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#define ROOT_INO 1u
+
+/* Suspicions for which memory is taken at a time. */
+#define SUSPICIONS_STEP 256u
+
+/* As in CrossingName and CrossingInode. */
+struct name {
+    uint64_t ino;
+    uint64_t parent;
+    uint64_t cookie;
+    uint64_t top;
+    uint64_t way;
+    uint32_t type;
+};
+
+struct inode {
+    uint64_t ino;
+    uint64_t parent;
+    int64_t ctime_ns;
+    uint32_t type;
+    uint32_t nlink;
+    uint32_t n_names; /* in its own shard */
+};
+
+enum rule {
+    RULE_GONE,   /* a name leads to nothing */
+    RULE_TYPE,   /* a name says another type */
+    RULE_NLINK,  /* a file has more names than it should, or less */
+    RULE_PARENT, /* a directory has not the one name that it should */
+    RULE_RING,   /* the way up from a directory leads back to it */
+};
+
+/* At most one for each inode and rule. */
+struct suspicion {
+    uint64_t ino;
+    enum rule rule;
+    uint32_t n_rounds; /* that have shown it */
+    uint64_t version;  /* another number when anything that it rests on is */
+    uint64_t place;    /* a directory with a name of the inode; 0: none */
+    uint64_t claimed;  /* by the inode: its type, nlink or parent */
+    uint64_t found;    /* the type, or the number, of its names */
+    bool is_finding;
+};
+
+struct suspicions {
+    struct suspicion *list; /* owned */
+    size_t n;
+};
+
+struct crossings {
+    struct name *names; /* owned; of this round, like the next two */
+    size_t n_names;
+    struct inode *inodes; /* owned */
+    size_t n_inodes;
+    uint64_t *busy; /* owned */
+    size_t n_busy;
+    struct suspicions fresh;  /* of this round, by inode and rule */
+    struct suspicions judged; /* what is left after the rounds before */
+    unsigned n_rounds;        /* that have ended */
+};
+
+int crossings_new(struct crossings **ret_crossings)
+{
+    struct crossings *crossings = calloc(1, sizeof *crossings);
+
+    if (crossings == NULL) {
+        return -ENOMEM;
+    }
+    *ret_crossings = crossings;
+    return 0;
+}
+
+void crossings_free(struct crossings *crossings)
+{
+    if (crossings != NULL) {
+        free(crossings->names);
+        free(crossings->inodes);
+        free(crossings->busy);
+        free(crossings->fresh.list);
+        free(crossings->judged.list);
+        free(crossings);
+    }
+}
+
+/* ---------------------------------------------------------------- the lists */
+
+void crossings_begin(struct crossings *crossings)
+{
+    crossings->n_names = 0;
+    crossings->n_inodes = 0;
+    crossings->n_busy = 0;
+    crossings->fresh.n = 0;
+}
+
+static int add_names(struct crossings *crossings,
+                     const Gabion__ListCrossingsReply *page)
+{
+    struct name *names = reallocarray(
+        crossings->names, crossings->n_names + page->n_name + 1, sizeof *names);
+
+    if (names == NULL) {
+        return -ENOMEM;
+    }
+    crossings->names = names;
+    for (size_t i = 0; i < page->n_name; i++) {
+        const Gabion__CrossingName *name = page->name[i];
+
+        names[crossings->n_names++] = (struct name){ .ino = name->ino,
+                                                     .parent = name->parent,
+                                                     .cookie = name->cookie,
+                                                     .top = name->top,
+                                                     .way = name->way,
+                                                     .type = name->type };
+    }
+    return 0;
+}
+
+static int add_inodes(struct crossings *crossings,
+                      Gabion__CrossingInode *const *list,
+                      size_t n)
+{
+    struct inode *inodes = reallocarray(
+        crossings->inodes, crossings->n_inodes + n + 1, sizeof *inodes);
+
+    if (inodes == NULL) {
+        return -ENOMEM;
+    }
+    crossings->inodes = inodes;
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__CrossingInode *inode = list[i];
+
+        inodes[crossings->n_inodes++] =
+            (struct inode){ .ino = inode->ino,
+                            .parent = inode->parent,
+                            .ctime_ns = inode->ctime_ns,
+                            .type = inode->type,
+                            .nlink = inode->nlink,
+                            .n_names = inode->n_names };
+    }
+    return 0;
+}
+
+static int add_busy(struct crossings *crossings,
+                    const Gabion__ListCrossingsReply *page)
+{
+    uint64_t *busy = reallocarray(
+        crossings->busy, crossings->n_busy + page->n_busy + 1, sizeof *busy);
+
+    if (busy == NULL) {
+        return -ENOMEM;
+    }
+    crossings->busy = busy;
+    for (size_t i = 0; i < page->n_busy; i++) {
+        busy[crossings->n_busy++] = page->busy[i];
+    }
+    return 0;
+}
+
+int crossings_add(struct crossings *crossings,
+                  const Gabion__ListCrossingsReply *page)
+{
+    size_t n = crossings->n_names + crossings->n_inodes + crossings->n_busy +
+               page->n_name + page->n_inode + page->n_busy;
+    int rc = n <= CROSSINGS_MAX ? add_names(crossings, page) : -EFBIG;
+
+    if (rc == 0) {
+        rc = add_inodes(crossings, page->inode, page->n_inode);
+    }
+    return rc != 0 ? rc : add_busy(crossings, page);
+}
+
+/* Its shard has not listed it, so by its own account all its names are there.
+ */
+int crossings_add_attr(struct crossings *crossings, const Gabion__Attr *attr)
+{
+    Gabion__CrossingInode inode = GABION__CROSSING_INODE__INIT;
+
+    inode.ino = attr->ino;
+    inode.type = attr->mode & S_IFMT;
+    inode.nlink = attr->nlink;
+    inode.n_names = attr->nlink;
+    inode.parent = attr->parent;
+    inode.ctime_ns = attr->ctime_ns;
+    return add_inodes(crossings, &(Gabion__CrossingInode *){ &inode }, 1);
+}
+
+/* ----------------------------------------------------------------- in order */
+
+static int compare(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static int compare_names(const void *a_ptr, const void *b_ptr)
+{
+    const struct name *a = a_ptr;
+    const struct name *b = b_ptr;
+    int order = compare(a->ino, b->ino);
+
+    if (order == 0) {
+        order = compare(a->parent, b->parent);
+    }
+    return order != 0 ? order : compare(a->cookie, b->cookie);
+}
+
+static int compare_inodes(const void *a, const void *b)
+{
+    return compare(((const struct inode *)a)->ino,
+                   ((const struct inode *)b)->ino);
+}
+
+static int compare_numbers(const void *a, const void *b)
+{
+    return compare(*(const uint64_t *)a, *(const uint64_t *)b);
+}
+
+static int compare_suspicions(const void *a_ptr, const void *b_ptr)
+{
+    const struct suspicion *a = a_ptr;
+    const struct suspicion *b = b_ptr;
+    int order = compare(a->ino, b->ino);
+
+    return order != 0 ? order : compare(a->rule, b->rule);
+}
+
+static void sort(void *array,
+                 size_t n,
+                 size_t size,
+                 int (*order)(const void *a, const void *b))
+{
+    if (n > 1) {
+        qsort(array, n, size, order);
+    }
+}
+
+static void sort_lists(struct crossings *crossings)
+{
+    sort(crossings->names, crossings->n_names, sizeof(struct name),
+         compare_names);
+    sort(crossings->inodes, crossings->n_inodes, sizeof(struct inode),
+         compare_inodes);
+    sort(crossings->busy, crossings->n_busy, sizeof(uint64_t), compare_numbers);
+}
+
+static bool is_busy(const struct crossings *crossings, uint64_t ino)
+{
+    return crossings->n_busy > 0 &&
+           bsearch(&ino, crossings->busy, crossings->n_busy, sizeof ino,
+                   compare_numbers) != NULL;
+}
+
+/* What is known of one inode. */
+struct group {
+    uint64_t ino;
+    const struct name *names; /* n of them */
+    size_t n;
+    const struct inode *inode; /* NULL: not listed */
+};
+
+/* Where a walk through both lists is. */
+struct walk {
+    size_t name;
+    size_t inode;
+};
+
+/* The next inode that either list has. */
+static bool next_group(const struct crossings *crossings,
+                       struct walk *walk,
+                       struct group *ret_group)
+{
+    const struct name *names = crossings->names + walk->name;
+    const struct inode *inode = crossings->inodes + walk->inode;
+    size_t n_names = crossings->n_names - walk->name;
+    bool has_inode = walk->inode < crossings->n_inodes;
+
+    if (n_names == 0 && !has_inode) {
+        return false;
+    }
+    *ret_group = (struct group){ .names = names };
+    ret_group->ino = n_names == 0 || (has_inode && inode->ino < names->ino)
+                         ? inode->ino
+                         : names->ino;
+    while (ret_group->n < n_names &&
+           names[ret_group->n].ino == ret_group->ino) {
+        ret_group->n++;
+    }
+    walk->name += ret_group->n;
+    if (has_inode && inode->ino == ret_group->ino) {
+        ret_group->inode = inode;
+        walk->inode++;
+    }
+    return true;
+}
+
+int crossings_unlisted(struct crossings *crossings,
+                       uint64_t **ret_inos,
+                       size_t *ret_n)
+{
+    struct walk walk = { 0, 0 };
+    struct group group;
+    uint64_t *inos = calloc(crossings->n_names + 1, sizeof *inos);
+
+    if (inos == NULL) {
+        return -ENOMEM;
+    }
+    *ret_inos = inos;
+    *ret_n = 0;
+    sort_lists(crossings);
+    while (next_group(crossings, &walk, &group)) {
+        if (group.inode == NULL && !is_busy(crossings, group.ino)) {
+            inos[(*ret_n)++] = group.ino;
+        }
+    }
+    return 0;
+}
+
+/* --------------------------------------------------------------- suspecting */
+
+static uint64_t mix(uint64_t version, uint64_t value)
+{
+    version = (version ^ value) * 0x9e3779b97f4a7c15u;
+    return version ^ version >> 29;
+}
+
+static uint64_t version_of_name(const struct name *name)
+{
+    return mix(mix(mix(mix(name->ino, name->parent), name->cookie), name->top),
+               name->way);
+}
+
+/* `way` is left out: what happens above a directory is nothing to its names. */
+static uint64_t version_of_group(const struct group *group)
+{
+    const struct inode *inode = group->inode;
+    uint64_t version = group->n;
+
+    for (size_t i = 0; i < group->n; i++) {
+        version =
+            mix(mix(version, group->names[i].parent), group->names[i].cookie);
+    }
+    return inode == NULL ? version
+                         : mix(mix(mix(version, inode->nlink), inode->n_names),
+                               (uint64_t)inode->ctime_ns);
+}
+
+static int suspect(struct crossings *crossings, const struct suspicion *what)
+{
+    struct suspicions *fresh = &crossings->fresh;
+
+    if (fresh->n % SUSPICIONS_STEP == 0) {
+        struct suspicion *list =
+            reallocarray(fresh->list, fresh->n + SUSPICIONS_STEP, sizeof *list);
+
+        if (list == NULL) {
+            return -ENOMEM;
+        }
+        fresh->list = list;
+    }
+    fresh->list[fresh->n] = *what;
+    fresh->list[fresh->n++].n_rounds = 1;
+    return 0;
+}
+
+static int judge_types(struct crossings *crossings, const struct group *group)
+{
+    for (size_t i = 0; i < group->n; i++) {
+        const struct name *name = &group->names[i];
+
+        if (name->type != group->inode->type) {
+            return suspect(crossings, &(struct suspicion){
+                                          .ino = group->ino,
+                                          .rule = RULE_TYPE,
+                                          .version = version_of_group(group),
+                                          .place = name->parent,
+                                          .claimed = group->inode->type,
+                                          .found = name->type });
+        }
+    }
+    return 0;
+}
+
+static int judge_group(struct crossings *crossings, const struct group *group)
+{
+    const struct inode *inode = group->inode;
+    struct suspicion what = { .ino = group->ino,
+                              .version = version_of_group(group),
+                              .place = group->n > 0 ? group->names->parent : 0,
+                              .found = group->n };
+    bool is_right;
+
+    if (inode == NULL) {
+        what.rule = RULE_GONE;
+        is_right = false;
+    } else if (S_ISDIR(inode->type)) {
+        what.rule = RULE_PARENT;
+        what.claimed = inode->parent;
+        is_right = inode->nlink > 0 && group->n == 1 &&
+                   group->names->parent == inode->parent;
+    } else {
+        what.rule = RULE_NLINK;
+        what.claimed = inode->nlink;
+        what.found += inode->n_names;
+        is_right = what.found == what.claimed;
+    }
+    return is_right ? 0 : suspect(crossings, &what);
+}
+
+static int judge_groups(struct crossings *crossings)
+{
+    struct walk walk = { 0, 0 };
+    struct group group;
+    int rc = 0;
+
+    while (rc == 0 && next_group(crossings, &walk, &group)) {
+        if (is_busy(crossings, group.ino)) {
+            continue;
+        }
+        rc = judge_group(crossings, &group);
+        if (rc == 0 && group.inode != NULL) {
+            rc = judge_types(crossings, &group);
+        }
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------------- rings */
+
+/* The way up, from shard to shard: the name of the directory where it leaves
+ * the shard that `name` is in. NULL at the root, where it ends for another
+ * reason (which is found elsewhere), and where it is about to change. */
+static const struct name *next_up(const struct crossings *crossings,
+                                  const struct name *name)
+{
+    size_t low = 0;
+    size_t high = crossings->n_names;
+
+    if (name->top == ROOT_INO || is_busy(crossings, name->ino)) {
+        return NULL;
+    }
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (crossings->names[middle].ino < name->top) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < crossings->n_names && crossings->names[low].ino == name->top
+               ? &crossings->names[low]
+               : NULL;
+}
+
+/* The ring goes by the smallest inode number in it. */
+static int suspect_ring(struct crossings *crossings, const struct name *first)
+{
+    struct suspicion what = { .ino = first->ino, .rule = RULE_RING };
+    const struct name *name = first;
+
+    do {
+        what.version += version_of_name(name);
+        what.found++;
+        if (name->ino <= what.ino) {
+            what.ino = name->ino;
+            what.place = name->parent;
+        }
+        name = next_up(crossings, name);
+    } while (name != first);
+    return suspect(crossings, &what);
+}
+
+/* Go up from each name until a walk, this one or an earlier one, has been
+ * there: that is a ring if it was this one. */
+static int judge_rings(struct crossings *crossings)
+{
+    const struct name *names = crossings->names;
+    size_t *walks = calloc(crossings->n_names + 1, sizeof *walks);
+    int rc = walks != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; i < crossings->n_names && rc == 0; i++) {
+        const struct name *name = S_ISDIR(names[i].type) ? &names[i] : NULL;
+
+        while (name != NULL && walks[name - names] == 0) {
+            walks[name - names] = i + 1;
+            name = next_up(crossings, name);
+        }
+        if (name != NULL && walks[name - names] == i + 1) {
+            rc = suspect_ring(crossings, name);
+        }
+    }
+    free(walks);
+    return rc;
+}
+
+/* ---------------------------------------------------------------- judgement */
+
+/* What this round says of an earlier suspicion. */
+static struct suspicion *find_again(const struct crossings *crossings,
+                                    const struct suspicion *what)
+{
+    return crossings->fresh.n == 0
+               ? NULL
+               : bsearch(what, crossings->fresh.list, crossings->fresh.n,
+                         sizeof *what, compare_suspicions);
+}
+
+/* Keep what is still suspected, and what has been found. */
+static void judge_again(struct crossings *crossings)
+{
+    struct suspicions *judged = &crossings->judged;
+    size_t n = 0;
+
+    for (size_t i = 0; i < judged->n; i++) {
+        struct suspicion what = judged->list[i];
+        struct suspicion *again = find_again(crossings, &what);
+
+        if (!what.is_finding && again != NULL) {
+            again->n_rounds = what.n_rounds + 1;
+            again->is_finding = again->version == what.version ||
+                                again->n_rounds >= CROSSINGS_ROUNDS;
+            what = *again;
+        }
+        if (what.is_finding || again != NULL) {
+            judged->list[n++] = what;
+        }
+    }
+    judged->n = n;
+}
+
+/* The first round says what the others look at. */
+static void end_round(struct crossings *crossings)
+{
+    sort(crossings->fresh.list, crossings->fresh.n, sizeof(struct suspicion),
+         compare_suspicions);
+    if (crossings->n_rounds++ == 0) {
+        crossings->judged = crossings->fresh;
+        crossings->fresh = (struct suspicions){ 0 };
+    } else {
+        judge_again(crossings);
+    }
+}
+
+int crossings_judge(struct crossings *crossings, bool *ret_is_settled)
+{
+    int rc;
+
+    sort_lists(crossings);
+    rc = judge_groups(crossings);
+    if (rc == 0) {
+        rc = judge_rings(crossings);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    end_round(crossings);
+    *ret_is_settled = true;
+    for (size_t i = 0; i < crossings->judged.n; i++) {
+        *ret_is_settled =
+            *ret_is_settled && crossings->judged.list[i].is_finding;
+    }
+    return 0;
+}
+
+/* ------------------------------------------------------------------ telling */
+
+size_t crossings_n_findings(const struct crossings *crossings)
+{
+    return crossings->judged.n;
+}
+
+void crossings_tell(const struct crossings *crossings,
+                    size_t place,
+                    struct errmsg *ret_text)
+{
+    const struct suspicion *what = &crossings->judged.list[place];
+
+    switch (what->rule) {
+    case RULE_GONE:
+        errmsg_set(ret_text,
+                   "directory %" PRIu64 ": a name leads to inode %" PRIu64
+                   ", which is nowhere",
+                   what->place, what->ino);
+        break;
+    case RULE_TYPE:
+        errmsg_set(ret_text,
+                   "directory %" PRIu64 ": a name says type %" PRIo64
+                   " of inode %" PRIu64 " with type %" PRIo64,
+                   what->place, what->found, what->ino, what->claimed);
+        break;
+    case RULE_NLINK:
+        errmsg_set(ret_text,
+                   "inode %" PRIu64 ": nlink %" PRIu64 ", names %" PRIu64
+                   " in all shards",
+                   what->ino, what->claimed, what->found);
+        break;
+    case RULE_PARENT:
+        errmsg_set(ret_text,
+                   "directory %" PRIu64 ": parent %" PRIu64 ", but %" PRIu64
+                   " names in other shards, one of them in %" PRIu64,
+                   what->ino, what->claimed, what->found, what->place);
+        break;
+    case RULE_RING:
+        errmsg_set(
+            ret_text,
+            "directory %" PRIu64 ": cannot be reached from the root, the "
+            "way up is a ring that goes from shard to shard %" PRIu64 " times",
+            what->ino, what->found);
+        break;
+    }
+}

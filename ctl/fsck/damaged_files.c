@@ -1,0 +1,276 @@
+#include "ctl/fsck/damaged_files.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/path_print.h"
+#include "ctl/util/json.h"
+#include "proto/ino.h"
+
+/* Ranges of a file that are told to people. */
+#define RANGES_TOLD 3u
+
+static int add_range(struct damaged_files *files,
+                     const struct file_range *range)
+{
+    size_t n = files->n_ranges;
+
+    if ((n & (n - 1)) == 0) {
+        struct file_range *grown =
+            reallocarray(files->ranges, n > 0 ? 2 * n : 1, sizeof *grown);
+
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        files->ranges = grown;
+    }
+    files->ranges[files->n_ranges++] = *range;
+    return 0;
+}
+
+int damaged_files_add(struct damaged_files *files,
+                      const struct object_extent *extent,
+                      const struct data_damage *damages,
+                      size_t n_damages)
+{
+    uint64_t begin = extent->object_offset;
+    uint64_t end = begin + extent->length;
+    int rc = 0;
+
+    for (size_t i = 0; i < n_damages && rc == 0; i++) {
+        uint64_t from = damages[i].from > begin ? damages[i].from : begin;
+        uint64_t to = damages[i].end < end ? damages[i].end : end;
+
+        if (from < to) {
+            rc = add_range(files, &(struct file_range){
+                                      .ino = extent->ino,
+                                      .from = extent->offset + (from - begin),
+                                      .end = extent->offset + (to - begin),
+                                      .state = damages[i].state });
+        }
+    }
+    return rc;
+}
+
+static int compare_ranges(const void *a, const void *b)
+{
+    const struct file_range *first = a;
+    const struct file_range *second = b;
+
+    if (first->ino != second->ino) {
+        return first->ino < second->ino ? -1 : 1;
+    }
+    return (first->from > second->from) - (first->from < second->from);
+}
+
+static void join_ranges(struct damaged_files *files)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < files->n_ranges; i++) {
+        const struct file_range *range = &files->ranges[i];
+        struct file_range *last = n > 0 ? &files->ranges[n - 1] : NULL;
+
+        if (last != NULL && last->ino == range->ino &&
+            last->end == range->from && last->state == range->state) {
+            last->end = range->end;
+        } else {
+            files->ranges[n++] = *range;
+        }
+    }
+    files->n_ranges = n;
+}
+
+int damaged_files_gather(struct damaged_files *files)
+{
+    if (files->n_ranges == 0) {
+        return 0;
+    }
+    qsort(files->ranges, files->n_ranges, sizeof *files->ranges,
+          compare_ranges);
+    join_ranges(files);
+    files->files = calloc(files->n_ranges, sizeof *files->files);
+    if (files->files == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < files->n_ranges; i++) {
+        struct file_range *range = &files->ranges[i];
+        struct damaged_file *file = &files->files[files->n_files];
+
+        if (i > 0 && range[-1].ino == range->ino) {
+            file--;
+        } else {
+            files->n_files++;
+            file->ino = range->ino;
+            file->first = range;
+        }
+        file->n_ranges++;
+        file->state = range->state > file->state ? range->state : file->state;
+    }
+    return 0;
+}
+
+struct damaged_file *damaged_files_find(const struct damaged_files *files,
+                                        uint64_t ino)
+{
+    size_t low = 0;
+    size_t high = files->n_files;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (files->files[middle].ino < ino) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < files->n_files && files->files[low].ino == ino
+               ? &files->files[low]
+               : NULL;
+}
+
+int damaged_file_add_path(struct damaged_file *file, char *path)
+{
+    char **grown = reallocarray(file->paths, file->n_paths + 1, sizeof *grown);
+
+    if (grown == NULL) {
+        free(path);
+        return -ENOMEM;
+    }
+    file->paths = grown;
+    grown[file->n_paths++] = path;
+    return 0;
+}
+
+void damaged_files_clear(struct damaged_files *files)
+{
+    for (size_t i = 0; i < files->n_files; i++) {
+        for (size_t j = 0; j < files->files[i].n_paths; j++) {
+            free(files->files[i].paths[j]);
+        }
+        free(files->files[i].paths);
+    }
+    free(files->files);
+    free(files->ranges);
+    *files = (struct damaged_files){ .n_files = 0 };
+}
+
+/* ------------------------------------------------------------------ printing
+ */
+
+const char *data_state_word(enum data_state state)
+{
+    static const char *const words[DATA_STATES] = {
+        [DATA_SOUND] = "sound",         [DATA_UNCHECKED] = "unchecked",
+        [DATA_TO_REPAIR] = "to_repair", [DATA_AT_ODDS] = "at_odds",
+        [DATA_AWAY] = "away",           [DATA_LOST] = "lost",
+    };
+
+    return words[state];
+}
+
+/* Which bytes are as badly off as the file. */
+static void print_ranges(const struct damaged_file *file, FILE *out)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < file->n_ranges; i++) {
+        const struct file_range *range = &file->first[i];
+
+        if (range->state != file->state) {
+            continue;
+        }
+        if (n++ == RANGES_TOLD) {
+            (void)fputs(" and more", out);
+            return;
+        }
+        (void)fprintf(out, "%s%" PRIu64 "-%" PRIu64, n == 1 ? "bytes " : ", ",
+                      range->from, range->end - 1);
+    }
+}
+
+static void print_verdict(const struct damaged_file *file, FILE *out)
+{
+    switch (file->state) {
+    case DATA_LOST:
+        print_ranges(file, out);
+        (void)fputs(" are lost, the rest can be read", out);
+        break;
+    case DATA_AWAY:
+        print_ranges(file, out);
+        (void)fputs(" cannot be read before silent nodes come back", out);
+        break;
+    case DATA_AT_ODDS:
+        (void)fputs("can be read, but parity does not match the data of ", out);
+        print_ranges(file, out);
+        break;
+    default:
+        (void)fputs("can be read, is to be repaired", out);
+        break;
+    }
+}
+
+void damaged_files_print(const struct damaged_files *files, FILE *file)
+{
+    for (int state = DATA_LOST; state > DATA_UNCHECKED; state--) {
+        for (size_t i = 0; i < files->n_files; i++) {
+            const struct damaged_file *damaged = &files->files[i];
+
+            if (damaged->state != (enum data_state)state) {
+                continue;
+            }
+            for (size_t j = 0; j < damaged->n_paths; j++) {
+                (void)fputs("  ", file);
+                path_print(damaged->paths[j], file);
+                (void)fputs(": ", file);
+                print_verdict(damaged, file);
+                (void)fputc('\n', file);
+            }
+            if (damaged->n_paths == 0) {
+                (void)fprintf(file, "  %s (inode %" PRIu64 "): ",
+                              files->has_all_names ? "deleted, but open"
+                                                   : "name not found",
+                              ino_to_st_ino(damaged->ino));
+                print_verdict(damaged, file);
+                (void)fputc('\n', file);
+            }
+        }
+    }
+}
+
+static void print_file_json(const struct damaged_file *damaged, FILE *file)
+{
+    (void)fprintf(file, "{\"inode\":%" PRIu64 ",\"state\":\"%s\",\"paths\":[",
+                  ino_to_st_ino(damaged->ino), data_state_word(damaged->state));
+    for (size_t i = 0; i < damaged->n_paths; i++) {
+        (void)fputs(i > 0 ? "," : "", file);
+        json_print_string(damaged->paths[i], file);
+    }
+    (void)fputs("],\"ranges\":[", file);
+    for (size_t i = 0; i < damaged->n_ranges; i++) {
+        (void)fprintf(
+            file,
+            "%s{\"from\":%" PRIu64 ",\"end\":%" PRIu64 ",\"state\":\"%s\"}",
+            i > 0 ? "," : "", damaged->first[i].from, damaged->first[i].end,
+            data_state_word(damaged->first[i].state));
+    }
+    (void)fprintf(file, "],\"stored_inode\":%" PRIu64 "}", damaged->ino);
+}
+
+void damaged_files_print_json(const struct damaged_files *files, FILE *file)
+{
+    bool is_first = true;
+
+    for (int state = DATA_LOST; state > DATA_UNCHECKED; state--) {
+        for (size_t i = 0; i < files->n_files; i++) {
+            if (files->files[i].state == (enum data_state)state) {
+                (void)fputs(is_first ? "" : ",", file);
+                print_file_json(&files->files[i], file);
+                is_first = false;
+            }
+        }
+    }
+}

@@ -1,0 +1,455 @@
+#include "ctl/fsck/find_files.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "ctl/util/shard_ask.h"
+#include "proto/ino.h"
+#include "proto/validate.h"
+
+#define ROOT_INO 1u
+
+/* Directories above a file, at most: a ring has no end. */
+#define DEPTH_MAX 4096u
+
+/* A shard that has been silent so often is not asked again: each time takes
+ * seconds. It may be a single directory that stays locked. */
+#define SILENCES_MAX 3u
+
+/* Entries of a directory that are asked for at once. */
+#define ENTRIES 4096u
+
+/* Where a directory is, as far as it has been asked for. */
+struct known_dir {
+    uint64_t ino;
+    char *path; /* owned; of the root "" */
+};
+
+struct finder {
+    struct rpc_client *rpc;        /* borrowed */
+    const struct cluster_map *map; /* borrowed */
+    struct damaged_files *files;   /* borrowed */
+    unsigned n_silent[SHARDS_MAX]; /* questions without an answer, on end */
+    struct errmsg why;             /* what was wrong last */
+    int rc;                        /* the first failure */
+    struct errmsg *msg;            /* borrowed: of that */
+    struct known_dir *dirs;        /* owned */
+    size_t n_dirs;
+};
+
+/* Remember a failure. What the others know is looked for all the same. */
+static void note(struct finder *finder, int rc)
+{
+    if (rc != 0 && finder->rc == 0) {
+        finder->rc = rc;
+        errmsg_set(finder->msg, "%s",
+                   rc == -ENOMEM ? err_text(rc) : finder->why.text);
+    }
+}
+
+/* An answer that is out of form: say whose. */
+static int refuse(struct finder *finder,
+                  uint32_t shard,
+                  const struct errmsg *why)
+{
+    errmsg_set(&finder->why, "shard %" PRIu32 " answers %s", shard, why->text);
+    return -EPROTO;
+}
+
+/* As shard_ask(). */
+static int ask(struct finder *finder,
+               const struct shard_question *question,
+               ProtobufCMessage **ret_reply)
+{
+    unsigned *n_silent;
+    int rc = -EHOSTUNREACH;
+
+    if (question->shard >= finder->map->n_shards) {
+        errmsg_set(&finder->why, "an object says it is of shard %" PRIu32,
+                   question->shard);
+        return -EPROTO;
+    }
+    n_silent = &finder->n_silent[question->shard];
+    if (*n_silent < SILENCES_MAX) {
+        rc = shard_ask(finder->rpc, finder->map, question, ret_reply,
+                       &finder->why);
+        *n_silent = rc == -EHOSTUNREACH ? *n_silent + 1 : 0;
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------- extents
+ */
+
+static int take_extents(struct finder *finder,
+                        const struct damaged_object *objects,
+                        const Gabion__FindExtentsReply *reply)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < reply->n_extent && rc == 0; i++) {
+        const Gabion__FoundExtent *found = reply->extent[i];
+        const struct damaged_object *object = &objects[found->object];
+        struct object_extent extent = { found->ino, found->offset,
+                                        found->length, found->object_offset };
+
+        rc = damaged_files_add(finder->files, &extent, object->damages,
+                               object->n_damages);
+    }
+    return rc;
+}
+
+/* Find the extents of up to FIND_MAX objects of one shard. */
+static int find_extents(struct finder *finder,
+                        uint32_t shard,
+                        const struct damaged_object *objects,
+                        size_t n)
+{
+    Gabion__FindExtentsRequest request = GABION__FIND_EXTENTS_REQUEST__INIT;
+    uint8_t ids[FIND_MAX][OBJECT_ID_SIZE];
+    ProtobufCBinaryData pointers[FIND_MAX];
+    struct errmsg why = { "" };
+    bool is_end = false;
+    int rc = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        object_id_encode(&objects[i].id, ids[i]);
+        pointers[i] = (ProtobufCBinaryData){ OBJECT_ID_SIZE, ids[i] };
+    }
+    request.cluster = finder->map->id;
+    request.shard = shard;
+    request.object = pointers;
+    request.n_object = n;
+    while (rc == 0 && !is_end) {
+        ProtobufCMessage *message;
+        const Gabion__FindExtentsReply *reply;
+
+        rc = ask(finder,
+                 &(struct shard_question){
+                     shard, "/gabion.Meta/FindExtents", &request.base,
+                     &gabion__find_extents_reply__descriptor },
+                 &message);
+        if (rc != 0) {
+            return rc;
+        }
+        reply = (const Gabion__FindExtentsReply *)message;
+        rc = validate_found_extents(&request, reply, &why) != 0
+                 ? refuse(finder, shard, &why)
+                 : take_extents(finder, objects, reply);
+        is_end = reply->end;
+        request.ino = reply->ino;
+        request.offset = reply->offset;
+        protobuf_c_message_free_unpacked(message, NULL);
+    }
+    return rc;
+}
+
+static int compare_objects(const void *a, const void *b)
+{
+    const struct object_id *first = &((const struct damaged_object *)a)->id;
+    const struct object_id *second = &((const struct damaged_object *)b)->id;
+    uint32_t shard = object_id_shard(first);
+    uint32_t other = object_id_shard(second);
+
+    return shard != other ? (shard > other) - (shard < other)
+                          : object_id_compare(first, second);
+}
+
+static void find_all_extents(struct finder *finder,
+                             struct damaged_object *objects,
+                             size_t n)
+{
+    size_t first = 0;
+
+    qsort(objects, n, sizeof *objects, compare_objects);
+    while (first < n) {
+        uint32_t shard = object_id_shard(&objects[first].id);
+        size_t end = first + 1;
+
+        while (end < n && end - first < FIND_MAX &&
+               object_id_shard(&objects[end].id) == shard) {
+            end++;
+        }
+        note(finder, find_extents(finder, shard, &objects[first], end - first));
+        first = end;
+    }
+}
+
+/* --------------------------------------------------------------- directories
+ */
+
+static const char *find_known(const struct finder *finder, uint64_t ino)
+{
+    for (size_t i = 0; i < finder->n_dirs; i++) {
+        if (finder->dirs[i].ino == ino) {
+            return finder->dirs[i].path;
+        }
+    }
+    return NULL;
+}
+
+/* Remember a path, which is taken over. NULL: out of memory. */
+static const char *remember(struct finder *finder, uint64_t ino, char *path)
+{
+    struct known_dir *grown =
+        path != NULL
+            ? reallocarray(finder->dirs, finder->n_dirs + 1, sizeof *grown)
+            : NULL;
+
+    if (grown == NULL) {
+        free(path);
+        return NULL;
+    }
+    finder->dirs = grown;
+    grown[finder->n_dirs++] = (struct known_dir){ ino, path };
+    return path;
+}
+
+/* The directory's parent. Errors: -ENOENT it is gone */
+static int ask_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    const Gabion__AttrReply *reply;
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = finder->map->id;
+    request.shard = finder->map->slot_shard[ino_slot(ino)];
+    request.ino = ino;
+    rc = ask(finder,
+             &(struct shard_question){ request.shard, "/gabion.Meta/GetAttr",
+                                       &request.base,
+                                       &gabion__attr_reply__descriptor },
+             &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (const Gabion__AttrReply *)message;
+    *ret_parent = reply->attr != NULL ? reply->attr->parent : 0;
+    protobuf_c_message_free_unpacked(message, NULL);
+    return *ret_parent != 0 && *ret_parent <= INT64_MAX ? 0 : -ENOENT;
+}
+
+/* The path of a name in a directory, for free(3); NULL: out of memory. */
+static char *join(const char *directory, const ProtobufCBinaryData *name)
+{
+    char *path;
+
+    return asprintf(&path, "%s/%.*s", directory, (int)name->len,
+                    (const char *)name->data) < 0
+               ? NULL
+               : path;
+}
+
+/* Look for the name of `ino` on one page of its parent. */
+static int take_entries(struct finder *finder,
+                        const Gabion__ReadDirReply *reply,
+                        const char *parent,
+                        uint64_t ino,
+                        const char **ret_path)
+{
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        const Gabion__DirEntry *entry = reply->entry[i];
+
+        if (entry->ino == ino && validate_name(&entry->name, NULL) == 0) {
+            *ret_path = remember(finder, ino, join(parent, &entry->name));
+            return *ret_path != NULL ? 0 : -ENOMEM;
+        }
+    }
+    return 0;
+}
+
+/* Find out what a directory is called in its parent, whose path is known.
+ * Errors: -ENOENT it is not there any more */
+static int ask_name(struct finder *finder,
+                    uint64_t parent,
+                    uint64_t ino,
+                    const char **ret_path)
+{
+    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
+    const char *parent_path = find_known(finder, parent);
+    bool is_end = false;
+    int rc = 0;
+
+    request.cluster = finder->map->id;
+    request.shard = finder->map->slot_shard[ino_slot(parent)];
+    request.ino = parent;
+    request.limit = ENTRIES;
+    *ret_path = NULL;
+    while (rc == 0 && !is_end && *ret_path == NULL) {
+        const Gabion__ReadDirReply *reply;
+        ProtobufCMessage *message;
+
+        rc = ask(finder,
+                 &(struct shard_question){
+                     request.shard, "/gabion.Meta/ReadDir", &request.base,
+                     &gabion__read_dir_reply__descriptor },
+                 &message);
+        if (rc != 0) {
+            return rc;
+        }
+        reply = (const Gabion__ReadDirReply *)message;
+        rc = take_entries(finder, reply, parent_path, ino, ret_path);
+        is_end = reply->end || reply->n_entry == 0 ||
+                 reply->entry[reply->n_entry - 1]->cookie <= request.after;
+        if (!is_end) {
+            request.after = reply->entry[reply->n_entry - 1]->cookie;
+        }
+        protobuf_c_message_free_unpacked(message, NULL);
+    }
+    return rc != 0 || *ret_path != NULL ? rc : -ENOENT;
+}
+
+/* The path of a directory, borrowed. Errors: -ENOENT no way leads there from
+ * the root */
+static int directory_path(struct finder *finder,
+                          uint64_t ino,
+                          const char **ret_path)
+{
+    uint64_t way[DEPTH_MAX]; /* up from `ino`, to below one that is known */
+    size_t n = 0;
+    int rc = 0;
+
+    *ret_path = find_known(finder, ino);
+    while (*ret_path == NULL && rc == 0) {
+        if (n == DEPTH_MAX) {
+            return -ENOENT;
+        }
+        way[n++] = ino;
+        rc = ask_parent(finder, ino, &ino);
+        *ret_path = find_known(finder, ino);
+    }
+    while (n > 0 && rc == 0) {
+        uint64_t parent = ino;
+
+        ino = way[--n];
+        rc = ask_name(finder, parent, ino, ret_path);
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------------------- names
+ */
+
+/* What has been moved or removed meanwhile is passed over, and names in
+ * directories whose path cannot be found out now. */
+static int take_names(struct finder *finder,
+                      const Gabion__FindNamesReply *reply)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < reply->n_found && rc == 0; i++) {
+        const Gabion__FoundName *found = reply->found[i];
+        struct damaged_file *file =
+            damaged_files_find(finder->files, found->ino);
+        const char *directory;
+        char *path;
+
+        if (file == NULL) {
+            continue;
+        }
+        rc = directory_path(finder, found->parent, &directory);
+        if (rc == 0) {
+            path = join(directory, &found->name);
+            rc = path != NULL ? damaged_file_add_path(file, path) : -ENOMEM;
+        } else if (rc != -ENOMEM) {
+            note(finder, rc == -ENOENT ? 0 : rc);
+            rc = 0;
+        }
+    }
+    return rc;
+}
+
+/* Look through the names of a shard for those of up to FIND_MAX inodes. */
+static int find_names(struct finder *finder,
+                      uint32_t shard,
+                      uint64_t *inos,
+                      size_t n)
+{
+    Gabion__FindNamesRequest request = GABION__FIND_NAMES_REQUEST__INIT;
+    uint8_t name[NAME_LENGTH_MAX];
+    struct errmsg why = { "" };
+    bool is_end = false;
+    int rc = 0;
+
+    request.cluster = finder->map->id;
+    request.shard = shard;
+    request.ino = inos;
+    request.n_ino = n;
+    request.name.data = name;
+    while (rc == 0 && !is_end) {
+        const Gabion__FindNamesReply *reply;
+        ProtobufCMessage *message;
+
+        rc = ask(finder,
+                 &(struct shard_question){
+                     shard, "/gabion.Meta/FindNames", &request.base,
+                     &gabion__find_names_reply__descriptor },
+                 &message);
+        if (rc != 0) {
+            return rc;
+        }
+        reply = (const Gabion__FindNamesReply *)message;
+        if (validate_found_names(&request, reply, &why) != 0 ||
+            reply->name.len > sizeof name) {
+            rc = refuse(finder, shard, &why);
+        } else {
+            rc = take_names(finder, reply);
+            is_end = reply->end;
+            request.parent = reply->parent;
+            request.name.len = reply->name.len;
+            memcpy(name, reply->name.data != NULL ? reply->name.data : name,
+                   reply->name.len);
+        }
+        protobuf_c_message_free_unpacked(message, NULL);
+    }
+    return rc;
+}
+
+static void find_all_names(struct finder *finder)
+{
+    const struct damaged_files *files = finder->files;
+    uint64_t inos[FIND_MAX];
+
+    for (size_t first = 0; first < files->n_files; first += FIND_MAX) {
+        size_t n = files->n_files - first;
+
+        n = n < FIND_MAX ? n : FIND_MAX;
+        for (size_t i = 0; i < n; i++) {
+            inos[i] = files->files[first + i].ino;
+        }
+        for (size_t i = 0; i < finder->map->n_shards; i++) {
+            note(finder, find_names(finder, (uint32_t)i, inos, n));
+        }
+    }
+}
+
+int find_files(struct rpc_client *rpc,
+               const struct cluster_map *map,
+               struct damaged_object *objects,
+               size_t n_objects,
+               struct damaged_files *ret_files,
+               struct errmsg *msg)
+{
+    struct finder finder = {
+        .rpc = rpc, .map = map, .files = ret_files, .msg = msg
+    };
+    int rc = remember(&finder, ROOT_INO, strdup("")) != NULL ? 0 : -ENOMEM;
+
+    if (rc == 0) {
+        find_all_extents(&finder, objects, n_objects);
+        rc = damaged_files_gather(ret_files);
+    }
+    if (rc == 0) {
+        find_all_names(&finder);
+    }
+    note(&finder, rc);
+    ret_files->has_all_names = finder.rc == 0;
+    for (size_t i = 0; i < finder.n_dirs; i++) {
+        free(finder.dirs[i].path);
+    }
+    free(finder.dirs);
+    return finder.rc;
+}

@@ -1,0 +1,573 @@
+#include "ctl/fsck/fsck_data.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/progress.h"
+#include "ctl/fsck/find_files.h"
+#include "ctl/fsck/page_check.h"
+#include "ctl/fsck/survey.h"
+#include "ctl/status/status.h"
+#include "ctl/util/json.h"
+#include "ctl/util/newest_map.h"
+#include "ctl/util/shard_ask.h"
+#include "ctl/util/size_text.h"
+#include "proto/block.pb-c.h"
+#include "proto/block_client.h"
+#include "proto/validate.h"
+
+#define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
+
+/* How often something must look bad, and the pause before each new look. */
+#define LOOKS    3
+#define PAUSE_NS 200000000
+
+#define CALL_TIMEOUT_MS 10000
+
+/* Objects whose files are named: those that are worst off. */
+#define NAMED_MAX 10000u
+
+struct fsck {
+    struct rpc_client *rpc;             /* borrowed */
+    struct cluster_map *map;            /* counted: the newest */
+    const struct fsck_options *options; /* borrowed */
+    struct block_client *client;        /* owned */
+    struct errmsg msg;                  /* why it could not go on */
+    struct progress progress;
+    uint64_t n_all;          /* objects there were at the start */
+    uint64_t n_seen;         /* objects checked, for the bar */
+    uint64_t bytes;          /* of these */
+    uint64_t n[DATA_STATES]; /* objects found so */
+    struct checked_object objects[PAGE];
+    size_t n_objects;                            /* in the page */
+    struct damaged_object *damaged[DATA_STATES]; /* owned, each with its
+                                                    damages */
+    size_t n_damaged[DATA_STATES];
+    struct damaged_files files;
+};
+
+static uint64_t count_objects(const struct fsck *fsck)
+{
+    uint64_t n = 0;
+
+    for (size_t i = 0; i < DATA_STATES; i++) {
+        n += fsck->n[i];
+    }
+    return n;
+}
+
+/* page_check.advanced */
+static void show_progress(void *context, uint64_t bytes)
+{
+    struct fsck *fsck = context;
+    struct errmsg words;
+
+    fsck->n_seen++;
+    fsck->bytes += bytes;
+    errmsg_set(&words, "%" PRIu64 " objects, %s", fsck->n_seen,
+               size_text(fsck->bytes).text);
+    progress_show(&fsck->progress, fsck->n_seen, fsck->n_all, words.text);
+}
+
+/* ---------------------------------------------------------------------- pages
+ */
+
+static struct object_info to_info(const Gabion__ObjectInfo *message)
+{
+    struct object_info info = { .size = message->size,
+                                .k = message->k,
+                                .m = message->m,
+                                .unit = message->unit };
+
+    object_id_decode(message->id.data, &info.id);
+    return info;
+}
+
+/* List the objects behind `after`, NULL: from the first. */
+static int list_page(struct fsck *fsck,
+                     uint32_t shard,
+                     const struct object_id *after,
+                     bool *ret_is_end)
+{
+    Gabion__ListObjectsRequest request = GABION__LIST_OBJECTS_REQUEST__INIT;
+    const Gabion__ListObjectsReply *reply;
+    uint8_t id[OBJECT_ID_SIZE];
+    struct errmsg why = { "" };
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = fsck->map->id;
+    request.shard = shard;
+    request.limit = PAGE;
+    if (after != NULL) {
+        object_id_encode(after, id);
+        request.after = (ProtobufCBinaryData){ sizeof id, id };
+    }
+    rc = shard_ask(fsck->rpc, fsck->map,
+                   &(struct shard_question){
+                       shard, "/gabion.Meta/ListObjects", &request.base,
+                       &gabion__list_objects_reply__descriptor },
+                   &message, &fsck->msg);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (const Gabion__ListObjectsReply *)message;
+    if (validate_objects_list(reply, after, &why) != 0 ||
+        reply->n_object > PAGE) {
+        errmsg_set(&fsck->msg, "shard %" PRIu32 " answers %s", shard, why.text);
+        rc = -EPROTO;
+    }
+    fsck->n_objects = rc == 0 ? reply->n_object : 0;
+    for (size_t i = 0; i < fsck->n_objects; i++) {
+        fsck->objects[i] = (struct checked_object){
+            .info = to_info(reply->object[i]),
+            .is_wanted = true,
+            .is_healing = reply->marked[i] != 0,
+        };
+    }
+    *ret_is_end = reply->end;
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
+}
+
+static int run_checks(struct fsck *fsck, bool is_first)
+{
+    struct page_check check = {
+        .io = block_client_io(fsck->client),
+        .placement = fsck->map->placement,
+        .advanced = is_first ? show_progress : NULL,
+        .context = fsck,
+    };
+
+    return page_check(&check, fsck->objects, fsck->n_objects);
+}
+
+/* ------------------------------------------------------------- second thoughts
+ */
+
+static bool is_suspect(const struct checked_object *object)
+{
+    return object->state > DATA_UNCHECKED || object->n_bad > 0;
+}
+
+/* Blocks may have moved. */
+static int follow_map(struct fsck *fsck)
+{
+    uint64_t version = fsck->map->version;
+    int rc = newest_map(fsck->rpc, &fsck->map);
+
+    return rc == 0 && fsck->map->version != version
+               ? block_client_set_map(fsck->client, fsck->map)
+               : rc;
+}
+
+/* Objects for a JudgeObjects. */
+struct question {
+    Gabion__JudgeObjectsRequest request;
+    Gabion__HeldObject objects[PAGE];
+    Gabion__HeldObject *pointers[PAGE];
+    uint8_t ids[PAGE][OBJECT_ID_SIZE];
+    struct checked_object *about[PAGE]; /* borrowed */
+};
+
+static void add_question(struct question *question,
+                         struct checked_object *object,
+                         uint32_t damaged)
+{
+    size_t i = question->request.n_object++;
+
+    gabion__held_object__init(&question->objects[i]);
+    object_id_encode(&object->info.id, question->ids[i]);
+    question->objects[i].id =
+        (ProtobufCBinaryData){ OBJECT_ID_SIZE, question->ids[i] };
+    question->objects[i].damaged = damaged;
+    question->pointers[i] = &question->objects[i];
+    question->about[i] = object;
+}
+
+/* Ask the shard what has become of the objects in question. */
+static int judge(struct fsck *fsck, uint32_t shard, struct question *question)
+{
+    const Gabion__JudgeObjectsReply *reply;
+    struct errmsg why = { "" };
+    ProtobufCMessage *message;
+    int rc;
+
+    if (question->request.n_object == 0) {
+        return 0;
+    }
+    question->request.cluster = fsck->map->id;
+    question->request.shard = shard;
+    question->request.object = question->pointers;
+    rc = shard_ask(
+        fsck->rpc, fsck->map,
+        &(struct shard_question){ shard, "/gabion.Meta/JudgeObjects",
+                                  &question->request.base,
+                                  &gabion__judge_objects_reply__descriptor },
+        &message, &fsck->msg);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (const Gabion__JudgeObjectsReply *)message;
+    if (validate_judge_reply(reply, question->request.n_object, &why) != 0) {
+        errmsg_set(&fsck->msg, "shard %" PRIu32 " answers %s", shard, why.text);
+        rc = -EPROTO;
+    }
+    for (size_t i = 0; i < question->request.n_object && rc == 0; i++) {
+        struct checked_object *object = question->about[i];
+
+        if (reply->verdict[i] > OBJECT_ASTRAY) { /* it is there no more */
+            checked_object_clear(object);
+        }
+        object->is_healing = reply->verdict[i] == OBJECT_ASTRAY;
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
+}
+
+/* Whether there are suspects left, once those have been dropped that have been
+ * deleted since they were listed. */
+static int sort_out(struct fsck *fsck, uint32_t shard, bool *ret_any)
+{
+    struct question question = { .request =
+                                     GABION__JUDGE_OBJECTS_REQUEST__INIT };
+    int rc;
+
+    for (size_t i = 0; i < fsck->n_objects; i++) {
+        if (is_suspect(&fsck->objects[i])) {
+            add_question(&question, &fsck->objects[i], 0);
+        }
+    }
+    rc = judge(fsck, shard, &question);
+    *ret_any = false;
+    for (size_t i = 0; i < fsck->n_objects; i++) {
+        *ret_any = *ret_any || is_suspect(&fsck->objects[i]);
+    }
+    return rc;
+}
+
+/* Look at the suspects of the page until they are cleared or sure. */
+static int look_again(struct fsck *fsck, uint32_t shard, bool *ret_any)
+{
+    const struct timespec pause = { .tv_nsec = PAUSE_NS };
+    int rc = sort_out(fsck, shard, ret_any);
+
+    for (int look = 1; look < LOOKS && rc == 0 && *ret_any; look++) {
+        (void)nanosleep(&pause, NULL);
+        rc = follow_map(fsck);
+        for (size_t i = 0; i < fsck->n_objects; i++) {
+            fsck->objects[i].is_wanted = is_suspect(&fsck->objects[i]);
+        }
+        if (rc == 0) {
+            rc = run_checks(fsck, false);
+        }
+        if (rc == 0) {
+            rc = sort_out(fsck, shard, ret_any);
+        }
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ reporting
+ */
+
+/* Tell the node that has it of a damaged block. If the node cannot be told now
+ * its own scrub will find it. */
+static void tell_node(const struct fsck *fsck, const struct bad_block *block)
+{
+    Gabion__VerifyBlockRequest request = GABION__VERIFY_BLOCK_REQUEST__INIT;
+    Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
+    uint8_t id[OBJECT_ID_SIZE];
+    const struct cluster_node *node = cluster_map_node(fsck->map, block->node);
+    ProtobufCMessage *reply;
+
+    object_id_encode(&block->key.object, id);
+    key.object = (ProtobufCBinaryData){ sizeof id, id };
+    key.stripe = block->key.stripe;
+    key.index = block->key.index;
+    request.cluster = fsck->map->id;
+    request.key = &key;
+    if (node != NULL &&
+        node_ask(fsck->rpc, node,
+                 &(struct shard_question){
+                     .method = "/gabion.Block/VerifyBlock",
+                     .request = &request.base,
+                     .reply_type = &gabion__verify_block_reply__descriptor },
+                 &reply) == 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+}
+
+/* Have what is bad repaired: first the nodes take the damaged blocks for
+ * missing, then the shard sees to the objects that it believed to be whole. */
+static int report(struct fsck *fsck, uint32_t shard)
+{
+    struct question question = { .request =
+                                     GABION__JUDGE_OBJECTS_REQUEST__INIT };
+
+    for (size_t i = 0; i < fsck->n_objects; i++) {
+        struct checked_object *object = &fsck->objects[i];
+
+        for (size_t j = 0; j < object->n_bad; j++) {
+            tell_node(fsck, &object->bad[j]);
+        }
+        if (object->n_lacking > 0 && !object->is_healing) {
+            add_question(&question, object, object->n_lacking);
+        }
+    }
+    return judge(fsck, shard, &question);
+}
+
+/* Keep what is to be told of an object. */
+static int note(struct fsck *fsck, struct checked_object *object)
+{
+    enum data_state state = object->state;
+    size_t n = fsck->n_damaged[state];
+    struct damaged_object *grown = fsck->damaged[state];
+
+    if (state <= DATA_UNCHECKED || n == NAMED_MAX) {
+        return 0;
+    }
+    if ((n & (n - 1)) == 0) {
+        grown = reallocarray(grown, n > 0 ? 2 * n : 1, sizeof *grown);
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        fsck->damaged[state] = grown;
+    }
+    grown[fsck->n_damaged[state]++] =
+        (struct damaged_object){ object->info.id, object->damages,
+                                 object->n_damages };
+    object->damages = NULL;
+    return 0;
+}
+
+/* ---------------------------------------------------------------------- shards
+ */
+
+static int fsck_page(struct fsck *fsck, uint32_t shard)
+{
+    bool any;
+    int report_rc = 0; /* what was found is told in any case */
+    int rc;
+
+    if (fsck->options->quick) {
+        survey_objects(fsck->rpc, fsck->map, fsck->objects, fsck->n_objects);
+    }
+    for (size_t i = 0; i < fsck->n_objects; i++) {
+        if (!fsck->objects[i].is_wanted) {
+            show_progress(fsck, 0);
+        }
+    }
+    rc = run_checks(fsck, true);
+    if (rc == 0) {
+        rc = look_again(fsck, shard, &any);
+    }
+    if (rc == 0 && any) {
+        report_rc = report(fsck, shard);
+    }
+    for (size_t i = 0; i < fsck->n_objects; i++) {
+        if (rc == 0) {
+            fsck->n[fsck->objects[i].state]++;
+            rc = note(fsck, &fsck->objects[i]);
+        }
+        checked_object_clear(&fsck->objects[i]);
+    }
+    return rc != 0 ? rc : report_rc;
+}
+
+static int fsck_shard(struct fsck *fsck, uint32_t shard)
+{
+    struct object_id last;
+    bool is_first = true;
+    bool is_end = false;
+    int rc = 0;
+
+    while (rc == 0 && !is_end) {
+        rc = list_page(fsck, shard, is_first ? NULL : &last, &is_end);
+        if (rc == 0 && fsck->n_objects > 0) {
+            last = fsck->objects[fsck->n_objects - 1].info.id;
+            is_first = false;
+            rc = fsck_page(fsck, shard);
+        }
+    }
+    return rc;
+}
+
+/* How many objects there are, for the bar. */
+static void count_all(struct fsck *fsck)
+{
+    struct cluster_status status;
+
+    if (status_collect(fsck->rpc, fsck->map, clock_mono_ms() + CALL_TIMEOUT_MS,
+                       &status) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < status.n_shards; i++) {
+        fsck->n_all += status.shards[i].leader != NULL
+                           ? status.shards[i].leader->n_objects
+                           : 0;
+    }
+    status_clear(&status);
+}
+
+/* Find out which files it is about, the worst first. */
+static int name_files(struct fsck *fsck)
+{
+    struct damaged_object *all = calloc(NAMED_MAX, sizeof *all);
+    size_t n = 0;
+    int rc = all != NULL ? 0 : -ENOMEM;
+
+    for (int state = DATA_LOST; state > DATA_UNCHECKED && rc == 0; state--) {
+        for (size_t i = 0; i < fsck->n_damaged[state] && n < NAMED_MAX; i++) {
+            all[n++] = fsck->damaged[state][i];
+        }
+    }
+    if (rc == 0 && n > 0) {
+        rc = find_files(fsck->rpc, fsck->map, all, n, &fsck->files, &fsck->msg);
+    }
+    free(all);
+    return rc;
+}
+
+static int run(struct fsck *fsck)
+{
+    int rc = block_client_new(fsck->rpc, fsck->map, &fsck->client);
+    int files_rc;
+
+    if (rc != 0) {
+        return rc;
+    }
+    block_client_set_keeper(fsck->client);
+    count_all(fsck);
+    for (size_t i = 0; i < fsck->map->n_shards; i++) {
+        int shard_rc = fsck_shard(fsck, (uint32_t)i);
+
+        rc = rc != 0 ? rc : shard_rc;
+    }
+    files_rc = name_files(fsck);
+    return rc != 0 ? rc : files_rc;
+}
+
+/* ------------------------------------------------------------------- printing
+ */
+
+static void print_count(uint64_t n, const char *what, FILE *file)
+{
+    if (n > 0) {
+        (void)fprintf(file, "  %" PRIu64 " object%s %s\n", n, n > 1 ? "s" : "",
+                      what);
+    }
+}
+
+static void print(const struct fsck *fsck, int rc, FILE *file)
+{
+    uint64_t n = count_objects(fsck);
+
+    (void)fprintf(file, "data: %" PRIu64 " objects%s%s", n,
+                  fsck->options->quick ? " looked for" : ", ",
+                  fsck->options->quick ? "" : size_text(fsck->bytes).text);
+    if (rc != 0) {
+        (void)fprintf(file, ", not all checked: %s\n", fsck->msg.text);
+    } else {
+        (void)fprintf(file, "%s\n", fsck->n[DATA_SOUND] == n ? ": sound" : ":");
+    }
+    print_count(fsck->n[DATA_LOST], "lost: too few blocks are left", file);
+    print_count(fsck->n[DATA_AWAY],
+                "cannot be read before silent nodes come back", file);
+    print_count(fsck->n[DATA_AT_ODDS],
+                "whose blocks do not fit together: copy the files, remove the "
+                "old ones",
+                file);
+    print_count(fsck->n[DATA_TO_REPAIR],
+                "with damaged or missing blocks: can be read, repair is on its "
+                "way (gabion repair)",
+                file);
+    print_count(fsck->n[DATA_UNCHECKED],
+                "checked but for blocks on nodes that are silent", file);
+    damaged_files_print(&fsck->files, file);
+    if (n - fsck->n[DATA_SOUND] - fsck->n[DATA_UNCHECKED] > NAMED_MAX) {
+        (void)fprintf(file, "  and more: the files of %u objects are named\n",
+                      NAMED_MAX);
+    }
+}
+
+static void print_json(const struct fsck *fsck, int rc, FILE *file)
+{
+    (void)fprintf(file, "{\"checked\":%s,", rc == 0 ? "true" : "false");
+    if (rc != 0) {
+        (void)fputs("\"error\":", file);
+        json_print_string(fsck->msg.text, file);
+        (void)fputc(',', file);
+    }
+    (void)fprintf(file, "\"quick\":%s,\"bytes\":%" PRIu64 ",\"objects\":{",
+                  fsck->options->quick ? "true" : "false", fsck->bytes);
+    for (int i = 0; i < DATA_STATES; i++) {
+        (void)fprintf(file, "%s\"%s\":%" PRIu64, i > 0 ? "," : "",
+                      data_state_word((enum data_state)i), fsck->n[i]);
+    }
+    (void)fputs("},\"files\":[", file);
+    damaged_files_print_json(&fsck->files, file);
+    (void)fputs("]}", file);
+}
+
+static void fsck_free(struct fsck *fsck)
+{
+    for (size_t i = 0; i < DATA_STATES; i++) {
+        for (size_t j = 0; j < fsck->n_damaged[i]; j++) {
+            free(fsck->damaged[i][j].damages);
+        }
+        free(fsck->damaged[i]);
+    }
+    damaged_files_clear(&fsck->files);
+    if (fsck->client != NULL) {
+        block_client_free(fsck->client);
+    }
+    cluster_map_unref(fsck->map);
+    free(fsck);
+}
+
+static enum fsck_result result_of(const struct fsck *fsck, int rc)
+{
+    if (fsck->n[DATA_LOST] > 0) {
+        return FSCK_LOST;
+    }
+    if (rc != 0 || fsck->n[DATA_AWAY] + fsck->n[DATA_UNCHECKED] > 0) {
+        return FSCK_INCOMPLETE;
+    }
+    return fsck->n[DATA_SOUND] == count_objects(fsck) ? FSCK_SOUND
+                                                      : FSCK_FINDINGS;
+}
+
+enum fsck_result fsck_data(struct rpc_client *rpc,
+                           struct cluster_map *map,
+                           const struct fsck_options *options,
+                           FILE *progress,
+                           FILE *file)
+{
+    struct fsck *fsck = calloc(1, sizeof *fsck);
+    enum fsck_result result;
+    int rc;
+
+    if (fsck == NULL) {
+        (void)fputs(options->json ? "null" : "data: out of memory\n", file);
+        return FSCK_INCOMPLETE;
+    }
+    fsck->rpc = rpc;
+    fsck->map = cluster_map_ref(map);
+    fsck->options = options;
+    progress_init(&fsck->progress, progress);
+    rc = run(fsck);
+    if (rc != 0 && fsck->msg.text[0] == '\0') {
+        errmsg_set(&fsck->msg, "%s", err_text(rc));
+    }
+    progress_clear(&fsck->progress);
+    (options->json ? print_json : print)(fsck, rc, file);
+    result = result_of(fsck, rc);
+    fsck_free(fsck);
+    return result;
+}

@@ -1,0 +1,321 @@
+#include "ctl/fsck/object_check.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/object/stripe.h"
+
+#define GET_TIMEOUT_MS 10000
+#define BUF_ALIGN      64u
+
+/* A stripe being looked at. Masks have bit i set for block i. */
+struct stripe {
+    const struct object_info *object; /* borrowed */
+    const uint32_t *nodes;            /* borrowed: of the partition */
+    uint32_t n_nodes;
+    uint32_t number;
+    uint32_t n;          /* blocks */
+    uint32_t block_size; /* of each */
+    uint32_t good;
+    uint32_t damaged;   /* where it is, so it is hardly elsewhere, too */
+    uint32_t away;      /* some node that may have it is silent */
+    uint32_t n_running; /* transfers */
+    uint32_t places[EC_BLOCKS_MAX]; /* tried so far */
+    struct block_op ops[EC_BLOCKS_MAX];
+};
+
+static uint32_t all_of(uint32_t n)
+{
+    return (uint32_t)((1ull << n) - 1);
+}
+
+static uint32_t count(uint32_t mask)
+{
+    return (uint32_t)__builtin_popcount(mask);
+}
+
+enum data_state object_check_judge(uint32_t k,
+                                   uint32_t n,
+                                   uint32_t good,
+                                   uint32_t away)
+{
+    away &= ~good;
+    if (good == all_of(n)) {
+        return DATA_SOUND;
+    }
+    if (count(good) >= k) {
+        return (good | away) == all_of(n) ? DATA_UNCHECKED : DATA_TO_REPAIR;
+    }
+    return count(good | away) >= k ? DATA_AWAY : DATA_LOST;
+}
+
+/* ----------------------------------------------------------------- fetching */
+
+static void fetched(struct block_op *op)
+{
+    struct stripe *stripe = op->context;
+
+    stripe->n_running--;
+}
+
+/* The next node to ask for a block: its home, then the others; 0: none. */
+static uint32_t next_node(struct stripe *stripe, uint32_t index)
+{
+    uint32_t place = stripe->places[index]++;
+
+    if (place == 0 && index < stripe->n_nodes) {
+        return stripe->nodes[index];
+    }
+    place = place > 0 && place <= index ? place - 1 : place;
+    return place < stripe->n_nodes ? stripe->nodes[place] : 0;
+}
+
+/* Ask the next node that is up. False: there is none. */
+static bool start(struct object_check *check,
+                  struct stripe *stripe,
+                  struct block_queue *queue,
+                  uint32_t index)
+{
+    struct block_op *op = &stripe->ops[index];
+    uint32_t node = next_node(stripe, index);
+
+    while (node != 0 && !check->io->is_up(check->io, node)) {
+        stripe->away |= 1u << index;
+        node = next_node(stripe, index);
+    }
+    if (node == 0) {
+        return false;
+    }
+    *op = (struct block_op){
+        .type = BLOCK_GET,
+        .node = node,
+        .key = { stripe->object->id, stripe->number, index },
+        .length = stripe->block_size,
+        .target = check->buf + (size_t)index * stripe->block_size,
+        .deadline_ms = clock_mono_ms() + GET_TIMEOUT_MS,
+        .done = fetched,
+        .context = stripe,
+    };
+    stripe->n_running++;
+    check->io->start(check->io, queue, op);
+    return true;
+}
+
+static int note_bad(struct object_check *check, const struct block_op *op)
+{
+    struct bad_block *grown =
+        reallocarray(check->bad, check->n_bad + 1, sizeof *grown);
+
+    if (grown == NULL) {
+        return -ENOMEM;
+    }
+    check->bad = grown;
+    grown[check->n_bad++] = (struct bad_block){ op->key, op->node };
+    return 0;
+}
+
+/* What came of a transfer. */
+static int take(struct object_check *check,
+                struct stripe *stripe,
+                uint32_t index)
+{
+    const struct block_op *op = &stripe->ops[index];
+
+    if (op->rc == 0 && op->result_length == stripe->block_size) {
+        stripe->good |= 1u << index;
+        return 0;
+    }
+    if (op->rc == 0 || op->rc == -EBADMSG || op->rc == -EIO) {
+        stripe->damaged |= 1u << index;
+        return note_bad(check, op);
+    }
+    if (op->rc != -ENOENT) {
+        stripe->away |= 1u << index;
+    }
+    return op->rc == -ENOMEM ? -ENOMEM : 0;
+}
+
+/* Fetch each block from whoever has it. */
+static int fetch(struct object_check *check, struct stripe *stripe)
+{
+    struct block_queue *queue = check->io->queue(check->io);
+    uint32_t wanted = all_of(stripe->n);
+    int rc = queue != NULL ? 0 : -ENOMEM;
+
+    while (wanted != 0 && rc == 0) {
+        for (uint32_t i = 0; i < stripe->n; i++) {
+            if ((wanted & 1u << i) != 0 && !start(check, stripe, queue, i)) {
+                wanted &= ~(1u << i);
+            }
+        }
+        while (stripe->n_running > 0) {
+            (void)check->io->wait(check->io, queue, INT64_MAX);
+        }
+        for (uint32_t i = 0; i < stripe->n && rc == 0; i++) {
+            if ((wanted & 1u << i) != 0) {
+                rc = take(check, stripe, i);
+            }
+        }
+        wanted &= ~stripe->good;
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- comparing
+ */
+
+/* The first k good blocks say what the others must be. `*ret_fits`: these are
+ * that. */
+static int compare(struct object_check *check,
+                   const struct stripe *stripe,
+                   bool *ret_fits)
+{
+    uint8_t *blocks[EC_BLOCKS_MAX];
+    uint8_t *computed = check->buf + (size_t)stripe->n * stripe->block_size;
+    uint32_t present = 0;
+    uint32_t others;
+    int rc;
+
+    for (uint32_t i = 0; count(present) < stripe->object->k; i++) {
+        present |= stripe->good & 1u << i;
+    }
+    others = stripe->good & ~present;
+    *ret_fits = true;
+    if (others == 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < stripe->n; i++) {
+        blocks[i] = ((present & 1u << i) != 0 ? check->buf : computed) +
+                    (size_t)i * stripe->block_size;
+    }
+    rc = ec_decode(check->codec, blocks, present, others, stripe->block_size);
+    for (uint32_t i = 0; i < stripe->n && rc == 0; i++) {
+        if ((others & 1u << i) != 0 &&
+            memcmp(blocks[i], check->buf + (size_t)i * stripe->block_size,
+                   stripe->block_size) != 0) {
+            *ret_fits = false;
+        }
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ an object
+ */
+
+/* Add what was found of a stripe, ascending. */
+static int note_damage(struct object_check *check,
+                       uint64_t from,
+                       uint64_t end,
+                       enum data_state state)
+{
+    struct data_damage *last =
+        check->n_damages > 0 ? &check->damages[check->n_damages - 1] : NULL;
+    struct data_damage *grown;
+
+    check->state = state > check->state ? state : check->state;
+    if (last != NULL && last->end == from && last->state == state) {
+        last->end = end;
+        return 0;
+    }
+    grown = reallocarray(check->damages, check->n_damages + 1, sizeof *grown);
+    if (grown == NULL) {
+        return -ENOMEM;
+    }
+    check->damages = grown;
+    grown[check->n_damages++] = (struct data_damage){ from, end, state };
+    return 0;
+}
+
+static int check_stripe(struct object_check *check,
+                        const struct object_info *object,
+                        uint32_t number)
+{
+    struct stripe stripe = {
+        .object = object,
+        .nodes = placement_nodes(check->placement, &object->id),
+        .n_nodes = placement_width(check->placement),
+        .number = number,
+        .n = object->k + object->m,
+    };
+    uint32_t length =
+        stripe_length(object->size, object->k, object->unit, number);
+    uint64_t from = (uint64_t)number * object->k * object->unit;
+    enum data_state state;
+    bool fits = true;
+    uint32_t lacking;
+    int rc;
+
+    stripe.block_size = stripe_block_size(length, object->k);
+    rc = fetch(check, &stripe);
+    if (rc != 0) {
+        return rc;
+    }
+    stripe.away &= ~stripe.damaged;
+    state = object_check_judge(object->k, stripe.n, stripe.good, stripe.away);
+    lacking = count(all_of(stripe.n) & ~(stripe.good | stripe.away));
+    check->n_lacking = lacking > check->n_lacking ? lacking : check->n_lacking;
+    if (state < DATA_AT_ODDS) {
+        rc = compare(check, &stripe, &fits);
+    }
+    if (rc != 0 || (state == DATA_SOUND && fits)) {
+        return rc;
+    }
+    return note_damage(check, from, from + length, fits ? state : DATA_AT_ODDS);
+}
+
+/* Make codec and room fit the object. */
+static int prepare(struct object_check *check, const struct object_info *object)
+{
+    size_t size = (size_t)2 * (object->k + object->m) * object->unit;
+
+    if (check->codec == NULL || ec_k(check->codec) != object->k ||
+        ec_m(check->codec) != object->m) {
+        struct ec *codec;
+        int rc = ec_new(object->k, object->m, &codec);
+
+        if (rc != 0) {
+            return rc;
+        }
+        ec_free(check->codec);
+        check->codec = codec;
+    }
+    if (check->buf_size < size) {
+        free(check->buf);
+        check->buf = aligned_alloc(BUF_ALIGN, size);
+        check->buf_size = check->buf != NULL ? size : 0;
+    }
+    return check->buf != NULL ? 0 : -ENOMEM;
+}
+
+int object_check_run(struct object_check *check,
+                     const struct object_info *object)
+{
+    uint32_t n;
+    int rc;
+
+    check->state = DATA_SOUND;
+    check->n_damages = 0;
+    check->n_bad = 0;
+    check->n_lacking = 0;
+    if (!stripe_is_valid(object->k, object->unit) || object->size == 0 ||
+        object->size > OBJECT_SIZE_MAX) {
+        return -EINVAL;
+    }
+    rc = prepare(check, object);
+    n = stripe_count(object->size, object->k, object->unit);
+    for (uint32_t i = 0; i < n && rc == 0; i++) {
+        rc = check_stripe(check, object, i);
+    }
+    return rc;
+}
+
+void object_check_close(struct object_check *check)
+{
+    ec_free(check->codec);
+    free(check->buf);
+    free(check->damages);
+    free(check->bad);
+    *check = (struct object_check){ .io = NULL };
+}

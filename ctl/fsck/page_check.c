@@ -1,0 +1,103 @@
+#include "ctl/fsck/page_check.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#define THREADS 4u
+
+/* What the threads share. */
+struct page_work {
+    const struct page_check *check; /* borrowed */
+    struct checked_object *objects; /* borrowed: n of them */
+    size_t n;
+    pthread_mutex_t lock; /* guards what follows */
+    size_t next;
+    int rc; /* the first failure */
+};
+
+void checked_object_clear(struct checked_object *object)
+{
+    free(object->damages);
+    free(object->bad);
+    object->damages = NULL;
+    object->bad = NULL;
+    object->n_damages = 0;
+    object->n_bad = 0;
+    object->n_lacking = 0;
+    object->state = DATA_SOUND;
+}
+
+/* The next object to be checked; NULL: there is none, or something failed.
+ * `rc` is what became of the last one. */
+static struct checked_object *next_object(struct page_work *work,
+                                          const struct checked_object *last,
+                                          int rc)
+{
+    struct checked_object *found = NULL;
+
+    (void)pthread_mutex_lock(&work->lock);
+    if (last != NULL && work->check->advanced != NULL) {
+        work->check->advanced(work->check->context, last->info.size);
+    }
+    work->rc = work->rc != 0 ? work->rc : rc;
+    while (work->rc == 0 && found == NULL && work->next < work->n) {
+        struct checked_object *object = &work->objects[work->next++];
+
+        found = object->is_wanted ? object : NULL;
+    }
+    (void)pthread_mutex_unlock(&work->lock);
+    return found;
+}
+
+/* Take over what was found. */
+static void take(struct object_check *check, struct checked_object *object)
+{
+    checked_object_clear(object);
+    object->is_wanted = false;
+    object->state = check->state;
+    object->n_lacking = check->n_lacking;
+    object->damages = check->damages;
+    object->n_damages = check->n_damages;
+    object->bad = check->bad;
+    object->n_bad = check->n_bad;
+    check->damages = NULL;
+    check->bad = NULL;
+}
+
+static void *run(void *context)
+{
+    struct page_work *work = context;
+    struct object_check check = { .io = work->check->io,
+                                  .placement = work->check->placement };
+    struct checked_object *object = next_object(work, NULL, 0);
+
+    while (object != NULL) {
+        int rc = object_check_run(&check, &object->info);
+
+        take(&check, object);
+        object = next_object(work, object, rc);
+    }
+    object_check_close(&check);
+    return NULL;
+}
+
+int page_check(const struct page_check *check,
+               struct checked_object *objects,
+               size_t n)
+{
+    struct page_work work = { .check = check, .objects = objects, .n = n };
+    pthread_t threads[THREADS];
+    size_t n_threads = 0;
+
+    (void)pthread_mutex_init(&work.lock, NULL);
+    while (n_threads < THREADS &&
+           pthread_create(&threads[n_threads], NULL, run, &work) == 0) {
+        n_threads++;
+    }
+    for (size_t i = 0; i < n_threads; i++) {
+        (void)pthread_join(threads[i], NULL);
+    }
+    (void)pthread_mutex_destroy(&work.lock);
+    return n_threads > 0 ? work.rc : -EAGAIN;
+}

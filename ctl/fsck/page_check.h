@@ -1,0 +1,40 @@
+/* Checks a page of objects, several at the same time. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/object/objio.h"
+#include "ctl/fsck/object_check.h"
+
+/* An object of the page, and what was found. */
+struct checked_object {
+    struct object_info info;
+    bool is_wanted;        /* to be checked by the next page_check() */
+    bool is_healing;       /* its shard knows that it is to be repaired */
+    enum data_state state; /* the rest as in struct object_check */
+    uint32_t n_lacking;
+    struct data_damage *damages; /* owned */
+    size_t n_damages;
+    struct bad_block *bad; /* owned */
+    size_t n_bad;
+};
+
+struct page_check {
+    struct block_io *io;               /* borrowed */
+    const struct placement *placement; /* borrowed */
+
+    /* Called after each object with its bytes, on any of the threads, by one at
+     * a time; may be NULL. */
+    void (*advanced)(void *context, uint64_t bytes);
+    void *context; /* borrowed, for advanced */
+};
+
+/* Check those of the objects that are wanted, and forget what was found of them
+ * before. Errors: -EAGAIN no thread; -EINVAL a coding out of range; -ENOMEM */
+MUST_CHECK int page_check(const struct page_check *check,
+                          struct checked_object *objects,
+                          size_t n);
+
+void checked_object_clear(struct checked_object *object);

@@ -1,0 +1,242 @@
+#include "ctl/status/host_tolerance.h"
+
+#include <limits.h>
+#include <stdlib.h>
+
+#include "common/rpc_address.h"
+#include "proto/failure_domain.h"
+
+/* The hosts of the nodes, and scratch space for counting by host. */
+struct hosts {
+    const struct cluster_status *status;   /* borrowed */
+    uint64_t keys[PLACEMENT_NODES_MAX];    /* by index of the node in the map */
+    uint64_t holders[PLACEMENT_NODES_MAX]; /* the host of each piece at hand */
+    size_t n_holders;
+};
+
+static int min(int a, int b)
+{
+    return a < b ? a : b;
+}
+
+static size_t node_index(const struct cluster_map *map, uint32_t id)
+{
+    return (size_t)(cluster_map_node(map, id) - map->nodes);
+}
+
+static void add_holder(struct hosts *hosts, size_t index)
+{
+    hosts->holders[hosts->n_holders++] = hosts->keys[index];
+}
+
+/* Remove the pieces of the host that has the most; return how many they are. */
+static int remove_largest(struct hosts *hosts)
+{
+    uint64_t largest = 0;
+    int most = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < hosts->n_holders; i++) {
+        int count = 0;
+
+        for (size_t j = i; j < hosts->n_holders; j++) {
+            count += hosts->holders[j] == hosts->holders[i];
+        }
+        if (count > most) {
+            most = count;
+            largest = hosts->holders[i];
+        }
+    }
+    for (size_t i = 0; i < hosts->n_holders; i++) {
+        if (hosts->holders[i] != largest) {
+            hosts->holders[n++] = hosts->holders[i];
+        }
+    }
+    hosts->n_holders = n;
+    return most;
+}
+
+/* How many hosts may fail in the worst order if at most `n_spare` of the pieces
+ * at hand may be lost. Empties the list of pieces. */
+static int count_losable(struct hosts *hosts, int n_spare)
+{
+    int n = 0;
+
+    while (hosts->n_holders > 0) {
+        n_spare -= remove_largest(hosts);
+        if (n_spare < 0) {
+            break;
+        }
+        n++;
+    }
+    hosts->n_holders = 0;
+    return n;
+}
+
+/* The bound that holds wherever the pieces are: `n_nodes` nodes may fail. */
+static int losable_by_nodes(struct hosts *hosts, int n_nodes)
+{
+    for (size_t i = 0; i < hosts->status->map->n_nodes; i++) {
+        if (hosts->status->nodes[i].up) {
+            add_holder(hosts, i);
+        }
+    }
+    return count_losable(hosts, n_nodes);
+}
+
+/* For objects of one policy whose blocks are all on their assigned nodes.
+ * `*margin` is lowered to the blocks that any stripe may still lose. */
+static int losable_by_policy(struct hosts *hosts,
+                             uint32_t k,
+                             uint32_t m,
+                             int *margin)
+{
+    const struct cluster_map *map = hosts->status->map;
+    const uint32_t *list = placement_table(map->placement);
+    uint32_t width = placement_width(map->placement);
+    int n = INT_MAX;
+
+    for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
+        int n_spare;
+
+        for (uint32_t i = 0; i < k + m && i < width; i++) {
+            size_t index = node_index(map, list[i]);
+            const struct node_status *node = &hosts->status->nodes[index];
+
+            if (node->up && !node->is_new && !node->is_unverified) {
+                add_holder(hosts, index);
+            }
+        }
+        n_spare = (int)hosts->n_holders - (int)k;
+        *margin = min(*margin, n_spare);
+        n = min(n, count_losable(hosts, n_spare));
+    }
+    return n;
+}
+
+static bool is_policy_used(const struct cluster_status *status,
+                           uint32_t k,
+                           uint32_t m)
+{
+    bool is_used = status->map->policy.k == k && status->map->policy.m == m;
+
+    for (size_t i = 0; i < status->n_shards && !is_used; i++) {
+        const struct replica_status *leader = status->shards[i].leader;
+
+        is_used = leader != NULL && (leader->policies[k] & 1u << m) != 0;
+    }
+    return is_used;
+}
+
+static int losable_by_blocks(struct hosts *hosts)
+{
+    const struct repair_status *repair = &hosts->status->repair;
+    int margin = INT_MAX;
+    int n = INT_MAX;
+
+    for (uint32_t k = 1; k <= EC_K_MAX; k++) {
+        for (uint32_t m = 0; m <= EC_M_MAX; m++) {
+            if (is_policy_used(hosts->status, k, m)) {
+                n = min(n, losable_by_policy(hosts, k, m, &margin));
+            }
+        }
+    }
+    /* The table describes the blocks only if none is missing or misplaced. */
+    if (repair->n_objects > 0 || repair->n_looking > 0 ||
+        repair->margin < margin) {
+        n = losable_by_nodes(hosts, min(margin, repair->margin));
+    }
+    return n;
+}
+
+static int losable_by_shard(struct hosts *hosts,
+                            const struct shard_status *shard)
+{
+    int n_spare = (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
+
+    /* Replicas that the map no longer lists may still be voters. */
+    if (shard->leader != NULL && shard->leader->n_members > shard->n_replicas) {
+        return losable_by_nodes(hosts, n_spare);
+    }
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        if (shard->replicas[i].up) {
+            add_holder(hosts,
+                       node_index(hosts->status->map, shard->replicas[i].node));
+        }
+    }
+    return count_losable(hosts, n_spare);
+}
+
+static size_t count_hosts(struct hosts *hosts)
+{
+    const struct cluster_map *map = hosts->status->map;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (!map->nodes[i].is_dead &&
+            (map->nodes[i].incarnation != 0 || hosts->status->nodes[i].up)) {
+            add_holder(hosts, i);
+        }
+    }
+    return (size_t)count_losable(hosts, INT_MAX);
+}
+
+struct host_tolerance host_tolerance_get(const struct cluster_status *status)
+{
+    struct hosts hosts = { .status = status };
+    struct host_tolerance tolerance;
+    int n;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        hosts.keys[i] = rpc_address_host_key(status->map->nodes[i].address);
+    }
+    n = min(status->repair.n_losable, losable_by_blocks(&hosts));
+    for (size_t i = 0; i < status->n_shards; i++) {
+        n = min(n, losable_by_shard(&hosts, &status->shards[i]));
+    }
+    tolerance.n_hosts = count_hosts(&hosts);
+    tolerance.n_losable = n > 0 ? n : 0;
+    return tolerance;
+}
+
+bool host_tolerance_needs_spread(const struct cluster_map *map)
+{
+    /* Version 1 is cluster.conf; blocks are placed when the cluster forms. */
+    Gabion__ClusterMap *message =
+        map->version > 1 ? cluster_map_encode(map) : NULL;
+    bool needs_spread;
+
+    if (message == NULL) {
+        return false;
+    }
+    needs_spread = !failure_domain_is_spread(message);
+    gabion__cluster_map__free_unpacked(message, NULL);
+    return needs_spread;
+}
+
+void host_tolerance_print(const struct cluster_status *status, FILE *file)
+{
+    struct host_tolerance tolerance = host_tolerance_get(status);
+
+    if (tolerance.n_hosts == 1) {
+        (void)fputs("hosts: all nodes are on one host, so the cluster survives "
+                    "no host failure\n",
+                    file);
+    } else if (tolerance.n_losable == 0) {
+        (void)fprintf(file,
+                      "hosts: %zu; the cluster survives no host failure now\n",
+                      tolerance.n_hosts);
+    } else {
+        (void)fprintf(
+            file, "hosts: %zu; %d host%s may fail now without losing data\n",
+            tolerance.n_hosts, tolerance.n_losable,
+            tolerance.n_losable > 1 ? "s" : "");
+    }
+}
+
+void host_tolerance_print_json(const struct cluster_status *status, FILE *file)
+{
+    struct host_tolerance tolerance = host_tolerance_get(status);
+
+    (void)fprintf(file, "\"hosts\":%zu,\"losable_hosts\":%d,",
+                  tolerance.n_hosts, tolerance.n_losable);
+}

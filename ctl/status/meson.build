@@ -1,0 +1,11 @@
+ctl_sources += files(
+  'df.c',
+  'healing.c',
+  'host_tolerance.c',
+  'node_list.c',
+  'status.c',
+  'status_print.c',
+  'status_repair.c',
+  'status_warn.c',
+  'top.c',
+)

@@ -1,0 +1,508 @@
+#include "ctl/status/status.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/object/policy.h"
+#include "proto/block.pb-c.h"
+#include "proto/metadata.pb-c.h"
+
+#define MEMBERS_MAX 15u       /* of a group */
+#define AGAIN_NS    100000000 /* between two looks at a shard that elects */
+
+/* One question and where its answer goes. */
+struct question {
+    struct rpc_call call;
+    Gabion__NodeStatsRequest node_request;
+    Gabion__ShardStatsRequest shard_request;
+    struct node_status *node;         /* borrowed, or NULL */
+    const struct cluster_node *place; /* borrowed: of the node */
+    struct replica_status *replica;   /* borrowed, or NULL */
+    uint32_t shard;                   /* of the replica */
+    int64_t asked_ns;                 /* clock_real_ns() */
+    size_t *n_open; /* borrowed: questions without an answer */
+};
+
+/* ------------------------------------------------------------------ answers */
+
+/* The text of an error in an answer, for people; `detail` is foreign. */
+static void tell(struct errmsg *trouble, int error, const char *detail)
+{
+    errmsg_set(trouble, "%s",
+               detail != NULL && *detail != '\0' ? detail : err_text(error));
+    for (char *c = trouble->text; *c != '\0'; c++) {
+        if ((unsigned char)*c < ' ' || (unsigned char)*c > '~') {
+            *c = '?';
+        }
+    }
+}
+
+/* `place` is the node in the map. */
+static void take_node(struct node_status *node,
+                      const struct cluster_node *place,
+                      const Gabion__NodeStatsReply *reply)
+{
+    if (reply->error != 0) {
+        tell(&node->trouble, reply->error, reply->detail);
+        return;
+    }
+    if (reply->node != node->id) {
+        errmsg_set(&node->trouble, "node %" PRIu32 " answers there",
+                   reply->node);
+        return;
+    }
+    node->up = true;
+    node->is_new = reply->incarnation != 0 && place->incarnation != 0 &&
+                   reply->incarnation != place->incarnation;
+    node->total = reply->total;
+    node->available = reply->available;
+    node->used = reply->used;
+    node->n_blocks = reply->n_blocks;
+    node->block_bytes = reply->block_bytes;
+    node->n_held_orphans = reply->n_held_orphans;
+    node->instance = reply->instance;
+    node->put_bytes = reply->put_bytes;
+    node->get_bytes = reply->get_bytes;
+}
+
+/* The node has looked at its clock at some time since it was asked. */
+static void take_clock(struct node_status *node,
+                       int64_t asked_ns,
+                       const Gabion__NodeStatsReply *reply)
+{
+    int64_t half_ns = (clock_real_ns() - asked_ns) / 2;
+
+    if (!node->up) {
+        return;
+    }
+    node->certificate_ends_s = reply->certificate_ends_s;
+    node->has_clock = reply->now_ns > 0 && half_ns >= 0;
+    node->ahead_ms =
+        node->has_clock ? (reply->now_ns - asked_ns - half_ns) / 1000000 : 0;
+    node->ahead_error_ms = half_ns / 1000000;
+}
+
+/* Without memory nothing counts as verified. */
+static void take_verified(struct replica_status *replica,
+                          const Gabion__ShardStatsReply *reply)
+{
+    replica->verifies = reply->leads && reply->verifies;
+    if (replica->verifies) {
+        replica->verified =
+            calloc(reply->n_verified + 1, sizeof *replica->verified);
+    }
+    for (size_t i = 0; replica->verified != NULL && i < reply->n_verified;
+         i++) {
+        replica->verified[replica->n_verified++] = reply->verified[i];
+    }
+}
+
+static void take_replica(struct replica_status *replica,
+                         const Gabion__ShardStatsReply *reply)
+{
+    if (reply->error == EREMCHG) { /* no replica there, or none at work */
+        errmsg_set(&replica->trouble, "not at work");
+        return;
+    }
+    if (reply->error != 0) {
+        tell(&replica->trouble, reply->error, reply->detail);
+        return;
+    }
+    replica->up = true;
+    replica->leads = reply->leads;
+    replica->is_catching_up = reply->catching_up;
+    replica->term = reply->term;
+    replica->applied = reply->applied;
+    replica->committed = reply->committed;
+    replica->n_inodes = reply->n_inodes;
+    replica->n_objects = reply->n_objects;
+    replica->n_garbage = reply->n_garbage;
+    replica->n_sessions = reply->n_sessions;
+    replica->n_leases = reply->n_leases;
+    replica->n_repair = reply->n_repair;
+    replica->n_endangered = reply->n_endangered;
+    replica->margin = reply->margin;
+    replica->layout = reply->layout;
+    replica->n_lost = reply->n_lost;
+    replica->n_passes = reply->n_passes;
+    take_verified(replica, reply);
+    replica->repair_bytes_per_s = reply->repair_bytes_per_s;
+    replica->repair_objects_per_hour = reply->repair_objects_per_hour;
+    for (size_t i = 0; i < reply->n_policy; i++) {
+        if (reply->policy[i] != 0 && policy_is_valid(reply->policy[i])) {
+            replica->policies[policy_k(reply->policy[i])] |=
+                (uint16_t)(1u << policy_m(reply->policy[i]));
+        }
+    }
+    replica->n_rewrite = reply->n_rewrite;
+    replica->rewrite_bytes_per_s = reply->rewrite_bytes_per_s;
+    for (size_t i = 0; reply->leads && i < reply->n_member && i < MEMBERS_MAX;
+         i++) {
+        replica->members[replica->n_members++] = reply->member[i];
+    }
+}
+
+static void take_answer(struct rpc_call *call)
+{
+    struct question *question = call->context;
+
+    --*question->n_open;
+    if (call->rc != 0) {
+        tell(question->node != NULL ? &question->node->trouble
+                                    : &question->replica->trouble,
+             call->rc, NULL);
+    } else if (question->node != NULL) {
+        take_node(question->node, question->place,
+                  (const Gabion__NodeStatsReply *)call->reply);
+        take_clock(question->node, question->asked_ns,
+                   (const Gabion__NodeStatsReply *)call->reply);
+    } else {
+        take_replica(question->replica,
+                     (const Gabion__ShardStatsReply *)call->reply);
+    }
+}
+
+/* ---------------------------------------------------------------- questions */
+
+/* Start a question, of which node or replica and shard are filled in. */
+static int ask(struct question *question,
+               struct rpc_client *rpc,
+               struct rpc_queue *queue,
+               const struct cluster_map *map,
+               int64_t deadline_ms)
+{
+    struct rpc_call *call = &question->call;
+    bool is_of_node = question->node != NULL;
+    const struct cluster_node *to = cluster_map_node(
+        map, is_of_node ? question->node->id : question->replica->node);
+    struct rpc_peer *peer;
+    int rc = rpc_client_peer(rpc, to->address, &peer);
+
+    if (rc != 0) {
+        return rc;
+    }
+    call->lane = RPC_CONTROL;
+    call->deadline_ms = deadline_ms;
+    call->done = take_answer;
+    call->context = question;
+    if (is_of_node) {
+        gabion__node_stats_request__init(&question->node_request);
+        question->node_request.cluster = map->id;
+        call->method = "/gabion.Block/NodeStats";
+        call->request = &question->node_request.base;
+        call->reply_type = &gabion__node_stats_reply__descriptor;
+    } else {
+        gabion__shard_stats_request__init(&question->shard_request);
+        question->shard_request.cluster = map->id;
+        question->shard_request.shard = question->shard;
+        call->method = "/gabion.Meta/ShardStats";
+        call->request = &question->shard_request.base;
+        call->reply_type = &gabion__shard_stats_reply__descriptor;
+    }
+    ++*question->n_open;
+    question->asked_ns = clock_real_ns();
+    rpc_call_start(queue, peer, call);
+    return 0;
+}
+
+/* The questions to all nodes and replicas, for free(3); NULL when out of
+ * memory. */
+static struct question *list_questions(const struct cluster_status *status,
+                                       size_t *ret_n)
+{
+    struct question *questions;
+    size_t n = status->map->n_nodes;
+
+    for (size_t i = 0; i < status->n_shards; i++) {
+        n += status->shards[i].n_replicas;
+    }
+    questions = calloc(n, sizeof *questions);
+    if (questions == NULL) {
+        return NULL;
+    }
+    *ret_n = n;
+    n = 0;
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        questions[n].place = &status->map->nodes[i];
+        questions[n++].node = &status->nodes[i];
+    }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        struct shard_status *shard = &status->shards[i];
+
+        for (size_t j = 0; j < shard->n_replicas; j++) {
+            questions[n].shard = shard->id;
+            questions[n++].replica = &shard->replicas[j];
+        }
+    }
+    return questions;
+}
+
+/* Ask everybody, wait for all answers: each call ends by its deadline. */
+static int ask_all(struct rpc_client *rpc,
+                   const struct cluster_status *status,
+                   int64_t deadline_ms)
+{
+    struct rpc_queue *queue = NULL;
+    size_t n_open = 0;
+    size_t n = 0;
+    struct question *questions = list_questions(status, &n);
+    int rc = questions != NULL ? rpc_queue_new(rpc, &queue) : -ENOMEM;
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        questions[i].n_open = &n_open;
+        rc = ask(&questions[i], rpc, queue, status->map, deadline_ms);
+    }
+    while (n_open > 0) {
+        (void)rpc_queue_wait(queue, INT64_MAX);
+    }
+    for (size_t i = 0; i < n && questions != NULL; i++) {
+        rpc_call_clear(&questions[i].call);
+    }
+    if (queue != NULL) {
+        rpc_queue_free(queue);
+    }
+    free(questions);
+    return rc;
+}
+
+/* --------------------------------------------------------------- judgement */
+
+static bool is_member(const struct replica_status *leader, uint64_t id)
+{
+    for (size_t i = 0; i < leader->n_members; i++) {
+        if (leader->members[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What answers and is not a member of the group yet does not count. */
+static void judge_members(struct shard_status *shard,
+                          const struct cluster_shard *place)
+{
+    if (shard->leader == NULL || shard->leader->n_members == 0 ||
+        !cluster_shard_has_ids(place)) {
+        return;
+    }
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        struct replica_status *replica = &shard->replicas[i];
+
+        if (replica->up && !is_member(shard->leader, place->replica_ids[i])) {
+            replica->up = false;
+            errmsg_set(&replica->trouble, "on its way into the group");
+        }
+    }
+}
+
+/* A shard needs a majority. It is at risk, too, when it has lost so many
+ * replicas that it may not lose another one. */
+static void judge_shard(struct shard_status *shard,
+                        const struct cluster_shard *place)
+{
+    size_t majority = shard->n_replicas / 2 + 1;
+
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        const struct replica_status *replica = &shard->replicas[i];
+
+        if (replica->up && replica->leads &&
+            (shard->leader == NULL || replica->term > shard->leader->term)) {
+            shard->leader = replica;
+        }
+    }
+    judge_members(shard, place);
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        struct replica_status *replica = &shard->replicas[i];
+
+        if (shard->leader != NULL && replica->up && replica->is_catching_up) {
+            replica->up = false;
+            errmsg_set(&replica->trouble, "catching up with the leader");
+        }
+        shard->n_up += replica->up;
+    }
+    if (shard->leader != NULL && shard->n_up == shard->n_replicas) {
+        shard->health = HEALTH_GOOD;
+    } else if (shard->leader != NULL && shard->n_up > majority) {
+        shard->health = HEALTH_DEGRADED;
+    } else {
+        shard->health = HEALTH_AT_RISK;
+    }
+}
+
+/* A leader of an older version cannot report this, and is trusted. */
+static bool has_verified(const struct replica_status *leader,
+                         const struct node_status *node)
+{
+    bool has = leader == NULL || !leader->verifies;
+
+    for (size_t i = 0; !has && i < leader->n_verified; i++) {
+        has = leader->verified[i] == node->instance;
+    }
+    return has;
+}
+
+static void find_unverified(struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        struct node_status *node = &status->nodes[i];
+
+        for (size_t j = 0; node->up && j < status->n_shards; j++) {
+            node->is_unverified |=
+                !has_verified(status->shards[j].leader, node);
+        }
+    }
+}
+
+/* What is lost of the redundancy of blocks. A node that has been given up
+ * matters as long as it has not been replaced; one that was never there has
+ * nothing. */
+static enum status_health judge_blocks(const struct cluster_status *status)
+{
+    const struct repair_status *repair = &status->repair;
+    bool is_whole = repair->n_looking == 0 && repair->n_absent == 0 &&
+                    repair->margin >= repair->margin_max;
+    bool has_alarm = false;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct cluster_node *node = &status->map->nodes[i];
+
+        has_alarm = has_alarm || status->nodes[i].n_held_orphans > 0;
+        is_whole = is_whole && (status->nodes[i].up || node->is_dead ||
+                                node->incarnation == 0);
+    }
+    if (repair->margin <= 0 && !is_whole) {
+        return HEALTH_AT_RISK;
+    }
+    is_whole = is_whole && !has_alarm && repair->n_unverified == 0;
+    return is_whole ? HEALTH_GOOD : HEALTH_DEGRADED;
+}
+
+static void judge(struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->n_shards; i++) {
+        judge_shard(&status->shards[i], &status->map->shards[i]);
+    }
+    find_unverified(status);
+    status->repair = status_repair(status);
+    status->health = judge_blocks(status);
+    for (size_t i = 0; i < status->n_shards; i++) {
+        if (status->shards[i].health > status->health) {
+            status->health = status->shards[i].health;
+        }
+    }
+}
+
+bool status_is_healthy(const struct cluster_status *status)
+{
+    return status->health == HEALTH_GOOD;
+}
+
+uint64_t status_lag(const struct shard_status *shard,
+                    const struct replica_status *replica)
+{
+    return shard->leader != NULL && shard->leader->committed > replica->applied
+               ? shard->leader->committed - replica->applied
+               : 0;
+}
+
+/* ------------------------------------------------------------------- whole */
+
+int status_collect(struct rpc_client *rpc,
+                   struct cluster_map *map,
+                   int64_t deadline_ms,
+                   struct cluster_status *ret_status)
+{
+    struct cluster_status status = { .map = cluster_map_ref(map) };
+    int rc = -ENOMEM;
+
+    status.nodes = calloc(map->n_nodes, sizeof *status.nodes);
+    status.shards = calloc(map->n_shards, sizeof *status.shards);
+    if (status.nodes == NULL || status.shards == NULL) {
+        goto fail;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        status.nodes[i].id = map->nodes[i].id;
+        status.nodes[i].address = map->nodes[i].address;
+    }
+    for (size_t i = 0; i < map->n_shards; i++) {
+        struct shard_status *shard = &status.shards[i];
+
+        shard->id = map->shards[i].id;
+        shard->n_replicas = map->shards[i].n_replicas;
+        for (size_t j = 0; j < shard->n_replicas; j++) {
+            shard->replicas[j].node = map->shards[i].replicas[j];
+        }
+    }
+    status.n_shards = map->n_shards;
+    rc = ask_all(rpc, &status, deadline_ms);
+    if (rc != 0) {
+        goto fail;
+    }
+    judge(&status);
+    *ret_status = status;
+    return 0;
+
+fail:
+    status_clear(&status);
+    return rc;
+}
+
+static bool has_election(const struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+
+        if (shard->leader == NULL && shard->n_up > shard->n_replicas / 2) {
+            return true;
+        }
+        /* After a start or an election this lasts only for a moment. */
+        for (size_t j = 0; shard->leader != NULL && j < shard->n_replicas;
+             j++) {
+            if (shard->replicas[j].is_catching_up) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+int status_collect_settled(struct rpc_client *rpc,
+                           struct cluster_map *map,
+                           int64_t timeout_ms,
+                           int64_t patience_ms,
+                           struct cluster_status *ret_status)
+{
+    int64_t until_ms = clock_mono_ms() + patience_ms;
+
+    for (;;) {
+        int rc =
+            status_collect(rpc, map, clock_mono_ms() + timeout_ms, ret_status);
+
+        if (rc != 0 ||
+            (!has_election(ret_status) &&
+             ret_status->repair.n_unverified == 0) ||
+            clock_mono_ms() >= until_ms) {
+            return rc;
+        }
+        status_clear(ret_status);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = AGAIN_NS }, NULL);
+    }
+}
+
+void status_clear(struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->n_shards; i++) {
+        for (size_t j = 0; j < status->shards[i].n_replicas; j++) {
+            free(status->shards[i].replicas[j].verified);
+        }
+    }
+    free(status->nodes);
+    free(status->shards);
+    cluster_map_unref(status->map);
+    memset(status, 0, sizeof *status);
+}

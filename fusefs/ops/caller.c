@@ -1,0 +1,123 @@
+#include "fusefs/ops/caller.h"
+
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
+
+/* Signals whose default action does not end the process; see signal(7). */
+#define HARMLESS                                                        \
+    (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGURG) |   \
+     SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) | SIGNAL_BIT(SIGTSTP) | \
+     SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
+
+/* The kernel's PF_SIGNALED, in the flags of /proc/TID/stat. */
+#define FLAG_SIGNALED 0x400u
+
+/* Fields of /proc/TID/stat between the command name and the flags. */
+#define FIELDS_BEFORE_FLAGS 6
+
+/* The part of /proc/TID/status that matters here. */
+struct status {
+    uint64_t pending; /* signals for the thread or for its process */
+    uint64_t handled; /* signals that are blocked, ignored or caught */
+    bool has_memory;  /* false once the thread is exiting */
+};
+
+/* /proc may belong to another pid namespace, where ids mean other threads. */
+static bool is_proc_ours(void)
+{
+    char link[16] = "";
+
+    return readlink("/proc/self", link, sizeof link - 1) > 0 &&
+           strtol(link, NULL, 10) == getpid();
+}
+
+static FILE *open_proc(uint32_t tid, const char *name)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/proc/%u/%s", tid, name);
+    return fopen(path, "re");
+}
+
+static bool has_key(const char *line, const char *key)
+{
+    return strncmp(line, key, strlen(key)) == 0;
+}
+
+static void parse_line(const char *line, struct status *status)
+{
+    const char *value = line + strcspn(line, "\t");
+
+    if (has_key(line, "SigPnd:") || has_key(line, "ShdPnd:")) {
+        status->pending |= strtoull(value, NULL, 16);
+    } else if (has_key(line, "SigBlk:") || has_key(line, "SigIgn:") ||
+               has_key(line, "SigCgt:")) {
+        status->handled |= strtoull(value, NULL, 16);
+    } else if (has_key(line, "VmSize:")) {
+        status->has_memory = true;
+    }
+}
+
+static bool read_status(uint32_t tid, struct status *ret_status)
+{
+    FILE *file = open_proc(tid, "status");
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_read = false;
+
+    *ret_status = (struct status){ .has_memory = false };
+    if (file == NULL) {
+        return false;
+    }
+    while (getline(&line, &capacity, file) > 0) {
+        parse_line(line, ret_status);
+        is_read = true;
+    }
+    free(line);
+    (void)fclose(file);
+    return is_read;
+}
+
+/* Whether a signal made the thread exit. Only for exiting threads: reading
+ * "stat" blocks during an execve(2), which may itself wait for this mount. */
+static bool was_signaled(uint32_t tid)
+{
+    FILE *file = open_proc(tid, "stat");
+    char text[256] = "";
+    const char *field;
+
+    if (file == NULL) {
+        return false;
+    }
+    text[fread(text, 1, sizeof text - 1, file)] = '\0';
+    (void)fclose(file);
+    field = strrchr(text, ')');
+    for (int i = 0; field != NULL && i <= FIELDS_BEFORE_FLAGS; i++) {
+        field = strchr(field + 1, ' ');
+    }
+    return field != NULL && (strtoul(field, NULL, 10) & FLAG_SIGNALED) != 0;
+}
+
+/* The kernel turns most fatal signals into a pending SIGKILL for every thread,
+ * but not those that dump core, nor those sent while another one is pending. */
+enum caller_state caller_state(uint32_t tid)
+{
+    struct status status;
+
+    if (tid == 0 || !is_proc_ours() || !read_status(tid, &status)) {
+        return CALLER_UNKNOWN;
+    }
+    if ((status.pending & ~status.handled & ~HARMLESS) != 0) {
+        return CALLER_KILLED;
+    }
+    if (status.has_memory) {
+        return CALLER_RUNNING;
+    }
+    return was_signaled(tid) ? CALLER_KILLED : CALLER_EXITING;
+}

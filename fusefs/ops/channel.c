@@ -1,0 +1,309 @@
+#include "fusefs/ops/channel.h"
+
+#include <errno.h>
+#include <linux/fuse.h>
+#include <sched.h>
+#include <stddef.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/metrics.h"
+#include "fusefs/ops/inflight.h"
+
+/* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
+#define MAPS_DIRECT (1u << 4)
+
+/* FUSE_NOTIFY_PRUNE of Linux 6.18, for one node. */
+#define NOTIFY_PRUNE 9
+struct prune_message {
+    struct fuse_out_header header;
+    uint32_t count;
+    uint32_t padding;
+    uint64_t spare;
+    uint64_t node;
+};
+
+/* A thread of libfuse reads a request and serves it before it reads the next.
+ */
+static _Thread_local bool must_kill_suidgid;
+static _Thread_local struct {
+    uint64_t unique; /* 0: it has been answered, or needs no answer */
+    uint32_t opcode;
+    int64_t begin_ns; /* clock_mono_ns() */
+} serving;
+
+/* By opcode. */
+static const char *const names[] = {
+    [FUSE_LOOKUP] = "lookup",
+    [FUSE_GETATTR] = "getattr",
+    [FUSE_SETATTR] = "setattr",
+    [FUSE_READLINK] = "readlink",
+    [FUSE_SYMLINK] = "symlink",
+    [FUSE_MKNOD] = "mknod",
+    [FUSE_MKDIR] = "mkdir",
+    [FUSE_UNLINK] = "unlink",
+    [FUSE_RMDIR] = "rmdir",
+    [FUSE_RENAME] = "rename",
+    [FUSE_RENAME2] = "rename",
+    [FUSE_LINK] = "link",
+    [FUSE_OPEN] = "open",
+    [FUSE_READ] = "read",
+    [FUSE_WRITE] = "write",
+    [FUSE_STATFS] = "statfs",
+    [FUSE_RELEASE] = "release",
+    [FUSE_FSYNC] = "fsync",
+    [FUSE_SETXATTR] = "setxattr",
+    [FUSE_GETXATTR] = "getxattr",
+    [FUSE_LISTXATTR] = "listxattr",
+    [FUSE_REMOVEXATTR] = "removexattr",
+    [FUSE_FLUSH] = "flush",
+    [FUSE_OPENDIR] = "opendir",
+    [FUSE_READDIR] = "readdir",
+    [FUSE_READDIRPLUS] = "readdirplus",
+    [FUSE_RELEASEDIR] = "releasedir",
+    [FUSE_FSYNCDIR] = "fsyncdir",
+    [FUSE_GETLK] = "getlk",
+    [FUSE_SETLK] = "setlk",
+    [FUSE_SETLKW] = "setlkw",
+    [FUSE_CREATE] = "create",
+    [FUSE_FALLOCATE] = "fallocate",
+    [FUSE_LSEEK] = "lseek",
+    [FUSE_COPY_FILE_RANGE] = "copy_file_range",
+};
+
+static void begin_request(const struct channel *channel,
+                          const struct fuse_in_header *header)
+{
+    if (channel->requests != NULL) {
+        serving.unique = header->unique;
+        serving.opcode = header->opcode;
+        serving.begin_ns = clock_mono_ns();
+    }
+}
+
+/* Count the request that this is the reply to; notifications are none. */
+static void end_request(const struct channel *channel, const struct iovec *iov)
+{
+    const struct fuse_out_header *header = iov->iov_base;
+    const char *name = NULL;
+
+    if (channel->requests == NULL || iov->iov_len < sizeof *header ||
+        header->unique == 0 || header->unique != serving.unique) {
+        return;
+    }
+    if (serving.opcode < sizeof names / sizeof *names) {
+        name = names[serving.opcode];
+    }
+    metric_table_add(channel->requests, name != NULL ? name : "other",
+                     header->error, clock_mono_ns() - serving.begin_ns);
+    serving.unique = 0;
+}
+
+/* The argument of a request, if it is long enough to be one. */
+static const void *argument(const void *buf, size_t size, size_t wanted)
+{
+    return size >= sizeof(struct fuse_in_header) + wanted
+               ? (const uint8_t *)buf + sizeof(struct fuse_in_header)
+               : NULL;
+}
+
+static void look_at_init(struct channel *channel,
+                         const void *buf,
+                         size_t size,
+                         uint64_t unique)
+{
+    /* Older kernels send a shorter fuse_init_in. */
+    const struct fuse_init_in *init =
+        argument(buf, size, offsetof(struct fuse_init_in, flags2));
+
+    channel->init_unique = unique;
+    channel->kills_priv =
+        init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
+    init = argument(buf, size, sizeof *init);
+    channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
+}
+
+static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
+{
+    const struct fuse_write_in *write;
+    const struct fuse_setattr_in *setattr;
+    const struct fuse_open_in *open;
+
+    switch (opcode) {
+    case FUSE_WRITE:
+        write = argument(buf, size, sizeof *write);
+        return write != NULL &&
+               (write->write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
+    case FUSE_SETATTR:
+        setattr = argument(buf, size, sizeof *setattr);
+        return setattr != NULL && (setattr->valid & FATTR_KILL_SUIDGID) != 0;
+    case FUSE_OPEN:
+        open = argument(buf, size, sizeof *open);
+        return open != NULL && (open->open_flags & FUSE_OPEN_KILL_SUIDGID) != 0;
+    default:
+        return false;
+    }
+}
+
+void channel_reply(int fd, uint64_t unique, int rc)
+{
+    const struct fuse_out_header header = { .len = sizeof header,
+                                            .error = rc,
+                                            .unique = unique };
+    ssize_t n = write(fd, &header, sizeof header);
+
+    (void)n; /* it fails if the request has ended meanwhile */
+}
+
+int channel_prune(int fd, uint64_t node)
+{
+    const struct prune_message message = {
+        .header = { .len = sizeof message, .error = NOTIFY_PRUNE },
+        .count = 1,
+        .node = node,
+    };
+
+    return write(fd, &message, sizeof message) >= 0 ? 0 : -errno;
+}
+
+/* The node that a request concerns besides that of its header, or 0. */
+static uint64_t second_node(uint32_t opcode, const void *buf, size_t size)
+{
+    const struct fuse_rename_in *rename;
+    const struct fuse_link_in *link;
+    const struct fuse_copy_file_range_in *copy;
+
+    switch (opcode) {
+    case FUSE_RENAME:
+    case FUSE_RENAME2: /* its arguments begin alike */
+        rename = argument(buf, size, sizeof *rename);
+        return rename != NULL ? rename->newdir : 0;
+    case FUSE_LINK:
+        link = argument(buf, size, sizeof *link);
+        return link != NULL ? link->oldnodeid : 0;
+    case FUSE_COPY_FILE_RANGE:
+        copy = argument(buf, size, sizeof *copy);
+        return copy != NULL ? copy->nodeid_out : 0;
+    default:
+        return 0;
+    }
+}
+
+/* An INTERRUPT may overtake its request, which another thread has just read.
+ * EAGAIN makes the kernel send it again if the request is still open. */
+static void note_interrupt(const struct channel *channel,
+                           int fd,
+                           const struct fuse_in_header *header,
+                           size_t size)
+{
+    const struct fuse_interrupt_in *in = argument(header, size, sizeof *in);
+
+    if (in != NULL && !inflight_interrupt(channel->inflight, in->unique)) {
+        (void)sched_yield();
+        channel_reply(fd, header->unique, -EAGAIN);
+    }
+}
+
+/* Enter the request in the table. Returns whether libfuse is to serve it. */
+static bool track(const struct channel *channel,
+                  int fd,
+                  const struct fuse_in_header *header,
+                  size_t size)
+{
+    const struct inflight_request request = {
+        .unique = header->unique,
+        .opcode = header->opcode,
+        .tid = header->pid,
+        .nodes = { header->nodeid, second_node(header->opcode, header, size) },
+    };
+    int rc;
+
+    if (header->opcode == FUSE_INTERRUPT) {
+        note_interrupt(channel, fd, header, size);
+        return false;
+    }
+    if (header->opcode == FUSE_FORGET || header->opcode == FUSE_BATCH_FORGET) {
+        return true; /* they get no reply */
+    }
+    rc = inflight_add(channel->inflight, &request);
+    if (rc != 0) {
+        channel_reply(fd, header->unique, rc);
+    }
+    return rc == 0;
+}
+
+ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
+{
+    const struct fuse_in_header *header = buf;
+    ssize_t n;
+
+    do {
+        n = read(fd, buf, size);
+    } while (n >= (ssize_t)sizeof *header &&
+             !track(channel, fd, header, (size_t)n));
+    if (n < (ssize_t)sizeof *header) {
+        return n;
+    }
+    if (header->opcode == FUSE_INIT) {
+        look_at_init(channel, buf, (size_t)n, header->unique);
+    }
+    begin_request(channel, header);
+    must_kill_suidgid =
+        channel->kills_priv && wants_kill(header->opcode, buf, (size_t)n);
+    return n;
+}
+
+static bool is_init_reply(const struct channel *channel,
+                          const struct iovec *iov,
+                          int n_iov)
+{
+    const struct fuse_out_header *header = iov[0].iov_base;
+
+    return channel->init_unique != 0 && n_iov == 2 &&
+           iov[0].iov_len == sizeof *header &&
+           header->unique == channel->init_unique && header->error == 0 &&
+           iov[1].iov_len >= offsetof(struct fuse_init_out, max_background);
+}
+
+static void take_offers(const struct channel *channel,
+                        struct fuse_init_out *init)
+{
+    if (channel->kills_priv) {
+        init->flags |= FUSE_HANDLE_KILLPRIV_V2;
+    }
+    if (channel->maps_direct) {
+        init->flags |= FUSE_INIT_EXT;
+        init->flags2 |= MAPS_DIRECT;
+    }
+}
+
+ssize_t channel_writev(struct channel *channel,
+                       int fd,
+                       struct iovec *iov,
+                       int n_iov)
+{
+    const struct fuse_out_header *header = iov[0].iov_base;
+    bool is_init = is_init_reply(channel, iov, n_iov);
+    ssize_t n;
+
+    if (iov[0].iov_len >= sizeof *header && header->unique != 0) {
+        inflight_remove(channel->inflight, header->unique);
+    }
+    if (is_init) {
+        take_offers(channel, iov[1].iov_base);
+    }
+    end_request(channel, iov);
+    n = writev(fd, iov, n_iov);
+    if (is_init) {
+        channel->init_unique = 0;
+        if (n >= 0 && channel->ready != NULL) {
+            channel->ready(channel->context);
+        }
+    }
+    return n;
+}
+
+bool channel_must_kill_suidgid(void)
+{
+    return must_kill_suidgid;
+}

@@ -1,0 +1,396 @@
+#include "fusefs/ops/inflight.h"
+
+#include <errno.h>
+#include <linux/fuse.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+/* How often the watchdog checks callers. */
+#define TICK_MS 100
+
+struct entry {
+    struct entry *older; /* owned */
+    struct inflight_request request;
+    const void *handle; /* see inflight_enter(); only compared */
+    int64_t since_ms;
+    bool is_signaled;
+    bool is_abandoned;
+};
+
+struct inflight {
+    struct inflight_config config;
+    pthread_t watchdog;
+    pthread_mutex_t lock; /* guards all below, and the entries */
+    pthread_cond_t ended; /* an abandoned request has ended */
+    pthread_cond_t stop;  /* is_stopping has been set */
+    struct entry *newest; /* owned */
+    size_t n_entries;
+    size_t n_abandoned; /* also read atomically without the lock */
+    size_t n_signaled;  /* also read atomically without the lock */
+    bool is_stopping;
+};
+
+/* The request that this thread has added and not yet entered. Only this thread
+ * can reply to it until then. */
+static _Thread_local struct entry *added;
+
+/* ------------------------------------------------------------------ entries */
+
+static bool is_release(uint32_t opcode)
+{
+    return opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR;
+}
+
+static bool is_read_only(uint32_t opcode)
+{
+    switch (opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_GETATTR:
+    case FUSE_READLINK:
+    case FUSE_READ:
+    case FUSE_STATFS:
+    case FUSE_FSYNC:
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+    case FUSE_OPENDIR:
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+    case FUSE_FSYNCDIR:
+    case FUSE_GETLK:
+    case FUSE_LSEEK:
+        return true;
+    default:
+        return false;
+    }
+}
+
+static bool has_node(const struct inflight_request *request, uint64_t node)
+{
+    return node != 0 &&
+           (request->nodes[0] == node || request->nodes[1] == node);
+}
+
+/* Whether an older, abandoned request must end before this one begins. */
+static bool is_blocked_locked(const struct entry *entry)
+{
+    const struct inflight_request *request = &entry->request;
+
+    for (const struct entry *e = entry->older; e != NULL; e = e->older) {
+        if (e->is_abandoned &&
+            (has_node(&e->request, request->nodes[0]) ||
+             has_node(&e->request, request->nodes[1])) &&
+            (is_release(request->opcode) || !is_read_only(e->request.opcode))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The link that points to the request's entry, or to NULL. */
+static struct entry **find_locked(struct inflight *table, uint64_t unique)
+{
+    struct entry **link = &table->newest;
+
+    while (*link != NULL && (*link)->request.unique != unique) {
+        link = &(*link)->older;
+    }
+    return link;
+}
+
+int inflight_add(struct inflight *table, const struct inflight_request *request)
+{
+    struct entry *entry;
+
+    if (table == NULL) {
+        return 0;
+    }
+    entry = malloc(sizeof *entry);
+    if (entry == NULL) {
+        return -ENOMEM;
+    }
+    *entry = (struct entry){ .request = *request, .since_ms = clock_mono_ms() };
+    (void)pthread_mutex_lock(&table->lock);
+    entry->older = table->newest;
+    table->newest = entry;
+    table->n_entries++;
+    (void)pthread_mutex_unlock(&table->lock);
+    added = entry;
+    return 0;
+}
+
+/* The kernel ignores the result of a RELEASE, but allows only so many
+ * background requests: one that must wait gets its reply first. */
+static void wait_for_abandoned(struct inflight *table,
+                               const struct entry *entry)
+{
+    bool is_blocked;
+
+    (void)pthread_mutex_lock(&table->lock);
+    is_blocked = is_blocked_locked(entry);
+    (void)pthread_mutex_unlock(&table->lock);
+    if (is_blocked && is_release(entry->request.opcode)) {
+        table->config.reply(table->config.context, entry->request.unique, 0);
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    while (is_blocked_locked(entry)) {
+        (void)pthread_cond_wait(&table->ended, &table->lock);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+}
+
+void inflight_enter(struct inflight *table, const void *handle)
+{
+    struct entry *entry = added;
+
+    if (table == NULL || entry == NULL) {
+        return;
+    }
+    added = NULL;
+    __atomic_store_n(&entry->handle, handle, __ATOMIC_RELAXED);
+    if (__atomic_load_n(&table->n_abandoned, __ATOMIC_SEQ_CST) > 0) {
+        wait_for_abandoned(table, entry);
+    }
+}
+
+void inflight_remove(struct inflight *table, uint64_t unique)
+{
+    struct entry **link;
+    struct entry *entry;
+
+    if (table == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    link = find_locked(table, unique);
+    entry = *link;
+    if (entry != NULL) {
+        *link = entry->older;
+        table->n_entries--;
+    }
+    if (entry != NULL && entry->is_signaled) {
+        (void)__atomic_sub_fetch(&table->n_signaled, 1, __ATOMIC_SEQ_CST);
+    }
+    if (entry != NULL && entry->is_abandoned) {
+        (void)__atomic_sub_fetch(&table->n_abandoned, 1, __ATOMIC_SEQ_CST);
+        (void)pthread_cond_broadcast(&table->ended);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    if (entry == added) {
+        added = NULL;
+    }
+    free(entry);
+}
+
+/* ------------------------------------------------------------------ signals */
+
+bool inflight_interrupt(struct inflight *table, uint64_t unique)
+{
+    struct entry *entry;
+
+    if (table == NULL) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    entry = *find_locked(table, unique);
+    if (entry != NULL && !entry->is_signaled) {
+        entry->is_signaled = true;
+        (void)__atomic_add_fetch(&table->n_signaled, 1, __ATOMIC_SEQ_CST);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return entry != NULL;
+}
+
+/* A copy of the handle's entry; zeroed if there is none. */
+static struct entry copy_entry(struct inflight *table, const void *handle)
+{
+    struct entry copy = { .older = NULL };
+
+    (void)pthread_mutex_lock(&table->lock);
+    for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        if (__atomic_load_n(&e->handle, __ATOMIC_RELAXED) == handle) {
+            copy = *e;
+            break;
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return copy;
+}
+
+bool inflight_is_signaled(struct inflight *table, const void *handle)
+{
+    return table != NULL &&
+           __atomic_load_n(&table->n_signaled, __ATOMIC_SEQ_CST) > 0 &&
+           copy_entry(table, handle).is_signaled;
+}
+
+bool inflight_is_cancelled(struct inflight *table, const void *handle)
+{
+    struct entry entry;
+
+    if (table == NULL ||
+        __atomic_load_n(&table->n_abandoned, __ATOMIC_SEQ_CST) == 0) {
+        return false;
+    }
+    entry = copy_entry(table, handle);
+    return entry.is_abandoned && entry.request.opcode != FUSE_FLUSH;
+}
+
+/* ----------------------------------------------------------------- watchdog */
+
+/* A slow request whose caller may have been killed. */
+struct suspect {
+    struct inflight_request request;
+    int64_t age_ms;
+    bool is_signaled;
+};
+
+/* No INTERRUPT comes for the FLUSH of an exiting process, nor for direct I/O,
+ * which the kernel sends as background requests. */
+static bool is_suspect(const struct entry *entry)
+{
+    uint32_t opcode = entry->request.opcode;
+
+    return !entry->is_abandoned && !is_release(opcode) &&
+           (entry->is_signaled || opcode == FUSE_FLUSH || opcode == FUSE_READ ||
+            opcode == FUSE_WRITE);
+}
+
+/* `ret_suspects` has room for all entries. Returns how many it holds. */
+static size_t list_suspects_locked(const struct inflight *table,
+                                   struct suspect *ret_suspects)
+{
+    int64_t min_ms = table->n_abandoned > 0 ? 0 : table->config.killed_ms;
+    int64_t now_ms = clock_mono_ms();
+    size_t n = 0;
+
+    for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+        if (is_suspect(e) && now_ms - e->since_ms >= min_ms) {
+            /* A FLUSH behind an abandoned request is most likely the exit of
+             * the same process. */
+            bool is_exit =
+                e->request.opcode == FUSE_FLUSH && is_blocked_locked(e);
+
+            ret_suspects[n++] =
+                (struct suspect){ .request = e->request,
+                                  .age_ms = now_ms - e->since_ms,
+                                  .is_signaled = e->is_signaled || is_exit };
+        }
+    }
+    return n;
+}
+
+static bool must_abandon(const struct inflight_config *config,
+                         const struct suspect *suspect)
+{
+    switch (config->caller_state(suspect->request.tid)) {
+    case CALLER_KILLED:
+        return true;
+    case CALLER_EXITING:
+        return suspect->request.opcode == FUSE_FLUSH &&
+               suspect->age_ms >= config->exiting_ms;
+    case CALLER_UNKNOWN:
+        return suspect->is_signaled && suspect->age_ms >= config->unknown_ms;
+    default:
+        return false;
+    }
+}
+
+/* The mark precedes the reply, so every request that follows from the reply
+ * sees it. */
+static void abandon(struct inflight *table, uint64_t unique)
+{
+    struct entry *entry;
+
+    (void)pthread_mutex_lock(&table->lock);
+    entry = *find_locked(table, unique);
+    if (entry != NULL) {
+        entry->is_abandoned = true;
+        (void)__atomic_add_fetch(&table->n_abandoned, 1, __ATOMIC_SEQ_CST);
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    if (entry != NULL) {
+        table->config.reply(table->config.context, unique, -EINTR);
+    }
+}
+
+/* Releases the lock while it reads /proc. */
+static void check_callers_locked(struct inflight *table)
+{
+    struct suspect *suspects = calloc(table->n_entries, sizeof *suspects);
+    size_t n = suspects != NULL ? list_suspects_locked(table, suspects) : 0;
+
+    (void)pthread_mutex_unlock(&table->lock);
+    for (size_t i = 0; i < n; i++) {
+        if (must_abandon(&table->config, &suspects[i])) {
+            abandon(table, suspects[i].request.unique);
+        }
+    }
+    free(suspects);
+    (void)pthread_mutex_lock(&table->lock);
+}
+
+static void *watch(void *context)
+{
+    struct inflight *table = context;
+
+    (void)pthread_mutex_lock(&table->lock);
+    while (!table->is_stopping) {
+        (void)clock_cond_wait(&table->stop, &table->lock,
+                              clock_mono_ms() + TICK_MS);
+        if (table->n_entries > 0) {
+            check_callers_locked(table);
+        }
+    }
+    (void)pthread_mutex_unlock(&table->lock);
+    return NULL;
+}
+
+/* --------------------------------------------------------------------- life */
+
+static void destroy(struct inflight *table)
+{
+    while (table->newest != NULL) {
+        inflight_remove(table, table->newest->request.unique);
+    }
+    (void)pthread_cond_destroy(&table->stop);
+    (void)pthread_cond_destroy(&table->ended);
+    (void)pthread_mutex_destroy(&table->lock);
+    free(table);
+}
+
+int inflight_new(const struct inflight_config *config,
+                 struct inflight **ret_table)
+{
+    struct inflight *table = calloc(1, sizeof *table);
+    int rc;
+
+    if (table == NULL) {
+        return -ENOMEM;
+    }
+    table->config = *config;
+    (void)pthread_mutex_init(&table->lock, NULL);
+    (void)pthread_cond_init(&table->ended, NULL);
+    clock_cond_init(&table->stop);
+    rc = -pthread_create(&table->watchdog, NULL, watch, table);
+    if (rc != 0) {
+        destroy(table);
+        return rc;
+    }
+    *ret_table = table;
+    return 0;
+}
+
+void inflight_free(struct inflight *table)
+{
+    if (table == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    table->is_stopping = true;
+    (void)pthread_cond_signal(&table->stop);
+    (void)pthread_mutex_unlock(&table->lock);
+    (void)pthread_join(table->watchdog, NULL);
+    destroy(table);
+}

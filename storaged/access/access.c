@@ -1,0 +1,248 @@
+#include "storaged/access/access.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <string.h>
+
+#include "common/rpc/rpc_caller.h"
+#include "proto/cluster_map.h"
+#include "storaged/access/fence.h"
+#include "storaged/access/throttle.h"
+#include "storaged/state/map_keeper.h"
+
+#define REFUSALS_PERIOD_MS 1000
+
+enum level {
+    LEVEL_NODES,  /* nodes only, as is all that is not listed */
+    LEVEL_ADMINS, /* looks at the cluster, harms nothing */
+    LEVEL_ACTS,   /* changes it: for administrators, and told in the log */
+    LEVEL_MOUNTS, /* for clients and administrators */
+};
+
+/* What is called most comes first. Nodes may call all of it: together they are
+ * the cluster, and could do the same by other means. */
+static const struct rule {
+    const char *method;
+    enum level level;
+} rules[] = {
+    { "/gabion.Block/GetBlock", LEVEL_MOUNTS },
+    { "/gabion.Block/PutBlock", LEVEL_MOUNTS },
+    { "/gabion.Block/SyncBlocks", LEVEL_MOUNTS },
+    { "/gabion.Meta/Submit", LEVEL_MOUNTS },
+    { "/gabion.Meta/Lookup", LEVEL_MOUNTS },
+    { "/gabion.Meta/GetAttr", LEVEL_MOUNTS },
+    { "/gabion.Meta/GetLayout", LEVEL_MOUNTS },
+    { "/gabion.Meta/ReadDir", LEVEL_MOUNTS },
+    { "/gabion.Meta/ReadLink", LEVEL_MOUNTS },
+    { "/gabion.Meta/GetXattr", LEVEL_MOUNTS },
+    { "/gabion.Meta/FindLock", LEVEL_MOUNTS },
+    { "/gabion.Meta/Heartbeat", LEVEL_MOUNTS },
+    { "/gabion.Meta/AwaitRecall", LEVEL_MOUNTS },
+    { "/gabion.Meta/RenewShares", LEVEL_MOUNTS },
+    { "/gabion.Meta/ShardStats", LEVEL_MOUNTS },
+    { "/gabion.Block/NodeStats", LEVEL_MOUNTS },
+    { "/gabion.Cluster/GetMap", LEVEL_MOUNTS },
+    { "/gabion.Cluster/AdmitPolicy", LEVEL_MOUNTS },
+    { "/gabion.Cluster/Renew", LEVEL_MOUNTS },
+    { "/gabion.Cluster/GetKey", LEVEL_MOUNTS },
+
+    { "/gabion.Block/CheckObjects", LEVEL_ADMINS },
+    { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },
+    { "/gabion.Block/Scrub", LEVEL_ADMINS },
+    { "/gabion.Meta/CheckShard", LEVEL_ADMINS },
+    { "/gabion.Meta/CompareReplicas", LEVEL_ADMINS },
+    { "/gabion.Meta/FindExtents", LEVEL_ADMINS },
+    { "/gabion.Meta/FindNames", LEVEL_ADMINS },
+    { "/gabion.Meta/JudgeObjects", LEVEL_ADMINS },
+    { "/gabion.Meta/ListCrossings", LEVEL_ADMINS },
+    { "/gabion.Meta/ListObjects", LEVEL_ADMINS },
+    { "/gabion.Meta/Repair", LEVEL_ADMINS },
+    { "/gabion.Meta/Pause", LEVEL_ADMINS },
+    { "/gabion.Raft/FetchDatabase", LEVEL_ADMINS },
+
+    { "/gabion.Cluster/AddNode", LEVEL_ACTS },
+    { "/gabion.Cluster/ChangeClient", LEVEL_ACTS },
+    { "/gabion.Cluster/ChangeNode", LEVEL_ACTS },
+    { "/gabion.Cluster/DeclareDead", LEVEL_ACTS },
+};
+
+static enum level find_level(const char *method)
+{
+    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
+        if (strcmp(rules[i].method, method) == 0) {
+            return rules[i].level;
+        }
+    }
+    return LEVEL_NODES;
+}
+
+/* A node that is not known yet may have been added a moment ago. */
+static bool is_removed(const struct cluster_map *map, const struct role *node)
+{
+    return node->id <= map->last_node &&
+           cluster_map_node(map, (uint32_t)node->id) == NULL;
+}
+
+/* One that is not known yet is let in, unless it must keep to something. */
+static const char *find_client_fault(const struct cluster_map *map,
+                                     const struct role *role,
+                                     enum level level)
+{
+    const struct cluster_mounter *client = cluster_map_client(map, role->id);
+
+    if (client != NULL && client->is_removed) {
+        return "it has been removed";
+    }
+    if ((client == NULL || client->confines.number == 0) &&
+        (role->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS) {
+        return "this node has not heard of it yet";
+    }
+    return level == LEVEL_ADMINS || level == LEVEL_ACTS
+               ? "only administrators may do that"
+               : NULL;
+}
+
+/* Why the caller is refused, or NULL. */
+static const char *find_fault(const struct access *access,
+                              const struct role *role,
+                              enum level level)
+{
+    struct cluster_map *map = map_keeper_get(access->maps);
+    const char *fault = NULL;
+
+    if (role->kind == ROLE_NODE) {
+        fault = is_removed(map, role) ? "it has been removed" : NULL;
+    } else if (role->kind == ROLE_CLIENT) {
+        fault = find_client_fault(map, role, level);
+    }
+    if (fault == NULL && role->kind != ROLE_NODE && level == LEVEL_NODES) {
+        fault = "only nodes may do that";
+    }
+    cluster_map_unref(map);
+    return fault;
+}
+
+/* Tell the log and, by `why`, the caller. */
+static void refuse(struct access *access,
+                   const struct rpc_caller *caller,
+                   const char *method,
+                   const char *fault,
+                   struct errmsg *why)
+{
+    char address[RPC_CALLER_ADDRESS_SIZE];
+    char name[ROLE_TEXT_SIZE];
+    uint64_t n_more;
+
+    role_print(&caller->role, name);
+    errmsg_set(why, "the cluster refuses %s: %s", name, fault);
+    if (log_limit_pass(&access->refusals, REFUSALS_PERIOD_MS, &n_more) != 0) {
+        rpc_caller_address(caller, address);
+        log_warn("audit refused=%s who=%s from=%s reason=\"%s\" more=%llu",
+                 method, name, address, fault, (unsigned long long)n_more);
+    }
+}
+
+int access_admit(void *context,
+                 const struct rpc_caller *caller,
+                 const char *method,
+                 struct errmsg *why)
+{
+    struct access *access = context;
+    const char *fault = find_fault(access, &caller->role, find_level(method));
+
+    if (fault == NULL) {
+        return 0;
+    }
+    refuse(access, caller, method, fault, why);
+    return -EACCES;
+}
+
+/* The client that has made the call, if the map has anything to say about it,
+ * else NULL. */
+static const struct cluster_mounter *find_client(
+    const struct cluster_map *map,
+    const struct rpc_request *request,
+    struct rpc_caller *ret_caller)
+{
+    return (map->has_confined || map->has_limited) &&
+                   rpc_request_caller(request, ret_caller) == 0 &&
+                   ret_caller->role.kind == ROLE_CLIENT
+               ? cluster_map_client(map, ret_caller->role.id)
+               : NULL;
+}
+
+/* Whether a client may ask for just that. Errors: -EACCES, with `why` */
+static int check_request(struct access *access,
+                         const struct cluster_map *map,
+                         const struct cluster_mounter *client,
+                         const struct rpc_caller *caller,
+                         struct rpc_request *request,
+                         struct errmsg *why)
+{
+    const struct fence fence = { .map = map, .confines = &client->confines };
+    struct errmsg fault = { "" };
+
+    if (client->confines.number == 0 ||
+        fence_check(&fence, rpc_request_message(request), &fault) == 0) {
+        return 0;
+    }
+    refuse(access, caller, rpc_request_method(request), fault.text, why);
+    return -EACCES;
+}
+
+/* rpc_handler. Whom the map does not know access_admit() has seen to. */
+static void pass_gate(struct rpc_request *request, void *context)
+{
+    const struct access_gate *gate = context;
+    struct cluster_map *map = map_keeper_get(gate->access->maps);
+    struct throttle_call call = { .k = map->policy.k,
+                                  .request = request,
+                                  .handler = gate->handler,
+                                  .context = gate->context };
+    struct errmsg why = { "" };
+    struct rpc_caller caller;
+    const struct cluster_mounter *client = find_client(map, request, &caller);
+    int rc = 0;
+
+    if (client != NULL) {
+        call.client = client->id;
+        call.limits = client->limits;
+        rc = check_request(gate->access, map, client, &caller, request, &why);
+    }
+    cluster_map_unref(map);
+    if (rc != 0) {
+        rpc_refuse(request, rc, why.text);
+    } else {
+        throttle_pass(gate->access->throttle, &call);
+    }
+}
+
+void access_fence(struct access *access,
+                  struct rpc_method *method,
+                  struct access_gate *ret_gate)
+{
+    if (find_level(method->path) != LEVEL_MOUNTS) {
+        return;
+    }
+    *ret_gate =
+        (struct access_gate){ access, method->handler, method->context };
+    method->handler = pass_gate;
+    method->context = ret_gate;
+}
+
+void access_log_act(const struct rpc_request *request)
+{
+    const char *method = rpc_request_method(request);
+    char address[RPC_CALLER_ADDRESS_SIZE];
+    char name[ROLE_TEXT_SIZE] = "anybody";
+    struct rpc_caller caller;
+
+    if (find_level(method) != LEVEL_ACTS) {
+        return;
+    }
+    if (rpc_request_caller(request, &caller) == 0) {
+        role_print(&caller.role, name);
+    }
+    rpc_caller_address(&caller, address);
+    log_info("audit act=%s who=%s from=%s", method, name, address);
+}

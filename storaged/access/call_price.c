@@ -1,0 +1,98 @@
+#include "storaged/access/call_price.h"
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "proto/block.pb-c.h"
+#include "proto/metadata.pb-c.h"
+
+/* Others would wait for it, or the client lose its session. */
+static bool is_free(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_OPEN_SESSION ||
+           op->body_case == GABION__OP__BODY_CLOSE_SESSION ||
+           op->body_case == GABION__OP__BODY_RESERVE_INODES ||
+           op->body_case == GABION__OP__BODY_GIVE_LEASES;
+}
+
+/* Bytes of small files, which the shard keeps itself. */
+static uint64_t count_inline(const Gabion__CommitWrites *writes)
+{
+    uint64_t n = 0;
+
+    for (size_t i = 0; i < writes->n_file; i++) {
+        const Gabion__FileWrite *file = writes->file[i];
+
+        for (size_t j = 0; j < file->n_extent; j++) {
+            n += file->extent[j]->data.len;
+        }
+    }
+    return n;
+}
+
+static struct call_price price_of_submit(const Gabion__SubmitRequest *request)
+{
+    struct call_price price = { .kind = CALL_NAMES };
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        const Gabion__Op *op = request->op[i];
+
+        if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+            price.ops += op->commit_writes->n_file;
+            price.bytes += count_inline(op->commit_writes);
+        } else {
+            price.ops += !is_free(op);
+        }
+    }
+    return price;
+}
+
+static bool is_question(const ProtobufCMessageDescriptor *type)
+{
+    static const struct {
+        const ProtobufCMessageDescriptor *type;
+    } questions[] = {
+        { &gabion__lookup_request__descriptor },
+        { &gabion__get_attr_request__descriptor },
+        { &gabion__read_dir_request__descriptor },
+        { &gabion__read_link_request__descriptor },
+        { &gabion__get_xattr_request__descriptor },
+        { &gabion__find_lock_request__descriptor },
+    };
+
+    for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
+        if (questions[i].type == type) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct call_price call_price_of(const ProtobufCMessage *request,
+                                uint64_t payload_size,
+                                uint32_t k)
+{
+    const ProtobufCMessageDescriptor *type = request->descriptor;
+
+    if (type == &gabion__submit_request__descriptor) {
+        return price_of_submit((const Gabion__SubmitRequest *)request);
+    }
+    if (type == &gabion__put_block_request__descriptor) {
+        return (struct call_price){ CALL_WRITE, 1, payload_size * k };
+    }
+    if (type == &gabion__sync_blocks_request__descriptor) {
+        return (struct call_price){ CALL_WRITE, 1, 0 };
+    }
+    if (type == &gabion__get_block_request__descriptor) {
+        const Gabion__GetBlockRequest *get =
+            (const Gabion__GetBlockRequest *)request;
+
+        return (struct call_price){ CALL_READ, 1, (uint64_t)get->length * k };
+    }
+    if (type == &gabion__get_layout_request__descriptor) {
+        size_t n_also = ((const Gabion__GetLayoutRequest *)request)->n_also;
+
+        return (struct call_price){ CALL_NAMES, 1 + n_also, 0 };
+    }
+    return (struct call_price){ CALL_NAMES, is_question(type), 0 };
+}

@@ -1,0 +1,557 @@
+#include "storaged/access/fence.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "proto/ino.h"
+#include "proto/root_only.h"
+#include "proto/session_number.h"
+
+#define NOBODY 65534u
+
+/* Bits of SetAttr.valid. */
+#define VALID_MODE 1u
+#define VALID_UID  2u
+#define VALID_GID  4u
+
+/* ---------------------------------------------------------- what is its own */
+
+static bool has_all(const struct fence *fence)
+{
+    return fence->confines->path[0] == '\0';
+}
+
+static bool has_realm(const struct fence *fence, uint32_t realm)
+{
+    uint32_t own = ino_realm(fence->confines->root);
+
+    return has_all(fence) ||
+           (own != 0 && cluster_map_is_within(fence->map, realm, own));
+}
+
+static int check_ino(const struct fence *fence,
+                     uint64_t ino,
+                     struct errmsg *why)
+{
+    if (has_realm(fence, ino_realm(ino))) {
+        return 0;
+    }
+    errmsg_set(why, "inode %" PRIu64 " is not in %s", ino,
+               fence->confines->path);
+    return -EACCES;
+}
+
+static int check_inos(const struct fence *fence,
+                      const uint64_t *inos,
+                      size_t n,
+                      struct errmsg *why)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = check_ino(fence, inos[i], why);
+    }
+    return rc;
+}
+
+static int check_session(const struct fence *fence,
+                         uint64_t session,
+                         struct errmsg *why)
+{
+    if (session == 0 ||
+        session_number_client(session) == fence->confines->number) {
+        return 0;
+    }
+    errmsg_set(why, "session %" PRIx64 " is somebody else's", session);
+    return -EACCES;
+}
+
+static int check_writer(const struct fence *fence, struct errmsg *why)
+{
+    if (!fence->confines->is_read_only) {
+        return 0;
+    }
+    errmsg_set(why, "it may only read");
+    return -EACCES;
+}
+
+/* Whether the client may read the object or, `is_new`, make it. An id that is
+ * none is left to the service. */
+static int check_object(const struct fence *fence,
+                        const ProtobufCBinaryData *bytes,
+                        bool is_new,
+                        struct errmsg *why)
+{
+    struct object_id id;
+
+    if (bytes->len != OBJECT_ID_SIZE) {
+        return 0;
+    }
+    object_id_decode(bytes->data, &id);
+    if (!has_realm(fence, object_id_realm(&id))) {
+        errmsg_set(why, "object %016" PRIx64 "%016" PRIx64 " is not of %s",
+                   id.session, id.serial, fence->confines->path);
+        return -EACCES;
+    }
+    return is_new ? check_session(fence, object_id_session(&id), why) : 0;
+}
+
+/* -------------------------------------------------------------- its changes */
+
+static uint32_t squash(const struct fence *fence, uint32_t owner)
+{
+    switch (fence->confines->squash) {
+    case GABION__SQUASH__SQUASH_ALL:
+        return NOBODY;
+    case GABION__SQUASH__SQUASH_ROOT:
+        return owner == 0 ? NOBODY : owner;
+    default:
+        return owner;
+    }
+}
+
+/* Programs that others run with the rights of root are for root to make. */
+static uint32_t squash_mode(const struct fence *fence, uint32_t mode)
+{
+    return fence->confines->squash != GABION__SQUASH__SQUASH_NONE
+               ? mode & ~(uint32_t)S_ISUID
+               : mode;
+}
+
+static void squash_attr(const struct fence *fence, Gabion__SetAttr *set)
+{
+    if ((set->valid & VALID_UID) != 0) {
+        set->uid = squash(fence, set->uid);
+    }
+    if ((set->valid & VALID_GID) != 0) {
+        set->gid = squash(fence, set->gid);
+    }
+    if ((set->valid & VALID_MODE) != 0) {
+        set->mode = squash_mode(fence, set->mode);
+    }
+}
+
+static bool is_root_only(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return root_only_node(op->create->mode, op->create->rdev);
+    case GABION__OP__BODY_SET_XATTR:
+        return root_only_xattr(op->set_xattr->name.data,
+                               op->set_xattr->name.len);
+    default:
+        return false;
+    }
+}
+
+/* Other realms are for administrators to make. */
+static int check_create(const struct fence *fence,
+                        Gabion__Create *create,
+                        struct errmsg *why)
+{
+    int rc = check_ino(fence, create->parent, why);
+
+    if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
+        errmsg_set(why, "it may not make directories for clients");
+        rc = -EACCES;
+    }
+    create->uid = squash(fence, create->uid);
+    create->gid = squash(fence, create->gid);
+    create->mode = squash_mode(fence, create->mode);
+    return rc;
+}
+
+static int check_commit(const struct fence *fence,
+                        const Gabion__CommitWrites *commit,
+                        struct errmsg *why)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < commit->n_object && rc == 0; i++) {
+        rc = check_object(fence, &commit->object[i]->id, true, why);
+    }
+    for (size_t i = 0; i < commit->n_file && rc == 0; i++) {
+        rc = check_ino(fence, commit->file[i]->ino, why);
+        if (commit->file[i]->set != NULL) {
+            squash_attr(fence, commit->file[i]->set);
+        }
+    }
+    return rc;
+}
+
+/* No more than it can need: there is an end to them. */
+static int check_reserve(const struct fence *fence,
+                         const Gabion__ReserveInodes *reserve,
+                         struct errmsg *why)
+{
+    int rc = check_writer(fence, why);
+
+    if (rc == 0 && reserve->count > INO_RANGE) {
+        errmsg_set(why, "it wants too many inode numbers");
+        rc = -EACCES;
+    }
+    return rc;
+}
+
+/* An access time is changed only by who may change the rest. */
+static int check_reads(const struct fence *fence,
+                       const Gabion__NoteReads *reads,
+                       struct errmsg *why)
+{
+    int rc = check_writer(fence, why);
+
+    return rc != 0 ? rc : check_inos(fence, reads->ino, reads->n_ino, why);
+}
+
+/* Ops that change no file; whoever reads may lock, too. */
+static int check_other_op(const struct fence *fence,
+                          const Gabion__Op *op,
+                          struct errmsg *why)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_OPEN_SESSION:
+        op->open_session->client = fence->confines->number;
+        return 0;
+    case GABION__OP__BODY_CLOSE_SESSION:
+        return 0;
+    case GABION__OP__BODY_RESERVE_INODES:
+        return check_reserve(fence, op->reserve_inodes, why);
+    case GABION__OP__BODY_TAKE_LEASE:
+        return check_ino(fence, op->take_lease->ino, why);
+    case GABION__OP__BODY_GIVE_LEASES:
+        return check_inos(fence, op->give_leases->ino, op->give_leases->n_ino,
+                          why);
+    case GABION__OP__BODY_NOTE_READS:
+        return check_reads(fence, op->note_reads, why);
+    case GABION__OP__BODY_LOCK_FILE:
+        return check_ino(fence, op->lock_file->ino, why);
+    default:
+        errmsg_set(why, "only nodes may do that");
+        return -EACCES;
+    }
+}
+
+/* Ops on one or two inodes. False: it is another one. */
+static bool find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_LINK:
+        ret_inos[0] = op->link->ino;
+        ret_inos[1] = op->link->parent;
+        return true;
+    case GABION__OP__BODY_UNLINK:
+        ret_inos[0] = ret_inos[1] = op->unlink->parent;
+        return true;
+    case GABION__OP__BODY_RENAME:
+        ret_inos[0] = op->rename->parent;
+        ret_inos[1] = op->rename->new_parent;
+        return true;
+    case GABION__OP__BODY_SET_ATTR:
+        ret_inos[0] = ret_inos[1] = op->set_attr->ino;
+        return true;
+    case GABION__OP__BODY_SET_XATTR:
+        ret_inos[0] = ret_inos[1] = op->set_xattr->ino;
+        return true;
+    case GABION__OP__BODY_REMOVE_XATTR:
+        ret_inos[0] = ret_inos[1] = op->remove_xattr->ino;
+        return true;
+    case GABION__OP__BODY_ALLOCATE:
+        ret_inos[0] = ret_inos[1] = op->allocate->ino;
+        return true;
+    case GABION__OP__BODY_CLONE:
+        ret_inos[0] = op->clone->source;
+        ret_inos[1] = op->clone->ino;
+        return true;
+    default:
+        return false;
+    }
+}
+
+static int check_op(const struct fence *fence,
+                    const Gabion__Op *op,
+                    struct errmsg *why)
+{
+    bool is_create = op->body_case == GABION__OP__BODY_CREATE;
+    bool is_commit = op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+    uint64_t inos[2] = { 0, 0 };
+    int rc;
+
+    if (!is_create && !is_commit && !find_inos(op, inos)) {
+        return check_other_op(fence, op, why);
+    }
+    rc = check_writer(fence, why);
+    if (rc != 0) {
+        return rc;
+    }
+    if (fence->confines->squash != GABION__SQUASH__SQUASH_NONE &&
+        is_root_only(op)) {
+        errmsg_set(why, "its root may make no devices and capabilities");
+        return -EACCES;
+    }
+    if (is_create) {
+        return check_create(fence, op->create, why);
+    }
+    if (is_commit) {
+        return check_commit(fence, op->commit_writes, why);
+    }
+    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        squash_attr(fence, op->set_attr);
+    }
+    return check_inos(fence, inos, 2, why);
+}
+
+/* A shard tells in words what is wrong with a message; here it need only be
+ * safe to look at. */
+static int check_submit(const struct fence *fence,
+                        const ProtobufCMessage *message,
+                        struct errmsg *why)
+{
+    const Gabion__SubmitRequest *request =
+        (const Gabion__SubmitRequest *)message;
+    int rc = 0;
+
+    if (validate_submit(request, why) != 0) {
+        return -EACCES;
+    }
+    for (size_t i = 0; i < request->n_op && rc == 0; i++) {
+        const Gabion__Op *op = request->op[i];
+        bool is_first = op->body_case == GABION__OP__BODY_OPEN_SESSION;
+
+        /* Shard 0 chooses the number, whatever is asked for. */
+        rc = is_first && request->shard == 0
+                 ? 0
+                 : check_session(fence, op->session, why);
+        if (rc == 0) {
+            rc = check_op(fence, op, why);
+        }
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- its looks */
+
+static int check_lookup(const struct fence *fence,
+                        const ProtobufCMessage *message,
+                        struct errmsg *why)
+{
+    const Gabion__LookupRequest *request =
+        (const Gabion__LookupRequest *)message;
+    bool is_up =
+        request->name.len == 2 && memcmp(request->name.data, "..", 2) == 0;
+    int rc = check_session(fence, request->session, why);
+
+    if (rc == 0) {
+        rc = check_ino(fence, request->parent, why);
+    }
+    if (rc == 0 && is_up && request->parent == fence->confines->root) {
+        errmsg_set(why, "what is above %s is not its own",
+                   fence->confines->path);
+        rc = -EACCES;
+    }
+    return rc;
+}
+
+static int check_get_attr(const struct fence *fence,
+                          const ProtobufCMessage *message,
+                          struct errmsg *why)
+{
+    const Gabion__GetAttrRequest *request =
+        (const Gabion__GetAttrRequest *)message;
+    int rc = check_session(fence, request->session, why);
+
+    return rc != 0 ? rc : check_ino(fence, request->ino, why);
+}
+
+static int check_read_dir(const struct fence *fence,
+                          const ProtobufCMessage *message,
+                          struct errmsg *why)
+{
+    const Gabion__ReadDirRequest *request =
+        (const Gabion__ReadDirRequest *)message;
+    int rc = check_session(fence, request->session, why);
+
+    return rc != 0 ? rc : check_ino(fence, request->ino, why);
+}
+
+static int check_read_link(const struct fence *fence,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    return check_ino(fence, ((const Gabion__ReadLinkRequest *)message)->ino,
+                     why);
+}
+
+static int check_get_xattr(const struct fence *fence,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__GetXattrRequest *request =
+        (const Gabion__GetXattrRequest *)message;
+    int rc = check_session(fence, request->session, why);
+
+    return rc != 0 ? rc : check_ino(fence, request->ino, why);
+}
+
+static int check_get_layout(const struct fence *fence,
+                            const ProtobufCMessage *message,
+                            struct errmsg *why)
+{
+    const Gabion__GetLayoutRequest *request =
+        (const Gabion__GetLayoutRequest *)message;
+    int rc = check_ino(fence, request->ino, why);
+
+    if (rc == 0 && request->session != 0) {
+        rc = check_session(fence, request->session, why);
+    }
+    return rc != 0 ? rc
+                   : check_inos(fence, request->also, request->n_also, why);
+}
+
+static int check_find_lock(const struct fence *fence,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__FindLockRequest *request =
+        (const Gabion__FindLockRequest *)message;
+    int rc = check_session(fence, request->session, why);
+
+    return rc != 0 || request->lock == NULL
+               ? rc
+               : check_ino(fence, request->lock->ino, why);
+}
+
+static int check_heartbeat(const struct fence *fence,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__HeartbeatRequest *request =
+        (const Gabion__HeartbeatRequest *)message;
+    int rc = check_session(fence, request->session, why);
+
+    return rc != 0 ? rc
+                   : check_inos(fence, request->held, request->n_held, why);
+}
+
+static int check_await(const struct fence *fence,
+                       const ProtobufCMessage *message,
+                       struct errmsg *why)
+{
+    return check_session(
+        fence, ((const Gabion__AwaitRecallRequest *)message)->session, why);
+}
+
+static int check_renew_shares(const struct fence *fence,
+                              const ProtobufCMessage *message,
+                              struct errmsg *why)
+{
+    return check_session(
+        fence, ((const Gabion__RenewSharesRequest *)message)->session, why);
+}
+
+/* --------------------------------------------------------------- its blocks */
+
+static int check_get_block(const struct fence *fence,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__GetBlockRequest *request =
+        (const Gabion__GetBlockRequest *)message;
+
+    return request->key == NULL
+               ? 0
+               : check_object(fence, &request->key->object, false, why);
+}
+
+static int check_put_block(const struct fence *fence,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__PutBlockRequest *request =
+        (const Gabion__PutBlockRequest *)message;
+    int rc = check_writer(fence, why);
+
+    if (rc == 0 && request->makes_room) {
+        errmsg_set(why, "the reserve of the disks is for nodes");
+        rc = -EACCES;
+    }
+    return rc != 0 || request->key == NULL
+               ? rc
+               : check_object(fence, &request->key->object, true, why);
+}
+
+static int check_admit_policy(const struct fence *fence,
+                              const ProtobufCMessage *message,
+                              struct errmsg *why)
+{
+    (void)message;
+    return check_writer(fence, why);
+}
+
+static int check_get_key(const struct fence *fence,
+                         const ProtobufCMessage *message,
+                         struct errmsg *why)
+{
+    uint32_t realm = ((const Gabion__GetKeyRequest *)message)->realm;
+
+    if (has_realm(fence, realm)) {
+        return 0;
+    }
+    errmsg_set(why, "the key of realm %" PRIu32 " is not for %s", realm,
+               fence->confines->path);
+    return -EACCES;
+}
+
+/* What says nothing of files. */
+static int check_nothing(const struct fence *fence,
+                         const ProtobufCMessage *message,
+                         struct errmsg *why)
+{
+    (void)fence;
+    (void)message;
+    (void)why;
+    return 0;
+}
+
+/* All requests of mounts. */
+static const struct {
+    const ProtobufCMessageDescriptor *type;
+    int (*check)(const struct fence *fence,
+                 const ProtobufCMessage *message,
+                 struct errmsg *why);
+} checks[] = {
+    { &gabion__get_block_request__descriptor, check_get_block },
+    { &gabion__put_block_request__descriptor, check_put_block },
+    { &gabion__sync_blocks_request__descriptor, check_nothing },
+    { &gabion__submit_request__descriptor, check_submit },
+    { &gabion__lookup_request__descriptor, check_lookup },
+    { &gabion__get_attr_request__descriptor, check_get_attr },
+    { &gabion__get_layout_request__descriptor, check_get_layout },
+    { &gabion__read_dir_request__descriptor, check_read_dir },
+    { &gabion__read_link_request__descriptor, check_read_link },
+    { &gabion__get_xattr_request__descriptor, check_get_xattr },
+    { &gabion__find_lock_request__descriptor, check_find_lock },
+    { &gabion__heartbeat_request__descriptor, check_heartbeat },
+    { &gabion__await_recall_request__descriptor, check_await },
+    { &gabion__renew_shares_request__descriptor, check_renew_shares },
+    { &gabion__shard_stats_request__descriptor, check_nothing },
+    { &gabion__node_stats_request__descriptor, check_nothing },
+    { &gabion__get_map_request__descriptor, check_nothing },
+    { &gabion__admit_policy_request__descriptor, check_admit_policy },
+    { &gabion__renew_request__descriptor, check_nothing },
+    { &gabion__get_key_request__descriptor, check_get_key },
+};
+
+int fence_check(const struct fence *fence,
+                const ProtobufCMessage *request,
+                struct errmsg *why)
+{
+    for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
+        if (checks[i].type == request->descriptor) {
+            return checks[i].check(fence, request, why);
+        }
+    }
+    errmsg_set(why, "no mount asks for that");
+    return -EACCES;
+}

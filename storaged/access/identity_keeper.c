@@ -1,0 +1,248 @@
+#include "storaged/access/identity_keeper.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/keeper.h"
+#include "proto/renewal.h"
+#include "storaged/state/map_keeper.h"
+
+#define NAME "identity.pem"
+
+#define LOOK_MS 2000 /* how often the files are looked at */
+
+/* The places of the two files. */
+enum {
+    CONFIGURED,
+    OWN,
+    N_FILES
+};
+
+struct identity_keeper {
+    struct identity_keeper_config config;
+    char *own;             /* owned: path of the file in the data directory */
+    struct keeper *keeper; /* owned */
+
+    /* The thread's. */
+    struct identity_stamp stamps[N_FILES];
+    struct renewal renewal;
+};
+
+/* Whether it is the identity of node `id`. */
+static bool is_of(const struct identity *identity, uint64_t id)
+{
+    const struct role *role = identity_role(identity);
+
+    return role->kind == ROLE_NODE && role->id == id;
+}
+
+/* The one that was made later, of two that may be NULL; the other one is given
+ * back. */
+static struct identity *choose(struct identity *a, struct identity *b)
+{
+    bool is_b =
+        a == NULL || (b != NULL && identity_made_s(b) > identity_made_s(a));
+
+    identity_unref(is_b ? a : b);
+    return is_b ? b : a;
+}
+
+/* ------------------------------------------------------------------- start */
+
+/* That of the data directory, or NULL. */
+static struct identity *load_own(const char *dir, uint32_t id)
+{
+    struct identity_stamp stamp = { 0 };
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    char *path;
+    int rc;
+
+    if (asprintf(&path, "%s/" NAME, dir) < 0) {
+        return NULL;
+    }
+    rc = identity_load_changed(path, &stamp, &identity, &msg);
+    free(path);
+    if (rc == 0 && is_of(identity, id)) {
+        return identity;
+    }
+    identity_unref(identity);
+    if (rc != -ENOENT) {
+        log_warn("a renewed identity is left out error=\"%s\"",
+                 rc == 0 ? "it is another node's" : msg.text);
+    }
+    return NULL;
+}
+
+int identity_keeper_load(const char *path,
+                         const char *dir,
+                         uint32_t id,
+                         struct identity **ret_identity,
+                         struct errmsg *msg)
+{
+    struct identity *configured = NULL;
+    struct identity *own;
+    int rc = identity_load(path, &configured, msg);
+
+    if (rc == 0 && !is_of(configured, id)) {
+        errmsg_set(msg, "%s: this is not the identity of node %" PRIu32, path,
+                   id);
+        identity_unref(configured);
+        return -EINVAL;
+    }
+    own = load_own(dir, id);
+    if (configured == NULL && own == NULL) {
+        if (rc == -EKEYEXPIRED) {
+            const struct errmsg why = *msg;
+
+            errmsg_set(msg,
+                       "%s: let this machine join again, see 'gabion node "
+                       "--help'",
+                       why.text);
+        }
+        return rc;
+    }
+    *ret_identity = choose(configured, own);
+    return 0;
+}
+
+/* -------------------------------------------------------------------- look */
+
+/* Another identity counts; the reference is taken over. */
+static void take(struct identity_keeper *keeper, struct identity *identity)
+{
+    identity_unref(keeper->config.identity);
+    keeper->config.identity = identity;
+    keeper->config.changed(keeper->config.context, identity);
+    log_info("a new certificate is in use days_left=%" PRId64,
+             (identity_expires_s(identity) - clock_real_ns() / 1000000000) /
+                 86400);
+}
+
+static void look(struct identity_keeper *keeper)
+{
+    const char *const paths[] = {
+        [CONFIGURED] = keeper->config.path, [OWN] = keeper->own
+    };
+    uint64_t id = identity_role(keeper->config.identity)->id;
+
+    for (size_t i = 0; i < N_FILES; i++) {
+        struct identity *current = keeper->config.identity;
+        struct identity *found = NULL;
+        struct errmsg msg = { "out of memory" };
+        int rc =
+            identity_load_changed(paths[i], &keeper->stamps[i], &found, &msg);
+
+        if (rc == 0 && is_of(found, id) &&
+            identity_made_s(found) > identity_made_s(current)) {
+            take(keeper, found);
+            continue;
+        }
+        identity_unref(found);
+        if (rc != 0 && rc != -EALREADY && rc != -ENOENT) {
+            log_warn("the identity stays as it was error=\"%s\"", msg.text);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------- renew */
+
+/* renewal.keep */
+static int save(void *context,
+                const struct key_request *key,
+                const char *certificates)
+{
+    struct identity_keeper *keeper = context;
+    struct errmsg msg = { "out of memory" };
+    int rc = key_request_save(key, certificates, keeper->own, &msg);
+
+    if (rc != 0) {
+        log_warn("a new certificate is not kept error=\"%s\"", msg.text);
+    }
+    return rc;
+}
+
+/* renewal.is_over */
+static bool is_over(void *context)
+{
+    const struct identity_keeper *keeper = context;
+
+    return keeper_is_stopping(keeper->keeper);
+}
+
+static void renew(struct identity_keeper *keeper)
+{
+    struct cluster_map *map = map_keeper_get(keeper->config.maps);
+
+    if (renewal_step(&keeper->renewal, keeper->config.identity, map) == 0) {
+        look(keeper);
+    }
+    cluster_map_unref(map);
+}
+
+/* As keeper_step. */
+static int64_t care(void *context)
+{
+    struct identity_keeper *keeper = context;
+
+    look(keeper);
+    renew(keeper);
+    return LOOK_MS;
+}
+
+/* -------------------------------------------------------------------- life */
+
+int identity_keeper_new(const struct identity_keeper_config *config,
+                        struct identity_keeper **ret_keeper)
+{
+    struct identity_keeper *keeper = calloc(1, sizeof *keeper);
+    int rc;
+
+    if (keeper == NULL) {
+        return -ENOMEM;
+    }
+    keeper->config = *config;
+    keeper->config.identity = identity_ref(config->identity);
+    keeper->renewal = (struct renewal){
+        .rpc = config->rpc, .is_over = is_over, .keep = save, .context = keeper
+    };
+    if (asprintf(&keeper->own, "%s/" NAME, config->dir) < 0) {
+        keeper->own = NULL;
+        rc = -ENOMEM;
+    } else {
+        rc = keeper_new(care, keeper, 0, &keeper->keeper);
+    }
+    if (rc != 0) {
+        identity_keeper_free(keeper);
+        return rc;
+    }
+    *ret_keeper = keeper;
+    return 0;
+}
+
+void identity_keeper_free(struct identity_keeper *keeper)
+{
+    if (keeper != NULL) {
+        keeper_free(keeper->keeper);
+        identity_unref(keeper->config.identity);
+        free(keeper->own);
+        free(keeper);
+    }
+}
+
+int identity_keeper_start(struct identity_keeper *keeper)
+{
+    return keeper != NULL ? keeper_start(keeper->keeper) : 0;
+}
+
+void identity_keeper_stop(struct identity_keeper *keeper)
+{
+    if (keeper != NULL) {
+        keeper_stop(keeper->keeper);
+    }
+}

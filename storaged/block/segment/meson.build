@@ -1,0 +1,5 @@
+storaged_sources += files(
+  'disk.c',
+  'record.c',
+  'segment.c',
+)

@@ -1,0 +1,4 @@
+storaged_sources += files(
+  'block_service.c',
+  'restore_service.c',
+)

@@ -1,0 +1,468 @@
+#include "storaged/block/service/restore_service.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/checksum.h"
+#include "common/clock.h"
+#include "common/object/block_restore.h"
+#include "common/object/stripe.h"
+#include "common/thread/work_queue.h"
+#include "proto/block.pb-c.h"
+#include "proto/block_client.h"
+#include "proto/validate.h"
+#include "storaged/block/block_held.h"
+
+#define OBJECTS_MAX 1024u
+
+/* Stripes that an object can have: its smallest unit is a checksum's. */
+#define STRIPE_WORDS (STRIPES_MAX / 64u)
+
+/* For the k reads that one block takes, and for a stripe that is written. */
+#define TRANSFER_TIMEOUT_MS 5000
+
+/* A block that had company is followed by a rest of so many times its time, but
+ * not longer than REST_MS_MAX. */
+#define REST_FACTOR 3
+#define REST_MS_MAX 500
+
+enum method {
+    CHECK,
+    RESTORE,
+    N_METHODS
+};
+
+struct restore_service {
+    struct restore_options options;
+    struct block_client *client; /* owned */
+    struct objio *objio;         /* owned */
+    struct work_queue *checks;   /* owned: one thread */
+    struct work_queue *restores; /* owned: RESTORE_THREADS */
+    unsigned n_restores;         /* atomic: requests in `restores` */
+    uint64_t bytes;              /* atomic: of blocks restored so far */
+    pthread_mutex_t lock;        /* guards stopping */
+    pthread_cond_t stopped;
+    bool stopping;
+    struct rpc_method methods[N_METHODS];
+};
+
+/* A request handed to another thread. */
+struct job {
+    struct work work;                /* first */
+    struct restore_service *service; /* borrowed */
+    struct rpc_request *request;     /* owned */
+};
+
+/* Whether blocks belong where this layout says, by all that the node knows. */
+static bool has_layout(const struct restore_service *service, uint64_t layout)
+{
+    const struct restore_options *options = &service->options;
+    struct cluster_map *map = options->newest(options->context);
+    bool has = cluster_map_layout(map) == layout;
+
+    cluster_map_unref(map);
+    return has;
+}
+
+/* ------------------------------------------------------------------- checks */
+
+/* What a CheckObjects asks. `objects` has room for OBJECTS_MAX. */
+static int read_check(const struct restore_service *service,
+                      const Gabion__CheckObjectsRequest *message,
+                      struct object_info *objects,
+                      struct errmsg *msg)
+{
+    int rc = 0;
+
+    if (message->cluster != service->options.map->id) {
+        errmsg_set(msg, "this node is of another cluster");
+        return -ESTALE;
+    }
+    if (!has_layout(service, message->layout)) {
+        errmsg_set(msg, "this node has another map");
+        return -EAGAIN;
+    }
+    if (message->n_object > OBJECTS_MAX) {
+        errmsg_set(msg, "%zu objects, at most %u are allowed",
+                   message->n_object, OBJECTS_MAX);
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < message->n_object && rc == 0; i++) {
+        rc = validate_stored_object(message->object[i], &objects[i], msg);
+    }
+    return rc;
+}
+
+static void run_check(struct work *work)
+{
+    struct job *job = (struct job *)work;
+    struct restore_service *service = job->service;
+    const Gabion__CheckObjectsRequest *message =
+        (const void *)rpc_request_message(job->request);
+    struct object_info objects[OBJECTS_MAX];
+    uint32_t held[OBJECTS_MAX];
+    struct errmsg msg = { "" };
+    Gabion__CheckObjectsReply reply;
+    int rc;
+
+    block_store_hold(service->options.store);
+    rc = read_check(service, message, objects, &msg);
+    if (rc == 0 && message->sync) {
+        rc = block_store_sync(service->options.store);
+    }
+    if (rc == 0) {
+        rc = block_held(service->options.store, objects, message->n_object,
+                        held);
+    }
+    block_store_let_go(service->options.store);
+    gabion__check_objects_reply__init(&reply);
+    reply.error = -rc;
+    reply.detail = msg.text;
+    reply.held = held;
+    reply.n_held = rc == 0 ? message->n_object : 0;
+    rpc_reply(job->request, &reply.base, NULL, 0, 0);
+    free(job);
+}
+
+/* ----------------------------------------------------------------- restores */
+
+/* A RestoreBlocks being served. */
+struct restore {
+    struct restore_service *service; /* borrowed */
+    uint64_t layout;                 /* that the request is about */
+    struct buf *buf;                 /* owned: of the block at hand */
+    uint64_t bytes;                  /* stored so far */
+};
+
+static bool is_stopping(struct restore_service *service)
+{
+    bool stopping;
+
+    (void)pthread_mutex_lock(&service->lock);
+    stopping = service->stopping;
+    (void)pthread_mutex_unlock(&service->lock);
+    return stopping;
+}
+
+static void rest(struct restore_service *service, int64_t ms)
+{
+    int64_t until_ms = clock_mono_ms() + (ms < REST_MS_MAX ? ms : REST_MS_MAX);
+    struct timespec until = { .tv_sec = until_ms / 1000,
+                              .tv_nsec = until_ms % 1000 * 1000000 };
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&service->lock);
+    while (!service->stopping && rc == 0) {
+        rc = pthread_cond_clockwait(&service->stopped, &service->lock,
+                                    CLOCK_MONOTONIC, &until);
+    }
+    (void)pthread_mutex_unlock(&service->lock);
+}
+
+/* Room for what a block of the object is made from. */
+static int take_buf(struct restore *restore, const struct object_info *object)
+{
+    size_t size = block_restore_buf_size(object);
+
+    if (restore->buf == NULL || restore->buf->size < size) {
+        buf_unref(restore->buf);
+        restore->buf = buf_new(size);
+    }
+    return restore->buf != NULL ? 0 : -ENOMEM;
+}
+
+static int restore_stripe(struct restore *restore,
+                          const struct lost_block *block)
+{
+    struct block_key key = { block->object->id, block->stripe, block->index };
+    uint32_t checksums[RECORD_UNITS_MAX];
+    struct iovec iov;
+    struct block_payload payload = { .iov = &iov,
+                                     .n_iov = 1,
+                                     .checksums = checksums };
+    size_t offset;
+    int rc = block_restore(restore->service->objio, block, restore->buf,
+                           &offset, &payload.length);
+
+    if (rc != 0) {
+        return rc;
+    }
+    iov.iov_base = restore->buf->data + offset;
+    iov.iov_len = payload.length;
+    checksum_compute(iov.iov_base, iov.iov_len, checksums);
+    rc = block_store_put(restore->service->options.store, &key, &payload);
+    if (rc == 0) {
+        restore->bytes += payload.length;
+        (void)__atomic_add_fetch(&restore->service->bytes, payload.length,
+                                 __ATOMIC_RELAXED);
+    }
+    return rc;
+}
+
+/* Restore a stripe's block and give way to programs. */
+static int restore_gently(struct restore *restore,
+                          const struct lost_block *block)
+{
+    struct block_service *blocks = restore->service->options.blocks;
+    uint64_t load = block_service_load(blocks);
+    int64_t begin_ms = clock_mono_ms();
+    int rc = restore_stripe(restore, block);
+
+    if (block_service_load(blocks) != load) {
+        rest(restore->service, REST_FACTOR * (clock_mono_ms() - begin_ms) + 1);
+    }
+    return rc;
+}
+
+/* Which stripes' blocks are here. To leave one out says that it stays, so the
+ * store is held while the layout is compared (block_store_hold()). With one
+ * stripe it is known which is lacking. Errors: -EAGAIN there is another layout
+ */
+static int find_stripes(struct restore *restore,
+                        const struct object_info *object,
+                        uint32_t index,
+                        uint64_t *ret_stripes)
+{
+    struct restore_service *service = restore->service;
+    struct block_store *store = service->options.store;
+    int rc = 0;
+
+    block_store_hold(store);
+    if (!has_layout(service, restore->layout)) {
+        rc = -EAGAIN;
+    } else if (stripe_count(object->size, object->k, object->unit) > 1) {
+        rc = block_held_stripes(store, object, index, ret_stripes);
+    }
+    block_store_let_go(store);
+    return rc;
+}
+
+/* Restore the block of each stripe that lacks it. */
+static int restore_block(struct restore *restore,
+                         const Gabion__RestoredBlock *block)
+{
+    uint64_t stripes[STRIPE_WORDS] = { 0 };
+    uint32_t n_stripes = 0;
+    struct object_info object;
+    int rc = block->object != NULL
+                 ? validate_stored_object(block->object, &object, NULL)
+                 : -EINVAL;
+
+    if (rc == 0 && block->index >= object.k + object.m) {
+        rc = -EINVAL;
+    }
+    if (rc == 0) {
+        rc = take_buf(restore, &object);
+    }
+    if (rc == 0) {
+        n_stripes = stripe_count(object.size, object.k, object.unit);
+        rc = find_stripes(restore, &object, block->index, stripes);
+    }
+    for (uint32_t i = 0; i < n_stripes && rc == 0; i++) {
+        if (is_stopping(restore->service)) {
+            rc = -ECANCELED;
+        } else if ((stripes[i / 64] & 1ull << i % 64) == 0) {
+            struct lost_block lost = { &object, i, block->index,
+                                       block->source };
+
+            rc = restore_gently(restore, &lost);
+        }
+    }
+    return rc;
+}
+
+static void restore_all(struct restore *restore,
+                        const Gabion__RestoreBlocksRequest *message,
+                        int32_t *results)
+{
+    int rc;
+
+    for (size_t i = 0; i < message->n_block; i++) {
+        results[i] = -restore_block(restore, message->block[i]);
+    }
+    rc = block_store_sync(restore->service->options.store);
+    for (size_t i = 0; i < message->n_block && rc != 0; i++) {
+        results[i] = results[i] == 0 ? -rc : results[i];
+    }
+}
+
+static void run_restore(struct work *work)
+{
+    struct job *job = (struct job *)work;
+    struct restore_service *service = job->service;
+    const Gabion__RestoreBlocksRequest *message =
+        (const void *)rpc_request_message(job->request);
+    struct restore restore = { .service = service, .layout = message->layout };
+    int32_t results[OBJECTS_MAX];
+    Gabion__RestoreBlocksReply reply;
+
+    gabion__restore_blocks_reply__init(&reply);
+    if (message->cluster != service->options.map->id) {
+        reply.error = ESTALE;
+    } else if (message->n_block > OBJECTS_MAX) {
+        reply.error = EINVAL;
+    } else {
+        restore_all(&restore, message, results);
+        reply.n_result = message->n_block;
+        reply.result = results;
+        reply.bytes = restore.bytes;
+    }
+    buf_unref(restore.buf);
+    (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
+    rpc_reply(job->request, &reply.base, NULL, 0, 0);
+    free(job);
+}
+
+/* ----------------------------------------------------------------- handlers */
+
+static void hand_over(struct restore_service *service,
+                      struct rpc_request *request,
+                      struct work_queue *queue,
+                      void (*run)(struct work *work))
+{
+    struct job *job = calloc(1, sizeof *job);
+
+    if (job == NULL) {
+        rpc_refuse(request, -ENOMEM, "out of memory");
+        return;
+    }
+    job->work.run = run;
+    job->service = service;
+    job->request = request;
+    work_queue_push(queue, &job->work);
+}
+
+static void on_check(struct rpc_request *request, void *context)
+{
+    struct restore_service *service = context;
+
+    hand_over(service, request, service->checks, run_check);
+}
+
+static void on_restore(struct rpc_request *request, void *context)
+{
+    struct restore_service *service = context;
+    unsigned n = __atomic_fetch_add(&service->n_restores, 1, __ATOMIC_RELAXED);
+    Gabion__RestoreBlocksReply reply;
+
+    if (n < RESTORE_REQUESTS_MAX) {
+        hand_over(service, request, service->restores, run_restore);
+        return;
+    }
+    (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
+    gabion__restore_blocks_reply__init(&reply);
+    reply.error = EBUSY;
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+/* --------------------------------------------------------------------- life */
+
+static int make_objio(struct restore_service *service)
+{
+    struct objio_config config = { .placement = service->options.map->placement,
+                                   .timeout_ms = TRANSFER_TIMEOUT_MS,
+                                   .keys = service->options.keys };
+    int rc = block_client_new(service->options.rpc, service->options.map,
+                              &service->client);
+
+    if (rc != 0) {
+        return rc;
+    }
+    block_client_set_keeper(service->client);
+    config.io = block_client_io(service->client);
+    config.layout = cluster_map_layout(service->options.map);
+    return objio_new(&config, &service->objio);
+}
+
+int restore_service_set_map(struct restore_service *service,
+                            struct cluster_map *map)
+{
+    int rc = block_client_set_map(service->client, map);
+
+    if (rc == 0) {
+        objio_set_placement(service->objio, map->placement,
+                            cluster_map_layout(map));
+    }
+    return rc;
+}
+
+int restore_service_new(const struct restore_options *options,
+                        struct restore_service **ret_service)
+{
+    struct restore_service *service = calloc(1, sizeof *service);
+    int rc;
+
+    if (service == NULL) {
+        return -ENOMEM;
+    }
+    service->options = *options;
+    service->options.map = cluster_map_ref(options->map);
+    (void)pthread_mutex_init(&service->lock, NULL);
+    (void)pthread_cond_init(&service->stopped, NULL);
+    service->methods[CHECK] =
+        (struct rpc_method){ "/gabion.Block/CheckObjects",
+                             &gabion__check_objects_request__descriptor,
+                             on_check, service };
+    service->methods[RESTORE] =
+        (struct rpc_method){ "/gabion.Block/RestoreBlocks",
+                             &gabion__restore_blocks_request__descriptor,
+                             on_restore, service };
+    rc = make_objio(service);
+    if (rc == 0) {
+        rc = work_queue_new(1, &service->checks);
+    }
+    if (rc == 0) {
+        rc = work_queue_new(RESTORE_THREADS, &service->restores);
+    }
+    if (rc != 0) {
+        restore_service_free(service);
+        return rc;
+    }
+    *ret_service = service;
+    return 0;
+}
+
+struct objio *restore_service_objio(struct restore_service *service)
+{
+    return service->objio;
+}
+
+const struct rpc_method *restore_service_methods(
+    struct restore_service *service,
+    size_t *ret_n)
+{
+    *ret_n = N_METHODS;
+    return service->methods;
+}
+
+uint64_t restore_service_bytes(const struct restore_service *service)
+{
+    return __atomic_load_n(&service->bytes, __ATOMIC_RELAXED);
+}
+
+void restore_service_stop(struct restore_service *service)
+{
+    (void)pthread_mutex_lock(&service->lock);
+    service->stopping = true;
+    (void)pthread_cond_broadcast(&service->stopped);
+    (void)pthread_mutex_unlock(&service->lock);
+}
+
+void restore_service_free(struct restore_service *service)
+{
+    if (service == NULL) {
+        return;
+    }
+    work_queue_free(service->checks);
+    work_queue_free(service->restores);
+    objio_free(service->objio);
+    block_client_free(service->client);
+    (void)pthread_cond_destroy(&service->stopped);
+    (void)pthread_mutex_destroy(&service->lock);
+    cluster_map_unref(service->options.map);
+    free(service);
+}

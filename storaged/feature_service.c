@@ -1,0 +1,34 @@
+#include "storaged/feature_service.h"
+
+#include <errno.h>
+
+#include "common/feature.h"
+#include "proto/cluster.pb-c.h"
+
+/* The superblock is written once per level, so the poller may wait for it. */
+static void handle_feature_level(struct rpc_request *rpc, void *context)
+{
+    const Gabion__FeatureLevelRequest *request =
+        (const Gabion__FeatureLevelRequest *)rpc_request_message(rpc);
+    const struct feature_service *service = context;
+    Gabion__FeatureLevelReply reply;
+
+    gabion__feature_level_reply__init(&reply);
+    reply.error =
+        request->cluster != service->cluster
+            ? ESTALE
+            : -superblock_require_level(service->superblock, request->require);
+    reply.supported = FEATURE_LEVEL_MAX;
+    reply.incarnation = superblock_incarnation(service->superblock);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+struct rpc_method feature_service_method(struct feature_service *service)
+{
+    return (struct rpc_method){
+        .path = "/gabion.Cluster/FeatureLevel",
+        .request_type = &gabion__feature_level_request__descriptor,
+        .handler = handle_feature_level,
+        .context = service,
+    };
+}

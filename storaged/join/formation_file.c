@@ -1,0 +1,297 @@
+#include "storaged/join/formation_file.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/feature.h"
+#include "proto/failure_domain.h"
+#include "storaged/raft/replica_id.h"
+#include "storaged/state/state_file.h"
+
+#define NAME "formation"
+
+/* ------------------------------------------------------------------- lists */
+
+static int add_founders(Gabion__Formation *choice,
+                        const struct founder *founders,
+                        size_t n)
+{
+    choice->founder = calloc(n, sizeof(void *));
+    if (choice->founder == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n; i++) {
+        Gabion__Founder *founder = malloc(sizeof *founder);
+
+        if (founder == NULL) {
+            return -ENOMEM;
+        }
+        gabion__founder__init(founder);
+        founder->node = founders[i].node;
+        founder->incarnation = founders[i].incarnation;
+        founder->started_ns = founders[i].started_ns;
+        choice->founder[choice->n_founder++] = founder;
+    }
+    return 0;
+}
+
+/* The ids that the founders' replicas begin with. */
+static int number_replicas(Gabion__Formation *choice)
+{
+    for (size_t i = 0; i < choice->map->n_shard; i++) {
+        Gabion__Shard *shard = choice->map->shard[i];
+
+        free(shard->replica_id);
+        shard->n_replica_id = 0;
+        shard->replica_id = calloc(shard->n_replica, sizeof *shard->replica_id);
+        if (shard->replica_id == NULL) {
+            return -ENOMEM;
+        }
+        shard->n_replica_id = shard->n_replica;
+        for (size_t j = 0; j < shard->n_replica; j++) {
+            const Gabion__Founder *founder = formation_find(
+                choice->founder, choice->n_founder, shard->replica[j]);
+
+            shard->replica_id[j] = replica_id(founder->incarnation, shard->id);
+        }
+    }
+    return 0;
+}
+
+Gabion__Formation *formation_choice_new(const struct cluster_map *map,
+                                        const struct founder *founders,
+                                        bool by_host)
+{
+    Gabion__Formation *choice = malloc(sizeof *choice);
+
+    if (choice == NULL) {
+        return NULL;
+    }
+    gabion__formation__init(choice);
+    choice->cluster = map->id;
+    choice->by_host = by_host;
+    choice->map = cluster_map_encode(map);
+    if (choice->map == NULL ||
+        (by_host && failure_domain_place_new(choice->map) != 0) ||
+        add_founders(choice, founders, map->n_nodes) != 0 ||
+        number_replicas(choice) != 0) {
+        gabion__formation__free_unpacked(choice, NULL);
+        return NULL;
+    }
+    /* Newer than that of cluster.conf, which nodes show mounts until now. */
+    choice->map->version = map->version + 1;
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        choice->map->node[i]->incarnation = founders[i].incarnation;
+    }
+    return choice;
+}
+
+Gabion__Formation *formation_copy(const Gabion__Formation *formation)
+{
+    size_t size = gabion__formation__get_packed_size(formation);
+    uint8_t *bytes = malloc(size);
+    Gabion__Formation *copy = NULL;
+
+    if (bytes != NULL) {
+        (void)gabion__formation__pack(formation, bytes);
+        copy = gabion__formation__unpack(NULL, size, bytes);
+        free(bytes);
+    }
+    return copy;
+}
+
+bool formation_is_list(Gabion__Founder *const *list, size_t n)
+{
+    bool is_list = n > 0 && n <= PLACEMENT_NODES_MAX;
+
+    for (size_t i = 0; i < n && is_list; i++) {
+        is_list = list[i]->node > (i > 0 ? list[i - 1]->node : 0) &&
+                  list[i]->incarnation != 0 && list[i]->started_ns >= 0;
+    }
+    return is_list;
+}
+
+bool formation_is_same(const Gabion__Formation *choice,
+                       Gabion__Founder *const *list,
+                       size_t n)
+{
+    bool is_same = choice->n_founder == n;
+
+    for (size_t i = 0; i < n && is_same; i++) {
+        const Gabion__Founder *founder = choice->founder[i];
+
+        is_same = founder->node == list[i]->node &&
+                  founder->incarnation == list[i]->incarnation &&
+                  founder->started_ns == list[i]->started_ns;
+    }
+    return is_same;
+}
+
+const Gabion__Founder *formation_find(Gabion__Founder *const *list,
+                                      size_t n,
+                                      uint32_t node)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (list[i]->node == node) {
+            return list[i];
+        }
+    }
+    return NULL;
+}
+
+/* -------------------------------------------------------------------- file */
+
+static int open_dir(const char *dir, int *ret_fd)
+{
+    *ret_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return *ret_fd >= 0 ? 0 : -errno;
+}
+
+int formation_file_save(const char *dir, const Gabion__Formation *choice)
+{
+    int fd;
+    int rc = open_dir(dir, &fd);
+
+    if (rc == 0) {
+        rc = state_file_save(fd, NAME, &choice->base);
+        (void)close(fd);
+    }
+    return rc;
+}
+
+int formation_file_leave(int dir, struct errmsg *msg)
+{
+    ProtobufCMessage *message = NULL;
+    int rc = state_file_load(dir, NAME, &gabion__formation__descriptor,
+                             &message, msg);
+
+    if (rc == 0) {
+        ((Gabion__Formation *)message)->joins = true;
+        ((Gabion__Formation *)message)->agreed = true;
+        rc = state_file_save(dir, NAME, message);
+        protobuf_c_message_free_unpacked(message, NULL);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int formation_file_restore(const char *dir,
+                           const Gabion__ClusterMap *message,
+                           int64_t created_ns)
+{
+    struct founder founders[PLACEMENT_NODES_MAX];
+    struct cluster_map *map = NULL;
+    Gabion__Formation *choice;
+    int rc = cluster_map_decode(message, &map, NULL);
+
+    if (rc != 0) {
+        return rc;
+    }
+    assert(map->n_nodes > 0);
+    /* Real incarnations are random, so these belong to no data directory. */
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        founders[i] = (struct founder){ .node = map->nodes[i].id,
+                                        .incarnation = i + 1,
+                                        .started_ns = created_ns };
+    }
+    choice = formation_choice_new(map, founders, false);
+    cluster_map_unref(map);
+    if (choice == NULL) {
+        return -ENOMEM;
+    }
+    choice->agreed = true;
+    choice->joins = true;
+    choice->map->version = 2; /* as that of every first map */
+    choice->map->feature_level = FEATURE_LEVEL_BASE;
+    rc = formation_file_save(dir, choice);
+    gabion__formation__free_unpacked(choice, NULL);
+    return rc;
+}
+
+/* Whether the map is the one that the founders start with. */
+static bool is_map_of(const Gabion__Formation *choice)
+{
+    struct cluster_map *map = NULL;
+    bool is_right = choice->map != NULL &&
+                    cluster_map_decode(choice->map, &map, NULL) == 0 &&
+                    map->id == choice->cluster &&
+                    map->n_nodes == choice->n_founder;
+
+    for (size_t i = 0; is_right && i < map->n_nodes; i++) {
+        is_right = map->nodes[i].id == choice->founder[i]->node &&
+                   map->nodes[i].incarnation == choice->founder[i]->incarnation;
+    }
+    cluster_map_unref(map);
+    return is_right;
+}
+
+static bool makes_sense(const Gabion__Formation *choice)
+{
+    return formation_is_list(choice->founder, choice->n_founder) &&
+           is_map_of(choice);
+}
+
+bool formation_may_join(const Gabion__Formation *formation, uint64_t cluster)
+{
+    return formation->cluster == cluster && formation->agreed &&
+           makes_sense(formation);
+}
+
+static int check_choice(const Gabion__Formation *choice,
+                        uint64_t cluster,
+                        const struct founder *self,
+                        struct errmsg *msg)
+{
+    const Gabion__Founder *found =
+        formation_find(choice->founder, choice->n_founder, self->node);
+    bool is_founder = found != NULL &&
+                      found->incarnation == self->incarnation &&
+                      found->started_ns == self->started_ns;
+
+    if (choice->cluster != cluster || is_founder == choice->joins) {
+        errmsg_set(msg, "of another data directory");
+        return -EBADMSG;
+    }
+    if (!makes_sense(choice) || (choice->joins && !choice->agreed)) {
+        errmsg_set(msg, "makes no sense");
+        return -EBADMSG;
+    }
+    return 0;
+}
+
+int formation_file_load(const char *dir,
+                        uint64_t cluster,
+                        const struct founder *self,
+                        Gabion__Formation **ret_choice,
+                        struct errmsg *msg)
+{
+    ProtobufCMessage *message = NULL;
+    struct errmsg why = { "" };
+    int fd = -1;
+    int rc = open_dir(dir, &fd);
+
+    *ret_choice = NULL;
+    if (rc == 0) {
+        rc = state_file_load(fd, NAME, &gabion__formation__descriptor, &message,
+                             &why);
+        (void)close(fd);
+    }
+    if (rc == -ENOENT) {
+        return 0;
+    }
+    if (rc == 0) {
+        rc = check_choice((Gabion__Formation *)message, cluster, self, &why);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "%s/%s: %s", dir, NAME,
+                   why.text[0] != '\0' ? why.text : err_text(rc));
+        if (message != NULL) {
+            protobuf_c_message_free_unpacked(message, NULL);
+        }
+        return rc;
+    }
+    *ret_choice = (Gabion__Formation *)message;
+    return 0;
+}

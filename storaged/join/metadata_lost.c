@@ -1,0 +1,105 @@
+#include "storaged/join/metadata_lost.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "storaged/join/formation_file.h"
+#include "storaged/state/state_file.h"
+
+#define MARK     "founded"
+#define LOG      "meta/raft.db"
+#define SEGMENTS "blocks/segments"
+
+static const char text[] = "This node has metadata, in the directory meta.\n";
+
+static bool is_there(const struct superblock *superblock, const char *name)
+{
+    return faccessat(superblock_directory(superblock), name, F_OK, 0) == 0;
+}
+
+/* Blocks are stored only once the cluster has formed. They show that the node
+ * has had metadata even if the marker file is lost too. */
+static bool has_blocks(const struct superblock *superblock)
+{
+    int fd = openat(superblock_directory(superblock), SEGMENTS,
+                    O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    const struct dirent *entry;
+    bool found = false;
+
+    if (dir == NULL) {
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        return false;
+    }
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
+    while (!found && (entry = readdir(dir)) != NULL) {
+        struct stat st;
+
+        found = fstatat(fd, entry->d_name, &st, 0) == 0 &&
+                S_ISREG(st.st_mode) && st.st_size > 0;
+    }
+    (void)closedir(dir);
+    return found;
+}
+
+/* In this order: whoever is killed in between does it all again. */
+int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
+{
+    int rc;
+
+    if (is_there(superblock, LOG) ||
+        !(is_there(superblock, MARK) || has_blocks(superblock))) {
+        return 0;
+    }
+    rc = formation_file_leave(superblock_directory(superblock), msg);
+    if (rc == 0) {
+        rc = superblock_renew(superblock);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    log_warn("the metadata of this node is gone, it asks the others for new "
+             "replicas incarnation=%016" PRIx64,
+             superblock_incarnation(superblock));
+    return 0;
+}
+
+bool metadata_lost_has_damaged_mark(const struct superblock *superblock)
+{
+    int fd =
+        openat(superblock_directory(superblock), MARK, O_RDONLY | O_CLOEXEC);
+    char found[sizeof text] = "";
+    ssize_t n;
+
+    if (fd < 0) {
+        return false;
+    }
+    n = read(fd, found, sizeof found);
+    (void)close(fd);
+    return n != (ssize_t)strlen(text) || memcmp(found, text, sizeof text) != 0;
+}
+
+int metadata_lost_beware(const struct superblock *superblock,
+                         struct errmsg *msg)
+{
+    int rc = is_there(superblock, MARK) &&
+                     !metadata_lost_has_damaged_mark(superblock)
+                 ? 0
+                 : state_file_put(superblock_directory(superblock), MARK, text,
+                                  strlen(text));
+
+    if (rc != 0) {
+        errmsg_set(msg, "the file '%s' of the data directory: %s", MARK,
+                   err_text(rc));
+    }
+    return rc;
+}

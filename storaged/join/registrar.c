@@ -1,0 +1,435 @@
+#include "storaged/join/registrar.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/rpc/rpc_caller.h"
+#include "common/tls/authority.h"
+#include "common/tls/join_token.h"
+#include "proto/cluster_client.h"
+#include "proto/join_address.h"
+#include "proto/leader_call.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/join/formation.h"
+#include "storaged/join/join_log.h"
+#include "storaged/state/map_keeper.h"
+
+#define CALL_MS            15000
+#define STOP_GRACE_MS      1000
+#define REFUSALS_PERIOD_MS 1000
+#define CONF_SIZE_MAX      (1 << 20)
+
+struct registrar {
+    struct authority *authority; /* owned */
+    char *conf;                  /* owned: the text of cluster.conf */
+    char *keys;                  /* owned: the path of a file; or NULL */
+    char *listen;                /* owned: of the server for those who join */
+    struct cluster_map *first;   /* counted: what `conf` says */
+    struct identity *identity;   /* counted */
+    struct formation *formation; /* borrowed, as what follows */
+    struct map_keeper *maps;
+    struct rpc_client *rpc;
+    struct rpc_server *server; /* owned: for those who join; NULL: none */
+    struct join_log *log;      /* owned; of the server's poller */
+    struct log_limit refusals;
+    bool is_stopping;        /* atomic */
+    struct rpc_method renew; /* for the node's own server */
+};
+
+/* ------------------------------------------------------------ using a token */
+
+/* leader_call.is_over */
+static bool is_stopping(void *context)
+{
+    const struct registrar *registrar = context;
+
+    return __atomic_load_n(&registrar->is_stopping, __ATOMIC_RELAXED);
+}
+
+/* Have shard 0 note that the token is used. */
+static int ask_cluster(struct registrar *registrar,
+                       const struct join_token *token,
+                       struct errmsg *msg)
+{
+    Gabion__AdmitJoinRequest request = GABION__ADMIT_JOIN_REQUEST__INIT;
+    struct cluster_map *map = map_keeper_get(registrar->maps);
+    struct leader_call call = {
+        .rpc = registrar->rpc,
+        .map = map,
+        .method = "/gabion.Cluster/AdmitJoin",
+        .request = &request.base,
+        .reply_type = &gabion__admit_join_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + CALL_MS,
+        .is_over = is_stopping,
+        .context = registrar,
+    };
+    ProtobufCMessage *reply = NULL;
+    const char *detail = "";
+    int rc;
+
+    request.cluster = map->id;
+    request.node = token->node;
+    request.made_ms = (uint64_t)token->made_ms;
+    while (request.join == 0) {
+        (void)getrandom(&request.join, sizeof request.join, 0);
+    }
+    rc = leader_call_run(&call, &reply);
+    cluster_map_unref(map);
+    if (rc != 0) {
+        errmsg_set(msg, "the metadata shard that keeps the cluster map does "
+                        "not answer: try again");
+        return -EAGAIN;
+    }
+    rc = -leader_call_error(reply, &detail);
+    if (rc != 0) {
+        errmsg_set(msg, "%s", detail[0] != '\0' ? detail : err_text(rc));
+    }
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return rc;
+}
+
+/* Use the token up, durably, or say why it does not count. */
+static int use_token(struct registrar *registrar,
+                     const struct join_token *token,
+                     struct errmsg *msg)
+{
+    uint64_t made_ms = (uint64_t)token->made_ms;
+    bool is_founded =
+        formation_state(registrar->formation) != FORMATION_WAITING;
+    int rc;
+
+    if (join_log_has(registrar->log, token->node, made_ms) ||
+        (is_founded &&
+         token->made_ms <=
+             formation_get_list(registrar->formation)->created_ns / 1000000)) {
+        errmsg_set(msg, JOIN_TOKEN_USED, token->node);
+        return -EEXIST;
+    }
+    if (is_founded) {
+        return ask_cluster(registrar, token, msg);
+    }
+    rc = join_log_add(registrar->log, token->node, made_ms);
+    if (rc != 0) {
+        errmsg_set(msg,
+                   "the node with the authority cannot note that the "
+                   "token is used: %s",
+                   err_text(rc));
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------------------- join */
+
+/* cluster.conf for the node, to be freed. One that was added later is not in
+ * it. Errors: -ENOENT the cluster does not have the node; -ENOMEM */
+static int print_conf(struct registrar *registrar, uint32_t id, char **ret_conf)
+{
+    struct cluster_map *map = map_keeper_get(registrar->maps);
+    const struct cluster_node *node = cluster_map_node(map, id);
+    int rc = node != NULL ? 0 : -ENOENT;
+
+    if (rc == 0 && cluster_map_node(registrar->first, id) != NULL) {
+        *ret_conf = strdup(registrar->conf);
+        rc = *ret_conf != NULL ? 0 : -ENOMEM;
+    } else if (rc == 0 &&
+               asprintf(ret_conf, "%s\n[node %" PRIu32 "]\naddress = %s\n",
+                        registrar->conf, id, node->address) < 0) {
+        *ret_conf = NULL;
+        rc = -ENOMEM;
+    }
+    cluster_map_unref(map);
+    return rc;
+}
+
+static int read_text(const char *path, char **ret_text, struct errmsg *msg)
+{
+    FILE *file = fopen(path, "re");
+    char *text = malloc(CONF_SIZE_MAX);
+    size_t n = 0;
+    int rc = file != NULL ? 0 : -errno;
+
+    if (rc == 0 && text != NULL) {
+        n = fread(text, 1, CONF_SIZE_MAX - 1, file);
+        text[n] = '\0';
+        rc = ferror(file) != 0 || feof(file) == 0 ? -EIO : 0;
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    if (rc == 0 && text != NULL) {
+        *ret_text = strdup(text);
+    }
+    if (text != NULL) {
+        explicit_bzero(text, n); /* may be keys */
+    }
+    free(text);
+    if (rc != 0) {
+        errmsg_set(msg, "%s: cannot be read: %s", path, err_text(rc));
+        return rc;
+    }
+    return *ret_text != NULL ? 0 : -ENOMEM;
+}
+
+/* What a node gets that joins. */
+struct papers {
+    char *conf; /* to be freed, as what follows */
+    char *keys; /* or NULL: there are none */
+    char *certificates;
+};
+
+/* The token is used up last: whoever is refused for another reason still has
+ * it. The papers are to be freed in any case. */
+static int join(struct registrar *registrar,
+                const Gabion__JoinRequest *request,
+                struct join_token *ret_token,
+                struct papers *papers,
+                struct errmsg *msg)
+{
+    struct role role = { .kind = ROLE_NODE };
+    int rc;
+
+    if (request->protocol != CLUSTER_PROTOCOL) {
+        errmsg_set(msg,
+                   "this node speaks version %u of the protocol, not "
+                   "%" PRIu32 ": upgrade the older side",
+                   CLUSTER_PROTOCOL, request->protocol);
+        return -EPROTONOSUPPORT;
+    }
+    rc = join_token_parse(request->token, ret_token, msg);
+    if (rc == 0) {
+        rc = join_token_check(ret_token, registrar->authority,
+                              clock_real_ns() / 1000000, msg);
+    }
+    if (rc == 0) {
+        rc = print_conf(registrar, ret_token->node, &papers->conf);
+    }
+    if (rc == -ENOENT) {
+        errmsg_set(msg, "the cluster has no node %" PRIu32, ret_token->node);
+    }
+    if (rc == 0 && registrar->keys != NULL) {
+        rc = read_text(registrar->keys, &papers->keys, msg);
+    }
+    if (rc == 0) {
+        role.id = ret_token->node;
+        rc =
+            authority_certify(registrar->authority, request->certificate, &role,
+                              AUTHORITY_ROTATED_S, &papers->certificates);
+    }
+    return rc == 0 ? use_token(registrar, ret_token, msg) : rc;
+}
+
+static void log_join(struct registrar *registrar,
+                     const struct rpc_request *rpc,
+                     uint32_t node,
+                     int rc,
+                     const struct errmsg *msg)
+{
+    char address[RPC_CALLER_ADDRESS_SIZE];
+    struct rpc_caller caller;
+    uint64_t n_more;
+
+    (void)!rpc_request_caller(rpc, &caller); /* nobody, but the address */
+    rpc_caller_address(&caller, address);
+    if (rc == 0) {
+        log_info("audit joined=node/%" PRIu32 " from=%s", node, address);
+    } else if (log_limit_pass(&registrar->refusals, REFUSALS_PERIOD_MS,
+                              &n_more) != 0) {
+        log_warn("audit refused=join who=node/%" PRIu32
+                 " from=%s reason=\"%s\" more=%" PRIu64,
+                 node, address, msg->text[0] != '\0' ? msg->text : err_text(rc),
+                 n_more);
+    }
+}
+
+/* Blocks its poller, which has nothing else to do, while shard 0 is asked: that
+ * takes a good token. */
+static void serve_join(struct rpc_request *rpc, void *context)
+{
+    const Gabion__JoinRequest *request =
+        (const Gabion__JoinRequest *)rpc_request_message(rpc);
+    struct registrar *registrar = context;
+    struct join_token token = { 0 };
+    struct errmsg msg = { "" };
+    struct papers papers = { NULL };
+    Gabion__JoinReply reply;
+    int rc = join(registrar, request, &token, &papers, &msg);
+
+    log_join(registrar, rpc, token.node, rc, &msg);
+    gabion__join_reply__init(&reply);
+    if (rc == 0) {
+        reply.conf = papers.conf;
+        reply.keys = papers.keys != NULL ? papers.keys : reply.keys;
+        reply.certificates = papers.certificates;
+        reply.cluster = registrar->first->id;
+    } else {
+        reply.error = -rc;
+        reply.detail = msg.text;
+    }
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    free(papers.conf);
+    if (papers.keys != NULL) {
+        explicit_bzero(papers.keys, strlen(papers.keys));
+    }
+    free(papers.keys);
+    free(papers.certificates);
+}
+
+/* -------------------------------------------------------------------- renew */
+
+/* A client's may lie in a drawer for years. Errors: those of
+ * authority_certify(); -EACCES an administrator, who
+ * could never be shut out again */
+static int renew(const struct registrar *registrar,
+                 const struct role *role,
+                 const char *request,
+                 char **ret_certificates)
+{
+    return role->kind == ROLE_ADMIN
+               ? -EACCES
+               : authority_certify(registrar->authority, request, role,
+                                   role->kind == ROLE_NODE ? AUTHORITY_ROTATED_S
+                                                           : AUTHORITY_VALID_S,
+                                   ret_certificates);
+}
+
+static void serve_renew(struct rpc_request *rpc, void *context)
+{
+    const Gabion__RenewRequest *request =
+        (const Gabion__RenewRequest *)rpc_request_message(rpc);
+    char *certificates = NULL;
+    Gabion__RenewReply reply;
+    char name[ROLE_TEXT_SIZE];
+    struct rpc_caller caller;
+    int rc = rpc_request_caller(rpc, &caller);
+
+    gabion__renew_reply__init(&reply);
+    if (rc == 0) {
+        rc = renew(context, &caller.role, request->certificate, &certificates);
+    }
+    if (rc == 0) {
+        role_print(&caller.role, name);
+        log_info("audit renewed=%s", name);
+        reply.certificates = certificates;
+    }
+    reply.error = -rc;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    free(certificates);
+}
+
+/* -------------------------------------------------------------------- life */
+
+int registrar_new(const struct registrar_config *config,
+                  struct registrar **ret_registrar,
+                  struct errmsg *msg)
+{
+    struct registrar *registrar = calloc(1, sizeof *registrar);
+    int rc;
+
+    if (registrar == NULL) {
+        return -ENOMEM;
+    }
+    registrar->identity = identity_ref(config->identity);
+    registrar->first = cluster_map_ref(config->map);
+    registrar->formation = config->formation;
+    registrar->maps = config->maps;
+    registrar->rpc = config->rpc;
+    registrar->keys = config->keys != NULL ? strdup(config->keys) : NULL;
+    registrar->renew = (struct rpc_method){
+        .path = "/gabion.Cluster/Renew",
+        .request_type = &gabion__renew_request__descriptor,
+        .handler = serve_renew,
+        .context = registrar,
+    };
+    rc = authority_load(config->authority, &registrar->authority, msg);
+    if (rc == 0 &&
+        !authority_is_among(registrar->authority,
+                            identity_authorities(config->identity))) {
+        errmsg_set(msg, "%s: the identity of this node is by another authority",
+                   config->authority);
+        rc = -EINVAL;
+    }
+    if (rc == 0) {
+        rc = read_text(config->conf, &registrar->conf, msg);
+    }
+    if (rc == 0) {
+        rc = join_log_open(config->dir, &registrar->log, msg);
+    }
+    if (rc == 0) {
+        rc = join_address(config->listen, &registrar->listen);
+    }
+    if (rc != 0) {
+        registrar_free(registrar);
+        return rc;
+    }
+    *ret_registrar = registrar;
+    return 0;
+}
+
+void registrar_free(struct registrar *registrar)
+{
+    if (registrar == NULL) {
+        return;
+    }
+    rpc_server_free(registrar->server);
+    join_log_close(registrar->log);
+    authority_free(registrar->authority);
+    identity_unref(registrar->identity);
+    cluster_map_unref(registrar->first);
+    free(registrar->listen);
+    free(registrar->conf);
+    free(registrar->keys);
+    free(registrar);
+}
+
+void registrar_start(struct registrar *registrar)
+{
+    const struct rpc_guard anybody = { .listen = registrar->listen,
+                                       .identity = registrar->identity };
+    const struct rpc_method method = {
+        .path = "/gabion.Cluster/Join",
+        .request_type = &gabion__join_request__descriptor,
+        .handler = serve_join,
+        .context = registrar,
+    };
+    struct errmsg msg = { "" };
+    int rc = rpc_server_new_guarded(&anybody, &method, 1, 1, &registrar->server,
+                                    &msg);
+
+    if (rc == 0) {
+        rc = rpc_server_start(registrar->server);
+    }
+    if (rc != 0) {
+        log_error("no node can join here address=%s error=\"%s\"",
+                  registrar->listen,
+                  msg.text[0] != '\0' ? msg.text : err_text(rc));
+    }
+}
+
+void registrar_stop(struct registrar *registrar)
+{
+    if (registrar != NULL && registrar->server != NULL) {
+        __atomic_store_n(&registrar->is_stopping, true, __ATOMIC_RELAXED);
+        rpc_server_stop(registrar->server, STOP_GRACE_MS);
+    }
+}
+
+void registrar_identify(struct registrar *registrar, struct identity *identity)
+{
+    if (registrar != NULL && registrar->server != NULL) {
+        rpc_server_identify(registrar->server, identity);
+    }
+}
+
+const struct rpc_method *registrar_methods(struct registrar *registrar,
+                                           size_t *ret_n)
+{
+    *ret_n = registrar != NULL ? 1 : 0;
+    return registrar != NULL ? &registrar->renew : NULL;
+}

@@ -1,0 +1,566 @@
+/* Dispatch, and exactly once.
+ *
+ * Results are kept by (session, sequence) until the session has acknowledged
+ * them; up to its mark ops are refused, were they applied or given up. Those
+ * above the mark that it has given up get a result, if they have none: come
+ * they later, they find it. The mark is kept with each result. Acknowledged
+ * results are deleted when it passes a multiple of ACK_STEP: what decides about
+ * it is the mark alone, so that every replica does it at the same op. */
+#include "storaged/meta/apply/apply.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/object/policy.h"
+#include "proto/session_number.h"
+#include "storaged/meta/apply/apply_internal.h"
+
+#define ACK_STEP 64u
+
+bool apply_is_fatal(int rc)
+{
+    return rc == -EIO || rc == -ENOSPC || rc == -EBADMSG || rc == -ENOMEM;
+}
+
+static void result_free(Gabion__OpResult *result)
+{
+    if (result != NULL) {
+        gabion__op_result__free_unpacked(result, NULL);
+    }
+}
+
+void apply_results_free(struct apply_results *results)
+{
+    for (size_t i = 0; i < results->n; i++) {
+        result_free(results->results[i]);
+    }
+    free(results->results);
+    *results = (struct apply_results){ 0 };
+}
+
+int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
+{
+    static const struct meta_inode gone = { .ino = 0 };
+    Gabion__OpResult *result = apply->result;
+
+    if (result->n_attr == apply->attr_capacity) {
+        size_t capacity =
+            apply->attr_capacity > 0 ? 2 * apply->attr_capacity : 4;
+        Gabion__Attr **attrs =
+            reallocarray(result->attr, capacity, sizeof(Gabion__Attr *));
+
+        if (attrs == NULL) {
+            return -ENOMEM;
+        }
+        result->attr = attrs;
+        apply->attr_capacity = capacity;
+    }
+    if (inode == NULL || meta_lock_below(apply->db, inode->ino, NULL)) {
+        inode = &gone;
+    }
+    result->attr[result->n_attr] = meta_inode_attr(inode);
+    if (result->attr[result->n_attr] == NULL) {
+        return -ENOMEM;
+    }
+    result->n_attr++;
+    return 0;
+}
+
+int apply_get_unlocked(struct apply *apply,
+                       uint64_t ino,
+                       struct meta_inode *ret_inode)
+{
+    if (meta_lock_on_inode(apply->db, ino, NULL)) {
+        return -EINPROGRESS;
+    }
+    return meta_inode_get(apply->db, ino, ret_inode);
+}
+
+int apply_get_inode(struct apply *apply,
+                    uint64_t ino,
+                    struct meta_inode *ret_inode)
+{
+    int rc = apply_get_unlocked(apply, ino, ret_inode);
+
+    if (rc == 0 && meta_lock_below(apply->db, ino, NULL)) {
+        rc = -EINPROGRESS;
+    }
+    return rc != 0 ? rc : apply_check_lease(apply, ret_inode);
+}
+
+int apply_get_directory(struct apply *apply,
+                        uint64_t ino,
+                        struct meta_inode *ret_inode)
+{
+    int rc = apply_get_unlocked(apply, ino, ret_inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (!meta_inode_is_directory(ret_inode)) {
+        return -ENOTDIR;
+    }
+    return ret_inode->nlink > 0 ? apply_check_lease(apply, ret_inode) : -ENOENT;
+}
+
+static bool is_encrypted(const Gabion__ObjectInfo *object)
+{
+    struct object_id id;
+
+    if (object->id.len != OBJECT_ID_SIZE) {
+        return false;
+    }
+    object_id_decode(object->id.data, &id);
+    return object_id_key(&id) != 0;
+}
+
+static bool has_encrypted(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < op->n_object; i++) {
+        has = has || is_encrypted(op->object[i]);
+    }
+    for (size_t i = 0; i < op->n_file; i++) {
+        has = has || op->file[i]->is_copy;
+        for (size_t j = 0; j < op->file[i]->n_extent && !has; j++) {
+            has = op->file[i]->extent[j]->stream != 0;
+        }
+    }
+    return has;
+}
+
+uint32_t apply_version(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_SET_ATTR:
+        return policy_is_encrypted(op->set_attr->policy) ? 2 : 1;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return has_encrypted(op->commit_writes) ? 2 : 1;
+    case GABION__OP__BODY_CLOSE_SESSION:
+        return session_number_client(op->session) != 0 ? 2 : 1;
+    case GABION__OP__BODY_LEAP:
+        return 2;
+    case GABION__OP__BODY_MIGRATE:
+        return op->session == 0 ? 2 + op->migrate->feature_level : 1;
+    default:
+        return 1;
+    }
+}
+
+/* Ops of mounts. */
+static int dispatch(struct apply *apply)
+{
+    const Gabion__Op *op = apply->op;
+
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return apply_create(apply, op->create);
+    case GABION__OP__BODY_LINK:
+        return apply_link(apply, op->link);
+    case GABION__OP__BODY_UNLINK:
+        return apply_unlink(apply, op->unlink);
+    case GABION__OP__BODY_RENAME:
+        return apply_rename(apply, op->rename);
+    case GABION__OP__BODY_SET_ATTR:
+        return apply_set_attr(apply, op->set_attr);
+    case GABION__OP__BODY_SET_XATTR:
+        return apply_set_xattr(apply, op->set_xattr);
+    case GABION__OP__BODY_REMOVE_XATTR:
+        return apply_remove_xattr(apply, op->remove_xattr);
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return apply_commit_writes(apply, op->commit_writes);
+    case GABION__OP__BODY_ALLOCATE:
+        return apply_allocate(apply, op->allocate);
+    case GABION__OP__BODY_CLONE:
+        return apply_clone(apply, op->clone);
+    case GABION__OP__BODY_OPEN_SESSION:
+        return apply_open_session(apply, op->open_session);
+    case GABION__OP__BODY_CLOSE_SESSION:
+        return apply_close_session(apply);
+    case GABION__OP__BODY_RESERVE_INODES:
+        return apply_reserve_inodes(apply, op->reserve_inodes);
+    case GABION__OP__BODY_TXN_BEGIN:
+        return apply_txn_begin(apply, op->txn_begin);
+    case GABION__OP__BODY_TAKE_LEASE:
+        return apply_take_lease(apply, op->take_lease);
+    case GABION__OP__BODY_GIVE_LEASES:
+        return apply_give_leases(apply, op->give_leases);
+    case GABION__OP__BODY_NOTE_READS:
+        return apply_note_reads(apply, op->note_reads);
+    case GABION__OP__BODY_LOCK_FILE:
+        return apply_lock_file(apply, op->lock_file);
+    default:
+        return -EINVAL; /* also of a newer version: all replicas agree */
+    }
+}
+
+/* Ops of the shard itself: repeating them does no harm, nothing is kept. */
+static int dispatch_own(struct apply *apply)
+{
+    const Gabion__Op *op = apply->op;
+
+    switch (op->body_case) {
+    case GABION__OP__BODY_REAP_ORPHANS:
+        return apply_reap_orphans(apply, op->reap_orphans);
+    case GABION__OP__BODY_FORGET_OBJECTS:
+        return apply_forget_objects(apply, op->forget_objects);
+    case GABION__OP__BODY_SET_MAP:
+        return apply_set_map(apply, op->set_map);
+    case GABION__OP__BODY_MARK_OBJECTS:
+        return apply_mark_objects(apply, op->mark_objects);
+    case GABION__OP__BODY_SETTLE_OBJECTS:
+        return apply_settle_objects(apply, op->settle_objects);
+    case GABION__OP__BODY_SET_LAYOUT:
+        return apply_set_layout(apply, op->set_layout);
+    case GABION__OP__BODY_REFUSE_OBJECTS:
+        return apply_refuse_objects(apply, op->refuse_objects);
+    case GABION__OP__BODY_CLAIM_OBJECT:
+        return apply_claim_object(apply, op->claim_object);
+    case GABION__OP__BODY_MOVE_EXTENTS:
+        return apply_move_extents(apply, op->move_extents);
+    case GABION__OP__BODY_SETTLE_FILES:
+        return apply_settle_files(apply, op->settle_files);
+    case GABION__OP__BODY_LEAP:
+        return apply_leap(apply, op->leap);
+    case GABION__OP__BODY_MIGRATE:
+        return meta_migrate(apply->db, op->migrate->feature_level);
+    case GABION__OP__BODY_COMMIT_WRITES: /* see inline_copy.h */
+        return apply_commit_writes(apply, op->commit_writes);
+    case GABION__OP__BODY_TXN_PREPARE:
+        return apply_txn_prepare(apply, op->txn_prepare);
+    case GABION__OP__BODY_TXN_COMMIT:
+        return apply_txn_commit(apply, op->txn_commit);
+    case GABION__OP__BODY_TXN_ABORT:
+        return apply_txn_abort(apply, op->txn_abort);
+    case GABION__OP__BODY_TXN_FINISH:
+        return apply_txn_finish(apply, op->txn_finish);
+    case GABION__OP__BODY_TXN_FORGET:
+        return apply_txn_forget(apply, op->txn_forget);
+    default:
+        return -ESTALE;
+    }
+}
+
+/* Run a handler and settle its changes; a logical failure goes to the result.
+ */
+static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
+{
+    struct meta_db *db = apply->db;
+    int64_t before = sqlite3_total_changes64(db->writer.handle);
+    int rc = handler(apply);
+
+    if (rc == 0) {
+        apply->is_done = true;
+        return meta_object_settle(db);
+    }
+    meta_object_tally_reset(&db->tally);
+    if (apply_is_fatal(rc)) {
+        return rc;
+    }
+    assert(sqlite3_total_changes64(db->writer.handle) == before);
+    assert(apply->result->n_attr == 0);
+    (void)before;
+    apply->result->error = -rc;
+    return 0;
+}
+
+/* The kept result of the op. Errors: -ENOENT not applied yet */
+static int get_kept(struct meta_db *db,
+                    const struct meta_session *session,
+                    uint64_t sequence,
+                    Gabion__OpResult **ret_result)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_RESULT_GET);
+    int rc;
+
+    if (sequence > session->highest) {
+        return -ENOENT;
+    }
+    meta_sql_bind(row, (int64_t[]){ (int64_t)session->id, (int64_t)sequence },
+                  2);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_result =
+        gabion__op_result__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+                                  sqlite3_column_blob(row, 0));
+    (void)sqlite3_reset(row);
+    return *ret_result != NULL ? 0 : -EBADMSG;
+}
+
+static int keep(struct meta_db *db,
+                struct meta_session *session,
+                uint64_t sequence,
+                const Gabion__OpResult *result)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_RESULT_INSERT);
+    uint8_t space[1024];
+    uint8_t *packed = space;
+    size_t size = gabion__op_result__get_packed_size(result);
+    int rc;
+
+    if (size > sizeof space) {
+        packed = malloc(size);
+        if (packed == NULL) {
+            return -ENOMEM;
+        }
+    }
+    (void)gabion__op_result__pack(result, packed);
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)session->id, (int64_t)sequence,
+                               (int64_t)session->acked },
+                  3);
+    meta_sql_bind_bytes(insert, 4, packed, size);
+    rc = meta_sql_run(insert);
+    if (sequence > session->highest) {
+        session->highest = sequence;
+    }
+    if (packed != space) {
+        free(packed);
+    }
+    return rc;
+}
+
+/* The session has seen the results up to `acked`, or waits for them no more. */
+static int acknowledge(struct meta_db *db,
+                       struct meta_session *session,
+                       uint64_t acked)
+{
+    sqlite3_stmt *trim = meta_db_statement(db, META_RESULT_TRIM);
+    bool is_step = acked / ACK_STEP > session->acked / ACK_STEP;
+
+    if (acked <= session->acked) {
+        return 0;
+    }
+    session->acked = acked;
+    if (!is_step) {
+        return 0;
+    }
+    meta_sql_bind(trim, (int64_t[]){ (int64_t)session->id, (int64_t)acked }, 2);
+    return meta_sql_run(trim);
+}
+
+int apply_keep(struct meta_db *db,
+               uint64_t session_id,
+               uint64_t sequence,
+               uint64_t acked,
+               const Gabion__OpResult *result)
+{
+    struct meta_session *session = meta_db_session(db, session_id);
+    int rc;
+
+    if (session == NULL || sequence <= session->acked) {
+        return 0; /* nobody will ask */
+    }
+    rc = acknowledge(db, session, acked < sequence ? acked : 0);
+    return rc != 0 ? rc : keep(db, session, sequence, result);
+}
+
+/* A refusal that is no answer to the op: it will come again. */
+static bool is_passing(const Gabion__OpResult *result)
+{
+    return result->error == EINPROGRESS || result->error == EREMOTE ||
+           result->error == EAGAIN;
+}
+
+/* Whether a transaction carries the op out at this moment. */
+static bool is_preparing(const struct meta_db *db,
+                         uint64_t session,
+                         uint64_t sequence)
+{
+    for (size_t i = 0; i < db->n_txns; i++) {
+        const struct meta_txn *txn = &db->txns[i];
+
+        if (txn->state == META_TXN_PREPARING && txn->session == session &&
+            txn->sequence == sequence) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Ops that the session waits for no more are over: what has not been applied by
+ * now must not be, since others of the session may go by that. One that a
+ * transaction carries out comes to its end; its locks show that it does. */
+static int end_given_up(struct meta_db *db,
+                        struct meta_session *session,
+                        const Gabion__Op *op)
+{
+    Gabion__OpResult refused = GABION__OP_RESULT__INIT;
+    int rc = 0;
+
+    refused.error = ESTALE;
+    for (size_t i = 0; rc == 0 && i < op->n_given_up; i++) {
+        uint64_t sequence = op->given_up[i];
+        Gabion__OpResult *kept = NULL;
+
+        if (sequence <= session->acked ||
+            is_preparing(db, session->id, sequence)) {
+            continue;
+        }
+        rc = get_kept(db, session, sequence, &kept);
+        if (rc == -ENOENT) {
+            rc = keep(db, session, sequence, &refused);
+        }
+        result_free(kept);
+    }
+    return rc;
+}
+
+static bool is_close_by_shard(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_CLOSE_SESSION &&
+           op->close_session->expired;
+}
+
+/* Apply an op of a session once. `apply->result` may be replaced. */
+static int apply_once(struct apply *apply)
+{
+    struct meta_db *db = apply->db;
+    const Gabion__Op *op = apply->op;
+    struct meta_session *session = meta_db_session(db, op->session);
+    Gabion__OpResult *kept;
+    int rc;
+
+    if (session == NULL && op->body_case != GABION__OP__BODY_OPEN_SESSION) {
+        apply->result->error = ESTALE;
+        return 0;
+    }
+    if (op->sequence == 0 || op->sequence > INT64_MAX) {
+        apply->result->error = EINVAL;
+        return 0;
+    }
+    if (session != NULL && op->sequence <= session->acked) {
+        apply->result->error = ESTALE;
+        return 0;
+    }
+    if (session != NULL) {
+        rc = end_given_up(db, session, op);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = get_kept(db, session, op->sequence, &kept);
+        if (rc == 0) {
+            result_free(apply->result);
+            apply->result = kept;
+        }
+        if (rc != -ENOENT) {
+            return rc;
+        }
+    }
+    if (is_preparing(db, op->session, op->sequence)) {
+        apply->result->error = EINPROGRESS;
+        return 0;
+    }
+    rc = run_handler(apply, dispatch);
+    if (rc != 0 || is_passing(apply->result) || apply->result->txn != 0) {
+        return rc;
+    }
+    /* Unless it has been closed, or not been opened. */
+    return apply_keep(db, op->session, op->sequence, op->acked, apply->result);
+}
+
+/* Apply an OpenSession that asks for a number, which no op can have had before.
+ * Its result is kept as the first of the new session. */
+static int apply_numbered(struct apply *apply)
+{
+    const Gabion__Op *op = apply->op;
+    struct meta_session *session;
+    int rc;
+
+    if (op->sequence == 0 || op->sequence > INT64_MAX) {
+        apply->result->error = EINVAL;
+        return 0;
+    }
+    rc = run_handler(apply, dispatch);
+    session = meta_db_session(apply->db, apply->result->ino);
+    if (rc == 0 && apply->result->error == 0) {
+        rc = keep(apply->db, session, op->sequence, apply->result);
+    }
+    return rc;
+}
+
+static bool tells_of_locked(const struct meta_db *db,
+                            const Gabion__OpResult *result)
+{
+    bool tells = false;
+
+    for (size_t i = 0; i < result->n_attr && !tells; i++) {
+        tells = meta_lock_on_inode(db, result->attr[i]->ino, NULL);
+    }
+    return tells;
+}
+
+/* Apply an op, unless it has to wait for the one before, which has not been
+ * applied. */
+static int apply_op(struct meta_db *db,
+                    uint32_t version,
+                    const Gabion__Op *op,
+                    const Gabion__OpResult *before,
+                    Gabion__OpResult **ret_result)
+{
+    struct apply apply = { .db = db, .op = op, .version = version };
+    int rc;
+
+    apply.result = malloc(sizeof *apply.result);
+    if (apply.result == NULL) {
+        return -ENOMEM;
+    }
+    gabion__op_result__init(apply.result);
+    db->observed = db->observer.changes != NULL ? op : NULL;
+    if (op->follows && before != NULL && is_passing(before)) {
+        apply.result->error = EAGAIN;
+        rc = 0;
+    } else if (op->session == 0 &&
+               op->body_case == GABION__OP__BODY_OPEN_SESSION) {
+        rc = apply_numbered(&apply);
+    } else if (op->session == 0) {
+        rc = run_handler(&apply, dispatch_own);
+    } else if (is_close_by_shard(op)) {
+        rc = run_handler(&apply, dispatch);
+    } else {
+        rc = apply_once(&apply);
+    }
+    if (db->observed != NULL && apply.is_done &&
+        !tells_of_locked(db, apply.result)) {
+        db->observer.is_done(db->observer.context, op, apply.result);
+    }
+    db->observed = NULL;
+    *ret_result = apply.result;
+    return rc;
+}
+
+int apply_entry(struct meta_db *db,
+                uint64_t index,
+                const Gabion__Batch *batch,
+                struct apply_results *ret_results)
+{
+    int rc = 0;
+
+    assert(db->in_transaction);
+    *ret_results = (struct apply_results){ 0 };
+    if (index <= db->counters.applied) {
+        return 0;
+    }
+    if (batch->n_op > 0) {
+        ret_results->results = calloc(batch->n_op, sizeof(Gabion__OpResult *));
+        if (ret_results->results == NULL) {
+            return -ENOMEM;
+        }
+    }
+    for (size_t i = 0; rc == 0 && i < batch->n_op; i++) {
+        rc = apply_op(db, batch->version, batch->op[i],
+                      i > 0 ? ret_results->results[i - 1] : NULL,
+                      &ret_results->results[i]);
+        ret_results->n = i + 1;
+    }
+    if (rc != 0) {
+        apply_results_free(ret_results);
+        return rc;
+    }
+    db->counters.applied = index;
+    return 0;
+}

@@ -1,0 +1,648 @@
+/* Bytes and attributes of files: setattr, commits of written objects,
+ * fallocate(2), clones.
+ *
+ * Extents end at or before the file's size; whatever shortens a file trims
+ * them, so that growing it again shows zeros. */
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/crypto/inline_cipher.h"
+#include "common/object/policy.h"
+#include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_rewrite.h"
+
+/* SetAttr.valid */
+#define VALID_MODE   1u
+#define VALID_UID    2u
+#define VALID_GID    4u
+#define VALID_SIZE   8u
+#define VALID_ATIME  16u
+#define VALID_MTIME  32u
+#define VALID_POLICY 64u
+#define VALID_ALL    127u
+/* What may come with a commit. */
+#define VALID_WITH_BYTES (VALID_MODE | VALID_UID | VALID_GID | VALID_ATIME)
+
+/* Allocate.how */
+#define HOW_EXTEND      1u
+#define HOW_PUNCH       2u
+#define HOW_ZERO        3u
+#define HOW_ZERO_EXTEND 4u
+
+/* Largest file: offsets are signed 64-bit numbers. */
+#define FILE_SIZE_MAX ((uint64_t)INT64_MAX)
+
+/* The bytes of the file have changed. */
+static void touch_data(const struct apply *apply, struct meta_inode *inode)
+{
+    inode->data_version++;
+    inode->mtime_ns = apply->op->now_ns;
+    inode->ctime_ns = apply->op->now_ns;
+}
+
+static int trim(struct apply *apply,
+                struct meta_inode *inode,
+                uint64_t from,
+                uint64_t to)
+{
+    uint64_t bytes = 0;
+    int rc = 0;
+
+    if (inode->allocated > 0 && from < to) {
+        rc = meta_extent_trim(apply->db, inode->ino, from, to, &bytes);
+    }
+    if (bytes > inode->allocated) {
+        return -EBADMSG;
+    }
+    inode->allocated -= bytes;
+    return rc;
+}
+
+static int insert(struct apply *apply,
+                  struct meta_inode *inode,
+                  const struct meta_extent *extent)
+{
+    inode->allocated += extent->length;
+    return meta_extent_insert(apply->db, inode->ino, extent);
+}
+
+/* Write the inode and answer with it. */
+static int finish(struct apply *apply, const struct meta_inode *inode)
+{
+    int rc = meta_inode_put(apply->db, inode);
+
+    return rc != 0 ? rc : apply_add_attr(apply, inode);
+}
+
+/* Errors: -EISDIR, and `other` for what is no regular file */
+static int check_regular(const struct meta_inode *inode, int other)
+{
+    if (S_ISREG(inode->mode)) {
+        return 0;
+    }
+    return meta_inode_is_directory(inode) ? -EISDIR : other;
+}
+
+/* ---------------------------------------------------------------- setattr */
+
+static int check_set_attr(const Gabion__SetAttr *op,
+                          const struct meta_inode *inode)
+{
+    if ((op->valid & ~VALID_ALL) != 0 ||
+        ((op->valid & VALID_POLICY) != 0 && !S_ISREG(inode->mode) &&
+         !meta_inode_is_directory(inode))) {
+        return -EINVAL;
+    }
+    if ((op->valid & VALID_SIZE) == 0) {
+        return 0;
+    }
+    if (op->size > FILE_SIZE_MAX) {
+        return -EFBIG;
+    }
+    return check_regular(inode, -EINVAL);
+}
+
+static int set_size(struct apply *apply,
+                    struct meta_inode *inode,
+                    uint64_t size)
+{
+    int rc = 0;
+
+    if (size < inode->size) {
+        rc = trim(apply, inode, size, inode->size);
+    }
+    if (size != inode->size) {
+        inode->data_version++;
+    }
+    inode->size = size;
+    inode->mtime_ns = apply->op->now_ns;
+    return rc;
+}
+
+static int set_mode(struct apply *apply,
+                    struct meta_inode *inode,
+                    uint32_t mode)
+{
+    inode->mode = (inode->mode & S_IFMT) | (mode & 07777u);
+    return apply_chmod_acl(apply, inode);
+}
+
+/* Everything but the size. */
+static int set_plain(struct apply *apply,
+                     const Gabion__SetAttr *op,
+                     struct meta_inode *inode)
+{
+    int rc = 0;
+
+    if ((op->valid & VALID_MODE) != 0) {
+        rc = set_mode(apply, inode, op->mode);
+    }
+    if ((op->valid & VALID_UID) != 0) {
+        inode->uid = op->uid;
+    }
+    if ((op->valid & VALID_GID) != 0) {
+        inode->gid = op->gid;
+    }
+    if ((op->valid & VALID_ATIME) != 0) {
+        inode->atime_ns = op->atime_ns;
+    }
+    if ((op->valid & VALID_MTIME) != 0) {
+        inode->mtime_ns = op->mtime_ns;
+    }
+    return rc;
+}
+
+/* What the file already has is stored anew in the background. */
+static int set_policy(struct apply *apply,
+                      struct meta_inode *inode,
+                      uint32_t policy)
+{
+    bool is_other = inode->policy != policy && inode->allocated > 0;
+
+    inode->policy = policy;
+    return is_other
+               ? meta_rewrite_note(apply->db, inode->ino, META_REWRITE_CODING)
+               : 0;
+}
+
+int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
+{
+    struct meta_inode inode;
+    int rc = apply_get_inode(apply, op->ino, &inode);
+
+    if (rc == 0) {
+        rc = check_set_attr(op, &inode);
+    }
+    if (rc == 0 && (op->valid & VALID_SIZE) != 0) {
+        rc = set_size(apply, &inode, op->size);
+    }
+    if (rc == 0) {
+        rc = set_plain(apply, op, &inode);
+    }
+    if (rc == 0 && (op->valid & VALID_POLICY) != 0) {
+        rc = set_policy(apply, &inode, op->policy);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (op->valid != 0) {
+        inode.ctime_ns = apply->op->now_ns;
+    }
+    return finish(apply, &inode);
+}
+
+int apply_note_reads(struct apply *apply, const Gabion__NoteReads *op)
+{
+    struct meta_inode inode;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < op->n_ino; i++) {
+        rc = meta_inode_get(apply->db, op->ino[i], &inode);
+        if (rc == 0 && inode.atime_ns < op->atime_ns[i] &&
+            inode.ctime_ns < op->atime_ns[i]) {
+            inode.atime_ns = op->atime_ns[i];
+            rc = meta_inode_put(apply->db, &inode);
+        }
+        rc = rc == -ENOENT ? 0 : rc;
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- commit */
+
+/* Whether the session that runs the op may commit the object here: it has made
+ * it for this shard, or a session that has ended has. Whoever is registered
+ * anew still has objects that were made before. */
+static bool is_id_allowed(const struct apply *apply, const struct object_id *id)
+{
+    struct meta_db *db = apply->db;
+    uint64_t session = object_id_session(id);
+
+    return object_id_shard(id) == db->id.shard &&
+           (session == apply->op->session ||
+            (session > 0 && session < db->counters.next_session &&
+             meta_db_session(db, session) == NULL));
+}
+
+static int check_objects(struct apply *apply, const Gabion__CommitWrites *op)
+{
+    for (size_t i = 0; i < op->n_object; i++) {
+        const Gabion__ObjectInfo *info = op->object[i];
+        struct object_id id;
+        int rc;
+
+        if (info->id.len != OBJECT_ID_SIZE || info->size == 0 ||
+            info->size > OBJECT_SIZE_MAX) {
+            return -EINVAL;
+        }
+        object_id_decode(info->id.data, &id);
+        if (!is_id_allowed(apply, &id)) {
+            return -EINVAL;
+        }
+        rc = meta_object_create(apply->db, info);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return 0;
+}
+
+static bool is_extent_valid(const Gabion__CommitWrites *op,
+                            const Gabion__Extent *extent)
+{
+    if (extent->length == 0 || extent->offset > FILE_SIZE_MAX ||
+        extent->length > FILE_SIZE_MAX - extent->offset) {
+        return false;
+    }
+    if (extent->object == 0) {
+        const struct inline_place place = { extent->stream,
+                                            extent->object_offset };
+
+        return extent->data.len == extent->length &&
+               extent->length <= META_INLINE_MAX &&
+               inline_place_is_valid(&place);
+    }
+    return extent->object <= op->n_object && extent->data.len == 0 &&
+           extent->length <= op->object[extent->object - 1]->size &&
+           extent->object_offset <=
+               op->object[extent->object - 1]->size - extent->length;
+}
+
+/* Whether bytes come late, and others have written to the file meanwhile. A
+ * change of its version alone may be a move of its bytes, and one of its times
+ * alone no change of bytes; with the time of these ones they are here already.
+ */
+static bool is_overtaken(const Gabion__FileWrite *file,
+                         const struct meta_inode *inode)
+{
+    return file->is_late && inode->data_version > file->known_version &&
+           inode->mtime_ns != file->known_mtime_ns &&
+           inode->mtime_ns != file->mtime_ns;
+}
+
+static int check_file(struct apply *apply,
+                      const Gabion__CommitWrites *op,
+                      const Gabion__FileWrite *file)
+{
+    struct meta_inode inode;
+    uint64_t end = 0;
+    int rc;
+
+    if (file->end > FILE_SIZE_MAX) {
+        return -EFBIG;
+    }
+    if (file->set != NULL && (file->set->valid & ~VALID_WITH_BYTES) != 0) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < file->n_extent; i++) {
+        const Gabion__Extent *extent = file->extent[i];
+
+        if (!is_extent_valid(op, extent) || extent->offset < end) {
+            return -EINVAL;
+        }
+        end = extent->offset + extent->length;
+    }
+    rc = apply_get_inode(apply, file->ino, &inode);
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc; /* the file is gone: passed over */
+    }
+    if (is_overtaken(file, &inode) ||
+        (file->is_copy && inode.data_version != file->known_version)) {
+        return -ESTALE;
+    }
+    return check_regular(&inode, -EINVAL);
+}
+
+/* Whether the extent's object has been known before and is garbage by now. So
+ * the bytes have been committed, by a commit whose answer the mount has not
+ * heard, and what has happened to them since then counts. */
+static bool is_past(const struct apply *apply,
+                    const Gabion__CommitWrites *op,
+                    const Gabion__Extent *extent)
+{
+    struct object_id id;
+
+    if (extent->object == 0) {
+        return false;
+    }
+    object_id_decode(op->object[extent->object - 1]->id.data, &id);
+    return meta_object_is_past(apply->db, &id);
+}
+
+/* End of the run of extents that touch each other, starting with `first`.
+ * `*ret_next` is the index of the first one that is not of it. */
+static uint64_t run_end(const struct apply *apply,
+                        const Gabion__CommitWrites *op,
+                        const Gabion__FileWrite *file,
+                        size_t first,
+                        size_t *ret_next)
+{
+    uint64_t end = file->extent[first]->offset + file->extent[first]->length;
+    size_t i = first + 1;
+
+    while (i < file->n_extent && file->extent[i]->offset == end &&
+           !is_past(apply, op, file->extent[i])) {
+        end += file->extent[i]->length;
+        i++;
+    }
+    *ret_next = i;
+    return end;
+}
+
+static struct meta_extent to_meta_extent(const Gabion__CommitWrites *op,
+                                         const Gabion__Extent *extent)
+{
+    struct meta_extent result = { .offset = extent->offset,
+                                  .length = extent->length,
+                                  .object_offset = extent->object_offset };
+
+    if (extent->object == 0) {
+        result.object.serial = extent->stream;
+        result.data = extent->data.data;
+    } else {
+        object_id_decode(op->object[extent->object - 1]->id.data,
+                         &result.object);
+    }
+    return result;
+}
+
+static int write_extents(struct apply *apply,
+                         const Gabion__CommitWrites *op,
+                         const Gabion__FileWrite *file,
+                         struct meta_inode *inode)
+{
+    bool any_past = false;
+    size_t next;
+    uint64_t end = 0;
+
+    for (size_t i = 0; i < file->n_extent; i = next) {
+        uint64_t from = file->extent[i]->offset;
+        int rc;
+
+        if (is_past(apply, op, file->extent[i])) {
+            any_past = true;
+            next = i + 1;
+            continue;
+        }
+        end = run_end(apply, op, file, i, &next);
+        rc = trim(apply, inode, from, end < inode->size ? end : inode->size);
+        for (size_t j = i; rc == 0 && j < next; j++) {
+            struct meta_extent extent = to_meta_extent(op, file->extent[j]);
+
+            rc = insert(apply, inode, &extent);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    if (any_past) {
+        inode->data_version++; /* the mount must ask what is there */
+    } else if (file->end > end) {
+        end = file->end;
+    }
+    inode->size = end > inode->size ? end : inode->size;
+    return 0;
+}
+
+/* Whether the write leaves a short extent of an object in a file that has more
+ * than it. */
+static bool leaves_fragments(const Gabion__FileWrite *file,
+                             const struct meta_inode *inode)
+{
+    uint64_t bytes = 0;
+    bool any = false;
+
+    for (size_t i = 0; i < file->n_extent; i++) {
+        bytes += file->extent[i]->length;
+        any = any || (file->extent[i]->object != 0 &&
+                      file->extent[i]->length < META_FRAGMENT_MAX);
+    }
+    return any && inode->allocated > bytes;
+}
+
+static bool is_of_policy(const Gabion__CommitWrites *op,
+                         const Gabion__Extent *extent,
+                         uint32_t policy)
+{
+    const Gabion__ObjectInfo *object;
+    struct object_id id;
+
+    if (extent->object == 0) {
+        return (extent->stream != 0) == policy_is_encrypted(policy);
+    }
+    object = op->object[extent->object - 1];
+    object_id_decode(object->id.data, &id);
+    return policy != 0 ? policy_of_object(&id, object->k, object->m) == policy
+                       : object_id_key(&id) == 0;
+}
+
+/* Whether the file has got bytes of another code than its policy asks for: the
+ * mount has stored them before it heard of it. Of the cluster's default one, 0,
+ * no more is known here than that it does not encrypt. */
+static bool has_other_code(const Gabion__CommitWrites *op,
+                           const Gabion__FileWrite *file,
+                           const struct meta_inode *inode)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < file->n_extent && !has; i++) {
+        has = !is_of_policy(op, file->extent[i], inode->policy);
+    }
+    return has;
+}
+
+static int commit_file(struct apply *apply,
+                       const Gabion__CommitWrites *op,
+                       const Gabion__FileWrite *file)
+{
+    struct meta_inode inode;
+    int rc = apply_get_inode(apply, file->ino, &inode);
+
+    if (rc == -ENOENT) {
+        return apply_add_attr(apply, NULL);
+    }
+    if (rc == 0 && (file->n_extent > 0 || file->end > inode.size)) {
+        rc = write_extents(apply, op, file, &inode);
+        inode.data_version++;
+    }
+    if (rc == 0 && leaves_fragments(file, &inode)) {
+        rc = meta_rewrite_note(apply->db, inode.ino, META_REWRITE_FRAGMENTS);
+    }
+    if (rc == 0 && has_other_code(op, file, &inode)) {
+        rc = meta_rewrite_note(apply->db, inode.ino, META_REWRITE_CODING);
+    }
+    if (rc == 0 && file->set != NULL) {
+        rc = set_plain(apply, file->set, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (file->mtime_ns != 0) {
+        inode.mtime_ns = file->mtime_ns;
+    }
+    if (file->ctime_ns > inode.ctime_ns) {
+        inode.ctime_ns = file->ctime_ns;
+    }
+    return finish(apply, &inode);
+}
+
+int apply_commit_writes(struct apply *apply, const Gabion__CommitWrites *op)
+{
+    int rc = check_objects(apply, op);
+
+    for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
+        rc = check_file(apply, op, op->file[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
+        rc = commit_file(apply, op, op->file[i]);
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- allocate */
+
+static int check_allocate(const Gabion__Allocate *op,
+                          const struct meta_inode *inode)
+{
+    if (op->how < HOW_EXTEND || op->how > HOW_ZERO_EXTEND || op->length == 0) {
+        return -EINVAL;
+    }
+    if (op->offset > FILE_SIZE_MAX || op->length > FILE_SIZE_MAX - op->offset) {
+        return -EFBIG;
+    }
+    return check_regular(inode, -ENODEV);
+}
+
+int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
+{
+    uint64_t end = op->offset + op->length;
+    struct meta_inode inode;
+    int rc = apply_get_inode(apply, op->ino, &inode);
+
+    if (rc == 0) {
+        rc = check_allocate(op, &inode);
+    }
+    if (rc == 0 && op->how != HOW_EXTEND) {
+        rc = trim(apply, &inode, op->offset, end);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if ((op->how == HOW_EXTEND || op->how == HOW_ZERO_EXTEND) &&
+        end > inode.size) {
+        inode.size = end;
+    }
+    touch_data(apply, &inode);
+    return finish(apply, &inode);
+}
+
+/* ---------------------------------------------------------------- clone */
+
+/* Put the collected extents of a range that began at `source_offset` into the
+ * range of the same length at `offset`. */
+static int put_clone(struct apply *apply,
+                     const Gabion__Clone *op,
+                     const struct meta_extent_list *list,
+                     uint64_t length,
+                     struct meta_inode *inode)
+{
+    uint64_t end = op->offset + length;
+    int rc = trim(apply, inode, op->offset, end);
+
+    for (size_t i = 0; rc == 0 && i < list->n; i++) {
+        struct meta_extent extent = list->extents[i];
+
+        extent.offset = extent.offset - op->source_offset + op->offset;
+        rc = insert(apply, inode, &extent);
+    }
+    inode->size = end > inode->size ? end : inode->size;
+    touch_data(apply, inode);
+    return rc != 0 ? rc : meta_inode_put(apply->db, inode);
+}
+
+static int clone_range(struct apply *apply,
+                       const Gabion__Clone *op,
+                       uint64_t *length,
+                       struct meta_inode *inode)
+{
+    struct meta_extent_list list = { 0 };
+    uint64_t to;
+    int rc = meta_extent_collect(apply->db, op->source, op->source_offset,
+                                 op->source_offset + *length, &list, &to);
+
+    if (rc == 0) {
+        *length = to - op->source_offset;
+        rc = put_clone(apply, op, &list, *length, inode);
+    }
+    if (rc == 0) {
+        rc = meta_rewrite_note_copy(apply->db, op->source, op->ino);
+    }
+    meta_extent_list_close(&list);
+    return rc;
+}
+
+/* Errors: -EISDIR, -EINVAL, -EFBIG; -EOPNOTSUPP the bytes are to be stored in
+ * another way. `*ret_length` is cut at the source's end. */
+static int check_clone(const Gabion__Clone *op,
+                       const struct meta_inode *source,
+                       const struct meta_inode *inode,
+                       uint64_t *ret_length)
+{
+    uint64_t length = op->length;
+    int rc = check_regular(source, -EINVAL);
+
+    if (rc == 0) {
+        rc = check_regular(inode, -EINVAL);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (source->policy != inode->policy) {
+        return -EOPNOTSUPP;
+    }
+    if (op->source_offset >= source->size) {
+        length = 0;
+    } else if (length > source->size - op->source_offset) {
+        length = source->size - op->source_offset;
+    }
+    if (op->offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - op->offset) {
+        return -EFBIG;
+    }
+    if (op->source == op->ino && op->offset < op->source_offset + length &&
+        op->source_offset < op->offset + length) {
+        return -EINVAL;
+    }
+    *ret_length = length;
+    return 0;
+}
+
+int apply_clone(struct apply *apply, const Gabion__Clone *op)
+{
+    struct meta_inode source;
+    struct meta_inode inode;
+    uint64_t length = 0;
+    int rc = meta_db_owns(apply->db, op->source)
+                 ? apply_get_inode(apply, op->source, &source)
+                 : -EXDEV; /* objects stay with the shard of their files */
+
+    if (rc == 0) {
+        rc = apply_get_inode(apply, op->ino, &inode);
+    }
+    if (rc == 0) {
+        rc = check_clone(op, &source, &inode, &length);
+    }
+    if (rc == 0 && length > 0) {
+        rc = clone_range(apply, op, &length, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    apply->result->length = length;
+    rc = apply_add_attr(apply, &inode);
+    if (rc == 0) {
+        rc = apply_add_attr(apply, op->source == op->ino ? &inode : &source);
+    }
+    return rc;
+}

@@ -1,0 +1,191 @@
+/* Locks that programs have on bytes of files.
+ *
+ * A row for each run of bytes that an owner has locked in one way: what comes
+ * on top cuts it, and runs of one type that touch become one, so that a program
+ * which locks byte after byte has one row in the end.
+ *
+ * Locks of a file that only one mount uses need no shard: the session *leases*
+ * them (a row of its own kind), and tells which there are when another one
+ * wants some. That one waits meanwhile, as for the lease of a directory. */
+#include <errno.h>
+
+#include "storaged/meta/apply/apply_internal.h"
+
+/* Rows of one file. */
+#define FILE_LOCKS_MAX 4096
+
+#define TYPE_NONE 0u
+
+/* Run a statement on the table, with its columns bound. */
+static int run_on_range(struct apply *apply,
+                        enum meta_statement which,
+                        const Gabion__LockFile *op,
+                        int64_t first,
+                        int64_t last,
+                        sqlite3_stmt **ret_row)
+{
+    sqlite3_stmt *statement = meta_db_statement(apply->db, which);
+    const int64_t values[] = {
+        (int64_t)op->ino,   op->whole, (int64_t)apply->op->session,
+        (int64_t)op->owner, first,     last,
+        op->type,           op->pid
+    };
+
+    meta_sql_bind(statement, values,
+                  (size_t)sqlite3_bind_parameter_count(statement));
+    if (ret_row == NULL) {
+        return meta_sql_run(statement);
+    }
+    *ret_row = statement;
+    return meta_sql_row(statement);
+}
+
+/* Errors: -EBUSY another owner has locked some of it; -ENOLCK */
+static int check_free(struct apply *apply, const Gabion__LockFile *op)
+{
+    sqlite3_stmt *row;
+    int64_t n = 0;
+    int rc = run_on_range(apply, META_FILE_LOCK_OTHER, op, (int64_t)op->first,
+                          (int64_t)op->last, &row);
+
+    if (rc == 0) {
+        (void)sqlite3_reset(row);
+        return -EBUSY;
+    }
+    if (rc == -ENOENT) {
+        rc = run_on_range(apply, META_FILE_LOCK_COUNT, op, 0, 0, &row);
+    }
+    if (rc == 0) {
+        n = sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == 0 && n >= FILE_LOCKS_MAX ? -ENOLCK : rc;
+}
+
+/* The owner has no lock on these bytes any more. */
+static int clear(struct apply *apply, const Gabion__LockFile *op)
+{
+    static const enum meta_statement steps[] = { META_FILE_LOCK_SPLIT,
+                                                 META_FILE_LOCK_CUT,
+                                                 META_FILE_LOCK_DELETE };
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < sizeof steps / sizeof steps[0]; i++) {
+        rc = run_on_range(apply, steps[i], op, (int64_t)op->first,
+                          (int64_t)op->last, NULL);
+    }
+    return rc;
+}
+
+/* Lock bytes that have been cleared, in one row with what it touches. */
+static int insert(struct apply *apply, const Gabion__LockFile *op)
+{
+    sqlite3_stmt *row;
+    int64_t first;
+    int64_t last;
+    int rc = run_on_range(apply, META_FILE_LOCK_NEXT, op, (int64_t)op->first,
+                          (int64_t)op->last, &row);
+
+    if (rc != 0) {
+        return rc;
+    }
+    first = sqlite3_column_int64(row, 0);
+    last = sqlite3_column_int64(row, 1);
+    (void)sqlite3_reset(row);
+    rc = run_on_range(apply, META_FILE_LOCK_DELETE, op, first, last, NULL);
+    return rc != 0 ? rc
+                   : run_on_range(apply, META_FILE_LOCK_INSERT, op, first, last,
+                                  NULL);
+}
+
+/* The session that has leased the file's locks. Errors: -ENOENT none has */
+static int get_lease(struct apply *apply, uint64_t ino, uint64_t *ret_holder)
+{
+    sqlite3_stmt *row = meta_db_statement(apply->db, META_FILE_LOCK_LEASE);
+    int rc;
+
+    meta_sql_bind(row, (int64_t[]){ (int64_t)ino }, 1);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        *ret_holder = (uint64_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+/* Errors: -EINPROGRESS another session has leased the file's locks */
+static int check_lease(struct apply *apply, uint64_t ino)
+{
+    uint64_t holder = 0;
+    int rc = get_lease(apply, ino, &holder);
+
+    if (rc != 0 || holder == apply->op->session) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    apply->result->leased = ino;
+    apply->result->holder = holder;
+    return -EINPROGRESS;
+}
+
+int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
+{
+    struct meta_inode inode;
+    int rc = meta_inode_get(apply->db, op->ino, &inode);
+
+    if (op->type == TYPE_NONE) {
+        /* The inode may be gone before the last lock on it. */
+        return rc != 0 && rc != -ENOENT ? rc : clear(apply, op);
+    }
+    if (rc == 0) {
+        rc = check_lease(apply, op->ino);
+    }
+    if (rc == 0) {
+        rc = check_free(apply, op);
+    }
+    if (rc == 0) {
+        rc = clear(apply, op);
+    }
+    if (rc == 0) {
+        rc = insert(apply, op);
+    }
+    return rc != 0 ? rc : apply_add_attr(apply, &inode);
+}
+
+int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *take = meta_db_statement(db, META_FILE_LOCK_TAKE);
+    uint64_t holder = 0;
+    int rc = get_lease(apply, op->ino, &holder);
+
+    if (rc != -ENOENT) {
+        return rc == 0 && holder != apply->op->session ? -EBUSY : rc;
+    }
+    if (op->is_wanted) {
+        return -EBUSY;
+    }
+    meta_sql_bind(
+        take, (int64_t[]){ (int64_t)op->ino, (int64_t)apply->op->session }, 2);
+    rc = meta_sql_run(take);
+    if (rc == 0 && sqlite3_changes(db->writer.handle) == 0) {
+        rc = -EBUSY; /* others have locked some of it */
+    }
+    return rc;
+}
+
+int apply_give_file_locks(struct apply *apply, uint64_t ino)
+{
+    sqlite3_stmt *give = meta_db_statement(apply->db, META_FILE_LOCK_GIVE);
+
+    meta_sql_bind(give,
+                  (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session }, 2);
+    return meta_sql_run(give);
+}
+
+int apply_end_file_locks(struct apply *apply, uint64_t session)
+{
+    sqlite3_stmt *end = meta_db_statement(apply->db, META_FILE_LOCK_END);
+
+    meta_sql_bind(end, (int64_t[]){ (int64_t)session }, 1);
+    return meta_sql_run(end);
+}

@@ -1,0 +1,216 @@
+/* What the parts of apply share.
+ *
+ * A handler (apply_create(), ...) answers 0 or a negative errno, which becomes
+ * the op's result, except for those that mean that the database has failed:
+ * see apply_is_fatal(). A handler looks first and changes afterwards: when it
+ * answers a logical failure it must not have changed anything. The dispatcher
+ * asserts that. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_dentry.h"
+#include "storaged/meta/db/meta_extent.h"
+#include "storaged/meta/db/meta_inode.h"
+
+/* An op being applied. */
+struct apply {
+    struct meta_db *db;       /* borrowed */
+    const Gabion__Op *op;     /* borrowed */
+    uint32_t version;         /* of the batch */
+    Gabion__OpResult *result; /* borrowed: being filled */
+    size_t attr_capacity;     /* of result->attr */
+    bool is_done;             /* its handler has run, and succeeded */
+};
+
+/* Whether an errno is SQLite's or malloc's and stops the replica. */
+bool apply_is_fatal(int rc);
+
+/* Append the inode's attributes to the result; an attribute message with ino 0
+ * for an inode that is gone (NULL), and for a directory with a name that a
+ * transaction is about to change, perhaps has changed already: what it has in
+ * this database is not what it is like. Errors: -ENOMEM */
+MUST_CHECK int apply_add_attr(struct apply *apply,
+                              const struct meta_inode *inode);
+
+/* Keep the result of the op (session, sequence), as far as the session lives,
+ * which has acknowledged those up to `acked`. */
+MUST_CHECK int apply_keep(struct meta_db *db,
+                          uint64_t session,
+                          uint64_t sequence,
+                          uint64_t acked,
+                          const Gabion__OpResult *result);
+
+/* Whether a lease of another session is in the op's way; the result tells which
+ * one. Errors: -EINPROGRESS */
+MUST_CHECK int apply_check_lease(struct apply *apply,
+                                 const struct meta_inode *inode);
+
+/* The inode `ino`, whoever changes names in it, or has leased it, if it is a
+ * directory. Errors: -ENOENT, -EINPROGRESS */
+MUST_CHECK int apply_get_unlocked(struct apply *apply,
+                                  uint64_t ino,
+                                  struct meta_inode *ret_inode);
+
+/* The inode `ino`, to be changed. Errors: -ENOENT, -EINPROGRESS also while a
+ * name in it is locked */
+MUST_CHECK int apply_get_inode(struct apply *apply,
+                               uint64_t ino,
+                               struct meta_inode *ret_inode);
+
+/* The live directory `ino`, to be changed. Errors: -ENOENT, -ENOTDIR,
+ * -EINPROGRESS */
+MUST_CHECK int apply_get_directory(struct apply *apply,
+                                   uint64_t ino,
+                                   struct meta_inode *ret_inode);
+
+/* Write an inode whose nlink has fallen to 0: free it, or make it an orphan
+ * while some session may have it open. */
+MUST_CHECK int apply_release(struct apply *apply, struct meta_inode *inode);
+
+/* Free an inode with nlink 0 and all it has, as far as `*budget` extents go.
+ * `*ret_done` is false when more is left: the inode lives on then. */
+MUST_CHECK int apply_free_inode(struct apply *apply,
+                                struct meta_inode *inode,
+                                uint64_t *budget,
+                                bool *ret_done);
+
+/* Give a new inode the ACLs its parent prescribes: sets the permissions of
+ * `inode->mode` and `inode->n_xattrs`. apply_write_acl() stores the ACLs once
+ * the inode is there. */
+struct apply_acl {
+    uint8_t *bytes;     /* owned: default ACL of the parent, or NULL */
+    uint8_t *access;    /* owned: access ACL of the new inode, or NULL */
+    size_t size;        /* of each */
+    bool store_default; /* the new inode is a directory */
+};
+MUST_CHECK int apply_inherit_acl(struct apply *apply,
+                                 const struct meta_inode *parent,
+                                 uint32_t umask,
+                                 struct meta_inode *inode,
+                                 struct apply_acl *ret_acl);
+MUST_CHECK int apply_write_acl(struct apply *apply,
+                               uint64_t ino,
+                               const struct apply_acl *acl);
+void apply_acl_close(struct apply_acl *acl);
+
+/* Bring the access ACL of an inode, if any, to its new mode. */
+MUST_CHECK int apply_chmod_acl(struct apply *apply,
+                               const struct meta_inode *inode);
+
+/* What names and inodes go through, for apply_part.c, too (apply_namespace.c).
+ *
+ * A directory gets or loses an entry, a subdirectory if `is_directory`. */
+void apply_count_entry(const struct apply *apply,
+                       struct meta_inode *directory,
+                       bool is_directory,
+                       int change);
+
+/* An inode loses one of its names; a directory its only one. The caller writes
+ * it: see apply_put_dropped(). */
+void apply_drop_link(const struct apply *apply, struct meta_inode *inode);
+MUST_CHECK int apply_put_dropped(struct apply *apply, struct meta_inode *inode);
+
+/* Whether the inode can get one more name. Errors: -EPERM, -ENOENT, -EMLINK */
+MUST_CHECK int apply_check_link(const struct meta_inode *inode);
+
+/* Whether the number has been handed out here. */
+bool apply_is_reserved(const struct meta_db *db, uint64_t ino);
+
+/* The inode that a Create makes, its ACLs not yet inherited. */
+struct meta_inode apply_new_inode(const struct apply *apply,
+                                  const Gabion__Create *op,
+                                  const struct meta_inode *parent);
+
+/* Handlers (apply_txn.c). */
+MUST_CHECK int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op);
+MUST_CHECK int apply_txn_prepare(struct apply *apply,
+                                 const Gabion__TxnPrepare *op);
+MUST_CHECK int apply_txn_commit(struct apply *apply,
+                                const Gabion__TxnCommit *op);
+MUST_CHECK int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op);
+MUST_CHECK int apply_txn_finish(struct apply *apply,
+                                const Gabion__TxnFinish *op);
+MUST_CHECK int apply_txn_forget(struct apply *apply,
+                                const Gabion__TxnForget *op);
+
+/* Handlers (apply_namespace.c). */
+MUST_CHECK int apply_create(struct apply *apply, const Gabion__Create *op);
+MUST_CHECK int apply_link(struct apply *apply, const Gabion__Link *op);
+MUST_CHECK int apply_unlink(struct apply *apply, const Gabion__Unlink *op);
+MUST_CHECK int apply_rename(struct apply *apply, const Gabion__Rename *op);
+
+/* Handlers (apply_file.c). */
+MUST_CHECK int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op);
+MUST_CHECK int apply_note_reads(struct apply *apply,
+                                const Gabion__NoteReads *op);
+MUST_CHECK int apply_commit_writes(struct apply *apply,
+                                   const Gabion__CommitWrites *op);
+MUST_CHECK int apply_allocate(struct apply *apply, const Gabion__Allocate *op);
+MUST_CHECK int apply_clone(struct apply *apply, const Gabion__Clone *op);
+
+/* Handlers (apply_xattr.c). */
+MUST_CHECK int apply_set_xattr(struct apply *apply, const Gabion__SetXattr *op);
+MUST_CHECK int apply_remove_xattr(struct apply *apply,
+                                  const Gabion__RemoveXattr *op);
+
+/* Handlers (apply_lease.c). */
+MUST_CHECK int apply_take_lease(struct apply *apply,
+                                const Gabion__TakeLease *op);
+MUST_CHECK int apply_give_leases(struct apply *apply,
+                                 const Gabion__GiveLeases *op);
+
+/* The session ends: so do its leases. */
+MUST_CHECK int apply_end_leases(struct apply *apply, uint64_t session);
+
+/* Handlers (apply_file_lock.c). */
+MUST_CHECK int apply_lock_file(struct apply *apply, const Gabion__LockFile *op);
+
+/* The session leases the locks of a regular file, or gives them back. Errors:
+ * -EBUSY as of TakeLease */
+MUST_CHECK int apply_lease_file_locks(struct apply *apply,
+                                      const Gabion__TakeLease *op);
+MUST_CHECK int apply_give_file_locks(struct apply *apply, uint64_t ino);
+
+/* The session ends: so do its locks. */
+MUST_CHECK int apply_end_file_locks(struct apply *apply, uint64_t session);
+
+/* Handlers (apply_map.c). */
+MUST_CHECK int apply_set_map(struct apply *apply, const Gabion__SetMap *op);
+
+/* Handlers (apply_repair.c). */
+MUST_CHECK int apply_mark_objects(struct apply *apply,
+                                  const Gabion__MarkObjects *op);
+MUST_CHECK int apply_settle_objects(struct apply *apply,
+                                    const Gabion__SettleObjects *op);
+MUST_CHECK int apply_set_layout(struct apply *apply,
+                                const Gabion__SetLayout *op);
+
+/* Handlers (apply_move.c). */
+MUST_CHECK int apply_claim_object(struct apply *apply,
+                                  const Gabion__ClaimObject *op);
+MUST_CHECK int apply_move_extents(struct apply *apply,
+                                  const Gabion__MoveExtents *op);
+MUST_CHECK int apply_settle_files(struct apply *apply,
+                                  const Gabion__SettleFiles *op);
+
+/* Handlers (apply_refuse.c). */
+MUST_CHECK int apply_refuse_objects(struct apply *apply,
+                                    const Gabion__RefuseObjects *op);
+
+/* Handlers (apply_session.c). */
+MUST_CHECK int apply_open_session(struct apply *apply,
+                                  const Gabion__OpenSession *op);
+MUST_CHECK int apply_close_session(struct apply *apply);
+MUST_CHECK int apply_reserve_inodes(struct apply *apply,
+                                    const Gabion__ReserveInodes *op);
+MUST_CHECK int apply_leap(struct apply *apply, const Gabion__Leap *op);
+MUST_CHECK int apply_reap_orphans(struct apply *apply,
+                                  const Gabion__ReapOrphans *op);
+MUST_CHECK int apply_forget_objects(struct apply *apply,
+                                    const Gabion__ForgetObjects *op);

@@ -1,0 +1,100 @@
+/* Exclusive leases of directories: who has one is the only one to read and
+ * change the names in the directory and its attributes. Inodes born in it
+ * meanwhile are thereby known to nobody else; those that were there before are
+ * not covered.
+ *
+ * A lease is part of the state: it outlives leaders, and ends when it is given
+ * back, with the directory, or with the session. It is a column of the inode,
+ * which every op on the directory reads anyway. Who meets one is refused as by
+ * the lock of a transaction, and comes again; the leader meanwhile recalls it
+ * (recall.h). */
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "storaged/meta/apply/apply_internal.h"
+
+int apply_check_lease(struct apply *apply, const struct meta_inode *inode)
+{
+    if (inode->lease == 0 || inode->lease == apply->op->session) {
+        return 0;
+    }
+    apply->result->leased = inode->ino;
+    apply->result->holder = inode->lease;
+    return -EINPROGRESS;
+}
+
+/* Errors: -EBUSY */
+static int check_free(const struct apply *apply,
+                      const Gabion__TakeLease *op,
+                      const struct meta_inode *inode)
+{
+    if (inode->lease == apply->op->session) {
+        return 0;
+    }
+    return inode->lease != 0 || op->is_wanted || inode->ino == META_ROOT_INO
+               ? -EBUSY
+               : 0;
+}
+
+int apply_take_lease(struct apply *apply, const Gabion__TakeLease *op)
+{
+    struct meta_inode inode;
+    int rc = apply_get_unlocked(apply, op->ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (S_ISREG(inode.mode)) {
+        rc = apply_lease_file_locks(apply, op);
+        return rc != 0 ? rc : apply_add_attr(apply, &inode);
+    }
+    if (!meta_inode_is_directory(&inode) || inode.nlink == 0) {
+        return meta_inode_is_directory(&inode) ? -ENOENT : -ENOTDIR;
+    }
+    rc = check_free(apply, op, &inode);
+    if (rc == 0 && meta_lock_below(apply->db, op->ino, NULL)) {
+        rc = -EINPROGRESS; /* a transaction changes a name in it */
+    }
+    if (rc == 0 && inode.lease == 0) {
+        rc = meta_inode_lease(apply->db, &inode, apply->op->session);
+    }
+    return rc != 0 ? rc : apply_add_attr(apply, &inode);
+}
+
+/* A file may be gone before its locks are given back. */
+static int give(struct apply *apply, uint64_t ino)
+{
+    struct meta_inode inode;
+    int rc = meta_inode_get(apply->db, ino, &inode);
+
+    if (rc == -ENOENT || (rc == 0 && !meta_inode_is_directory(&inode))) {
+        return apply_give_file_locks(apply, ino);
+    }
+    return rc == 0 && inode.lease == apply->op->session
+               ? meta_inode_lease(apply->db, &inode, 0)
+               : rc;
+}
+
+int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < op->n_ino; i++) {
+        rc = give(apply, op->ino[i]);
+    }
+    return rc;
+}
+
+int apply_end_leases(struct apply *apply, uint64_t session)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *end = meta_db_statement(db, META_INODE_END_LEASES);
+    int rc;
+
+    meta_sql_bind(end, (int64_t[]){ (int64_t)session }, 1);
+    rc = meta_sql_run(end);
+    if (rc == 0 && sqlite3_changes(db->writer.handle) > 0) {
+        meta_inode_cache_clear(db);
+    }
+    return rc;
+}

@@ -1,0 +1,79 @@
+/* The cluster map, which shard 0 keeps for all: it changes as everything else
+ * that a shard keeps, one version after the other. */
+#include <errno.h>
+
+#include "storaged/meta/apply/apply_internal.h"
+
+/* The map that is there. Errors: -ENOENT none; -EBADMSG; -ENOMEM */
+static int get_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_MAP_GET);
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_map =
+        gabion__cluster_map__unpack(NULL, (size_t)sqlite3_column_bytes(row, 1),
+                                    sqlite3_column_blob(row, 1));
+    (void)sqlite3_reset(row);
+    return *ret_map != NULL ? 0 : -EBADMSG;
+}
+
+/* Whether `next` may follow: inodes stay with the shards that have them. */
+static int check_successor(const Gabion__ClusterMap *map,
+                           const Gabion__ClusterMap *next)
+{
+    if (next->version != map->version + 1) {
+        return -ESTALE;
+    }
+    if (next->id != map->id || next->n_shard != map->n_shard ||
+        next->feature_level < map->feature_level) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < map->n_shard; i++) {
+        if (next->shard[i]->first_slot != map->shard[i]->first_slot ||
+            next->shard[i]->last_slot != map->shard[i]->last_slot) {
+            return -EINVAL;
+        }
+        if (map->shard[i]->n_replica_id > 0 &&
+            next->shard[i]->n_replica_id == 0) {
+            return -EINVAL; /* nobody would know who is who */
+        }
+    }
+    return 0;
+}
+
+static int put_map(struct meta_db *db, const Gabion__SetMap *op)
+{
+    sqlite3_stmt *put = meta_db_statement(db, META_MAP_PUT);
+
+    meta_sql_bind(put, (int64_t[]){ (int64_t)op->version + 1 }, 1);
+    meta_sql_bind_bytes(put, 2, op->map.data, op->map.len);
+    return meta_sql_run(put);
+}
+
+int apply_set_map(struct apply *apply, const Gabion__SetMap *op)
+{
+    struct meta_db *db = apply->db;
+    Gabion__ClusterMap *map = NULL;
+    Gabion__ClusterMap *next;
+    int rc;
+
+    if (db->id.shard != 0) {
+        return -EINVAL;
+    }
+    next = gabion__cluster_map__unpack(NULL, op->map.len, op->map.data);
+    rc = next != NULL ? get_map(db, &map) : -ENOMEM; /* it was valid */
+    if (rc == 0) {
+        rc = check_successor(map, next);
+    } else if (rc == -ENOENT) {
+        rc = -ESTALE;
+    }
+    if (rc == 0) {
+        rc = put_map(db, op);
+    }
+    gabion__cluster_map__free_unpacked(map, NULL);
+    gabion__cluster_map__free_unpacked(next, NULL);
+    return rc;
+}

@@ -1,0 +1,191 @@
+/* Moving bytes of files to new objects, as the rewriter (rewriter.h) has copied
+ * them: nobody sees a difference, but old objects become garbage.
+ *
+ * Between the copying and this op anything may have happened to the files. What
+ * makes that harmless is that objects do not change: where a file still refers
+ * to the very bytes that were copied, the copy is as good; everywhere else the
+ * file is left as it is. An object of which nothing has come to be used is
+ * garbage from the beginning, and its blocks are collected as any other's.
+ *
+ * The object's number has been claimed in the log, which no two leaders can do,
+ * whatever they believe. Who claims a number, and dies, leaves orphans, which
+ * are refused one day (apply_refuse.c): numbers count up, as there. Who is so
+ * slow that his object has been refused meanwhile is told ESTALE here, and
+ * nothing has changed.
+ *
+ * Mounts that know the old layout find out by data_version when they open the
+ * file, or by blocks that are gone, and ask for the new one. */
+#include <errno.h>
+
+#include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_rewrite.h"
+
+/* A MoveExtents being applied. */
+struct move {
+    struct meta_db *db; /* borrowed */
+    struct object_id object;
+    uint64_t ino;           /* that `run` is of */
+    struct meta_extent run; /* found unchanged, not put yet; length 0: none */
+    bool is_changed;        /* something of it has been put */
+};
+
+int apply_claim_object(struct apply *apply, const Gabion__ClaimObject *op)
+{
+    struct meta_counters *counters = &apply->db->counters;
+
+    if (op->number != counters->next_object) {
+        return -ESTALE;
+    }
+    counters->next_object++;
+    return 0;
+}
+
+int apply_settle_files(struct apply *apply, const Gabion__SettleFiles *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < op->n_file && rc == 0; i++) {
+        rc =
+            meta_rewrite_settle(apply->db, op->file[i]->ino, op->file[i]->mark);
+    }
+    return rc;
+}
+
+/* Put the run in the place of what is there. */
+static int put_run(struct move *move)
+{
+    const struct meta_extent *run = &move->run;
+    uint64_t bytes = 0;
+    int rc;
+
+    if (run->length == 0) {
+        return 0;
+    }
+    rc = meta_extent_trim(move->db, move->ino, run->offset,
+                          run->offset + run->length, &bytes);
+    if (rc == 0) {
+        rc = bytes == run->length ? meta_extent_insert(move->db, move->ino, run)
+                                  : -EBADMSG;
+    }
+    move->is_changed = true;
+    move->run.length = 0;
+    return rc;
+}
+
+/* `length` bytes at `offset` of the file are those at `object_offset` of the
+ * new object: join them to the run, or begin a new one. */
+static int add_unchanged(struct move *move,
+                         uint64_t offset,
+                         uint64_t length,
+                         uint64_t object_offset)
+{
+    struct meta_extent *run = &move->run;
+    int rc = 0;
+
+    if (run->length > 0 && run->offset + run->length == offset &&
+        run->object_offset + run->length == object_offset) {
+        run->length += length;
+        return 0;
+    }
+    rc = put_run(move);
+    *run = (struct meta_extent){ .offset = offset,
+                                 .length = length,
+                                 .object = move->object,
+                                 .object_offset = object_offset };
+    return rc;
+}
+
+/* Whether the bytes of an extent are those that the piece has copied. */
+static bool is_copied(const struct meta_extent *extent,
+                      const Gabion__MovedPiece *piece,
+                      const struct object_id *old)
+{
+    return extent->data == NULL &&
+           object_id_compare(&extent->object, old) == 0 &&
+           extent->object_offset - extent->offset ==
+               piece->old_offset - piece->offset;
+}
+
+/* Find what is unchanged of the piece, whose copy is at `object_offset`. */
+static int move_piece(struct move *move,
+                      const Gabion__MovedPiece *piece,
+                      const struct object_id *old,
+                      uint64_t object_offset)
+{
+    struct meta_extent_list list = { 0 };
+    uint64_t to;
+    int rc = meta_extent_collect(move->db, piece->ino, piece->offset,
+                                 piece->offset + piece->length, &list, &to);
+
+    for (size_t i = 0; i < list.n && rc == 0; i++) {
+        const struct meta_extent *extent = &list.extents[i];
+
+        if (is_copied(extent, piece, old)) {
+            rc =
+                add_unchanged(move, extent->offset, extent->length,
+                              object_offset + (extent->offset - piece->offset));
+        }
+    }
+    meta_extent_list_close(&list);
+    return rc;
+}
+
+/* The pieces of the file are through. */
+static int end_file(struct move *move)
+{
+    struct meta_inode inode;
+    int rc = put_run(move);
+
+    if (rc != 0 || !move->is_changed) {
+        return rc;
+    }
+    move->is_changed = false;
+    rc = meta_inode_get(move->db, move->ino, &inode);
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    inode.data_version++;
+    return meta_inode_put(move->db, &inode);
+}
+
+static int move_pieces(struct move *move, const Gabion__MoveExtents *op)
+{
+    uint64_t object_offset = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < op->n_piece && rc == 0; i++) {
+        const Gabion__MovedPiece *piece = op->piece[i];
+        struct object_id old;
+
+        if (piece->ino != move->ino) {
+            rc = end_file(move);
+            move->ino = piece->ino;
+        }
+        /* The outcome of a transaction has been worked out already. */
+        if (rc == 0 && !meta_lock_on_inode(move->db, piece->ino, NULL)) {
+            object_id_decode(op->old[piece->old].data, &old);
+            rc = move_piece(move, piece, &old, object_offset);
+        }
+        object_offset += piece->length;
+    }
+    return rc != 0 ? rc : end_file(move);
+}
+
+int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
+{
+    struct move move = { .db = apply->db };
+    int rc;
+
+    object_id_decode(op->object->id.data, &move.object);
+    if (object_id_session(&move.object) != OBJECT_SESSION_SHARD ||
+        move.object.serial >= object_serial(apply->db->id.shard,
+                                            apply->db->counters.next_object) ||
+        object_id_shard(&move.object) != apply->db->id.shard) {
+        return -EINVAL;
+    }
+    rc = meta_object_create(apply->db, op->object);
+    if (rc == 0 && meta_object_is_past(apply->db, &move.object)) {
+        return -ESTALE;
+    }
+    return rc != 0 ? rc : move_pieces(&move, op);
+}

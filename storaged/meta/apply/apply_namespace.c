@@ -1,0 +1,661 @@
+/* Names: create, link, unlink, rename (POSIX.1-2017 mkdir(), link(), unlink(),
+ * rmdir(), rename(); Linux renameat2(2)). Permissions and sticky bits are the
+ * kernel's business (default_permissions). */
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "proto/birth.h"
+#include "proto/validate.h"
+#include "storaged/meta/apply/apply_internal.h"
+
+#define FLAG_NOREPLACE 1u
+#define FLAG_EXCHANGE  2u
+
+/* More directories above one another than any tree has. */
+#define DEPTH_MAX 1000000u
+
+void apply_count_entry(const struct apply *apply,
+                       struct meta_inode *directory,
+                       bool is_directory,
+                       int change)
+{
+    directory->size += (uint64_t)(int64_t)change;
+    if (is_directory) {
+        directory->nlink += (uint32_t)change;
+    }
+    directory->mtime_ns = apply->op->now_ns;
+    directory->ctime_ns = apply->op->now_ns;
+}
+
+static int add_attrs(struct apply *apply,
+                     const struct meta_inode *const inodes[],
+                     size_t n)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = apply_add_attr(apply, inodes[i]);
+    }
+    return rc;
+}
+
+/* An entry of a directory, to be changed. Errors: -ENOENT, -EINPROGRESS */
+static int get_entry(struct apply *apply,
+                     uint64_t parent,
+                     const ProtobufCBinaryData *name,
+                     struct meta_dentry *ret_dentry)
+{
+    if (meta_lock_on_name(apply->db, parent, name, NULL)) {
+        return -EINPROGRESS;
+    }
+    return meta_dentry_get(apply->db, parent, name, ret_dentry);
+}
+
+/* Whether the entry is the one that is meant; `ino` 0: any. Errors: -ENOENT */
+static int check_meant(const struct meta_dentry *dentry, uint64_t ino)
+{
+    return ino == 0 || dentry->ino == ino ? 0 : -ENOENT;
+}
+
+/* A new name for the inode in the directory, which is written too. */
+static int add_name(struct apply *apply,
+                    struct meta_inode *directory,
+                    const ProtobufCBinaryData *name,
+                    const struct meta_inode *inode)
+{
+    struct meta_dentry dentry = { .parent = directory->ino,
+                                  .name = *name,
+                                  .ino = inode->ino,
+                                  .type = inode->mode & S_IFMT,
+                                  .cookie = directory->next_cookie };
+    int rc = meta_dentry_insert(apply->db, &dentry);
+
+    directory->next_cookie++;
+    apply_count_entry(apply, directory, meta_inode_is_directory(inode), 1);
+    return rc != 0 ? rc : meta_inode_put(apply->db, directory);
+}
+
+/* ---------------------------------------------------------------- create */
+
+/* The op's inode is there already, or has the name, and the result says so: a
+ * mount repeats what it does not know the outcome of, since its session was
+ * lost. */
+static int done_before(const struct apply *apply, uint64_t ino)
+{
+    apply->result->ino = ino;
+    return -EEXIST;
+}
+
+/* open(2) with O_CREAT takes a regular file that is there. */
+static int create_existing(struct apply *apply,
+                           const Gabion__Create *op,
+                           const struct meta_inode *parent,
+                           const struct meta_dentry *dentry)
+{
+    struct meta_inode inode;
+    int rc;
+
+    if (op->exclusive || !S_ISREG(op->mode) || !S_ISREG(dentry->type)) {
+        return dentry->ino == op->ino ? done_before(apply, op->ino) : -EEXIST;
+    }
+    if (meta_db_owns(apply->db, dentry->ino)) {
+        rc = apply_get_inode(apply, dentry->ino, &inode);
+        if (rc != 0) {
+            return rc == -ENOENT ? -EBADMSG : rc;
+        }
+    } else { /* the client asks its shard for the rest */
+        inode = (struct meta_inode){ .ino = dentry->ino, .mode = dentry->type };
+    }
+    apply->result->existed = true;
+    return add_attrs(apply, (const struct meta_inode *[]){ &inode, parent }, 2);
+}
+
+bool apply_is_reserved(const struct meta_db *db, uint64_t ino)
+{
+    uint64_t sequence = ino & META_SEQUENCE_MAX;
+
+    return meta_db_owns(db, ino) && sequence > 0 &&
+           sequence < db->counters.next_sequence;
+}
+
+static int check_create(const struct apply *apply, const Gabion__Create *op)
+{
+    if (!meta_db_owns(apply->db, op->ino) && S_ISDIR(op->mode)) {
+        return -EREMOTE;
+    }
+    if (!apply_is_reserved(apply->db, op->ino)) { /* in use? shows later */
+        return -EINVAL;
+    }
+    switch (op->mode & S_IFMT) {
+    case S_IFLNK:
+        return op->target.len > 0 ? 0 : -EINVAL;
+    case S_IFREG:
+    case S_IFDIR:
+    case S_IFCHR:
+    case S_IFBLK:
+    case S_IFIFO:
+    case S_IFSOCK:
+        return 0;
+    default:
+        return -EINVAL;
+    }
+}
+
+struct meta_inode apply_new_inode(const struct apply *apply,
+                                  const Gabion__Create *op,
+                                  const struct meta_inode *parent)
+{
+    Gabion__Attr above = GABION__ATTR__INIT;
+    Gabion__Attr attr;
+
+    above.ino = parent->ino;
+    above.mode = parent->mode;
+    above.gid = parent->gid;
+    above.policy = parent->policy;
+    birth_attr(op, &above, apply->op->now_ns, &attr);
+    return (struct meta_inode){ .ino = attr.ino,
+                                .mode = attr.mode,
+                                .nlink = attr.nlink,
+                                .uid = attr.uid,
+                                .gid = attr.gid,
+                                .rdev = attr.rdev,
+                                .size = attr.size,
+                                .atime_ns = attr.atime_ns,
+                                .mtime_ns = attr.mtime_ns,
+                                .ctime_ns = attr.ctime_ns,
+                                .data_version = attr.data_version,
+                                .parent = attr.parent,
+                                .policy = attr.policy,
+                                .next_cookie = S_ISDIR(attr.mode),
+                                .lease = S_ISDIR(attr.mode) && op->lease
+                                             ? apply->op->session
+                                             : 0 };
+}
+
+static int insert_symlink(struct meta_db *db, const Gabion__Create *op)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_SYMLINK_INSERT);
+
+    meta_sql_bind(insert, (int64_t[]){ (int64_t)op->ino }, 1);
+    meta_sql_bind_bytes(insert, 2, op->target.data, op->target.len);
+    return meta_sql_run(insert);
+}
+
+static int create_new(struct apply *apply,
+                      const Gabion__Create *op,
+                      struct meta_inode *parent)
+{
+    struct meta_inode inode = apply_new_inode(apply, op, parent);
+    struct apply_acl acl;
+    int rc = apply_inherit_acl(apply, parent, op->umask, &inode, &acl);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = meta_inode_insert(apply->db, &inode);
+    if (rc == 0) {
+        rc = apply_write_acl(apply, inode.ino, &acl);
+    }
+    apply_acl_close(&acl);
+    if (rc == -EEXIST) {
+        return done_before(apply, op->ino);
+    }
+    if (rc == 0 && S_ISLNK(inode.mode)) {
+        rc = insert_symlink(apply->db, op);
+    }
+    if (rc == 0) {
+        rc = add_name(apply, parent, &op->name, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return add_attrs(apply, (const struct meta_inode *[]){ &inode, parent }, 2);
+}
+
+int apply_create(struct apply *apply, const Gabion__Create *op)
+{
+    struct meta_inode parent;
+    struct meta_dentry dentry;
+    int rc = apply_get_directory(apply, op->parent, &parent);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = get_entry(apply, op->parent, &op->name, &dentry);
+    if (rc == 0) {
+        return create_existing(apply, op, &parent, &dentry);
+    }
+    if (rc != -ENOENT) {
+        return rc;
+    }
+    rc = check_create(apply, op);
+    return rc != 0 ? rc : create_new(apply, op, &parent);
+}
+
+/* ---------------------------------------------------------------- link */
+
+int apply_check_link(const struct meta_inode *inode)
+{
+    if (meta_inode_is_directory(inode)) {
+        return -EPERM;
+    }
+    if (inode->nlink == 0) {
+        return -ENOENT;
+    }
+    return inode->nlink < LINKS_MAX ? 0 : -EMLINK;
+}
+
+int apply_link(struct apply *apply, const Gabion__Link *op)
+{
+    struct meta_inode inode;
+    struct meta_inode parent;
+    struct meta_dentry dentry;
+    int rc = apply_get_directory(apply, op->parent, &parent);
+
+    if (rc == 0 && !meta_db_owns(apply->db, op->ino)) {
+        rc = -EREMOTE;
+    }
+    if (rc == 0) {
+        rc = apply_get_inode(apply, op->ino, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = get_entry(apply, op->parent, &op->name, &dentry);
+    if (rc == 0) {
+        return dentry.ino == op->ino ? done_before(apply, op->ino) : -EEXIST;
+    }
+    if (rc != -ENOENT) {
+        return rc;
+    }
+    rc = apply_check_link(&inode);
+    if (rc != 0) {
+        return rc;
+    }
+    inode.nlink++;
+    inode.ctime_ns = apply->op->now_ns;
+    rc = meta_inode_put(apply->db, &inode);
+    if (rc == 0) {
+        rc = add_name(apply, &parent, &op->name, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return add_attrs(apply, (const struct meta_inode *[]){ &inode, &parent },
+                     2);
+}
+
+/* ---------------------------------------------------------------- unlink */
+
+/* The inode a dentry leads to is in the same shard and must be there. */
+static int get_target(struct apply *apply,
+                      const struct meta_dentry *dentry,
+                      struct meta_inode *ret_inode)
+{
+    int rc;
+
+    if (!meta_db_owns(apply->db, dentry->ino)) {
+        return -EREMOTE;
+    }
+    rc = apply_get_inode(apply, dentry->ino, ret_inode);
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+void apply_drop_link(const struct apply *apply, struct meta_inode *inode)
+{
+    inode->ctime_ns = apply->op->now_ns;
+    if (meta_inode_is_directory(inode)) {
+        inode->nlink = 0;
+        inode->parent = 0;
+    } else {
+        inode->nlink--;
+    }
+}
+
+int apply_put_dropped(struct apply *apply, struct meta_inode *inode)
+{
+    int rc = 0;
+
+    if (inode->nlink > 0) {
+        return meta_inode_put(apply->db, inode);
+    }
+    if (inode->lease != 0) {
+        rc = meta_inode_lease(apply->db, inode, 0);
+    }
+    return rc != 0 ? rc : apply_release(apply, inode);
+}
+
+static int drop_link(struct apply *apply, struct meta_inode *inode)
+{
+    apply_drop_link(apply, inode);
+    return apply_put_dropped(apply, inode);
+}
+
+/* Whether a directory can go. A name that is being made or removed in it by a
+ * transaction decides about that. */
+static int check_empty(const struct apply *apply,
+                       const struct meta_inode *directory)
+{
+    if (meta_lock_below(apply->db, directory->ino, NULL)) {
+        return -EINPROGRESS;
+    }
+    return directory->size > 0 ? -ENOTEMPTY : 0;
+}
+
+static int check_unlink(const struct apply *apply,
+                        const struct meta_inode *victim,
+                        bool directory)
+{
+    if (directory && !meta_inode_is_directory(victim)) {
+        return -ENOTDIR;
+    }
+    if (!directory && meta_inode_is_directory(victim)) {
+        return -EISDIR;
+    }
+    return directory ? check_empty(apply, victim) : 0;
+}
+
+int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
+{
+    struct meta_inode parent;
+    struct meta_inode victim;
+    struct meta_dentry dentry;
+    int rc = apply_get_directory(apply, op->parent, &parent);
+
+    if (rc == 0) {
+        rc = get_entry(apply, op->parent, &op->name, &dentry);
+    }
+    if (rc == 0) {
+        rc = check_meant(&dentry, op->ino);
+    }
+    if (rc == 0) {
+        rc = get_target(apply, &dentry, &victim);
+    }
+    if (rc == 0) {
+        rc = check_unlink(apply, &victim, op->directory);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = meta_dentry_delete(apply->db, &dentry);
+    if (rc == 0) {
+        apply_count_entry(apply, &parent, meta_inode_is_directory(&victim), -1);
+        rc = meta_inode_put(apply->db, &parent);
+    }
+    if (rc == 0) {
+        rc = drop_link(apply, &victim);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return add_attrs(apply, (const struct meta_inode *[]){ &victim, &parent },
+                     2);
+}
+
+/* ---------------------------------------------------------------- rename */
+
+/* One end of a rename: a name, the directory it is in, what it leads to. */
+struct rename_end {
+    struct meta_inode *directory; /* borrowed: both ends' may be the same */
+    const ProtobufCBinaryData *name;
+    bool exists; /* dentry and inode are set */
+    struct meta_dentry dentry;
+    struct meta_inode inode;
+};
+
+static int get_end(struct apply *apply, struct rename_end *end)
+{
+    int rc = get_entry(apply, end->directory->ino, end->name, &end->dentry);
+
+    if (rc == -ENOENT) {
+        end->exists = false;
+        return 0;
+    }
+    end->exists = true;
+    return rc != 0 ? rc : get_target(apply, &end->dentry, &end->inode);
+}
+
+enum walk {
+    WALK_MEETS_SOUGHT,
+    WALK_MEETS_FRIEND,
+    WALK_ENDS,
+    WALK_LEAVES
+};
+
+/* Walk up from `directory` until it is `sought`, or `friend`, or the root, or
+ * the walk leaves the shard. */
+static int walk_up(struct apply *apply,
+                   const struct meta_inode *directory,
+                   uint64_t sought,
+                   uint64_t friend,
+                   enum walk *ret_walk)
+{
+    struct meta_inode inode = *directory;
+
+    for (unsigned depth = 0; depth < DEPTH_MAX; depth++) {
+        int rc;
+
+        if (inode.ino == sought || inode.ino == friend) {
+            *ret_walk =
+                inode.ino == sought ? WALK_MEETS_SOUGHT : WALK_MEETS_FRIEND;
+            return 0;
+        }
+        if (inode.ino == META_ROOT_INO ||
+            !meta_db_owns(apply->db, inode.parent)) {
+            *ret_walk = inode.ino == META_ROOT_INO ? WALK_ENDS : WALK_LEAVES;
+            return 0;
+        }
+        rc = apply_get_unlocked(apply, inode.parent, &inode);
+        if (rc != 0) {
+            return rc == -ENOENT ? -EBADMSG : rc;
+        }
+    }
+    return -EBADMSG; /* a ring */
+}
+
+/* A directory must not come to lie below itself. Three walks settle that within
+ * the shard: from the new parent to the moved directory (a ring), from there to
+ * the old parent or to the root, from the old parent to the new one. A
+ * transaction that moves a directory holds its lock while it walks itself, and
+ * these walks stop at locks: so neither changes what the other has found. */
+static int check_ring(struct apply *apply,
+                      const struct rename_end *moved,
+                      const struct rename_end *to)
+{
+    enum walk walk;
+    int rc;
+
+    if (!meta_inode_is_directory(&moved->inode) ||
+        moved->directory == to->directory) {
+        return 0;
+    }
+    rc = walk_up(apply, to->directory, moved->inode.ino, moved->directory->ino,
+                 &walk);
+    if (rc != 0) {
+        return rc;
+    }
+    if (walk != WALK_LEAVES) {
+        return walk == WALK_MEETS_SOUGHT ? -EINVAL : 0;
+    }
+    rc = walk_up(apply, moved->directory, 0, to->directory->ino, &walk);
+    return rc == 0 && walk != WALK_MEETS_FRIEND ? -EREMOTE : rc;
+}
+
+static int check_replace(const struct apply *apply,
+                         const struct meta_inode *moved,
+                         const struct meta_inode *victim)
+{
+    if (meta_inode_is_directory(moved)) {
+        if (!meta_inode_is_directory(victim)) {
+            return -ENOTDIR;
+        }
+        return check_empty(apply, victim);
+    }
+    return meta_inode_is_directory(victim) ? -EISDIR : 0;
+}
+
+static int check_rename(struct apply *apply,
+                        uint32_t flags,
+                        const struct rename_end *from,
+                        const struct rename_end *to)
+{
+    int rc;
+
+    if (!from->exists) {
+        return -ENOENT;
+    }
+    if (flags == FLAG_NOREPLACE && to->exists) {
+        return -EEXIST;
+    }
+    if (flags == FLAG_EXCHANGE && !to->exists) {
+        return -ENOENT;
+    }
+    rc = check_ring(apply, from, to);
+    if (rc != 0 || !to->exists || to->inode.ino == from->inode.ino) {
+        return rc;
+    }
+    return flags == FLAG_EXCHANGE
+               ? check_ring(apply, to, from)
+               : check_replace(apply, &from->inode, &to->inode);
+}
+
+/* The inode now lies in `directory`. */
+static void move_inode(const struct apply *apply,
+                       struct meta_inode *inode,
+                       const struct meta_inode *directory)
+{
+    inode->ctime_ns = apply->op->now_ns;
+    if (meta_inode_is_directory(inode)) {
+        inode->parent = directory->ino;
+    }
+}
+
+/* Let the existing name lead to the inode, at its old place. */
+static int repoint(struct apply *apply,
+                   struct rename_end *end,
+                   const struct meta_inode *inode)
+{
+    end->dentry.ino = inode->ino;
+    end->dentry.type = inode->mode & S_IFMT;
+    return meta_dentry_put(apply->db, &end->dentry);
+}
+
+static int exchange(struct apply *apply,
+                    struct rename_end *from,
+                    struct rename_end *to)
+{
+    bool from_is_directory = meta_inode_is_directory(&from->inode);
+    bool to_is_directory = meta_inode_is_directory(&to->inode);
+    int rc;
+
+    apply_count_entry(apply, from->directory, from_is_directory, -1);
+    apply_count_entry(apply, from->directory, to_is_directory, 1);
+    apply_count_entry(apply, to->directory, to_is_directory, -1);
+    apply_count_entry(apply, to->directory, from_is_directory, 1);
+    move_inode(apply, &from->inode, to->directory);
+    move_inode(apply, &to->inode, from->directory);
+    rc = repoint(apply, to, &from->inode);
+    if (rc == 0) {
+        rc = repoint(apply, from, &to->inode);
+    }
+    return rc != 0 ? rc : meta_inode_put(apply->db, &to->inode);
+}
+
+static int replace(struct apply *apply,
+                   struct rename_end *from,
+                   struct rename_end *to)
+{
+    bool is_directory = meta_inode_is_directory(&from->inode);
+    int rc;
+
+    apply_count_entry(apply, from->directory, is_directory, -1);
+    apply_count_entry(apply, to->directory, is_directory, 1);
+    move_inode(apply, &from->inode, to->directory);
+    rc = meta_dentry_delete(apply->db, &from->dentry);
+    if (rc != 0) {
+        return rc;
+    }
+    if (!to->exists) {
+        struct meta_dentry dentry = { .parent = to->directory->ino,
+                                      .name = *to->name,
+                                      .ino = from->inode.ino,
+                                      .type = from->dentry.type,
+                                      .cookie = to->directory->next_cookie };
+
+        to->directory->next_cookie++;
+        return meta_dentry_insert(apply->db, &dentry);
+    }
+    apply_count_entry(apply, to->directory, meta_inode_is_directory(&to->inode),
+                      -1);
+    rc = repoint(apply, to, &from->inode);
+    return rc != 0 ? rc : drop_link(apply, &to->inode);
+}
+
+static int rename_ends(struct apply *apply,
+                       uint32_t flags,
+                       struct rename_end *from,
+                       struct rename_end *to)
+{
+    int rc = check_rename(apply, flags, from, to);
+    bool same;
+
+    if (rc != 0) {
+        return rc;
+    }
+    same = to->exists && to->inode.ino == from->inode.ino;
+    if (!same) {
+        rc = flags == FLAG_EXCHANGE ? exchange(apply, from, to)
+                                    : replace(apply, from, to);
+        if (rc == 0) {
+            rc = meta_inode_put(apply->db, &from->inode);
+        }
+        if (rc == 0) {
+            rc = meta_inode_put(apply->db, from->directory);
+        }
+        if (rc == 0 && to->directory != from->directory) {
+            rc = meta_inode_put(apply->db, to->directory);
+        }
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return add_attrs(apply,
+                     (const struct meta_inode *[]){ &from->inode,
+                                                    from->directory,
+                                                    to->directory, &to->inode },
+                     to->exists && !same ? 4 : 3);
+}
+
+int apply_rename(struct apply *apply, const Gabion__Rename *op)
+{
+    struct meta_inode directories[2];
+    struct rename_end from = { .directory = &directories[0],
+                               .name = &op->name };
+    struct rename_end to = { .directory = &directories[1],
+                             .name = &op->new_name };
+    int rc;
+
+    if (op->flags > FLAG_EXCHANGE) {
+        return -EINVAL;
+    }
+    rc = apply_get_directory(apply, op->parent, from.directory);
+    if (rc == 0 && op->parent == op->new_parent) {
+        to.directory = from.directory;
+    } else if (rc == 0) {
+        rc = meta_db_owns(apply->db, op->new_parent)
+                 ? apply_get_directory(apply, op->new_parent, to.directory)
+                 : -EREMOTE;
+    }
+    if (rc == 0) {
+        rc = get_end(apply, &from);
+    }
+    if (rc == 0 && from.exists) {
+        rc = check_meant(&from.dentry, op->ino);
+    }
+    if (rc == 0) {
+        rc = get_end(apply, &to);
+    }
+    return rc != 0 ? rc : rename_ends(apply, op->flags, &from, &to);
+}

@@ -1,0 +1,491 @@
+#include "storaged/meta/apply/apply_part.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+/* An inode that steps change: in memory until all have been gone through. */
+struct work_inode {
+    struct meta_inode inode;
+    const Gabion__TxnInode *inserted; /* borrowed; NULL it was there */
+    bool is_dropped;                  /* has lost a name */
+    bool is_changed;
+};
+
+/* A part being gone through. */
+struct work {
+    struct apply *apply; /* borrowed */
+    struct meta_part_id id;
+    bool is_execution; /* locks and conditions hold; write */
+    struct work_inode inodes[TXN_STEPS_MAX];
+    size_t n;
+};
+
+/* ------------------------------------------------------------------ inodes */
+
+static struct work_inode *find(struct work *work, uint64_t ino)
+{
+    for (size_t i = 0; i < work->n; i++) {
+        if (work->inodes[i].inode.ino == ino) {
+            return &work->inodes[i];
+        }
+    }
+    return NULL;
+}
+
+/* The inode as earlier steps have left it. Errors: -ENOENT, -EINPROGRESS */
+static int get(struct work *work, uint64_t ino, struct work_inode **ret_inode)
+{
+    struct meta_db *db = work->apply->db;
+    struct work_inode *inode = find(work, ino);
+    int rc;
+
+    if (inode != NULL) {
+        *ret_inode = inode;
+        return 0;
+    }
+    if (!work->is_execution && meta_lock_on_inode(db, ino, &work->id)) {
+        return -EINPROGRESS;
+    }
+    inode = &work->inodes[work->n];
+    *inode = (struct work_inode){ .is_changed = false };
+    rc = meta_inode_get(db, ino, &inode->inode);
+    if (rc == 0 && !work->is_execution) {
+        rc = apply_check_lease(work->apply, &inode->inode);
+    }
+    if (rc == 0) {
+        work->n++;
+        *ret_inode = inode;
+    }
+    return rc;
+}
+
+/* The same of an inode that a name leads to, so that it is there: else the plan
+ * is out of date. While it is locked no name in it can be, too: what is told of
+ * it stays right. */
+static int get_target(struct work *work,
+                      uint64_t ino,
+                      struct work_inode **ret_inode)
+{
+    int rc = get(work, ino, ret_inode);
+
+    if (rc == 0 && (*ret_inode)->inode.nlink == 0) {
+        rc = -ENOENT;
+    }
+    if (rc == 0 && !work->is_execution &&
+        meta_lock_below(work->apply->db, ino, &work->id)) {
+        rc = -EINPROGRESS;
+    }
+    return rc == -ENOENT ? -EAGAIN : rc;
+}
+
+static struct meta_inode inode_of_attr(const Gabion__TxnInode *inserted)
+{
+    const Gabion__Attr *attr = inserted->attr;
+
+    return (struct meta_inode){
+        .ino = attr->ino,
+        .mode = attr->mode,
+        .nlink = attr->nlink,
+        .uid = attr->uid,
+        .gid = attr->gid,
+        .rdev = attr->rdev,
+        .atime_ns = attr->atime_ns,
+        .mtime_ns = attr->mtime_ns,
+        .ctime_ns = attr->ctime_ns,
+        .data_version = attr->data_version,
+        .n_xattrs = (uint32_t)(inserted->access_acl.len > 0) +
+                    (uint32_t)(inserted->default_acl.len > 0),
+        .parent = attr->parent,
+        .policy = attr->policy,
+        .next_cookie = 1,
+    };
+}
+
+/* ------------------------------------------------------------------ steps */
+
+static int write_entry(struct work *work,
+                       const Gabion__TxnStep *step,
+                       struct meta_inode *directory,
+                       struct meta_dentry *dentry)
+{
+    struct meta_db *db = work->apply->db;
+
+    if (step->new_ino == 0) {
+        return meta_dentry_delete(db, dentry);
+    }
+    dentry->ino = step->new_ino;
+    dentry->type = step->new_type;
+    if (step->old_ino != 0) {
+        return meta_dentry_put(db, dentry);
+    }
+    dentry->parent = directory->ino;
+    dentry->name = step->name;
+    dentry->cookie = directory->next_cookie++;
+    return meta_dentry_insert(db, dentry);
+}
+
+static int do_name(struct work *work, const Gabion__TxnStep *step)
+{
+    struct apply *apply = work->apply;
+    struct meta_dentry dentry = { .ino = 0 };
+    struct work_inode *directory;
+    uint32_t old_type;
+    int rc = get(work, step->ino, &directory);
+
+    if (rc == 0 && !meta_inode_is_directory(&directory->inode)) {
+        rc = -ENOTDIR;
+    }
+    if (rc == 0 && directory->inode.nlink == 0) {
+        rc = -ENOENT;
+    }
+    if (rc == 0 && !work->is_execution &&
+        meta_lock_on_name(apply->db, step->ino, &step->name, &work->id)) {
+        rc = -EINPROGRESS;
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = meta_dentry_get(apply->db, step->ino, &step->name, &dentry);
+    if (rc != 0 && rc != -ENOENT) {
+        return rc;
+    }
+    if (dentry.ino != step->old_ino) {
+        return -EAGAIN;
+    }
+    if (step->refuse != 0 || step->old_ino == step->new_ino) {
+        return -(int)step->refuse;
+    }
+    old_type = dentry.type;
+    if (work->is_execution) {
+        rc = write_entry(work, step, &directory->inode, &dentry);
+    } else {
+        rc = 0;
+    }
+    if (step->old_ino != 0) {
+        apply_count_entry(apply, &directory->inode, S_ISDIR(old_type), -1);
+    }
+    if (step->new_ino != 0) {
+        apply_count_entry(apply, &directory->inode, S_ISDIR(step->new_type), 1);
+    }
+    directory->is_changed = true;
+    return rc;
+}
+
+static int do_insert(struct work *work, const Gabion__TxnStep *step)
+{
+    struct meta_db *db = work->apply->db;
+    struct work_inode *inode;
+    int rc;
+
+    if (!apply_is_reserved(db, step->ino)) {
+        return -EINVAL;
+    }
+    rc = get(work, step->ino, &inode);
+    if (rc != -ENOENT) {
+        return rc == 0 ? -EEXIST : rc;
+    }
+    inode = &work->inodes[work->n++];
+    *inode = (struct work_inode){ .inode = inode_of_attr(step->inode),
+                                  .inserted = step->inode,
+                                  .is_changed = true };
+    return 0;
+}
+
+static int do_link(struct work *work, const Gabion__TxnStep *step)
+{
+    struct work_inode *inode;
+    int rc = get(work, step->ino, &inode);
+
+    if (rc == 0) {
+        rc = apply_check_link(&inode->inode);
+    }
+    if (rc == 0) {
+        inode->inode.nlink++;
+        inode->inode.ctime_ns = work->apply->op->now_ns;
+        inode->is_changed = true;
+    }
+    return rc;
+}
+
+/* Whether the directory is empty, the entry that leaves it with this very
+ * transaction counted. */
+static int check_empty(const struct work_inode *inode)
+{
+    return inode->is_changed || inode->inode.size > 0 ? -ENOTEMPTY : 0;
+}
+
+static int do_drop(struct work *work, const Gabion__TxnStep *step)
+{
+    struct work_inode *inode;
+    int rc = get_target(work, step->ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (meta_inode_is_directory(&inode->inode) && !work->is_execution) {
+        rc = check_empty(inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    apply_drop_link(work->apply, &inode->inode);
+    inode->is_changed = true;
+    inode->is_dropped = true;
+    return 0;
+}
+
+static int do_move(struct work *work, const Gabion__TxnStep *step)
+{
+    struct work_inode *inode;
+    int rc = get_target(work, step->ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    inode->inode.ctime_ns = work->apply->op->now_ns;
+    if (meta_inode_is_directory(&inode->inode)) {
+        inode->inode.parent = step->parent;
+    }
+    inode->is_changed = true;
+    return 0;
+}
+
+static int do_step(struct work *work, const Gabion__TxnStep *step)
+{
+    struct work_inode *inode;
+
+    switch (step->kind) {
+    case TXN_STEP_NAME:
+        return do_name(work, step);
+    case TXN_STEP_INSERT:
+        return do_insert(work, step);
+    case TXN_STEP_LINK:
+        return do_link(work, step);
+    case TXN_STEP_DROP:
+        return do_drop(work, step);
+    case TXN_STEP_MOVE:
+        return do_move(work, step);
+    case TXN_STEP_READ:
+        return get_target(work, step->ino, &inode);
+    case TXN_STEP_MOVES:
+        return meta_lock_on_inode(work->apply->db, 0, &work->id) ? -EINPROGRESS
+                                                                 : 0;
+    default:
+        return -EINVAL;
+    }
+}
+
+/* ------------------------------------------------------------------ parts */
+
+static struct meta_part_id id_of(const Gabion__TxnPrepare *prepare)
+{
+    return (struct meta_part_id){ .coordinator = prepare->coordinator,
+                                  .part = prepare->part,
+                                  .number = prepare->number };
+}
+
+static void answer(struct work *work,
+                   const Gabion__TxnPrepare *prepare,
+                   struct part_answers *ret_answers)
+{
+    bool is_own = prepare->coordinator == work->apply->db->id.shard;
+
+    memset(ret_answers, 0, sizeof *ret_answers);
+    for (size_t i = 0; i < prepare->n_step; i++) {
+        const Gabion__TxnStep *step = prepare->step[i];
+        const struct work_inode *inode = find(work, step->ino);
+
+        if (step->place == 0 || step->place > TXN_PLACES_MAX || inode == NULL) {
+            continue;
+        }
+        ret_answers->is_set[step->place] = true;
+        if (is_own || step->kind != TXN_STEP_NAME) {
+            ret_answers->inodes[step->place] = inode->inode;
+        }
+    }
+}
+
+static int write_inserted(struct apply *apply, const struct work_inode *work)
+{
+    const Gabion__TxnInode *inserted = work->inserted;
+    struct apply_acl acl = {
+        .bytes = inserted->default_acl.data,
+        .access =
+            inserted->access_acl.len > 0 ? inserted->access_acl.data : NULL,
+        .size = inserted->access_acl.len > 0 ? inserted->access_acl.len
+                                             : inserted->default_acl.len,
+        .store_default = inserted->default_acl.len > 0,
+    };
+    int rc = meta_inode_insert(apply->db, &work->inode);
+
+    return rc != 0 ? rc : apply_write_acl(apply, work->inode.ino, &acl);
+}
+
+static int write_inode(struct apply *apply, struct work_inode *work)
+{
+    if (!work->is_changed) {
+        return 0;
+    }
+    if (work->inserted != NULL) {
+        return write_inserted(apply, work);
+    }
+    return work->is_dropped ? apply_put_dropped(apply, &work->inode)
+                            : meta_inode_put(apply->db, &work->inode);
+}
+
+/* Go through all steps as ops of the client, at its time. */
+static int go_through(struct apply *apply,
+                      const Gabion__TxnPrepare *prepare,
+                      bool is_execution,
+                      struct part_answers *ret_answers)
+{
+    struct work work = { .apply = apply,
+                         .id = id_of(prepare),
+                         .is_execution = is_execution };
+    const Gabion__Op *op = apply->op;
+    Gabion__Op header;
+    int rc = prepare->n_step <= TXN_STEPS_MAX ? 0 : -EINVAL;
+
+    gabion__op__init(&header);
+    header.session = prepare->session;
+    header.now_ns = prepare->now_ns;
+    header.held_open = prepare->held_open;
+    apply->op = &header;
+    for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
+        rc = do_step(&work, prepare->step[i]);
+    }
+    for (size_t i = 0; is_execution && rc == 0 && i < work.n; i++) {
+        rc = write_inode(apply, &work.inodes[i]);
+    }
+    if (rc == 0) {
+        answer(&work, prepare, ret_answers);
+    }
+    apply->op = op;
+    return rc;
+}
+
+int part_check(struct apply *apply,
+               const Gabion__TxnPrepare *prepare,
+               struct part_answers *ret_answers)
+{
+    return go_through(apply, prepare, false, ret_answers);
+}
+
+int part_execute(struct apply *apply,
+                 const Gabion__TxnPrepare *prepare,
+                 struct part_answers *ret_answers)
+{
+    int rc = go_through(apply, prepare, true, ret_answers);
+
+    return rc == 0 || apply_is_fatal(rc) ? rc : -EBADMSG;
+}
+
+static int keep_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_INTENT_INSERT);
+    size_t size = gabion__txn_prepare__get_packed_size(prepare);
+    uint8_t *packed = malloc(size);
+    int rc;
+
+    if (packed == NULL) {
+        return -ENOMEM;
+    }
+    (void)gabion__txn_prepare__pack(prepare, packed);
+    meta_sql_bind(insert,
+                  (int64_t[]){ prepare->coordinator, (int64_t)prepare->number,
+                               prepare->part },
+                  3);
+    meta_sql_bind_bytes(insert, 4, packed, size);
+    rc = meta_sql_run(insert);
+    free(packed);
+    return rc;
+}
+
+/* Whether two steps are about the same name or the same inode. Renaming a name
+ * to itself has it twice, and changes nothing. */
+static bool is_doubled(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
+{
+    bool is_name = a->kind == TXN_STEP_NAME;
+
+    if (is_name != (b->kind == TXN_STEP_NAME) || a->ino != b->ino) {
+        return false;
+    }
+    return !is_name || (a->name.len == b->name.len &&
+                        memcmp(a->name.data, b->name.data, a->name.len) == 0 &&
+                        (a->old_ino != a->new_ino || b->old_ino != b->new_ino));
+}
+
+/* A plan that has something twice, here or in another part, could be checked
+ * but not carried out. */
+static int check_keys(const struct meta_db *db,
+                      const Gabion__TxnPrepare *prepare)
+{
+    for (size_t i = 0; i < prepare->n_step; i++) {
+        const Gabion__TxnStep *step = prepare->step[i];
+
+        if (step->kind == TXN_STEP_NAME
+                ? meta_lock_on_name(db, step->ino, &step->name, NULL)
+                : meta_lock_on_inode(db, step->ino, NULL)) {
+            return -EINVAL;
+        }
+        for (size_t j = 0; j < i; j++) {
+            if (is_doubled(step, prepare->step[j])) {
+                return -EINVAL;
+            }
+        }
+    }
+    return prepare->n_step > 0 ? 0 : -EINVAL;
+}
+
+int part_take(struct apply *apply, const Gabion__TxnPrepare *prepare)
+{
+    struct meta_part_id id = id_of(prepare);
+    int rc = check_keys(apply->db, prepare);
+
+    if (rc == 0) {
+        rc = keep_intent(apply->db, prepare);
+    }
+
+    for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
+        const Gabion__TxnStep *step = prepare->step[i];
+        bool is_name = step->kind == TXN_STEP_NAME;
+
+        rc = meta_lock_take(apply->db, step->ino, is_name ? &step->name : NULL,
+                            &id);
+    }
+    return rc;
+}
+
+int part_get(struct meta_db *db,
+             const struct meta_part_id *id,
+             Gabion__TxnPrepare **ret_prepare)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_INTENT_GET);
+    int rc;
+
+    meta_sql_bind(
+        row, (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_prepare =
+        gabion__txn_prepare__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+                                    sqlite3_column_blob(row, 0));
+    (void)sqlite3_reset(row);
+    return *ret_prepare != NULL ? 0 : -EBADMSG;
+}
+
+int part_drop(struct meta_db *db, const struct meta_part_id *id)
+{
+    sqlite3_stmt *remove = meta_db_statement(db, META_INTENT_DELETE);
+    int rc;
+
+    meta_sql_bind(remove,
+                  (int64_t[]){ id->coordinator, (int64_t)id->number, id->part },
+                  3);
+    rc = meta_sql_run(remove);
+    return rc != 0 ? rc : meta_lock_release(db, id);
+}

@@ -1,0 +1,376 @@
+/* Sessions, inode numbers, and what the keepers of the shard clear away.
+ *
+ * A session has one number at all shards. Shard 0 gives it (OpenSession without
+ * a number); at the others the mount attaches with it. A number that has been
+ * closed must not come back by a request that was under way: its results and
+ * its acked mark are gone, so that its ops could be applied twice. The highest
+ * META_GONE_MAX closed numbers are remembered one by one; of those below the
+ * mark `gone_below` only the open ones are known, and all others are refused.
+ * A mount that attaches after META_GONE_MAX younger sessions have been closed
+ * at this shard is refused, too: it needs a new session.
+ *
+ * Confined clients are not to be believed: at shards other than 0 they can name
+ * any number that has their own below. So what each of them has closed is kept
+ * apart, and the lowest that is left is a mark for that client alone. Batches
+ * of version 1 kept it among the others. */
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "proto/session_number.h"
+#include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/db/meta_restore.h"
+
+#define RESERVE_MAX 1048576u
+
+/* Extents that one op frees; more are left to the next. */
+#define REAP_EXTENTS_MAX 8192u
+
+/* In the table of closed sessions those of confined clients have the client's
+ * number above their own. */
+#define GONE_CLIENT_SHIFT OBJECT_REALM_SHIFT
+
+static int run_with_number(struct meta_db *db,
+                           enum meta_statement which,
+                           uint64_t number)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, which);
+
+    meta_sql_bind(statement, (int64_t[]){ (int64_t)number }, 1);
+    return meta_sql_run(statement);
+}
+
+static uint64_t gone_key(uint32_t client, uint64_t id)
+{
+    return (uint64_t)client << GONE_CLIENT_SHIFT | id;
+}
+
+/* How many closed sessions of the client are remembered, or of all others (0),
+ * and the key of the lowest. */
+static int get_gone_limits(struct meta_db *db,
+                           uint32_t client,
+                           int64_t *ret_n,
+                           uint64_t *ret_lowest)
+{
+    sqlite3_stmt *limits = meta_db_statement(db, META_GONE_LIMITS);
+    int rc;
+
+    meta_sql_bind(limits,
+                  (int64_t[]){ (int64_t)gone_key(client, 0),
+                               (int64_t)gone_key(client, OBJECT_SESSION_MAX) },
+                  2);
+    rc = meta_sql_row(limits);
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    *ret_n = sqlite3_column_int64(limits, 0);
+    *ret_lowest = (uint64_t)sqlite3_column_int64(limits, 1);
+    (void)sqlite3_reset(limits);
+    return 0;
+}
+
+/* Errors: -ESTALE the confined client has closed too many younger sessions */
+static int check_own_mark(struct meta_db *db, uint32_t client, uint64_t id)
+{
+    int64_t n;
+    uint64_t lowest;
+    int rc = get_gone_limits(db, client, &n, &lowest);
+
+    return rc == 0 && n > META_GONE_MAX && gone_key(client, id) < lowest
+               ? -ESTALE
+               : rc;
+}
+
+/* Whether a session of that number may come into being. Errors: -EEXIST it is
+ * open; -ESTALE it has been closed; -EINVAL no such number */
+static int check_session(struct meta_db *db, uint64_t id)
+{
+    sqlite3_stmt *gone = meta_db_statement(db, META_GONE_GET);
+    uint32_t client = session_number_client(id);
+    int rc;
+
+    if (id >= OBJECT_SESSION_MAX) {
+        return -EINVAL;
+    }
+    if (meta_db_session(db, id) != NULL) {
+        return -EEXIST;
+    }
+    if (id < db->counters.gone_below) {
+        return -ESTALE;
+    }
+    meta_sql_bind(gone,
+                  (int64_t[]){ (int64_t)id, (int64_t)gone_key(client, id) }, 2);
+    rc = meta_sql_row(gone);
+    if (rc == 0) {
+        (void)sqlite3_reset(gone);
+        return -ESTALE;
+    }
+    if (rc != -ENOENT) {
+        return rc;
+    }
+    return client != 0 ? check_own_mark(db, client, id) : 0;
+}
+
+int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *insert = meta_db_statement(db, META_SESSION_INSERT);
+    uint64_t id =
+        apply->op->session != 0
+            ? apply->op->session
+            : session_number_from(db->counters.next_session, op->client);
+    int rc = check_session(db, id);
+
+    if (rc != 0) {
+        return rc;
+    }
+    meta_sql_bind(insert, (int64_t[]){ (int64_t)id, apply->op->now_ns }, 2);
+    meta_sql_bind_bytes(insert, 3, op->host, strlen(op->host));
+    rc = meta_sql_run(insert);
+    if (rc != 0) {
+        return rc;
+    }
+    if (meta_db_session_add(db, id) == NULL) {
+        return -ENOMEM;
+    }
+    if (id >= db->counters.next_session) {
+        db->counters.next_session = id + 1;
+    }
+    apply->result->ino = id;
+    return 0;
+}
+
+/* Forget the lowest of the closed sessions when they are too many: those up to
+ * it are refused by the mark. That of a confined client is one of them. */
+static int trim_gone(struct meta_db *db, uint32_t client)
+{
+    int64_t n_max = client == 0 ? META_GONE_MAX : META_GONE_MAX + 1;
+    int64_t n;
+    uint64_t lowest;
+    int rc = get_gone_limits(db, client, &n, &lowest);
+
+    if (rc != 0 || n <= n_max) {
+        return rc;
+    }
+    if (client == 0) {
+        db->counters.gone_below = lowest + 1;
+    }
+    return run_with_number(db, META_GONE_DELETE, lowest);
+}
+
+/* Remember that the session has been closed. */
+static int add_gone(const struct apply *apply, uint64_t id)
+{
+    uint32_t client = apply->version > 1 ? session_number_client(id) : 0;
+    int rc;
+
+    if (id < apply->db->counters.gone_below) {
+        return 0;
+    }
+    rc = run_with_number(apply->db, META_GONE_INSERT, gone_key(client, id));
+    return rc != 0 ? rc : trim_gone(apply->db, client);
+}
+
+/* The mount of an expired session may return: see sessions.h. */
+static int begin_grace(const struct apply *apply, uint64_t id)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *insert = meta_db_statement(db, META_EXPIRED_INSERT);
+
+    if (!apply->op->close_session->expired ||
+        meta_db_feature_level(db) < FEATURE_LEVEL_INTEGRITY) {
+        return 0;
+    }
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)id, (int64_t)db->counters.next_orphan },
+                  2);
+    return meta_sql_run(insert);
+}
+
+int apply_close_session(struct apply *apply)
+{
+    struct meta_db *db = apply->db;
+    struct meta_session *session = meta_db_session(db, apply->op->session);
+    sqlite3_stmt *remove = meta_db_statement(db, META_SESSION_DELETE);
+    sqlite3_stmt *trim = meta_db_statement(db, META_RESULT_TRIM);
+    int rc;
+
+    if (session == NULL) {
+        return -ESTALE;
+    }
+    meta_sql_bind(remove, (int64_t[]){ (int64_t)session->id }, 1);
+    rc = meta_sql_run(remove);
+    if (rc == 0) {
+        meta_sql_bind(trim, (int64_t[]){ (int64_t)session->id, INT64_MAX }, 2);
+        rc = meta_sql_run(trim);
+    }
+    if (rc == 0) {
+        rc = apply_end_leases(apply, session->id);
+    }
+    if (rc == 0) {
+        rc = apply_end_file_locks(apply, session->id);
+    }
+    if (rc == 0) {
+        rc = add_gone(apply, session->id);
+    }
+    if (rc == 0) {
+        rc = begin_grace(apply, session->id);
+    }
+    meta_db_session_remove(db, session);
+    return rc;
+}
+
+int apply_reserve_inodes(struct apply *apply, const Gabion__ReserveInodes *op)
+{
+    struct meta_db *db = apply->db;
+    uint64_t first = db->counters.next_sequence;
+
+    if (op->count == 0 || op->count > RESERVE_MAX) {
+        return -EINVAL;
+    }
+    if (op->count > META_SEQUENCE_MAX - first) {
+        return -EOVERFLOW;
+    }
+    db->counters.next_sequence = first + op->count;
+    apply->result->ino = (uint64_t)db->id.first_slot << META_SLOT_SHIFT | first;
+    return 0;
+}
+
+int apply_leap(struct apply *apply, const Gabion__Leap *op)
+{
+    return meta_leap(apply->db, op->by, op->seed);
+}
+
+int apply_free_inode(struct apply *apply,
+                     struct meta_inode *inode,
+                     uint64_t *budget,
+                     bool *ret_done)
+{
+    struct meta_db *db = apply->db;
+    uint64_t bytes = 0;
+    int rc = 0;
+
+    assert(inode->nlink == 0);
+    if (inode->allocated > 0) {
+        rc = meta_extent_drop_tail(db, inode->ino, budget, &bytes);
+        inode->allocated -= bytes;
+    }
+    *ret_done = inode->allocated == 0;
+    if (rc != 0 || !*ret_done) {
+        return rc;
+    }
+    if (inode->n_xattrs > 0) {
+        rc = run_with_number(db, META_XATTR_DELETE_ALL, inode->ino);
+    }
+    if (rc == 0 && S_ISLNK(inode->mode)) {
+        rc = run_with_number(db, META_SYMLINK_DELETE, inode->ino);
+    }
+    if (rc == 0 && inode->orphan != 0) {
+        rc = run_with_number(db, META_ORPHAN_DELETE, inode->orphan);
+    }
+    return rc != 0 ? rc : meta_inode_delete(db, inode->ino);
+}
+
+/* Whether nobody can have the inode open: the op's own session says that it has
+ * not, and there is no other. A session that unlinks from another shard need
+ * not be attached here. */
+static bool is_closed(const struct apply *apply)
+{
+    const struct meta_db *db = apply->db;
+
+    return !apply->op->held_open &&
+           (db->n_sessions == 0 ||
+            (db->n_sessions == 1 && db->sessions[0].id == apply->op->session));
+}
+
+/* Errors: -ENOENT no expired session is in its grace period */
+static int find_expired(struct meta_db *db)
+{
+    sqlite3_stmt *any = meta_db_statement(db, META_EXPIRED_ANY);
+    int rc = meta_sql_row(any);
+
+    (void)sqlite3_reset(any);
+    return rc;
+}
+
+int apply_release(struct apply *apply, struct meta_inode *inode)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *insert = meta_db_statement(db, META_ORPHAN_INSERT);
+    struct meta_inode freed = *inode; /* the answer shows what it had */
+    uint64_t budget = REAP_EXTENTS_MAX;
+    bool done = false;
+    int rc = 0;
+
+    assert(inode->nlink == 0 && inode->orphan == 0);
+    if (is_closed(apply)) {
+        rc = find_expired(db);
+    }
+    if (rc == -ENOENT) {
+        rc = apply_free_inode(apply, &freed, &budget, &done);
+    }
+    if (rc != 0 || done) {
+        return rc;
+    }
+    *inode = freed;
+    inode->orphan = db->counters.next_orphan++;
+    meta_sql_bind(
+        insert, (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino }, 2);
+    rc = meta_sql_run(insert);
+    return rc != 0 ? rc : meta_inode_put(db, inode);
+}
+
+/* Inodes that are no orphans (any more) are passed over. */
+int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
+{
+    struct meta_db *db = apply->db;
+    uint64_t budget = REAP_EXTENTS_MAX;
+
+    for (size_t i = 0; i < op->n_grace_over; i++) {
+        int rc = run_with_number(db, META_EXPIRED_DELETE, op->grace_over[i]);
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    for (size_t i = 0; budget > 0 && i < op->n_ino; i++) {
+        struct meta_inode inode;
+        bool done;
+        int rc = meta_inode_get(db, op->ino[i], &inode);
+
+        if (rc == -ENOENT || (rc == 0 && inode.orphan == 0)) {
+            continue;
+        }
+        if (rc == 0) {
+            rc = apply_free_inode(apply, &inode, &budget, &done);
+        }
+        if (rc == 0 && !done) {
+            rc = meta_inode_put(db, &inode);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return 0;
+}
+
+int apply_forget_objects(struct apply *apply, const Gabion__ForgetObjects *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < op->n_id && rc == 0; i++) {
+        struct object_id id;
+
+        if (op->id[i].len != OBJECT_ID_SIZE) {
+            continue;
+        }
+        object_id_decode(op->id[i].data, &id);
+        rc = meta_object_forget(apply->db, &id);
+    }
+    /* More than have come, so that the table shrinks again. */
+    return rc != 0 ? rc
+                   : meta_object_refuse_forgotten(apply->db, op->long_ago,
+                                                  2 * op->n_id);
+}

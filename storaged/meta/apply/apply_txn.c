@@ -1,0 +1,541 @@
+/* Transactions over several shards: what each shard writes down.
+ *
+ * Two-phase commit over replicated logs. Each step below is an entry of the log
+ * of the shard named, so that nobody who takes part can die and leave the
+ * others waiting: another replica goes on.
+ *
+ *     coordinator: Begin ──► all parts prepared ──► Commit ──► all parts
+ *                  (part 0)          │              (own parts) finished ─►
+ * Forget └─ refusal ──► Abort ───► same participant: Prepare (locks, intent)
+ * ─────► Finish (writes or not, unlock)
+ *
+ * Commit is the point at which the client's op happens: its result is kept with
+ * it. Until a part is finished its locks keep everybody from what it is about
+ * to change (and readers, see meta_read.c), so that nobody sees half of it.
+ *
+ * Messages may be lost, doubled, and come late. A Prepare after its Finish
+ * would leave locks for ever: the tombstone of a finished part refuses it, and
+ * when the coordinator has forgotten the transaction its mark does. A part that
+ * nobody finishes asks the coordinator: one that has no record of the
+ * transaction has not committed it, as it forgets only after all have finished.
+ *
+ * Parts of the coordinator's own shard are carried out by the Commit itself;
+ * but the part `last`, which locks directory moves, is finished when all the
+ * others have been. They need no tombstones: the record itself refuses.
+ *
+ * Invariants, which meta_check looks at: an intent of this shard's own
+ * transactions has its record; locks and intents belong together. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "storaged/meta/apply/apply_part.h"
+
+/* ------------------------------------------------------------------- answers
+ */
+
+/* Add the inodes to the result, with their places if wanted. */
+static int add_answers(struct apply *apply,
+                       const struct part_answers *answers,
+                       bool with_places)
+{
+    Gabion__OpResult *result = apply->result;
+    int rc = 0;
+
+    if (with_places) {
+        result->place = calloc(TXN_PLACES_MAX, sizeof result->place[0]);
+        if (result->place == NULL) {
+            return -ENOMEM;
+        }
+    }
+    for (uint32_t place = 1; rc == 0 && place <= TXN_PLACES_MAX; place++) {
+        const struct meta_inode *inode = &answers->inodes[place];
+
+        if (!answers->is_set[place]) {
+            continue;
+        }
+        rc = apply_add_attr(apply, inode->ino != 0 ? inode : NULL);
+        if (rc == 0 && with_places) {
+            result->place[result->n_place++] = place;
+        }
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------- begin */
+
+/* Copy an ACL, which may be NULL. */
+static int copy_acl(ProtobufCBinaryData *target,
+                    const uint8_t *bytes,
+                    size_t size)
+{
+    if (bytes == NULL || size == 0) {
+        return 0;
+    }
+    target->data = malloc(size);
+    if (target->data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(target->data, bytes, size);
+    target->len = size;
+    return 0;
+}
+
+/* The inode that the Create would make here, as a message for its shard. */
+static int work_out(struct apply *apply, const Gabion__Create *op)
+{
+    Gabion__TxnInode *message = malloc(sizeof *message);
+    struct meta_inode parent;
+    struct meta_inode inode;
+    struct apply_acl acl;
+    int rc;
+
+    if (message == NULL) {
+        return -ENOMEM;
+    }
+    gabion__txn_inode__init(message);
+    apply->result->inode = message;
+    rc = apply_get_directory(apply, op->parent, &parent);
+    if (rc != 0) {
+        return rc;
+    }
+    inode = apply_new_inode(apply, op, &parent);
+    rc = apply_inherit_acl(apply, &parent, op->umask, &inode, &acl);
+    if (rc != 0) {
+        return rc;
+    }
+    message->attr = meta_inode_attr(&inode);
+    rc = message->attr != NULL ? 0 : -ENOMEM;
+    if (rc == 0) {
+        rc = copy_acl(&message->access_acl, acl.access, acl.size);
+    }
+    if (rc == 0 && acl.store_default) {
+        rc = copy_acl(&message->default_acl, acl.bytes, acl.size);
+    }
+    apply_acl_close(&acl);
+    return rc;
+}
+
+static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *insert = meta_db_statement(db, META_TXN_INSERT);
+    Gabion__TxnBegin parts;
+    uint8_t packed[16 * TXN_PARTS_MAX];
+    struct meta_txn *txn = meta_db_txn_add(db, db->counters.next_txn);
+
+    if (txn == NULL) {
+        return -ENOMEM;
+    }
+    db->counters.next_txn++;
+    txn->state = META_TXN_PREPARING;
+    txn->session = apply->op->session;
+    txn->sequence = apply->op->sequence;
+    txn->acked = apply->op->acked;
+    gabion__txn_begin__init(&parts);
+    parts.n_shard = op->n_shard;
+    parts.shard = op->shard;
+    parts.last = op->last;
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)txn->number, txn->state,
+                               (int64_t)txn->session, (int64_t)txn->sequence,
+                               (int64_t)txn->acked },
+                  5);
+    meta_sql_bind_bytes(insert, 6, packed,
+                        gabion__txn_begin__pack(&parts, packed));
+    return meta_sql_run(insert);
+}
+
+static int begin(struct apply *apply, const Gabion__TxnBegin *op)
+{
+    struct part_answers answers;
+    Gabion__TxnPrepare prepare;
+    int rc;
+
+    gabion__txn_prepare__init(&prepare);
+    prepare.coordinator = apply->db->id.shard;
+    prepare.number = apply->db->counters.next_txn;
+    prepare.session = apply->op->session;
+    prepare.now_ns = apply->op->now_ns;
+    prepare.held_open = apply->op->held_open;
+    prepare.n_step = op->n_step;
+    prepare.step = op->step;
+    rc = part_check(apply, &prepare, &answers);
+    if (rc == 0 && op->create != NULL) {
+        rc = work_out(apply, op->create);
+    }
+    if (rc == 0) {
+        rc = part_take(apply, &prepare);
+    }
+    return rc != 0 ? rc : insert_txn(apply, op);
+}
+
+int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op)
+{
+    uint64_t number = apply->db->counters.next_txn;
+    int rc;
+
+    if (op->error != 0) {
+        return -(int)op->error;
+    }
+    if (op->n_shard == 0 || op->n_shard > TXN_PARTS_MAX ||
+        op->last >= op->n_shard || op->shard[0] != apply->db->id.shard) {
+        return -EINVAL;
+    }
+    rc = begin(apply, op);
+    if (rc == 0) {
+        apply->result->txn = number;
+    } else if (apply->result->inode != NULL) {
+        gabion__txn_inode__free_unpacked(apply->result->inode, NULL);
+        apply->result->inode = NULL;
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- prepare */
+
+/* The coordinator's mark. */
+static int get_mark(struct meta_db *db, uint32_t coordinator, uint64_t *ret_low)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_MARK_GET);
+    int rc;
+
+    *ret_low = 0;
+    meta_sql_bind(row, (int64_t[]){ coordinator }, 1);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        *ret_low = (uint64_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Let the mark rise: the tombstones below it have done their duty. */
+static int raise_mark(struct meta_db *db, uint32_t coordinator, uint64_t low)
+{
+    sqlite3_stmt *put = meta_db_statement(db, META_MARK_PUT);
+    sqlite3_stmt *trim = meta_db_statement(db, META_TOMBSTONE_TRIM);
+    uint64_t mark;
+    int rc = get_mark(db, coordinator, &mark);
+
+    if (rc != 0 || low <= mark) {
+        return rc;
+    }
+    meta_sql_bind(put, (int64_t[]){ coordinator, (int64_t)low }, 2);
+    rc = meta_sql_run(put);
+    meta_sql_bind(trim, (int64_t[]){ coordinator, (int64_t)low }, 2);
+    return rc != 0 ? rc : meta_sql_run(trim);
+}
+
+/* Whether a part may still be prepared. Errors: -ESTALE */
+static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_TOMBSTONE_GET);
+    const struct meta_txn *txn;
+    uint64_t mark;
+    int rc;
+
+    if (id->coordinator == db->id.shard) {
+        txn = meta_db_txn(db, id->number);
+        return txn != NULL && txn->state == META_TXN_PREPARING ? 0 : -ESTALE;
+    }
+    rc = get_mark(db, id->coordinator, &mark);
+    if (rc != 0 || id->number < mark) {
+        return rc != 0 ? rc : -ESTALE;
+    }
+    meta_sql_bind(
+        row, (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        (void)sqlite3_reset(row);
+        return -ESTALE;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
+{
+    struct meta_part_id id = { op->coordinator, op->part, op->number };
+    Gabion__TxnPrepare *intent = NULL;
+    struct part_answers answers;
+    int rc = check_in_time(apply->db, &id);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = part_get(apply->db, &id, &intent);
+    if (rc == 0) { /* doubled */
+        rc = part_check(apply, intent, &answers);
+        gabion__txn_prepare__free_unpacked(intent, NULL);
+    } else if (rc == -ENOENT) {
+        rc = part_check(apply, op, &answers);
+        if (rc == 0) {
+            rc = part_take(apply, op);
+        }
+        if (rc == 0 && op->coordinator != apply->db->id.shard) {
+            rc = raise_mark(apply->db, op->coordinator, op->low);
+        }
+    }
+    return rc != 0 ? rc : add_answers(apply, &answers, true);
+}
+
+/* ---------------------------------------------------------------- decision */
+
+static int put_state(struct meta_db *db,
+                     struct meta_txn *txn,
+                     enum meta_txn_state state)
+{
+    sqlite3_stmt *put = meta_db_statement(db, META_TXN_PUT);
+
+    txn->state = state;
+    meta_sql_bind(put, (int64_t[]){ (int64_t)txn->number, state }, 2);
+    return meta_sql_run(put);
+}
+
+/* The parts as Begin has written them down; owned by the caller. */
+static int get_parts(struct meta_db *db,
+                     uint64_t number,
+                     Gabion__TxnBegin **ret_parts)
+{
+    sqlite3_stmt *row = meta_db_statement(db, META_TXN_GET);
+    int rc;
+
+    meta_sql_bind(row, (int64_t[]){ (int64_t)number }, 1);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    *ret_parts =
+        gabion__txn_begin__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+                                  sqlite3_column_blob(row, 0));
+    (void)sqlite3_reset(row);
+    return *ret_parts != NULL ? 0 : -EBADMSG;
+}
+
+/* A part is over: carried out, or dropped. Errors: -ENOENT there is no intent
+ */
+static int end_part(struct apply *apply,
+                    const struct meta_part_id *id,
+                    bool is_committed,
+                    struct part_answers *ret_answers)
+{
+    Gabion__TxnPrepare *intent = NULL;
+    int rc = part_get(apply->db, id, &intent);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (is_committed) {
+        rc = part_execute(apply, intent, ret_answers);
+    }
+    gabion__txn_prepare__free_unpacked(intent, NULL);
+    return rc != 0 ? rc : part_drop(apply->db, id);
+}
+
+static void merge_answers(struct part_answers *answers,
+                          const struct part_answers *more)
+{
+    for (uint32_t place = 1; place <= TXN_PLACES_MAX; place++) {
+        if (more->is_set[place]) {
+            answers->is_set[place] = true;
+            answers->inodes[place] = more->inodes[place];
+        }
+    }
+}
+
+/* End the parts of this shard. `last` is left when it has been prepared. */
+static int end_own_parts(struct apply *apply,
+                         const Gabion__TxnBegin *parts,
+                         uint64_t number,
+                         bool is_committed,
+                         struct part_answers *answers)
+{
+    uint32_t shard = apply->db->id.shard;
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i < parts->n_shard; i++) {
+        struct meta_part_id id = { shard, i, number };
+        struct part_answers own = { .is_set = { false } };
+
+        if (parts->shard[i] != shard ||
+            (is_committed && i > 0 && i == parts->last)) {
+            continue;
+        }
+        rc = end_part(apply, &id, is_committed, &own);
+        if (rc == -ENOENT) {
+            rc = is_committed ? -EBADMSG : 0;
+        }
+        merge_answers(answers, &own);
+    }
+    return rc;
+}
+
+/* Whether all parts of this shard have been prepared. Errors: -EINVAL */
+static int check_prepared(struct meta_db *db,
+                          const Gabion__TxnBegin *parts,
+                          uint64_t number)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i < parts->n_shard; i++) {
+        struct meta_part_id id = { db->id.shard, i, number };
+        Gabion__TxnPrepare *intent = NULL;
+
+        if (parts->shard[i] == db->id.shard) {
+            rc = part_get(db, &id, &intent);
+            if (rc == 0) {
+                gabion__txn_prepare__free_unpacked(intent, NULL);
+            }
+        }
+    }
+    return rc == -ENOENT ? -EINVAL : rc;
+}
+
+static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
+{
+    return (struct meta_inode){
+        .ino = attr->ino,
+        .mode = attr->mode,
+        .nlink = attr->nlink,
+        .uid = attr->uid,
+        .gid = attr->gid,
+        .rdev = attr->rdev,
+        .size = attr->size,
+        .allocated = attr->allocated,
+        .atime_ns = attr->atime_ns,
+        .mtime_ns = attr->mtime_ns,
+        .ctime_ns = attr->ctime_ns,
+        .data_version = attr->data_version,
+        .n_xattrs = attr->has_xattrs ? 1 : 0,
+        .parent = attr->parent,
+        .policy = attr->policy,
+    };
+}
+
+static int commit(struct apply *apply,
+                  const Gabion__TxnCommit *op,
+                  const Gabion__TxnBegin *parts,
+                  struct meta_txn *txn)
+{
+    struct part_answers answers = { .is_set = { false } };
+    int rc;
+
+    for (size_t i = 0; i < op->n_attr && i < op->n_place; i++) {
+        if (op->place[i] <= TXN_PLACES_MAX) {
+            answers.is_set[op->place[i]] = true;
+            answers.inodes[op->place[i]] = inode_from_attr(op->attr[i]);
+        }
+    }
+    rc = end_own_parts(apply, parts, txn->number, true, &answers);
+    if (rc == 0) {
+        rc = put_state(apply->db, txn, META_TXN_COMMITTED);
+    }
+    if (rc == 0) {
+        rc = add_answers(apply, &answers, false);
+    }
+    return rc != 0 ? rc
+                   : apply_keep(apply->db, txn->session, txn->sequence,
+                                txn->acked, apply->result);
+}
+
+int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
+{
+    struct meta_txn *txn = meta_db_txn(apply->db, op->number);
+    Gabion__TxnBegin *parts = NULL;
+    int rc;
+
+    if (txn == NULL || txn->state != META_TXN_PREPARING) {
+        return -ESTALE;
+    }
+    rc = get_parts(apply->db, op->number, &parts);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = check_prepared(apply->db, parts, op->number);
+    if (rc == 0) {
+        rc = commit(apply, op, parts, txn);
+    }
+    gabion__txn_begin__free_unpacked(parts, NULL);
+    return rc;
+}
+
+int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
+{
+    struct meta_txn *txn = meta_db_txn(apply->db, op->number);
+    struct part_answers none;
+    Gabion__TxnBegin *parts = NULL;
+    Gabion__OpResult result;
+    int rc;
+
+    if (txn == NULL || txn->state != META_TXN_PREPARING) {
+        return txn == NULL                        ? -ESTALE
+               : txn->state == META_TXN_COMMITTED ? -EBUSY
+                                                  : 0;
+    }
+    rc = get_parts(apply->db, op->number, &parts);
+    if (rc == 0) {
+        rc = end_own_parts(apply, parts, op->number, false, &none);
+        gabion__txn_begin__free_unpacked(parts, NULL);
+    }
+    if (rc == 0) {
+        rc = put_state(apply->db, txn, META_TXN_ABORTED);
+    }
+    if (rc != 0 || op->error == 0) {
+        return rc;
+    }
+    gabion__op_result__init(&result);
+    result.error = (int32_t)op->error;
+    return apply_keep(apply->db, txn->session, txn->sequence, txn->acked,
+                      &result);
+}
+
+/* ------------------------------------------------------------------ finish */
+
+/* The tombstone of a part of somebody else's transaction. */
+static int bury(struct meta_db *db, const Gabion__TxnFinish *op)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_TOMBSTONE_INSERT);
+    uint64_t mark;
+    int rc = raise_mark(db, op->coordinator, op->low);
+
+    if (rc == 0) {
+        rc = get_mark(db, op->coordinator, &mark);
+    }
+    if (rc != 0 || op->number < mark) {
+        return rc;
+    }
+    meta_sql_bind(insert,
+                  (int64_t[]){ op->coordinator, (int64_t)op->number, op->part },
+                  3);
+    return meta_sql_run(insert);
+}
+
+int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
+{
+    struct meta_part_id id = { op->coordinator, op->part, op->number };
+    struct part_answers answers;
+    int rc = end_part(apply, &id, op->commit, &answers);
+
+    if (rc == -ENOENT) {
+        rc = 0; /* doubled, or never prepared */
+    }
+    if (rc == 0 && op->coordinator != apply->db->id.shard) {
+        rc = bury(apply->db, op);
+    }
+    return rc;
+}
+
+int apply_txn_forget(struct apply *apply, const Gabion__TxnForget *op)
+{
+    struct meta_db *db = apply->db;
+    sqlite3_stmt *remove = meta_db_statement(db, META_TXN_DELETE);
+    struct meta_txn *txn = meta_db_txn(db, op->number);
+
+    if (txn == NULL || txn->state == META_TXN_PREPARING) {
+        return -ESTALE;
+    }
+    meta_db_txn_remove(db, txn);
+    meta_sql_bind(remove, (int64_t[]){ (int64_t)op->number }, 1);
+    return meta_sql_run(remove);
+}

@@ -1,0 +1,15 @@
+storaged_sources += files(
+  'apply.c',
+  'apply_file.c',
+  'apply_file_lock.c',
+  'apply_lease.c',
+  'apply_map.c',
+  'apply_move.c',
+  'apply_namespace.c',
+  'apply_part.c',
+  'apply_refuse.c',
+  'apply_repair.c',
+  'apply_session.c',
+  'apply_txn.c',
+  'apply_xattr.c',
+)

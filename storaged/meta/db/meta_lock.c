@@ -1,0 +1,187 @@
+#include "storaged/meta/db/meta_lock.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+#define LOCKS_CAPACITY_MIN 16u
+
+/* FNV-1a, never 0. */
+static uint64_t hash_name(const ProtobufCBinaryData *name)
+{
+    uint64_t hash = 0xcbf29ce484222325u;
+
+    for (size_t i = 0; i < name->len; i++) {
+        hash = (hash ^ name->data[i]) * 0x100000001b3u;
+    }
+    return hash != 0 ? hash : 1;
+}
+
+static bool is_same_txn(const struct meta_part_id *a,
+                        const struct meta_part_id *b)
+{
+    return b != NULL && a->coordinator == b->coordinator &&
+           a->number == b->number;
+}
+
+static bool is_locked(const struct meta_db *db,
+                      uint64_t ino,
+                      uint64_t hash,
+                      const struct meta_part_id *self)
+{
+    for (size_t i = 0; i < db->locks.n; i++) {
+        const struct meta_lock *lock = &db->locks.locks[i];
+
+        if (lock->ino == ino && lock->hash == hash &&
+            !is_same_txn(&lock->holder, self)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool meta_lock_on_inode(const struct meta_db *db,
+                        uint64_t ino,
+                        const struct meta_part_id *self)
+{
+    return db->locks.n > 0 && is_locked(db, ino, 0, self);
+}
+
+bool meta_lock_on_name(const struct meta_db *db,
+                       uint64_t directory,
+                       const ProtobufCBinaryData *name,
+                       const struct meta_part_id *self)
+{
+    return db->locks.n > 0 && is_locked(db, directory, hash_name(name), self);
+}
+
+bool meta_lock_below(const struct meta_db *db,
+                     uint64_t directory,
+                     const struct meta_part_id *self)
+{
+    for (size_t i = 0; i < db->locks.n; i++) {
+        const struct meta_lock *lock = &db->locks.locks[i];
+
+        if (lock->ino == directory && lock->hash != 0 &&
+            !is_same_txn(&lock->holder, self)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int add(struct meta_locks *locks, const struct meta_lock *lock)
+{
+    if (locks->n == locks->capacity) {
+        size_t capacity =
+            locks->capacity > 0 ? 2 * locks->capacity : LOCKS_CAPACITY_MIN;
+        struct meta_lock *grown =
+            reallocarray(locks->locks, capacity, sizeof *grown);
+
+        if (grown == NULL) {
+            return -ENOMEM;
+        }
+        locks->locks = grown;
+        locks->capacity = capacity;
+    }
+    locks->locks[locks->n++] = *lock;
+    return 0;
+}
+
+/* Before a commit that may bring the first lock. */
+static void announce(struct meta_locks *locks)
+{
+    if (atomic_load(&locks->epoch) % 2 == 0) {
+        (void)atomic_fetch_add(&locks->epoch, 1);
+    }
+}
+
+int meta_lock_take(struct meta_db *db,
+                   uint64_t ino,
+                   const ProtobufCBinaryData *name,
+                   const struct meta_part_id *holder)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_LOCK_INSERT);
+    struct meta_lock lock = { ino, name != NULL ? hash_name(name) : 0,
+                              *holder };
+    int rc;
+
+    if (is_locked(db, lock.ino, lock.hash, NULL)) {
+        return 0;
+    }
+    announce(&db->locks);
+    meta_db_tell_change(db, ino);
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)ino, holder->coordinator,
+                               (int64_t)holder->number, holder->part },
+                  4);
+    meta_sql_bind_bytes(insert, 5, name != NULL ? name->data : NULL,
+                        name != NULL ? name->len : 0);
+    rc = meta_sql_run(insert);
+    return rc != 0 ? rc : add(&db->locks, &lock);
+}
+
+int meta_lock_release(struct meta_db *db, const struct meta_part_id *holder)
+{
+    sqlite3_stmt *remove = meta_db_statement(db, META_LOCK_DELETE);
+    size_t n = 0;
+
+    for (size_t i = 0; i < db->locks.n; i++) {
+        const struct meta_lock *lock = &db->locks.locks[i];
+
+        if (!is_same_txn(&lock->holder, holder) ||
+            lock->holder.part != holder->part) {
+            db->locks.locks[n++] = *lock;
+        }
+    }
+    db->locks.n = n;
+    meta_sql_bind(remove,
+                  (int64_t[]){ holder->coordinator, (int64_t)holder->number,
+                               holder->part },
+                  3);
+    return meta_sql_run(remove);
+}
+
+int meta_locks_load(struct meta_db *db)
+{
+    sqlite3_stmt *rows = meta_db_statement(db, META_LOCK_ALL);
+    int rc;
+
+    db->locks.n = 0;
+    while ((rc = meta_sql_row(rows)) == 0) {
+        ProtobufCBinaryData name = { (size_t)sqlite3_column_bytes(rows, 1),
+                                     (uint8_t *)(uintptr_t)sqlite3_column_blob(
+                                         rows, 1) };
+        struct meta_lock lock = {
+            .ino = (uint64_t)sqlite3_column_int64(rows, 0),
+            .hash = name.len > 0 ? hash_name(&name) : 0,
+            .holder = { .coordinator = (uint32_t)sqlite3_column_int64(rows, 2),
+                        .number = (uint64_t)sqlite3_column_int64(rows, 3),
+                        .part = (uint32_t)sqlite3_column_int64(rows, 4) },
+        };
+
+        rc = add(&db->locks, &lock);
+        if (rc != 0) {
+            (void)sqlite3_reset(rows);
+            return rc;
+        }
+    }
+    if (db->locks.n > 0) {
+        announce(&db->locks);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+void meta_locks_settle(struct meta_locks *locks)
+{
+    if (locks->n == 0 && atomic_load(&locks->epoch) % 2 != 0) {
+        (void)atomic_fetch_add(&locks->epoch, 1);
+    }
+}
+
+void meta_locks_close(struct meta_locks *locks)
+{
+    free(locks->locks);
+    *locks = (struct meta_locks){ 0 };
+}

@@ -1,0 +1,49 @@
+#include "storaged/meta/db/meta_migrate.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+/* The SQL that leads to each level from the one below. It must be
+ * deterministic, and it never changes once it has been released. */
+static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
+    [FEATURE_LEVEL_INTEGRITY] =
+        "UPDATE meta SET value = 10 WHERE key = 'format';",
+};
+
+int meta_migrate_load_level(struct meta_db *db)
+{
+    int64_t format = 0;
+    int rc = meta_sql_integer(
+        &db->writer, "SELECT value FROM meta WHERE key = 'format'", &format);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (format < META_FORMAT_BASE || format > META_FORMAT_MAX) {
+        return -EBADMSG;
+    }
+    atomic_store(&db->feature_level, (unsigned)(format - META_FORMAT_BASE));
+    return 0;
+}
+
+uint32_t meta_db_feature_level(const struct meta_db *db)
+{
+    return atomic_load(&db->feature_level);
+}
+
+int meta_migrate(struct meta_db *db, uint32_t feature_level)
+{
+    int rc = 0;
+
+    assert(db->in_transaction);
+    if (feature_level > FEATURE_LEVEL_MAX) {
+        return -EINVAL;
+    }
+    for (uint32_t next = meta_db_feature_level(db) + 1;
+         rc == 0 && next <= feature_level; next++) {
+        rc = meta_sql_exec(&db->writer, migrations[next]);
+    }
+    return rc != 0 ? rc : meta_migrate_load_level(db);
+}

@@ -1,0 +1,32 @@
+/* Schema migrations of a shard's database.
+ *
+ * Every database is created in META_FORMAT_BASE. Each feature level
+ * (common/feature.h) adds one migration and raises the format by one. A
+ * migration is an op in the shard's Raft log, and runs in the transaction that
+ * applies that entry. All replicas therefore change format at the same index,
+ * and a crash leaves either the old format, with the entry still to be applied,
+ * or the new one. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/feature.h"
+#include "storaged/meta/db/meta_db.h"
+
+#define META_FORMAT_BASE 9
+#define META_FORMAT_MAX  (META_FORMAT_BASE + (int)FEATURE_LEVEL_MAX)
+
+/* Migrate the database to `feature_level`, inside a transaction of
+ * meta_db_begin(). Does nothing if it is at that level or a higher one.
+ *
+ * Errors: -EINVAL  `feature_level` exceeds FEATURE_LEVEL_MAX; nothing changed.
+ *         -EIO, -ENOSPC, -EBADMSG, -ENOMEM  The caller must roll back. */
+MUST_CHECK int meta_migrate(struct meta_db *db, uint32_t feature_level);
+
+/* The feature level to which the database has been migrated. Any thread. */
+uint32_t meta_db_feature_level(const struct meta_db *db);
+
+/* Read the level from the database, after opening it or rolling back.
+ * Errors: -EIO, -EBADMSG, -ENOMEM */
+MUST_CHECK int meta_migrate_load_level(struct meta_db *db);

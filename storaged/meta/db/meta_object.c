@@ -1,0 +1,393 @@
+#include "storaged/meta/db/meta_object.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+#define TALLY_CAPACITY_MIN  64u
+#define TALLY_CAPACITY_KEPT 4096u
+
+void meta_object_tally_close(struct meta_object_tally *tally)
+{
+    free(tally->changes);
+    free(tally->buckets);
+    *tally = (struct meta_object_tally){ 0 };
+}
+
+void meta_object_tally_reset(struct meta_object_tally *tally)
+{
+    if (tally->capacity > TALLY_CAPACITY_KEPT) {
+        meta_object_tally_close(tally);
+        return;
+    }
+    for (size_t i = 0; tally->n > 0 && i < tally->n_buckets; i++) {
+        tally->buckets[i] = 0;
+    }
+    tally->n = 0;
+}
+
+/* The bucket that holds the object, or the empty one where it belongs. */
+static size_t find_bucket(const struct meta_object_tally *tally,
+                          const struct object_id *id)
+{
+    uint64_t hash = (id->session * 0x9e3779b97f4a7c15u) ^ id->serial;
+    size_t mask = tally->n_buckets - 1;
+    size_t bucket;
+
+    hash *= 0xff51afd7ed558ccdu;
+    bucket = (size_t)(hash >> 32) & mask;
+    while (tally->buckets[bucket] != 0) {
+        const struct meta_object_change *change =
+            &tally->changes[tally->buckets[bucket] - 1];
+
+        if (change->id.serial == id->serial &&
+            change->id.session == id->session) {
+            break;
+        }
+        bucket = (bucket + 1) & mask;
+    }
+    return bucket;
+}
+
+static int tally_grow(struct meta_object_tally *tally)
+{
+    size_t capacity =
+        tally->capacity > 0 ? 2 * tally->capacity : TALLY_CAPACITY_MIN;
+    struct meta_object_change *changes;
+    uint32_t *buckets;
+
+    changes = reallocarray(tally->changes, capacity, sizeof *changes);
+    if (changes == NULL) {
+        return -ENOMEM;
+    }
+    tally->changes = changes;
+    buckets = calloc(2 * capacity, sizeof *buckets);
+    if (buckets == NULL) {
+        return -ENOMEM;
+    }
+    free(tally->buckets);
+    tally->buckets = buckets;
+    tally->n_buckets = 2 * capacity;
+    tally->capacity = capacity;
+    for (size_t i = 0; i < tally->n; i++) {
+        buckets[find_bucket(tally, &changes[i].id)] = (uint32_t)i + 1;
+    }
+    return 0;
+}
+
+int meta_object_tally_find(struct meta_object_tally *tally,
+                           const struct object_id *id,
+                           size_t *ret_index)
+{
+    size_t bucket;
+    int rc;
+
+    if (tally->n == tally->capacity) {
+        rc = tally_grow(tally);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    bucket = find_bucket(tally, id);
+    if (tally->buckets[bucket] == 0) {
+        tally->changes[tally->n] = (struct meta_object_change){ .id = *id };
+        tally->n++;
+        tally->buckets[bucket] = (uint32_t)tally->n;
+    }
+    *ret_index = tally->buckets[bucket] - 1;
+    return 0;
+}
+
+int meta_object_tally_add(struct meta_object_tally *tally,
+                          const struct object_id *id,
+                          int64_t live)
+{
+    size_t index;
+    int rc = meta_object_tally_find(tally, id, &index);
+
+    if (rc == 0) {
+        tally->changes[index].live += live;
+    }
+    return rc;
+}
+
+/* Whether it is not certain that all blocks are at home. */
+static bool is_astray(const struct meta_db *db, const Gabion__ObjectInfo *info)
+{
+    return info->layout == 0 || info->layout != db->counters.layout ||
+           info->missing != 0;
+}
+
+static int insert(struct meta_db *db, const struct meta_object_change *change)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, META_OBJECT_INSERT);
+    const Gabion__ObjectInfo *info = change->created;
+    int rc;
+
+    meta_sql_bind(statement,
+                  (int64_t[]){ (int64_t)change->id.session,
+                               (int64_t)change->id.serial, (int64_t)info->size,
+                               info->k, info->m, info->unit, info->missing,
+                               change->live },
+                  8);
+    db->counters.n_objects++;
+    rc = meta_sql_run(statement);
+    if (rc == 0 && is_astray(db, info)) {
+        rc = meta_object_mark(db, &change->id,
+                              (uint32_t)__builtin_popcount(info->missing),
+                              false);
+    }
+    return rc;
+}
+
+static int add_live(struct meta_db *db, const struct meta_object_change *change)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, META_OBJECT_ADD_LIVE);
+    int rc;
+
+    if (change->live == 0) {
+        return 0;
+    }
+    meta_sql_bind(statement,
+                  (int64_t[]){ (int64_t)change->id.session,
+                               (int64_t)change->id.serial, change->live },
+                  3);
+    rc = meta_sql_run(statement);
+    if (rc == 0 && sqlite3_changes(db->writer.handle) != 1) {
+        return -EBADMSG; /* an extent on an object that is not there */
+    }
+    return rc;
+}
+
+int meta_object_settle(struct meta_db *db)
+{
+    struct meta_object_tally *tally = &db->tally;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < tally->n; i++) {
+        const struct meta_object_change *change = &tally->changes[i];
+
+        rc =
+            change->created != NULL ? insert(db, change) : add_live(db, change);
+    }
+    meta_object_tally_reset(tally);
+    return rc;
+}
+
+/* Whether the object that META_OBJECT_GET found is the described one. Which
+ * blocks are missing is no part of it: when the answer to a commit was lost, a
+ * node may have come or gone before the object is named again. */
+static int compare_known(sqlite3_stmt *row, const Gabion__ObjectInfo *info)
+{
+    return (uint64_t)sqlite3_column_int64(row, 0) == info->size &&
+                   sqlite3_column_int64(row, 1) == info->k &&
+                   sqlite3_column_int64(row, 2) == info->m &&
+                   sqlite3_column_int64(row, 3) == info->unit
+               ? 0
+               : -EINVAL;
+}
+
+static bool is_same(const Gabion__ObjectInfo *a, const Gabion__ObjectInfo *b)
+{
+    return a->size == b->size && a->k == b->k && a->m == b->m &&
+           a->unit == b->unit;
+}
+
+/* Whether a statement on the object finds a row. Errors: -ENOENT it does not */
+static int find(struct meta_db *db,
+                enum meta_statement which,
+                const struct object_id *id)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, which);
+    int rc;
+
+    meta_sql_bind(statement,
+                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+    rc = meta_sql_row(statement);
+    if (rc == 0) {
+        (void)sqlite3_reset(statement);
+    }
+    return rc;
+}
+
+int meta_object_is_known(struct meta_db *db, const struct object_id *id)
+{
+    return find(db, META_OBJECT_GET, id);
+}
+
+/* Take in an object that has no row. */
+static int create_unknown(struct meta_db *db,
+                          const struct object_id *id,
+                          struct meta_object_change *change,
+                          const Gabion__ObjectInfo *info)
+{
+    int rc = find(db, META_FORGOTTEN_GET, id);
+
+    if (rc != -ENOENT) {
+        change->is_past = rc == 0;
+        return rc;
+    }
+    rc = find(db, META_REFUSED_GET, id);
+    if (rc == -ENOENT) {
+        change->created = info;
+    }
+    return rc == 0 ? -ESTALE : rc == -ENOENT ? 0 : rc;
+}
+
+int meta_object_create(struct meta_db *db, const Gabion__ObjectInfo *info)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, META_OBJECT_GET);
+    struct meta_object_change *change;
+    struct object_id id;
+    size_t index;
+    int rc;
+
+    object_id_decode(info->id.data, &id);
+    rc = meta_object_tally_find(&db->tally, &id, &index);
+    if (rc != 0) {
+        return rc;
+    }
+    change = &db->tally.changes[index];
+    if (change->created != NULL) {
+        return is_same(change->created, info) ? 0 : -EINVAL;
+    }
+    meta_sql_bind(statement,
+                  (int64_t[]){ (int64_t)id.session, (int64_t)id.serial }, 2);
+    rc = meta_sql_row(statement);
+    if (rc == -ENOENT) {
+        return create_unknown(db, &id, change, info);
+    }
+    if (rc == 0) {
+        rc = compare_known(statement, info);
+        change->is_past = sqlite3_column_int64(statement, 4) == 0;
+        (void)sqlite3_reset(statement);
+    }
+    return rc;
+}
+
+bool meta_object_is_past(const struct meta_db *db, const struct object_id *id)
+{
+    const struct meta_object_tally *tally = &db->tally;
+    uint32_t place = tally->buckets[find_bucket(tally, id)];
+
+    assert(place != 0);
+    return tally->changes[place - 1].is_past;
+}
+
+int meta_object_mark(struct meta_db *db,
+                     const struct object_id *id,
+                     uint32_t lacking,
+                     bool more)
+{
+    sqlite3_stmt *mark = meta_db_statement(db, META_REPAIR_MARK);
+
+    meta_sql_bind(mark,
+                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
+                               lacking, (int64_t)db->counters.next_mark++,
+                               more },
+                  5);
+    return meta_sql_run(mark);
+}
+
+/* Run a statement on the object's row, if any; `*ret_changed` tells that. */
+static int run_on(struct meta_db *db,
+                  enum meta_statement which,
+                  const struct object_id *id,
+                  bool *ret_changed)
+{
+    sqlite3_stmt *statement = meta_db_statement(db, which);
+    int rc;
+
+    meta_sql_bind(statement,
+                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+    rc = meta_sql_run(statement);
+    *ret_changed = rc == 0 && sqlite3_changes(db->writer.handle) > 0;
+    return rc;
+}
+
+int meta_object_unmark(struct meta_db *db,
+                       const struct object_id *id,
+                       uint64_t mark)
+{
+    sqlite3_stmt *settle = meta_db_statement(db, META_REPAIR_SETTLE);
+    bool changed;
+    int rc;
+
+    meta_sql_bind(
+        settle,
+        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial, (int64_t)mark },
+        3);
+    rc = meta_sql_run(settle);
+    if (rc != 0 || sqlite3_changes(db->writer.handle) == 0) {
+        return rc;
+    }
+    return run_on(db, META_OBJECT_COMPLETE, id, &changed);
+}
+
+int meta_object_refuse(struct meta_db *db, const struct object_id *id)
+{
+    bool changed;
+
+    return run_on(db, META_REFUSED_PUT, id, &changed);
+}
+
+/* Remember that the object was known. */
+static int remember(struct meta_db *db, const struct object_id *id)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_FORGOTTEN_INSERT);
+
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
+                               (int64_t)db->counters.next_mark++ },
+                  3);
+    return meta_sql_run(insert);
+}
+
+int meta_object_forget(struct meta_db *db, const struct object_id *id)
+{
+    bool changed;
+    int rc = run_on(db, META_OBJECT_FORGET, id, &changed);
+
+    if (rc != 0 || !changed) {
+        return rc;
+    }
+    db->counters.n_objects--;
+    rc = run_on(db, META_REPAIR_DELETE, id, &changed);
+    return rc != 0 || object_id_session(id) == OBJECT_SESSION_SHARD
+               ? rc
+               : remember(db, id);
+}
+
+/* Errors: -ENOENT none was forgotten before `mark` */
+static int refuse_first(struct meta_db *db, uint64_t mark)
+{
+    sqlite3_stmt *first = meta_db_statement(db, META_FORGOTTEN_FIRST);
+    struct object_id id;
+    bool changed;
+    int rc;
+
+    meta_sql_bind(first, (int64_t[]){ (int64_t)mark }, 1);
+    rc = meta_sql_row(first);
+    if (rc != 0) {
+        return rc;
+    }
+    id.session = (uint64_t)sqlite3_column_int64(first, 0);
+    id.serial = (uint64_t)sqlite3_column_int64(first, 1);
+    (void)sqlite3_reset(first);
+    rc = meta_object_refuse(db, &id);
+    return rc != 0 ? rc : run_on(db, META_FORGOTTEN_DELETE, &id, &changed);
+}
+
+int meta_object_refuse_forgotten(struct meta_db *db,
+                                 uint64_t mark,
+                                 size_t limit)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < limit && rc == 0; i++) {
+        rc = refuse_first(db, mark);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}

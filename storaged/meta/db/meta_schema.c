@@ -1,0 +1,526 @@
+/* The tables of a metadata shard and the writer's statements on them. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_inode.h"
+#include "storaged/sql/meta_create.h"
+
+#define META_APPLICATION_ID 0x4761624d /* "GabM" */
+
+/* Tables keyed by bytes or by several columns are WITHOUT ROWID: one tree
+ * instead of two. */
+static const char schema[] =
+    "CREATE TABLE meta(key TEXT PRIMARY KEY, value) WITHOUT ROWID;"
+    "CREATE TABLE counter(id INTEGER PRIMARY KEY CHECK (id = 1), applied,"
+    " next_sequence, next_session, next_orphan, n_inodes, n_objects,"
+    " gone_below, next_txn, next_mark, layout, pass, next_object);"
+    "CREATE TABLE inode(ino INTEGER PRIMARY KEY, mode, nlink, uid, gid, rdev,"
+    " size, allocated CHECK (allocated >= 0), atime, mtime, ctime,"
+    " data_version, n_xattrs, parent, next_cookie, orphan, policy, lease);"
+    "CREATE INDEX inode_lease ON inode(lease) WHERE lease <> 0;"
+    "CREATE TABLE dentry(parent INTEGER, name BLOB, ino INTEGER, type INTEGER,"
+    " cookie INTEGER, PRIMARY KEY (parent, name)) WITHOUT ROWID;"
+    "CREATE UNIQUE INDEX dentry_cookie ON dentry(parent, cookie);"
+    "CREATE TABLE symlink(ino INTEGER PRIMARY KEY, target BLOB);"
+    "CREATE TABLE xattr(ino INTEGER, name BLOB, value BLOB,"
+    " PRIMARY KEY (ino, name)) WITHOUT ROWID;"
+    "CREATE TABLE extent(ino INTEGER, offset INTEGER, length INTEGER,"
+    " session INTEGER, serial INTEGER, object_offset INTEGER, data BLOB,"
+    " PRIMARY KEY (ino, offset)) WITHOUT ROWID;"
+    "CREATE INDEX extent_object ON extent(session, serial) WHERE session <> 0;"
+    "CREATE TABLE object(session INTEGER, serial INTEGER, size INTEGER, k, m,"
+    " unit, missing, live CHECK (live >= 0), PRIMARY KEY (session, serial))"
+    " WITHOUT ROWID;"
+    "CREATE INDEX object_policy ON object(k, m);"
+    "CREATE INDEX object_garbage ON object(session, serial) WHERE live = 0;"
+    "CREATE INDEX object_sparse ON object(session, serial)"
+    " WHERE " META_IS_SPARSE ";"
+    "CREATE TABLE rewrite(ino INTEGER PRIMARY KEY, why INTEGER, mark INTEGER);"
+    "CREATE TABLE repair(session INTEGER, serial INTEGER, margin INTEGER,"
+    " mark INTEGER, PRIMARY KEY (session, serial)) WITHOUT ROWID;"
+    "CREATE INDEX repair_order ON repair(margin, session, serial);"
+    "CREATE TABLE refused(session INTEGER PRIMARY KEY, serial INTEGER);"
+    "CREATE TABLE forgotten(mark INTEGER PRIMARY KEY, session INTEGER,"
+    " serial INTEGER);"
+    "CREATE UNIQUE INDEX forgotten_object ON forgotten(session, serial);"
+    "CREATE TABLE session(id INTEGER PRIMARY KEY, host, opened_ns);"
+    "CREATE TABLE gone_session(id INTEGER PRIMARY KEY);"
+    "CREATE TABLE result(session INTEGER, sequence INTEGER, acked INTEGER,"
+    " result BLOB, PRIMARY KEY (session, sequence)) WITHOUT ROWID;"
+    "CREATE TABLE orphan(number INTEGER PRIMARY KEY, ino);"
+    "CREATE TABLE file_lock(ino INTEGER, kind INTEGER, session INTEGER,"
+    " owner INTEGER, first INTEGER, last INTEGER, type INTEGER, pid,"
+    " PRIMARY KEY (ino, kind, session, owner, first)) WITHOUT ROWID;"
+    "CREATE TABLE cluster_map(id INTEGER PRIMARY KEY CHECK (id = 1), version,"
+    " map BLOB);"
+    "CREATE TABLE txn(number INTEGER PRIMARY KEY, state INTEGER, session,"
+    " sequence, acked, parts BLOB);"
+    "CREATE TABLE intent(coordinator INTEGER, number INTEGER, part INTEGER,"
+    " prepare BLOB, PRIMARY KEY (coordinator, number, part)) WITHOUT ROWID;"
+    "CREATE TABLE lock(ino INTEGER, name BLOB, coordinator, number, part,"
+    " PRIMARY KEY (ino, name)) WITHOUT ROWID;"
+    "CREATE TABLE tombstone(coordinator INTEGER, number INTEGER, part INTEGER,"
+    " PRIMARY KEY (coordinator, number, part)) WITHOUT ROWID;"
+    "CREATE TABLE mark(coordinator INTEGER PRIMARY KEY, low);";
+
+#define OWN_FILE_LOCK "ino = ?1 AND kind = ?2 AND session = ?3 AND owner = ?4"
+
+const char *const meta_statement_texts[META_STATEMENTS] = {
+    [META_BEGIN] = "BEGIN IMMEDIATE",
+    [META_COMMIT] = "COMMIT",
+    [META_ROLLBACK] = "ROLLBACK",
+    [META_COUNTERS_GET] =
+        "SELECT applied, next_sequence, next_session, next_orphan, n_inodes,"
+        " n_objects, gone_below, next_txn, next_mark, layout, pass,"
+        " next_object FROM counter WHERE id = 1",
+    [META_COUNTERS_PUT] =
+        "UPDATE counter SET applied = ?1, next_sequence = ?2,"
+        " next_session = ?3, next_orphan = ?4, n_inodes = ?5, n_objects = ?6,"
+        " gone_below = ?7, next_txn = ?8, next_mark = ?9, layout = ?10,"
+        " pass = ?11, next_object = ?12 WHERE id = 1",
+    [META_INODE_GET] =
+        "SELECT " META_INODE_COLUMNS " FROM inode WHERE ino = ?1",
+    [META_INODE_INSERT] =
+        "INSERT OR IGNORE INTO inode(" META_INODE_COLUMNS ") VALUES"
+        " (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,?16,?17,"
+        "?18)",
+    [META_INODE_PUT] =
+        "UPDATE inode SET mode = ?2, nlink = ?3, uid = ?4, gid = ?5,"
+        " rdev = ?6, size = ?7, allocated = ?8, atime = ?9, mtime = ?10,"
+        " ctime = ?11, data_version = ?12, n_xattrs = ?13, parent = ?14,"
+        " next_cookie = ?15, orphan = ?16, policy = ?17 WHERE ino = ?1",
+    [META_INODE_LEASE] = "UPDATE inode SET lease = ?2 WHERE ino = ?1",
+    [META_INODE_END_LEASES] =
+        "UPDATE inode SET lease = 0 WHERE lease = ?1 AND lease <> 0",
+    [META_INODE_DELETE] = "DELETE FROM inode WHERE ino = ?1",
+    [META_DENTRY_GET] = "SELECT ino, type, cookie FROM dentry"
+                        " WHERE parent = ?1 AND name = ?2",
+    [META_DENTRY_INSERT] = "INSERT INTO dentry(parent, ino, type, cookie, name)"
+                           " VALUES (?1, ?2, ?3, ?4, ?5)",
+    [META_DENTRY_PUT] = "UPDATE dentry SET ino = ?2, type = ?3"
+                        " WHERE parent = ?1 AND name = ?5 AND cookie = ?4",
+    [META_DENTRY_DELETE] = "DELETE FROM dentry WHERE parent = ?1 AND name = ?2",
+    [META_SYMLINK_INSERT] = "INSERT INTO symlink(ino, target) VALUES (?1, ?2)",
+    [META_SYMLINK_DELETE] = "DELETE FROM symlink WHERE ino = ?1",
+    [META_XATTR_GET] = "SELECT value FROM xattr WHERE ino = ?1 AND name = ?2",
+    [META_XATTR_PUT] =
+        "INSERT INTO xattr(ino, name, value) VALUES (?1, ?2, ?3)"
+        " ON CONFLICT (ino, name) DO UPDATE SET value = excluded.value",
+    [META_XATTR_DELETE] = "DELETE FROM xattr WHERE ino = ?1 AND name = ?2",
+    [META_XATTR_DELETE_ALL] = "DELETE FROM xattr WHERE ino = ?1",
+    [META_EXTENT_BELOW] =
+        "SELECT offset, length, session, serial, object_offset FROM extent"
+        " WHERE ino = ?1 AND offset < ?2 ORDER BY offset DESC",
+    [META_EXTENT_FROM] =
+        "SELECT offset, length, session, serial, object_offset, data"
+        " FROM extent WHERE ino = ?1 AND offset < ?3 AND offset >= coalesce("
+        "(SELECT e.offset FROM extent AS e WHERE e.ino = ?1 AND e.offset <= ?2"
+        " ORDER BY e.offset DESC LIMIT 1), ?2) AND offset + length > ?2"
+        " ORDER BY offset",
+    [META_EXTENT_INSERT] =
+        "INSERT INTO extent(ino, offset, length, session, serial,"
+        " object_offset, data) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
+    [META_EXTENT_GROW] =
+        "UPDATE extent SET length = length + ?3,"
+        " data = CAST(data || ?4 AS BLOB) WHERE ino = ?1 AND offset ="
+        " (SELECT max(offset) FROM extent WHERE ino = ?1 AND offset < ?2)"
+        " AND offset + length = ?2 AND data IS NOT NULL AND serial = 0"
+        " AND length + ?3 <= 16384", /* META_INLINE_MAX */
+    /* substr() of NULL is NULL: both kinds of extents go the same way. */
+    [META_EXTENT_CUT] = "UPDATE extent SET length = ?3 - offset,"
+                        " data = substr(data, 1, ?3 - offset)"
+                        " WHERE ino = ?1 AND offset = ?2",
+    [META_EXTENT_SPLIT] =
+        "INSERT INTO extent(ino, offset, length, session, serial,"
+        " object_offset, data) SELECT ino, ?3, length - (?3 - offset),"
+        " session, serial, object_offset + (?3 - offset),"
+        " substr(data, ?3 - offset + 1) FROM extent"
+        " WHERE ino = ?1 AND offset = ?2",
+    [META_EXTENT_DELETE] =
+        "DELETE FROM extent WHERE ino = ?1 AND offset >= ?2 AND offset < ?3",
+    [META_OBJECT_GET] = "SELECT size, k, m, unit, live FROM object"
+                        " WHERE session = ?1 AND serial = ?2",
+    [META_OBJECT_INSERT] =
+        "INSERT INTO object(session, serial, size, k, m, unit, missing, live)"
+        " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+    [META_OBJECT_ADD_LIVE] = "UPDATE object SET live = live + ?3"
+                             " WHERE session = ?1 AND serial = ?2",
+    [META_OBJECT_FORGET] = "DELETE FROM object"
+                           " WHERE session = ?1 AND serial = ?2 AND live = 0",
+    [META_OBJECT_COMPLETE] = "UPDATE object SET missing = 0"
+                             " WHERE session = ?1 AND serial = ?2",
+    [META_REPAIR_MARK] =
+        "INSERT INTO repair(session, serial, margin, mark)"
+        " SELECT session, serial, m - ?3, ?4 FROM object"
+        " WHERE session = ?1 AND serial = ?2 AND live > 0"
+        " ON CONFLICT (session, serial) DO UPDATE SET mark = excluded.mark,"
+        " margin = CASE ?5 WHEN 0 THEN excluded.margin ELSE margin - ?3 END",
+    [META_REPAIR_SETTLE] = "DELETE FROM repair"
+                           " WHERE session = ?1 AND serial = ?2 AND mark = ?3",
+    [META_REPAIR_DELETE] = "DELETE FROM repair"
+                           " WHERE session = ?1 AND serial = ?2",
+    /* Why a file is noted (?2) is as in meta_rewrite.h. A note that says
+     * nothing new is not written, but for that of a changed coding. */
+    [META_REWRITE_NOTE] =
+        "INSERT INTO rewrite(ino, why, mark) VALUES (?1, ?2, ?3)"
+        " ON CONFLICT (ino) DO UPDATE SET why = why | excluded.why,"
+        " mark = excluded.mark"
+        " WHERE excluded.why <> 1 OR why & excluded.why = 0",
+    [META_REWRITE_GET] = "SELECT why FROM rewrite WHERE ino = ?1",
+    [META_REWRITE_SETTLE] = "DELETE FROM rewrite WHERE ino = ?1 AND mark = ?2",
+    [META_REFUSED_GET] =
+        "SELECT 1 FROM refused WHERE session = ?1 AND serial >= ?2",
+    [META_REFUSED_PUT] =
+        "INSERT INTO refused(session, serial) VALUES (?1, ?2)"
+        " ON CONFLICT (session) DO UPDATE SET serial = excluded.serial"
+        " WHERE excluded.serial > serial",
+    [META_FORGOTTEN_GET] =
+        "SELECT 1 FROM forgotten WHERE session = ?1 AND serial = ?2",
+    [META_FORGOTTEN_INSERT] =
+        "INSERT INTO forgotten(session, serial, mark) VALUES (?1, ?2, ?3)",
+    [META_FORGOTTEN_FIRST] = "SELECT session, serial FROM forgotten"
+                             " WHERE mark < ?1 ORDER BY mark LIMIT 1",
+    [META_FORGOTTEN_DELETE] =
+        "DELETE FROM forgotten WHERE session = ?1 AND serial = ?2",
+    [META_SESSION_ALL] =
+        "SELECT id, coalesce((SELECT max(acked) FROM result"
+        " WHERE session = id), 0), coalesce((SELECT max(sequence) FROM result"
+        " WHERE session = id), 0) FROM session ORDER BY id",
+    [META_SESSION_INSERT] = "INSERT INTO session(id, opened_ns, host)"
+                            " VALUES (?1, ?2, ?3)",
+    [META_SESSION_DELETE] = "DELETE FROM session WHERE id = ?1",
+    [META_GONE_GET] = "SELECT 1 FROM gone_session WHERE id IN (?1, ?2)",
+    [META_GONE_INSERT] = "INSERT INTO gone_session(id) VALUES (?1)",
+    [META_GONE_LIMITS] = "SELECT count(*), min(id) FROM gone_session"
+                         " WHERE id BETWEEN ?1 AND ?2",
+    [META_GONE_DELETE] = "DELETE FROM gone_session WHERE id = ?1",
+    [META_RESULT_GET] =
+        "SELECT result FROM result WHERE session = ?1 AND sequence = ?2",
+    [META_RESULT_INSERT] =
+        "INSERT INTO result(session, sequence, acked, result)"
+        " VALUES (?1, ?2, ?3, ?4)",
+    [META_RESULT_TRIM] =
+        "DELETE FROM result WHERE session = ?1 AND sequence <= ?2",
+    [META_ORPHAN_INSERT] = "INSERT INTO orphan(number, ino) VALUES (?1, ?2)",
+    /* An expired session in its grace period (sessions.h) is a row of `meta`:
+     * the key "expired:ID", and the next orphan number at the time. */
+    [META_EXPIRED_INSERT] =
+        "INSERT OR REPLACE INTO meta(key, value) VALUES ('expired:' || ?1, ?2)",
+    [META_EXPIRED_DELETE] = "DELETE FROM meta WHERE key = 'expired:' || ?1",
+    [META_EXPIRED_ANY] =
+        "SELECT 1 FROM meta WHERE key > 'expired:' AND key < 'expired;'",
+    [META_ORPHAN_DELETE] = "DELETE FROM orphan WHERE number = ?1",
+    [META_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
+                             " WHERE ino = ?1 AND kind = 2",
+    /* ?1..?8 are the columns of the table, here and in the next ones. */
+    [META_FILE_LOCK_OTHER] = META_FILE_LOCK_IN_THE_WAY,
+    [META_FILE_LOCK_COUNT] = "SELECT count(*) FROM file_lock WHERE ino = ?1",
+    [META_FILE_LOCK_SPLIT] =
+        "INSERT INTO file_lock SELECT ino, kind, session, owner, ?6 + 1, last,"
+        " type, pid FROM file_lock WHERE " OWN_FILE_LOCK
+        " AND first <= ?6 AND last > ?6",
+    [META_FILE_LOCK_CUT] =
+        "UPDATE file_lock SET last = ?5 - 1"
+        " WHERE " OWN_FILE_LOCK " AND first < ?5 AND last >= ?5",
+    [META_FILE_LOCK_DELETE] = "DELETE FROM file_lock WHERE " OWN_FILE_LOCK
+                              " AND first BETWEEN ?5 AND ?6",
+    [META_FILE_LOCK_NEXT] =
+        "SELECT min(?5, coalesce(min(first), ?5)),"
+        " max(?6, coalesce(max(last), ?6)) FROM file_lock"
+        " WHERE " OWN_FILE_LOCK
+        " AND type = ?7 AND (last = ?5 - 1 OR first = ?6 + 1)",
+    [META_FILE_LOCK_INSERT] =
+        "INSERT INTO file_lock VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)",
+    [META_FILE_LOCK_TAKE] =
+        "INSERT INTO file_lock SELECT ?1, 2, ?2, 0, 0, 0, 2, 0"
+        " WHERE NOT EXISTS (SELECT 1 FROM file_lock WHERE ino = ?1"
+        " AND (kind = 2 OR session <> ?2))",
+    [META_FILE_LOCK_GIVE] = "DELETE FROM file_lock"
+                            " WHERE ino = ?1 AND kind = 2 AND session = ?2",
+    [META_FILE_LOCK_END] = "DELETE FROM file_lock WHERE session = ?1",
+    [META_MAP_GET] = "SELECT version, map FROM cluster_map WHERE id = 1",
+    [META_MAP_PUT] = "INSERT OR REPLACE INTO cluster_map(id, version, map)"
+                     " VALUES (1, ?1, ?2)",
+    [META_TXN_ALL] = "SELECT number, state, session, sequence, acked FROM txn"
+                     " ORDER BY number",
+    [META_TXN_GET] = "SELECT parts FROM txn WHERE number = ?1",
+    [META_TXN_INSERT] =
+        "INSERT INTO txn(number, state, session, sequence, acked, parts)"
+        " VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+    [META_TXN_PUT] = "UPDATE txn SET state = ?2 WHERE number = ?1",
+    [META_TXN_DELETE] = "DELETE FROM txn WHERE number = ?1",
+    [META_INTENT_GET] = "SELECT prepare FROM intent WHERE coordinator = ?1"
+                        " AND number = ?2 AND part = ?3",
+    [META_INTENT_INSERT] =
+        "INSERT INTO intent(coordinator, number, part, prepare)"
+        " VALUES (?1, ?2, ?3, ?4)",
+    [META_INTENT_DELETE] = "DELETE FROM intent WHERE coordinator = ?1"
+                           " AND number = ?2 AND part = ?3",
+    [META_LOCK_ALL] = "SELECT ino, name, coordinator, number, part FROM lock"
+                      " ORDER BY ino, name",
+    [META_LOCK_INSERT] =
+        "INSERT INTO lock(ino, coordinator, number, part, name)"
+        " VALUES (?1, ?2, ?3, ?4, ?5)",
+    [META_LOCK_DELETE] = "DELETE FROM lock WHERE coordinator = ?1"
+                         " AND number = ?2 AND part = ?3",
+    [META_TOMBSTONE_GET] = "SELECT 1 FROM tombstone WHERE coordinator = ?1"
+                           " AND number = ?2 AND part = ?3",
+    [META_TOMBSTONE_INSERT] =
+        "INSERT OR IGNORE INTO tombstone(coordinator, number, part)"
+        " VALUES (?1, ?2, ?3)",
+    [META_TOMBSTONE_TRIM] =
+        "DELETE FROM tombstone WHERE coordinator = ?1 AND number < ?2",
+    [META_MARK_GET] = "SELECT low FROM mark WHERE coordinator = ?1",
+    [META_MARK_PUT] = "INSERT INTO mark(coordinator, low) VALUES (?1, ?2)"
+                      " ON CONFLICT (coordinator) DO UPDATE"
+                      " SET low = excluded.low",
+};
+
+/* The statement that makes the root directory, where it belongs. NULL when out
+ * of memory. */
+static char *root_sql(const struct meta_shard_id *id, int64_t now_ns)
+{
+    if (id->shard != 0) {
+        return sqlite3_mprintf("");
+    }
+    return sqlite3_mprintf("INSERT INTO inode(" META_INODE_COLUMNS
+                           ") VALUES (%u, %u, 2, 0, 0, 0, 0, 0, %lld, %lld, "
+                           "%lld, 1, 0, %u, 1, 0, 0, 0)",
+                           META_ROOT_INO, S_IFDIR | 0755, (long long)now_ns,
+                           (long long)now_ns, (long long)now_ns, META_ROOT_INO);
+}
+
+/* The map, as SQLite writes a blob: x'...'. NULL when out of memory. */
+static char *blob_sql(const struct cluster_map *map)
+{
+    static const char digits[] = "0123456789abcdef";
+    Gabion__ClusterMap *message = cluster_map_encode(map);
+    size_t size =
+        message != NULL ? gabion__cluster_map__get_packed_size(message) : 0;
+    uint8_t *bytes = malloc(size + 1);
+    char *text = malloc(2 * size + 4);
+    char *end = text;
+
+    if (message != NULL && bytes != NULL && text != NULL) {
+        (void)gabion__cluster_map__pack(message, bytes);
+        *end++ = 'x';
+        *end++ = '\'';
+        for (size_t i = 0; i < size; i++) {
+            *end++ = digits[bytes[i] >> 4];
+            *end++ = digits[bytes[i] & 15];
+        }
+        *end++ = '\'';
+        *end = '\0';
+    } else {
+        free(text);
+        text = NULL;
+    }
+    free(bytes);
+    if (message != NULL) {
+        gabion__cluster_map__free_unpacked(message, NULL);
+    }
+    return text;
+}
+
+/* The statement that inserts the first map, where it belongs. NULL when out of
+ * memory. */
+static char *map_sql(const struct meta_shard_id *id,
+                     const struct cluster_map *map)
+{
+    char *blob;
+    char *sql;
+
+    if (id->shard != 0 || map == NULL) {
+        return sqlite3_mprintf("");
+    }
+    blob = blob_sql(map);
+    sql = blob != NULL
+              ? sqlite3_mprintf("INSERT INTO cluster_map VALUES (1, %lld, %s);",
+                                (long long)map->version, blob)
+              : NULL;
+    free(blob);
+    return sql;
+}
+
+int meta_schema_create(const char *path,
+                       uint64_t cluster,
+                       const struct meta_shard_id *id,
+                       int64_t created_ns,
+                       const struct cluster_map *map,
+                       struct errmsg *msg)
+{
+    char *root = root_sql(id, created_ns);
+    char *first_map = map_sql(id, map);
+    char *sql = sqlite3_mprintf(
+        "PRAGMA application_id=%d; %s"
+        "INSERT INTO meta VALUES ('format', %d), ('cluster', %lld),"
+        " ('shard', %u), ('first_slot', %u), ('last_slot', %u);"
+        "INSERT INTO counter VALUES (1, 0, %u, 1, 1, %d, 0, 1, 1, 1, 0, 0,"
+        " 1);"
+        "%s;%s",
+        META_APPLICATION_ID, schema, META_FORMAT_BASE, (long long)cluster,
+        id->shard, id->first_slot, id->last_slot, META_ROOT_INO + 1,
+        id->shard == 0, root, first_map != NULL ? first_map : "");
+    int rc = -ENOMEM;
+
+    if (root != NULL && first_map != NULL && sql != NULL) {
+        rc = meta_create(path, "metadata database", sql, msg);
+    }
+    sqlite3_free(sql);
+    sqlite3_free(first_map);
+    sqlite3_free(root);
+    return rc;
+}
+
+/* What the table `meta` says. */
+enum meta_key {
+    KEY_FORMAT,
+    KEY_CLUSTER,
+    KEY_SHARD,
+    KEY_FIRST_SLOT,
+    KEY_LAST_SLOT,
+    N_KEYS
+};
+
+static bool is_known_format(int64_t format)
+{
+    return format >= META_FORMAT_BASE && format <= META_FORMAT_MAX;
+}
+
+/* Returns -EINVAL. */
+static int refuse_format(const char *path, int64_t format, struct errmsg *msg)
+{
+    errmsg_set(msg,
+               "%s has format %" PRId64 ", this program reads %d to %d: "
+               "use the version of Gabion that wrote it",
+               path, format, META_FORMAT_BASE, META_FORMAT_MAX);
+    return -EINVAL;
+}
+
+/* Errors: -EBADMSG not ours, or damaged; those of SQLite */
+static int read_keys(struct meta_sql *sql, int64_t ret_values[N_KEYS])
+{
+    static const char *const queries[N_KEYS] = {
+        "SELECT value FROM meta WHERE key = 'format'",
+        "SELECT value FROM meta WHERE key = 'cluster'",
+        "SELECT value FROM meta WHERE key = 'shard'",
+        "SELECT value FROM meta WHERE key = 'first_slot'",
+        "SELECT value FROM meta WHERE key = 'last_slot'",
+    };
+    int64_t application = 0;
+    int rc = meta_sql_integer(sql, "PRAGMA application_id", &application);
+
+    if (rc == 0 && application != META_APPLICATION_ID) {
+        return -EBADMSG;
+    }
+    for (size_t i = 0; rc == 0 && i < N_KEYS; i++) {
+        rc = meta_sql_integer(sql, queries[i], &ret_values[i]);
+        if (i == KEY_FORMAT && rc == 0 && !is_known_format(ret_values[i])) {
+            break; /* the others may be called otherwise there */
+        }
+    }
+    return rc;
+}
+
+int meta_schema_check(struct meta_sql *sql,
+                      const char *path,
+                      uint64_t cluster,
+                      const struct meta_shard_id *id,
+                      struct errmsg *msg)
+{
+    int64_t found[N_KEYS] = { 0 };
+    int rc = read_keys(sql, found);
+
+    if (rc != 0) {
+        errmsg_set(
+            msg, "%s is not a metadata database of Gabion, or is damaged (%s)",
+            path, err_text(rc));
+        return rc;
+    }
+    if (!is_known_format(found[KEY_FORMAT])) {
+        return refuse_format(path, found[KEY_FORMAT], msg);
+    }
+    if ((uint64_t)found[KEY_CLUSTER] != cluster ||
+        found[KEY_SHARD] != id->shard ||
+        found[KEY_FIRST_SLOT] != id->first_slot ||
+        found[KEY_LAST_SLOT] != id->last_slot) {
+        errmsg_set(msg,
+                   "%s belongs to shard %" PRId64 " (slots %" PRId64
+                   "..%" PRId64 ") of cluster %016" PRIx64
+                   ", not to shard %u (slots %u..%u) of cluster %016" PRIx64,
+                   path, found[KEY_SHARD], found[KEY_FIRST_SLOT],
+                   found[KEY_LAST_SLOT], (uint64_t)found[KEY_CLUSTER],
+                   id->shard, id->first_slot, id->last_slot, cluster);
+        return -ESTALE;
+    }
+    return 0;
+}
+
+/* Open a file that must not change, nor anything come to be beside it: without
+ * its log, which never has the identity that the table `meta` holds. */
+static int open_immutable(const char *path, sqlite3 **ret_handle)
+{
+    sqlite3_str *uri = sqlite3_str_new(NULL);
+    char *text;
+    int code;
+
+    sqlite3_str_appendall(uri, "file:");
+    for (const char *c = path; *c != '\0'; c++) {
+        if (strchr("%?#", *c) != NULL) {
+            sqlite3_str_appendf(uri, "%%%02x", (unsigned)(unsigned char)*c);
+        } else {
+            sqlite3_str_appendchar(uri, 1, *c);
+        }
+    }
+    sqlite3_str_appendall(uri, "?immutable=1");
+    text = sqlite3_str_finish(uri);
+    if (text == NULL) {
+        return -ENOMEM;
+    }
+    code = sqlite3_open_v2(
+        text, ret_handle,
+        SQLITE_OPEN_READONLY | SQLITE_OPEN_URI | SQLITE_OPEN_NOMUTEX, NULL);
+    sqlite3_free(text);
+    return meta_sql_errno(code);
+}
+
+int meta_db_identify(const char *path,
+                     uint64_t *ret_cluster,
+                     struct meta_shard_id *ret_id,
+                     struct errmsg *msg)
+{
+    struct meta_sql sql = { 0 };
+    int64_t found[N_KEYS] = { 0 };
+    int rc;
+
+    if (access(path, F_OK) != 0) {
+        return -errno;
+    }
+    rc = open_immutable(path, &sql.handle);
+    if (rc == 0) {
+        rc = read_keys(&sql, found);
+    }
+    if (rc == 0 && !is_known_format(found[KEY_FORMAT])) {
+        rc = refuse_format(path, found[KEY_FORMAT], msg);
+    }
+    meta_sql_close(&sql);
+    if (rc != 0 && msg->text[0] == '\0') {
+        errmsg_set(msg,
+                   "%s is not a metadata database of Gabion, or is damaged",
+                   path);
+    }
+    *ret_cluster = (uint64_t)found[KEY_CLUSTER];
+    *ret_id = (struct meta_shard_id){ (uint32_t)found[KEY_SHARD],
+                                      (uint32_t)found[KEY_FIRST_SLOT],
+                                      (uint32_t)found[KEY_LAST_SLOT] };
+    return rc;
+}

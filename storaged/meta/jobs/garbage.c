@@ -1,0 +1,615 @@
+#include "storaged/meta/jobs/garbage.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/keeper.h"
+#include "proto/block.pb-c.h"
+#include "storaged/membership/verdict_quorum.h"
+#include "storaged/meta/query/meta_read.h"
+
+#define CALL_DEADLINE_MS 10000
+/* How often a stop is looked for while calls are under way. */
+#define CALL_WAIT_MS 100
+/* Waiting objects whose answers are remembered; the nodes of others are told
+ * again in each pass. */
+#define WAITING_MAX (1u << 18)
+
+/* How long deleted objects are remembered: so many times `orphan_after`, which
+ * by default is for as long as a machine sleeps at night; and where orphans are
+ * never deleted. */
+#define FORGOTTEN_FACTOR 8
+#define FORGOTTEN_MS     ((int64_t)24 * 3600 * 1000)
+
+/* What we know of a node; while a portion is told, also its call. */
+struct target {
+    struct rpc_peer *peer; /* borrowed from the client */
+    int64_t retry_ms;      /* left alone until a pass after that; 0: not so */
+    int64_t back_off_ms;
+    struct garbage *garbage; /* borrowed: the owner */
+    struct rpc_call call;
+    bool calling;                                 /* the call is under way */
+    ProtobufCBinaryData objects[GARBAGE_PORTION]; /* point into the portion */
+    size_t n_objects; /* of this portion; 0: nothing to tell */
+};
+
+/* An object that some nodes have not answered for. */
+struct waiting {
+    struct meta_garbage garbage;
+    uint32_t answered; /* bit i: the i-th node of the partition's list has */
+};
+
+/* Ascending object ids. */
+struct waiting_list {
+    struct waiting *items; /* owned */
+    size_t n;
+    size_t capacity;
+};
+
+struct garbage {
+    struct garbage_config config;
+    struct keeper *keeper;   /* owned */
+    struct rpc_queue *queue; /* owned; the keeper thread's */
+    struct target *targets;  /* owned: one for each node of the map */
+    size_t n_calls;          /* under way */
+
+    struct waiting_list waiting; /* after the last pass */
+    struct waiting_list next;    /* being gathered by this one */
+    size_t waiting_index;        /* this pass has come so far in `waiting` */
+
+    uint64_t long_ago; /* see note_mark(): ForgetObjects.long_ago */
+    uint64_t mark;     /* the shard's next one at mark_ms; 0: not known yet */
+    int64_t mark_ms;
+
+    struct meta_garbage objects[GARBAGE_PORTION]; /* the portion at hand */
+    uint32_t answered[GARBAGE_PORTION];           /* as in struct waiting */
+    size_t n_objects;
+    struct verdict_claim claims[GARBAGE_PORTION]; /* of confirm_portion() */
+    bool has_unconfirmed; /* the last pass has left objects out */
+};
+
+/* The target at a place of the object's list, or NULL when the node is no more
+ * or has been given up: should it come back, it finds out by itself what it has
+ * for nothing. */
+static struct target *target_at(struct garbage *garbage,
+                                const struct meta_garbage *object,
+                                unsigned place)
+{
+    const struct cluster_map *map = garbage->config.map;
+    const struct cluster_node *node;
+    struct object_id id;
+
+    object_id_decode(object->object, &id);
+    node = cluster_map_node(map, placement_nodes(map->placement, &id)[place]);
+    return node == NULL || node->is_dead ? NULL
+                                         : &garbage->targets[node - map->nodes];
+}
+
+/* ------------------------------------------------------- waiting objects */
+
+static int waiting_append(struct waiting_list *list,
+                          const struct waiting *waiting)
+{
+    if (list->n == list->capacity) {
+        size_t capacity = list->capacity == 0 ? 256 : 2 * list->capacity;
+        struct waiting *items =
+            reallocarray(list->items, capacity, sizeof *items);
+
+        if (items == NULL) {
+            return -ENOMEM;
+        }
+        list->items = items;
+        list->capacity = capacity;
+    }
+    list->items[list->n++] = *waiting;
+    return 0;
+}
+
+/* What is remembered of the object. Asked for in ascending order. */
+static uint32_t waiting_answers(struct garbage *garbage,
+                                const struct meta_garbage *object)
+{
+    const struct waiting_list *list = &garbage->waiting;
+    int order = -1;
+
+    while (garbage->waiting_index < list->n) {
+        order = memcmp(&list->items[garbage->waiting_index].garbage, object,
+                       sizeof *object);
+        if (order >= 0) {
+            break;
+        }
+        garbage->waiting_index++;
+    }
+    return order == 0 ? list->items[garbage->waiting_index].answered : 0;
+}
+
+static void waiting_swap(struct garbage *garbage)
+{
+    struct waiting_list old = garbage->waiting;
+
+    garbage->waiting = garbage->next;
+    garbage->next = old;
+    garbage->next.n = 0;
+    garbage->waiting_index = 0;
+}
+
+/* ------------------------------------------------------- telling the nodes */
+
+static void target_failed(struct target *target, int rc)
+{
+    target->back_off_ms *= 2;
+    if (target->back_off_ms < GARBAGE_BACK_OFF_MIN_MS) {
+        target->back_off_ms = GARBAGE_BACK_OFF_MIN_MS;
+        log_warn("node does not delete garbage, trying on address=%s "
+                 "error=\"%s\"",
+                 rpc_peer_address(target->peer), err_text(rc));
+    }
+    if (target->back_off_ms > GARBAGE_BACK_OFF_MAX_MS) {
+        target->back_off_ms = GARBAGE_BACK_OFF_MAX_MS;
+    }
+    target->retry_ms = clock_mono_ms() + target->back_off_ms;
+}
+
+static void call_done(struct rpc_call *call)
+{
+    struct target *target = call->context;
+    int rc = call->rc;
+
+    if (rc == 0) {
+        const Gabion__DeleteObjectsReply *reply =
+            (const Gabion__DeleteObjectsReply *)call->reply;
+
+        rc = -reply->error;
+    }
+    if (rc == 0) {
+        target->back_off_ms = 0;
+        target->retry_ms = 0;
+    } else {
+        target_failed(target, rc);
+    }
+    rpc_call_clear(call);
+    target->calling = false;
+    target->garbage->n_calls--;
+}
+
+static void call_start(struct garbage *garbage, struct target *target)
+{
+    Gabion__DeleteObjectsRequest request = GABION__DELETE_OBJECTS_REQUEST__INIT;
+
+    request.cluster = garbage->config.map->id;
+    request.n_object = target->n_objects;
+    request.object = target->objects;
+    target->call = (struct rpc_call){
+        .method = "/gabion.Block/DeleteObjects",
+        .lane = RPC_CONTROL,
+        .request = &request.base,
+        .reply_type = &gabion__delete_objects_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + CALL_DEADLINE_MS,
+        .done = call_done,
+        .context = target,
+    };
+    target->calling = true;
+    garbage->n_calls++;
+    rpc_call_start(garbage->queue, target->peer, &target->call);
+}
+
+/* List for each node that may be asked now the objects that it has not answered
+ * for. False when there is nothing to tell. */
+static bool list_objects(struct garbage *garbage)
+{
+    uint32_t width = placement_width(garbage->config.map->placement);
+    bool any = false;
+
+    for (size_t i = 0; i < garbage->config.map->n_nodes; i++) {
+        garbage->targets[i].n_objects = 0;
+    }
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        for (unsigned place = 0; place < width; place++) {
+            struct target *target =
+                target_at(garbage, &garbage->objects[i], place);
+
+            if (target != NULL && target->retry_ms == 0 &&
+                (garbage->answered[i] & 1u << place) == 0) {
+                target->objects[target->n_objects++] = (ProtobufCBinaryData){
+                    .len = sizeof garbage->objects[i].object,
+                    .data = garbage->objects[i].object,
+                };
+                any = true;
+            }
+        }
+    }
+    return any;
+}
+
+static void tell_nodes(struct garbage *garbage)
+{
+    size_t n_nodes = garbage->config.map->n_nodes;
+
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (garbage->targets[i].n_objects > 0) {
+            call_start(garbage, &garbage->targets[i]);
+        }
+    }
+    while (garbage->n_calls > 0) {
+        (void)rpc_queue_wait(garbage->queue, clock_mono_ms() + CALL_WAIT_MS);
+        for (size_t i = 0; keeper_is_stopping(garbage->keeper) && i < n_nodes;
+             i++) {
+            if (garbage->targets[i].calling) {
+                rpc_call_cancel(&garbage->targets[i].call);
+            }
+        }
+    }
+}
+
+/* ------------------------------------------------------------- the portion */
+
+static bool is_stopping(void *context)
+{
+    const struct garbage *garbage = context;
+
+    return keeper_is_stopping(garbage->keeper);
+}
+
+/* Remove the objects from the portion that a majority of the replicas does not
+ * confirm as garbage. An object that a node has already deleted was confirmed
+ * in an earlier pass. */
+static int confirm_portion(struct garbage *garbage)
+{
+    const struct replica_set set = { garbage->config.rpc, garbage->config.map,
+                                     shard_number(garbage->config.shard),
+                                     is_stopping, garbage };
+    const struct verdict_claim *next = garbage->claims;
+    size_t n_claims = 0;
+    size_t n_kept = 0;
+    int rc;
+
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        if (garbage->answered[i] == 0) {
+            struct verdict_claim *claim = &garbage->claims[n_claims++];
+
+            *claim = (struct verdict_claim){ .verdict = OBJECT_GARBAGE };
+            object_id_decode(garbage->objects[i].object, &claim->id);
+        }
+    }
+    rc = verdict_quorum_confirm(&set, garbage->claims, n_claims);
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        if (garbage->answered[i] == 0 && !(next++)->is_confirmed) {
+            garbage->has_unconfirmed = true;
+            continue;
+        }
+        garbage->objects[n_kept] = garbage->objects[i];
+        garbage->answered[n_kept++] = garbage->answered[i];
+    }
+    garbage->n_objects = n_kept;
+    return 0;
+}
+
+/* Note who has answered for object `i`. True when all have. */
+static bool note_answers(struct garbage *garbage, size_t i)
+{
+    uint32_t width = placement_width(garbage->config.map->placement);
+    bool all = true;
+
+    for (unsigned place = 0; place < width; place++) {
+        const struct target *target =
+            target_at(garbage, &garbage->objects[i], place);
+
+        if (target == NULL ||
+            (target->n_objects > 0 && target->retry_ms == 0)) {
+            garbage->answered[i] |= 1u << place;
+        }
+        all = all && (garbage->answered[i] & 1u << place) != 0;
+    }
+    return all;
+}
+
+static int forget_objects(struct garbage *garbage,
+                          ProtobufCBinaryData *ids,
+                          size_t n_ids)
+{
+    Gabion__ForgetObjects body = GABION__FORGET_OBJECTS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int error;
+    int rc;
+
+    body.id = ids;
+    body.n_id = n_ids;
+    body.long_ago = garbage->long_ago;
+    op.now_ns = garbage->config.real_ns();
+    op.body_case = GABION__OP__BODY_FORGET_OBJECTS;
+    op.forget_objects = &body;
+    rc = shard_run(garbage->config.shard, &op, &error);
+    return rc < 0 ? rc : -error;
+}
+
+/* Forget the objects of the portion that all nodes have answered for; remember
+ * the others. */
+static int settle_portion(struct garbage *garbage)
+{
+    ProtobufCBinaryData ids[GARBAGE_PORTION];
+    size_t n_ids = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < garbage->n_objects && rc == 0; i++) {
+        struct waiting waiting = { .garbage = garbage->objects[i] };
+
+        if (note_answers(garbage, i)) {
+            ids[n_ids++] = (ProtobufCBinaryData){
+                .len = sizeof garbage->objects[i].object,
+                .data = garbage->objects[i].object,
+            };
+        } else if (garbage->next.n < WAITING_MAX) {
+            waiting.answered = garbage->answered[i];
+            rc = waiting_append(&garbage->next, &waiting);
+        }
+    }
+    if (rc == 0 && n_ids > 0) {
+        rc = forget_objects(garbage, ids, n_ids);
+    }
+    return rc;
+}
+
+/* Ask the nodes again that have been left alone for long enough. */
+static void end_back_offs(struct garbage *garbage)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    for (size_t i = 0; i < garbage->config.map->n_nodes; i++) {
+        if (garbage->targets[i].retry_ms <= now_ms) {
+            garbage->targets[i].retry_ms = 0;
+        }
+    }
+}
+
+/* When nodes that have been left alone are to be asked again, in milliseconds
+ * from now; -1: there is nothing to ask them. */
+static int64_t next_retry_ms(const struct garbage *garbage)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t wait_ms = -1;
+
+    for (size_t i = 0; i < garbage->config.map->n_nodes; i++) {
+        const struct target *target = &garbage->targets[i];
+        int64_t left_ms = target->retry_ms - now_ms;
+
+        if (target->retry_ms > 0 && (wait_ms < 0 || left_ms < wait_ms)) {
+            wait_ms = left_ms > 0 ? left_ms : 0;
+        }
+    }
+    return garbage->waiting.n > 0 ? wait_ms : -1;
+}
+
+/* The next portion, of the objects after `after`. */
+static int read_portion(struct garbage *garbage,
+                        const struct meta_garbage *after)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(garbage->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_garbage(reader, after, GARBAGE_PORTION, garbage->objects,
+                               &garbage->n_objects);
+        shard_reader_give(garbage->config.shard, reader);
+    }
+    return rc;
+}
+
+/* One for each node of the map, those that were there before with what is known
+ * of them. Errors: -ENOMEM; -EINVAL an address is not one */
+static int make_targets(struct garbage *garbage,
+                        const struct cluster_map *map,
+                        struct target **ret_targets)
+{
+    const struct cluster_map *old = garbage->config.map;
+    struct target *targets = calloc(map->n_nodes, sizeof *targets);
+    int rc = targets != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
+        const struct cluster_node *before =
+            garbage->targets == NULL ? NULL
+                                     : cluster_map_node(old, map->nodes[i].id);
+
+        targets[i].garbage = garbage;
+        if (before != NULL) {
+            const struct target *known = &garbage->targets[before - old->nodes];
+
+            targets[i].retry_ms = known->retry_ms;
+            targets[i].back_off_ms = known->back_off_ms;
+        }
+        rc = rpc_client_peer(garbage->config.rpc, map->nodes[i].address,
+                             &targets[i].peer);
+    }
+    if (rc != 0) {
+        free(targets);
+        return rc;
+    }
+    *ret_targets = targets;
+    return 0;
+}
+
+/* Go by the newest map. What nodes have answered for is asked again: lists may
+ * name them at other places. No call is under way. */
+static int follow_map(struct garbage *garbage)
+{
+    const struct cluster_view *view = garbage->config.view;
+    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    struct target *targets = NULL;
+    int rc = 0;
+
+    if (map != NULL && map->version != garbage->config.map->version) {
+        rc = make_targets(garbage, map, &targets);
+    }
+    if (targets == NULL) {
+        cluster_map_unref(map);
+        return rc;
+    }
+    free(garbage->targets);
+    garbage->targets = targets;
+    cluster_map_unref(garbage->config.map);
+    garbage->config.map = map;
+    for (size_t i = 0; i < garbage->waiting.n; i++) {
+        garbage->waiting.items[i].answered = 0;
+    }
+    return 0;
+}
+
+/* What was forgotten under a mark that has been given out long ago, by this
+ * leader's own clock, may be refused as orphans are. That is later than for
+ * these: to refuse an object is to refuse those begun before it. Where orphans
+ * stay for ever, deleted objects are not remembered for ever all the same. */
+static int note_mark(struct garbage *garbage)
+{
+    uint32_t orphan_after_s = garbage->config.map->orphan_after_s;
+    int64_t after_ms = orphan_after_s > 0
+                           ? (int64_t)orphan_after_s * 1000 * FORGOTTEN_FACTOR
+                           : FORGOTTEN_MS;
+    int64_t now_ms = clock_mono_ms();
+    struct meta_reader *reader;
+    uint64_t mark = 0;
+    int rc;
+
+    if (garbage->mark != 0 && now_ms - garbage->mark_ms < after_ms) {
+        return 0;
+    }
+    rc = shard_reader_take(garbage->config.shard, &reader);
+    if (rc == 0) {
+        rc = meta_read_next_mark(reader, &mark);
+        shard_reader_give(garbage->config.shard, reader);
+    }
+    if (rc == 0) {
+        garbage->long_ago = garbage->mark;
+        garbage->mark = mark;
+        garbage->mark_ms = now_ms;
+    }
+    return rc;
+}
+
+/* Go through all garbage once. */
+static int pass(struct garbage *garbage)
+{
+    const struct meta_garbage *after = NULL;
+    struct meta_garbage last;
+    int rc = follow_map(garbage);
+
+    if (rc == 0) {
+        rc = note_mark(garbage);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    end_back_offs(garbage);
+    garbage->has_unconfirmed = false;
+    do {
+        rc = read_portion(garbage, after);
+        if (rc < 0 || garbage->n_objects == 0) {
+            break;
+        }
+        last = garbage->objects[garbage->n_objects - 1];
+        after = &last;
+        for (size_t i = 0; i < garbage->n_objects; i++) {
+            garbage->answered[i] =
+                waiting_answers(garbage, &garbage->objects[i]);
+        }
+        rc = confirm_portion(garbage);
+        if (rc != 0) {
+            break;
+        }
+        if (list_objects(garbage)) {
+            tell_nodes(garbage);
+        }
+        rc = settle_portion(garbage);
+    } while (rc == 0 && !keeper_is_stopping(garbage->keeper));
+    waiting_swap(garbage);
+    return rc;
+}
+
+static int64_t garbage_step(void *context)
+{
+    static struct log_limit limit;
+    struct garbage *garbage = context;
+    uint64_t dropped;
+    int rc;
+
+    if (!garbage->config.serves(garbage->config.context)) {
+        return -1;
+    }
+    rc = pass(garbage);
+    if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
+        log_limit_pass(&limit, 60000, &dropped)) {
+        log_warn("garbage not collected error=\"%s\"", err_text(rc));
+    }
+    if (rc < 0) {
+        return GARBAGE_BACK_OFF_MAX_MS;
+    }
+    return garbage->has_unconfirmed ? GARBAGE_PERIOD_MS
+                                    : next_retry_ms(garbage);
+}
+
+/* ----------------------------------------------------------------- life */
+
+int garbage_new(const struct garbage_config *config,
+                struct garbage **ret_garbage)
+{
+    struct garbage *garbage = calloc(1, sizeof *garbage);
+    int rc;
+
+    if (garbage == NULL) {
+        return -ENOMEM;
+    }
+    garbage->config = *config;
+    garbage->config.map = cluster_map_ref(config->map);
+    rc = make_targets(garbage, config->map, &garbage->targets);
+    if (rc == 0) {
+        rc = keeper_new(garbage_step, garbage, GARBAGE_PERIOD_MS,
+                        &garbage->keeper);
+    }
+    if (rc == 0) {
+        rc = rpc_queue_new(config->rpc, &garbage->queue);
+    }
+    if (rc < 0) {
+        garbage_free(garbage);
+        return rc;
+    }
+    *ret_garbage = garbage;
+    return 0;
+}
+
+void garbage_free(struct garbage *garbage)
+{
+    if (garbage == NULL) {
+        return;
+    }
+    if (garbage->queue != NULL) {
+        rpc_queue_free(garbage->queue);
+    }
+    keeper_free(garbage->keeper);
+    free(garbage->waiting.items);
+    free(garbage->next.items);
+    free(garbage->targets);
+    cluster_map_unref(garbage->config.map);
+    free(garbage);
+}
+
+int garbage_start(struct garbage *garbage)
+{
+    return keeper_start(garbage->keeper);
+}
+
+void garbage_stop(struct garbage *garbage)
+{
+    keeper_stop(garbage->keeper);
+}
+
+void garbage_wake(struct garbage *garbage)
+{
+    keeper_wake(garbage->keeper);
+}

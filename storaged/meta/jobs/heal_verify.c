@@ -1,0 +1,307 @@
+#include "storaged/meta/jobs/heal_verify.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "proto/block.pb-c.h"
+#include "storaged/meta/jobs/heal_nodes.h"
+
+#define POLL_PERIOD_MS  500
+#define POLL_TIMEOUT_MS 5000
+
+/* The state of one node of the map. */
+struct tracked {
+    uint32_t node;
+    uint64_t instance; /* from its last reply; 0: unreachable */
+    uint64_t previous; /* NodeStatsReply.previous_instance */
+    int64_t since_ms;  /* when `instance` was first seen */
+    uint64_t covered;  /* the instance that the current pass verifies, or 0 */
+    Gabion__NodeInstance published; /* part of `news` */
+};
+
+struct verified {
+    uint32_t node;
+    uint64_t instance;
+};
+
+struct heal_verify {
+    uint64_t cluster;
+    struct heal_nodes *nodes; /* owned */
+    struct tracked *tracked;  /* owned: in the order of `nodes` */
+    size_t n_tracked;
+    int64_t next_poll_ms;
+    bool has_appeared;         /* see heal_verify_poll() */
+    Gabion__MarkObjects news;  /* owns the array `verified` */
+    pthread_mutex_t lock;      /* guards what follows */
+    struct verified *verified; /* owned: as the log has published them last */
+    size_t n_verified;
+};
+
+/* The verified instance of a node; 0: none. */
+static uint64_t get_verified(struct heal_verify *verify, uint32_t node)
+{
+    uint64_t instance = 0;
+
+    (void)pthread_mutex_lock(&verify->lock);
+    for (size_t i = 0; i < verify->n_verified && instance == 0; i++) {
+        if (verify->verified[i].node == node) {
+            instance = verify->verified[i].instance;
+        }
+    }
+    (void)pthread_mutex_unlock(&verify->lock);
+    return instance;
+}
+
+static struct tracked *find_tracked(struct heal_verify *verify, uint32_t node)
+{
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        if (verify->tracked[i].node == node) {
+            return &verify->tracked[i];
+        }
+    }
+    return NULL;
+}
+
+/* ------------------------------------------------------------------ polling */
+
+/* heal_node.answered */
+static int take_reply(struct heal_node *node, const ProtobufCMessage *message)
+{
+    const Gabion__NodeStatsReply *reply = (const void *)message;
+    struct heal_verify *verify = node->context;
+    struct tracked *tracked = find_tracked(verify, node->id);
+
+    if (reply->error != 0 || reply->node != node->id) {
+        return -EIO;
+    }
+    if (tracked->instance != reply->instance) {
+        tracked->instance = reply->instance;
+        tracked->previous = reply->previous_instance;
+        tracked->since_ms = clock_mono_ms();
+        verify->has_appeared |=
+            reply->instance != get_verified(verify, node->id);
+    }
+    return 0;
+}
+
+bool heal_verify_poll(struct heal_verify *verify)
+{
+    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    int64_t now_ms = clock_mono_ms();
+    size_t n;
+    struct heal_node *nodes = heal_nodes_all(verify->nodes, &n);
+
+    if (now_ms < verify->next_poll_ms) {
+        return false;
+    }
+    verify->has_appeared = false;
+    request.cluster = verify->cluster;
+    request.instance_only = true;
+    for (size_t i = 0; i < n; i++) {
+        if (!nodes[i].is_calling) {
+            nodes[i].context = verify;
+            nodes[i].answered = take_reply;
+            heal_node_call(&nodes[i], "/gabion.Block/NodeStats", &request.base,
+                           &gabion__node_stats_reply__descriptor,
+                           POLL_TIMEOUT_MS);
+        }
+    }
+    do {
+        heal_nodes_wait(verify->nodes);
+    } while (heal_nodes_are_calling(verify->nodes) &&
+             clock_mono_ms() - now_ms < HEAL_BUSY_MS);
+    for (size_t i = 0; i < n; i++) {
+        if (nodes[i].retry_ms != 0) { /* its last call has failed */
+            verify->tracked[i].instance = 0;
+        }
+    }
+    verify->next_poll_ms = clock_mono_ms() + POLL_PERIOD_MS;
+    return verify->has_appeared;
+}
+
+void heal_verify_cancel(struct heal_verify *verify)
+{
+    heal_nodes_cancel(verify->nodes);
+}
+
+/* ------------------------------------------------------------------- passes */
+
+static bool is_unverified(struct heal_verify *verify,
+                          const struct tracked *tracked)
+{
+    return tracked->instance != 0 &&
+           tracked->instance != get_verified(verify, tracked->node);
+}
+
+bool heal_verify_is_due(struct heal_verify *verify)
+{
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        if (is_unverified(verify, &verify->tracked[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void heal_verify_begin(struct heal_verify *verify)
+{
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        verify->tracked[i].covered = verify->tracked[i].instance;
+    }
+}
+
+void heal_verify_skip(struct heal_verify *verify, uint32_t node)
+{
+    struct tracked *tracked = find_tracked(verify, node);
+
+    if (tracked != NULL) {
+        tracked->covered = 0;
+    }
+}
+
+bool heal_verify_is_useful(struct heal_verify *verify)
+{
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        const struct tracked *tracked = &verify->tracked[i];
+
+        if (tracked->covered == tracked->instance &&
+            is_unverified(verify, tracked)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+Gabion__MarkObjects *heal_verify_news(struct heal_verify *verify,
+                                      bool has_ended)
+{
+    bool is_news = false;
+
+    verify->news.n_verified = 0;
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        struct tracked *tracked = &verify->tracked[i];
+        uint64_t instance = get_verified(verify, tracked->node);
+        bool is_covered = has_ended && tracked->covered == tracked->instance;
+        bool is_clean =
+            instance != 0 && tracked->previous == instance &&
+            clock_mono_ms() - tracked->since_ms >= HEAL_VERIFY_CLEAN_MS;
+
+        if (is_unverified(verify, tracked) && (is_covered || is_clean)) {
+            instance = tracked->instance;
+            is_news = true;
+        }
+        if (instance != 0) {
+            gabion__node_instance__init(&tracked->published);
+            tracked->published.node = tracked->node;
+            tracked->published.instance = instance;
+            verify->news.verified[verify->news.n_verified++] =
+                &tracked->published;
+        }
+    }
+    return is_news ? &verify->news : NULL;
+}
+
+/* ------------------------------------------------------------ the replicas */
+
+void heal_verify_apply(struct heal_verify *verify,
+                       const Gabion__MarkObjects *op)
+{
+    struct verified *list;
+
+    if (op->n_verified == 0) {
+        return;
+    }
+    list = calloc(op->n_verified, sizeof *list);
+    for (size_t i = 0; list != NULL && i < op->n_verified; i++) {
+        list[i] = (struct verified){ op->verified[i]->node,
+                                     op->verified[i]->instance };
+    }
+    (void)pthread_mutex_lock(&verify->lock);
+    free(verify->verified);
+    verify->verified = list;
+    verify->n_verified = list != NULL ? op->n_verified : 0;
+    (void)pthread_mutex_unlock(&verify->lock);
+}
+
+uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n)
+{
+    uint64_t *instances;
+
+    (void)pthread_mutex_lock(&verify->lock);
+    instances = calloc(verify->n_verified + 1, sizeof *instances);
+    *ret_n = instances != NULL ? verify->n_verified : 0;
+    for (size_t i = 0; i < *ret_n; i++) {
+        instances[i] = verify->verified[i].instance;
+    }
+    (void)pthread_mutex_unlock(&verify->lock);
+    return instances;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int heal_verify_set_map(struct heal_verify *verify,
+                        const struct cluster_map *map)
+{
+    struct tracked *tracked = calloc(map->n_nodes, sizeof *tracked);
+    Gabion__NodeInstance **pointers =
+        calloc(map->n_nodes, sizeof(Gabion__NodeInstance *));
+    int rc = -ENOMEM;
+
+    if (tracked != NULL && pointers != NULL) {
+        heal_nodes_cancel(verify->nodes);
+        rc = heal_nodes_set_map(verify->nodes, map);
+    }
+    if (rc != 0) {
+        free(pointers);
+        free(tracked);
+        return rc;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        tracked[i].node = map->nodes[i].id;
+    }
+    free(verify->tracked);
+    free(verify->news.verified);
+    verify->tracked = tracked;
+    verify->n_tracked = map->n_nodes;
+    verify->news.verified = pointers;
+    verify->next_poll_ms = 0;
+    return 0;
+}
+
+int heal_verify_new(struct rpc_client *rpc,
+                    uint64_t cluster,
+                    struct heal_verify **ret_verify)
+{
+    struct heal_verify *verify = calloc(1, sizeof *verify);
+    int rc;
+
+    if (verify == NULL) {
+        return -ENOMEM;
+    }
+    rc = heal_nodes_new(rpc, &verify->nodes);
+    if (rc != 0) {
+        free(verify);
+        return rc;
+    }
+    verify->cluster = cluster;
+    gabion__mark_objects__init(&verify->news);
+    (void)pthread_mutex_init(&verify->lock, NULL);
+    *ret_verify = verify;
+    return 0;
+}
+
+void heal_verify_free(struct heal_verify *verify)
+{
+    if (verify == NULL) {
+        return;
+    }
+    heal_nodes_cancel(verify->nodes);
+    heal_nodes_free(verify->nodes);
+    free(verify->news.verified);
+    free(verify->tracked);
+    free(verify->verified);
+    (void)pthread_mutex_destroy(&verify->lock);
+    free(verify);
+}

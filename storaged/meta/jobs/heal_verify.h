@@ -1,0 +1,74 @@
+/* Which nodes a shard has verified.
+ *
+ * A block store draws a random *instance* number each time it is opened, and it
+ * is opened again whenever it loses files. An instance is *verified* once the
+ * healer has asked it for all blocks that it should hold, and has marked the
+ * objects that lack some. `gabion status` counts only verified instances as
+ * redundancy.
+ *
+ * The leader publishes verified instances in the Raft log, as a MarkObjects
+ * without objects, and all replicas keep the list in memory. A new leader thus
+ * starts with its predecessor's list. A replica without a list verifies again.
+ *
+ * An instance that continues a cleanly stopped, verified one with all its files
+ * is accepted even if the pass over the objects has not ended after
+ * HEAL_VERIFY_CLEAN_MS. A store that was rolled back names another predecessor.
+ *
+ * For the healer's thread, except where stated. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/rpc/rpc_client.h"
+#include "proto/cluster_map.h"
+#include "proto/metadata.pb-c.h"
+
+#define HEAL_VERIFY_CLEAN_MS 1000
+
+struct heal_verify;
+
+/* Errors: -ENOMEM */
+MUST_CHECK int heal_verify_new(struct rpc_client *rpc,
+                               uint64_t cluster,
+                               struct heal_verify **ret_verify);
+void heal_verify_free(struct heal_verify *verify); /* NULL is allowed */
+
+/* Follow a map. Errors: those of heal_nodes_set_map() */
+MUST_CHECK int heal_verify_set_map(struct heal_verify *verify,
+                                   const struct cluster_map *map);
+
+/* Query the nodes for their instances, at most twice a second. Waits only
+ * briefly; a later call collects slow replies. Returns whether an unverified
+ * instance has appeared. */
+bool heal_verify_poll(struct heal_verify *verify);
+
+/* Stop the queries in progress. */
+void heal_verify_cancel(struct heal_verify *verify);
+
+/* Whether a reachable node is unverified. */
+bool heal_verify_is_due(struct heal_verify *verify);
+
+/* A pass over all objects begins. It covers the instances known now. */
+void heal_verify_begin(struct heal_verify *verify);
+
+/* The node has not replied for some object: this pass does not verify it. */
+void heal_verify_skip(struct heal_verify *verify, uint32_t node);
+
+/* Whether the pass can still verify a node that needs it. */
+bool heal_verify_is_useful(struct heal_verify *verify);
+
+/* The op that publishes what is verified by now, with `has_ended` including
+ * what the pass has covered. NULL: nothing is new. Borrowed until the next
+ * call. */
+Gabion__MarkObjects *heal_verify_news(struct heal_verify *verify,
+                                      bool has_ended);
+
+/* The replica has applied `op`. Any thread. */
+void heal_verify_apply(struct heal_verify *verify,
+                       const Gabion__MarkObjects *op);
+
+/* The verified instances, for free(3); none when out of memory. Any thread. */
+uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n);

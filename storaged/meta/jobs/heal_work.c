@@ -1,0 +1,386 @@
+/* Nodes are asked in parallel, each by one call at a time. What a call is about
+ * follows from the objects alone, in their order, and only the answer of that
+ * node changes it: so nothing need be kept beside the call. */
+#include "storaged/meta/jobs/heal_work.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "proto/block.pb-c.h"
+
+#define CHECK_TIMEOUT_MS 20000
+
+/* A node that has another map than we is given so long to follow. */
+#define BEHIND_MS_MAX 10000
+
+/* Restoring gives way to programs and may take long; a node that has died is
+ * noticed by its connection. */
+#define RESTORE_TIMEOUT_MS 180000
+
+/* What one RestoreBlocks asks for, at most. */
+#define BATCH_BLOCKS 64u
+#define BATCH_BYTES  (8u << 20)
+
+uint32_t heal_object_all(const struct heal_object *object)
+{
+    return (uint32_t)((1ull << (object->stored.k + object->stored.m)) - 1);
+}
+
+uint32_t heal_object_lacking(const struct heal_object *object)
+{
+    return (uint32_t)__builtin_popcount(
+        heal_object_all(object) &
+        ~(object->home | object->found | object->unsure));
+}
+
+/* An object as it travels. */
+struct wire_object {
+    Gabion__StoredObject message;
+    uint8_t id[OBJECT_ID_SIZE];
+};
+
+static Gabion__StoredObject *to_wire(const struct heal_object *object,
+                                     struct wire_object *ret_wire)
+{
+    const struct meta_stored *stored = &object->stored;
+    Gabion__StoredObject *message = &ret_wire->message;
+
+    gabion__stored_object__init(message);
+    object_id_encode(&stored->id, ret_wire->id);
+    message->id = (ProtobufCBinaryData){ OBJECT_ID_SIZE, ret_wire->id };
+    message->size = stored->size;
+    message->k = stored->k;
+    message->m = stored->m;
+    message->unit = stored->unit;
+    return message;
+}
+
+/* Wait for calls. Errors: -ECANCELED, and none is under way any more */
+static int wait_for_nodes(struct heal_work *work)
+{
+    heal_nodes_wait(work->nodes);
+    if (work->is_stopping(work->context)) {
+        heal_nodes_cancel(work->nodes);
+        return -ECANCELED;
+    }
+    return 0;
+}
+
+/* ------------------------------------------------------------------- survey */
+
+/* Place of the node in the list; -1: it is not there. */
+static int place_of(const struct heal_work *work,
+                    const struct heal_object *object,
+                    uint32_t node)
+{
+    uint32_t width = placement_width(work->placement);
+
+    for (uint32_t i = 0; i < width; i++) {
+        if (object->list[i] == node) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+/* Whether the node is asked for the object: at first the homes are, then, for
+ * objects that are astray, the others. */
+static bool is_asked(const struct heal_work *work,
+                     const struct heal_object *object,
+                     uint32_t node)
+{
+    int place = place_of(work, object, node);
+    bool is_home =
+        place >= 0 && (uint32_t)place < object->stored.k + object->stored.m;
+
+    return object->is_astray ? place >= 0 && !is_home
+                             : !work->asks_others && is_home;
+}
+
+/* Note what a node has of an object. */
+static void note_held(const struct heal_work *work,
+                      struct heal_object *object,
+                      uint32_t node,
+                      uint32_t held)
+{
+    int place = place_of(work, object, node);
+    uint32_t home = place < (int)EC_BLOCKS_MAX ? 1u << place : 0;
+
+    held &= heal_object_all(object);
+    object->unsure &= ~home;
+    object->home |= held & home;
+    object->found |= held;
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
+        if (held & 1u << i) {
+            object->sources[i] = node;
+        }
+    }
+}
+
+/* The node has another layout: what to leave it alone for. */
+static int wait_for_map(struct heal_node *node)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    if (node->behind_ms == 0) {
+        node->behind_ms = now_ms;
+    }
+    return now_ms - node->behind_ms < BEHIND_MS_MAX ? -EBUSY : -EAGAIN;
+}
+
+static int objects_checked(struct heal_node *node,
+                           const ProtobufCMessage *message)
+{
+    const Gabion__CheckObjectsReply *reply = (const void *)message;
+    struct heal_work *work = node->context;
+    size_t n = 0;
+
+    if (reply->error == EAGAIN) {
+        return wait_for_map(node);
+    }
+    if (reply->error != 0) {
+        return reply->error > 0 ? -reply->error : -EPROTO;
+    }
+    node->behind_ms = 0;
+    node->survey = work->survey;
+    if (reply->n_held != node->n_asked) {
+        return -EPROTO;
+    }
+    for (size_t i = 0; i < work->n; i++) {
+        if (is_asked(work, &work->objects[i], node->id)) {
+            note_held(work, &work->objects[i], node->id, reply->held[n++]);
+        }
+    }
+    return 0;
+}
+
+/* Ask the node, if it is free, for what it may know. False: for nothing. */
+static bool check_node(struct heal_work *work,
+                       struct heal_node *node,
+                       bool sync)
+{
+    Gabion__CheckObjectsRequest request = GABION__CHECK_OBJECTS_REQUEST__INIT;
+    struct wire_object wires[HEAL_PORTION];
+    Gabion__StoredObject *messages[HEAL_PORTION];
+
+    for (size_t i = 0; i < work->n; i++) {
+        if (is_asked(work, &work->objects[i], node->id)) {
+            messages[request.n_object] =
+                to_wire(&work->objects[i], &wires[request.n_object]);
+            request.n_object++;
+        }
+    }
+    if (request.n_object == 0 || !heal_node_is_free(node)) {
+        return request.n_object > 0;
+    }
+    request.cluster = work->cluster;
+    request.layout = work->layout;
+    request.object = messages;
+    request.sync = sync;
+    node->context = work;
+    node->answered = objects_checked;
+    node->n_asked = request.n_object;
+    heal_node_call(node, "/gabion.Block/CheckObjects", &request.base,
+                   &gabion__check_objects_reply__descriptor, CHECK_TIMEOUT_MS);
+    return true;
+}
+
+/* Ask until each node has answered or is away. */
+static int check_nodes(struct heal_work *work, bool sync)
+{
+    size_t n;
+    struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
+    bool is_done = false;
+    int rc = 0;
+
+    work->survey++;
+    while (rc == 0 && !is_done) {
+        is_done = true;
+        for (size_t i = 0; i < n; i++) {
+            if (nodes[i].is_calling || (nodes[i].survey != work->survey &&
+                                        !heal_node_is_away(&nodes[i]) &&
+                                        check_node(work, &nodes[i], sync))) {
+                is_done = false;
+            }
+        }
+        rc = is_done ? 0 : wait_for_nodes(work);
+    }
+    return rc;
+}
+
+int heal_work_survey(struct heal_work *work, bool sync)
+{
+    bool any_astray = false;
+    int rc;
+
+    for (size_t i = 0; i < work->n; i++) {
+        struct heal_object *object = &work->objects[i];
+
+        *object = (struct heal_object){ .stored = object->stored };
+        object->list = placement_nodes(work->placement, &object->stored.id);
+        object->unsure = heal_object_all(object);
+        if (placement_width(work->placement) < EC_BLOCKS_MAX) {
+            object->unsure &= (1u << placement_width(work->placement)) - 1;
+        }
+    }
+    work->asks_others = false;
+    rc = check_nodes(work, sync);
+    for (size_t i = 0; i < work->n; i++) {
+        struct heal_object *object = &work->objects[i];
+
+        object->is_astray = object->home != heal_object_all(object);
+        any_astray = any_astray || object->is_astray;
+    }
+    work->asks_others = true;
+    return rc == 0 && any_astray ? check_nodes(work, false) : rc;
+}
+
+/* ------------------------------------------------------------------ restore */
+
+/* Whether the node shall restore block `index` of the object. */
+static bool is_wanted(const struct heal_object *object,
+                      uint32_t index,
+                      uint32_t node)
+{
+    return (object->wanted & 1u << index) != 0 && object->list[index] == node;
+}
+
+/* Bytes of one block of each stripe. */
+static uint64_t block_bytes(const struct heal_object *object)
+{
+    return object->stored.size / object->stored.k + EC_BLOCK_ALIGN;
+}
+
+/* A RestoreBlocks in the making. */
+struct batch {
+    Gabion__RestoreBlocksRequest request;
+    struct wire_object objects[BATCH_BLOCKS];
+    Gabion__RestoredBlock blocks[BATCH_BLOCKS];
+    Gabion__RestoredBlock *pointers[BATCH_BLOCKS];
+    uint64_t bytes;
+};
+
+static bool is_full(const struct batch *batch)
+{
+    return batch->request.n_block == BATCH_BLOCKS ||
+           batch->bytes >= BATCH_BYTES;
+}
+
+static void add_block(struct batch *batch,
+                      const struct heal_object *object,
+                      uint32_t index)
+{
+    size_t i = batch->request.n_block++;
+
+    gabion__restored_block__init(&batch->blocks[i]);
+    batch->blocks[i].object = to_wire(object, &batch->objects[i]);
+    batch->blocks[i].index = index;
+    batch->blocks[i].source = object->sources[index];
+    batch->pointers[i] = &batch->blocks[i];
+    batch->bytes += block_bytes(object);
+}
+
+static int blocks_restored(struct heal_node *node,
+                           const ProtobufCMessage *message)
+{
+    const Gabion__RestoreBlocksReply *reply = (const void *)message;
+    struct heal_work *work = node->context;
+    size_t n = 0;
+
+    if (reply->error != 0) {
+        return reply->error > 0 ? -reply->error : -EPROTO;
+    }
+    if (reply->n_result != node->n_asked) {
+        return -EPROTO;
+    }
+    work->restored(work->context, reply->bytes);
+    for (size_t i = 0; i < work->n; i++) {
+        struct heal_object *object = &work->objects[i];
+
+        for (uint32_t index = 0; index < EC_BLOCKS_MAX; index++) {
+            if (n < reply->n_result && is_wanted(object, index, node->id)) {
+                object->wanted &= ~(1u << index);
+                object->home |= reply->result[n++] == 0 ? 1u << index : 0;
+            }
+        }
+    }
+    return 0;
+}
+
+/* Have the node restore some of what it lacks. False: there is nothing. */
+static bool restore_on(struct heal_work *work, struct heal_node *node)
+{
+    struct batch batch = { .request = GABION__RESTORE_BLOCKS_REQUEST__INIT };
+
+    for (size_t i = 0; i < work->n && !is_full(&batch); i++) {
+        const struct heal_object *object = &work->objects[i];
+
+        for (uint32_t index = 0; index < EC_BLOCKS_MAX && !is_full(&batch);
+             index++) {
+            if (is_wanted(object, index, node->id)) {
+                add_block(&batch, object, index);
+            }
+        }
+    }
+    if (batch.request.n_block == 0) {
+        return false;
+    }
+    if (heal_node_is_free(node)) {
+        batch.request.cluster = work->cluster;
+        batch.request.layout = work->layout;
+        batch.request.block = batch.pointers;
+        node->context = work;
+        node->answered = blocks_restored;
+        node->n_asked = batch.request.n_block;
+        heal_node_call(node, "/gabion.Block/RestoreBlocks", &batch.request.base,
+                       &gabion__restore_blocks_reply__descriptor,
+                       RESTORE_TIMEOUT_MS);
+    }
+    return true;
+}
+
+/* The blocks that are to be restored: those not at home that can be made, and
+ * whose homes are there. */
+static uint32_t find_wanted(const struct heal_work *work,
+                            const struct heal_object *object)
+{
+    uint32_t width = placement_width(work->placement);
+    uint32_t there = object->found | object->unsure;
+    bool can_rebuild = (uint32_t)__builtin_popcount(there) >= object->stored.k;
+    uint32_t wanted = 0;
+
+    for (uint32_t i = 0; i < object->stored.k + object->stored.m && i < width;
+         i++) {
+        bool is_there = (object->found & 1u << i) != 0;
+
+        if ((object->home & 1u << i) == 0 && (is_there || can_rebuild) &&
+            !heal_node_is_away(heal_nodes_find(work->nodes, object->list[i]))) {
+            wanted |= 1u << i;
+        }
+    }
+    return wanted;
+}
+
+int heal_work_restore(struct heal_work *work)
+{
+    size_t n;
+    struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
+    bool is_done = false;
+    int rc = 0;
+
+    for (size_t i = 0; i < work->n; i++) {
+        work->objects[i].wanted = find_wanted(work, &work->objects[i]);
+    }
+    while (rc == 0 && !is_done) {
+        is_done = true;
+        for (size_t i = 0; i < n; i++) {
+            if (nodes[i].is_calling || (!heal_node_is_away(&nodes[i]) &&
+                                        restore_on(work, &nodes[i]))) {
+                is_done = false;
+            }
+        }
+        rc = is_done ? 0 : wait_for_nodes(work);
+    }
+    return rc;
+}

@@ -1,0 +1,765 @@
+#include "storaged/meta/jobs/healer.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/keeper.h"
+#include "storaged/meta/jobs/heal_verify.h"
+#include "storaged/meta/jobs/heal_work.h"
+#include "storaged/meta/jobs/speed.h"
+
+/* Between steps, at least. */
+#define PERIOD_MS 1000
+
+/* How often to look for nodes that have come back while objects wait. */
+#define LOOK_MS 2000
+
+/* Passes under an old layout: after so long, and after a node's return. */
+#define PASS_PERIOD_MS       ((int64_t)24 * 3600 * 1000)
+#define PASS_AFTER_RETURN_MS 60000
+
+/* Between attempts to verify a node that does not report its blocks. */
+#define VERIFY_RETRY_MS 2000
+
+/* Objects that are repaired together have this many bytes, but for the last of
+ * them: so that who looks sees progress, and new dangers wait for a moment. */
+#define PORTION_BYTES (512u << 20)
+
+struct healer {
+    struct healer_config config;
+    struct keeper *keeper;      /* owned */
+    struct cluster_map *map;    /* counted: that `nodes` follows */
+    struct heal_nodes *nodes;   /* owned */
+    struct heal_work *work;     /* owned */
+    struct heal_verify *verify; /* owned */
+    int64_t next_verify_ms;     /* no pass for unverified nodes before then */
+    uint64_t layout;            /* of `map` */
+    size_t n_up;                /* nodes that were, at the last look */
+    int64_t next_pass_ms;       /* under the layout that is settled */
+    int64_t next_round_ms;      /* after one that could not do all */
+    int64_t back_off_ms;        /* before it */
+    int64_t begin_ms;       /* of the rounds since there were marked objects;
+                               0: there are none */
+    uint64_t n_settled;     /* objects; only grows, like n_bytes */
+    uint64_t n_bytes;       /* restored */
+    uint64_t begin_settled; /* n_settled at begin_ms */
+    uint64_t begin_bytes;   /* n_bytes at begin_ms */
+    struct speed speed;
+    pthread_mutex_t lock; /* guards what follows */
+    bool is_wanted;       /* a pass is to begin now */
+    bool is_passing;      /* one is under way */
+    uint64_t n_passes;    /* that have ended */
+};
+
+static bool is_stopping(void *context)
+{
+    const struct healer *healer = context;
+
+    return keeper_is_stopping(healer->keeper) ||
+           !healer->config.serves(healer->config.context);
+}
+
+/* -------------------------------------------------------------------- speed */
+
+static void note_restored(void *context, uint64_t bytes)
+{
+    struct healer *healer = context;
+
+    healer->n_bytes += bytes;
+    speed_count(&healer->speed, bytes, 0);
+}
+
+void healer_get_speed(struct healer *healer,
+                      uint64_t *ret_bytes_per_s,
+                      uint64_t *ret_objects_per_hour)
+{
+    speed_get(&healer->speed, ret_bytes_per_s, ret_objects_per_hour);
+}
+
+uint64_t healer_n_passes(struct healer *healer)
+{
+    uint64_t n;
+
+    (void)pthread_mutex_lock(&healer->lock);
+    n = healer->n_passes;
+    (void)pthread_mutex_unlock(&healer->lock);
+    return n;
+}
+
+/* ---------------------------------------------------------------------- ops */
+
+/* Errors: -ESTALE the shard works for another layout by now; those of
+ * shard_run() */
+static int run_op(struct healer *healer, Gabion__Op__BodyCase which, void *body)
+{
+    Gabion__Op op = GABION__OP__INIT;
+    int error;
+    int rc;
+
+    op.now_ns = healer->config.real_ns();
+    op.body_case = which;
+    op.create = body; /* the members of the union are all pointers */
+    rc = shard_run(healer->config.shard, &op, &error);
+    return rc != 0 ? rc : -error;
+}
+
+static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
+{
+    Gabion__SetLayout body = GABION__SET_LAYOUT__INIT;
+
+    body.layout = layout;
+    body.pass = pass;
+    return run_op(healer, GABION__OP__BODY_SET_LAYOUT, &body);
+}
+
+/* Objects of a portion, for an op. */
+struct marks {
+    Gabion__MarkObjects body;
+    Gabion__MarkedObject objects[HEAL_PORTION];
+    Gabion__MarkedObject *pointers[HEAL_PORTION];
+    uint8_t ids[HEAL_PORTION][OBJECT_ID_SIZE];
+};
+
+static void add_mark(struct marks *marks, const struct heal_object *object)
+{
+    size_t i = marks->body.n_object++;
+
+    gabion__marked_object__init(&marks->objects[i]);
+    object_id_encode(&object->stored.id, marks->ids[i]);
+    marks->objects[i].id =
+        (ProtobufCBinaryData){ OBJECT_ID_SIZE, marks->ids[i] };
+    marks->objects[i].lacking = heal_object_lacking(object);
+    marks->pointers[i] = &marks->objects[i];
+}
+
+static int run_marks(struct healer *healer, struct marks *marks)
+{
+    if (marks->body.n_object == 0) {
+        return 0;
+    }
+    marks->body.object = marks->pointers;
+    return run_op(healer, GABION__OP__BODY_MARK_OBJECTS, &marks->body);
+}
+
+struct settlements {
+    Gabion__SettleObjects body;
+    Gabion__SettledObject objects[HEAL_PORTION];
+    Gabion__SettledObject *pointers[HEAL_PORTION];
+    uint8_t ids[HEAL_PORTION][OBJECT_ID_SIZE];
+};
+
+static void add_settled(struct settlements *settled,
+                        const struct meta_stored *object)
+{
+    size_t i = settled->body.n_object++;
+
+    gabion__settled_object__init(&settled->objects[i]);
+    object_id_encode(&object->id, settled->ids[i]);
+    settled->objects[i].id =
+        (ProtobufCBinaryData){ OBJECT_ID_SIZE, settled->ids[i] };
+    settled->objects[i].mark = object->mark;
+    settled->pointers[i] = &settled->objects[i];
+}
+
+static int run_settled(struct healer *healer, struct settlements *settled)
+{
+    if (settled->body.n_object == 0) {
+        return 0;
+    }
+    settled->body.layout = healer->layout;
+    settled->body.object = settled->pointers;
+    return run_op(healer, GABION__OP__BODY_SETTLE_OBJECTS, &settled->body);
+}
+
+/* ---------------------------------------------------------------- the map */
+
+/* Whether there is a map by now under which blocks belong elsewhere. */
+static bool is_outdated(const struct healer *healer)
+{
+    const struct cluster_view *view = healer->config.view;
+    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    bool is = map != NULL && cluster_map_layout(map) != healer->layout;
+
+    cluster_map_unref(map);
+    return is;
+}
+
+static int follow_map(struct healer *healer)
+{
+    const struct cluster_view *view = healer->config.view;
+    struct cluster_map *map = view != NULL
+                                  ? view->map(view->context)
+                                  : cluster_map_ref(healer->config.map);
+    int rc = 0;
+
+    if (map == healer->map) {
+        cluster_map_unref(map);
+        return 0;
+    }
+    rc = heal_nodes_set_map(healer->nodes, map);
+    if (rc == 0) {
+        rc = heal_verify_set_map(healer->verify, map);
+    }
+    if (rc != 0) {
+        cluster_map_unref(map);
+        return rc;
+    }
+    cluster_map_unref(healer->map);
+    healer->map = map;
+    healer->layout = cluster_map_layout(map);
+    healer->work->placement = map->placement;
+    healer->work->layout = healer->layout;
+    healer->next_round_ms = 0;
+    return 0;
+}
+
+/* Whether nodes have come back since the last look. */
+static bool look_for_returned(struct healer *healer)
+{
+    const struct cluster_view *view = healer->config.view;
+    size_t n_up = 0;
+    bool any;
+
+    for (size_t i = 0; view != NULL && i < healer->map->n_nodes; i++) {
+        n_up += view->is_up(view->context, healer->map->nodes[i].id);
+    }
+    any = n_up > healer->n_up;
+    healer->n_up = n_up;
+    return any;
+}
+
+/* Try the node again that has returned. It is searched once more a little
+ * later, for blocks that were stored before it left and committed after. */
+static void note_return(struct healer *healer)
+{
+    int64_t soon_ms = clock_mono_ms() + PASS_AFTER_RETURN_MS;
+
+    heal_nodes_forgive(healer->nodes);
+    healer->next_round_ms = 0;
+    healer->next_verify_ms = 0;
+    if (healer->next_pass_ms > soon_ms) {
+        healer->next_pass_ms = soon_ms;
+    }
+}
+
+/* Returns whether an unverified node has appeared. */
+static bool poll_nodes(struct healer *healer)
+{
+    bool has_appeared = heal_verify_poll(healer->verify);
+
+    if (has_appeared) {
+        note_return(healer);
+    }
+    return has_appeared;
+}
+
+/* `has_ended`: as in heal_verify_news() */
+static int publish_verified(struct healer *healer, bool has_ended)
+{
+    Gabion__MarkObjects *news = heal_verify_news(healer->verify, has_ended);
+
+    return news != NULL ? run_op(healer, GABION__OP__BODY_MARK_OBJECTS, news)
+                        : 0;
+}
+
+void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
+{
+    heal_verify_apply(healer->verify, op);
+    healer_wake(healer);
+}
+
+uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
+{
+    return heal_verify_list(healer->verify, ret_n);
+}
+
+/* --------------------------------------------------------------------- pass */
+
+/* A pass over all objects. */
+struct pass {
+    uint64_t number;    /* 0: under the layout that is settled */
+    bool only_verifies; /* it ends when no unverified node needs it */
+    struct object_id last;
+    uint64_t n_objects;
+    uint64_t n_astray;
+};
+
+/* Whether the pass marks the object. One whose homes are silent may have all
+ * its blocks there: that matters only for a new layout. One that is marked
+ * already is marked again if it has lost more. */
+static bool is_to_be_marked(const struct pass *pass,
+                            const struct heal_object *object)
+{
+    uint32_t all = heal_object_all(object);
+    uint32_t known = pass->number != 0 ? 0 : object->unsure;
+
+    if (object->stored.is_marked) {
+        return (int32_t)(object->stored.m - heal_object_lacking(object)) <
+               object->stored.margin;
+    }
+    return (object->home | known) != all;
+}
+
+/* The homes that have not replied for the object stay unverified. */
+static void skip_unsure(struct healer *healer, const struct heal_object *object)
+{
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
+        if ((object->unsure & 1u << i) != 0) {
+            heal_verify_skip(healer->verify, object->list[i]);
+        }
+    }
+}
+
+/* The next portion. `*ret_done`: there is none. */
+static int pass_portion(struct healer *healer,
+                        struct pass *pass,
+                        bool *ret_done)
+{
+    struct heal_work *work = healer->work;
+    struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
+    struct meta_stored stored[HEAL_PORTION];
+    struct meta_reader *reader;
+    int rc = shard_reader_take(healer->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
+                               HEAL_PORTION, stored, &work->n);
+        shard_reader_give(healer->config.shard, reader);
+    }
+    *ret_done = rc == 0 && work->n == 0;
+    if (rc != 0 || *ret_done) {
+        return rc;
+    }
+    for (size_t i = 0; i < work->n; i++) {
+        work->objects[i].stored = stored[i];
+    }
+    rc = heal_work_survey(work, false);
+    for (size_t i = 0; i < work->n && rc == 0; i++) {
+        skip_unsure(healer, &work->objects[i]);
+        if (is_to_be_marked(pass, &work->objects[i])) {
+            add_mark(&marks, &work->objects[i]);
+        }
+    }
+    pass->last = stored[work->n - 1].id;
+    pass->n_objects += work->n;
+    pass->n_astray += marks.body.n_object;
+    return rc != 0 ? rc : run_marks(healer, &marks);
+}
+
+static int random_number(uint64_t *ret_number)
+{
+    *ret_number = 0;
+    while (*ret_number == 0) {
+        if (getrandom(ret_number, sizeof *ret_number, 0) !=
+            sizeof *ret_number) {
+            return -EIO;
+        }
+    }
+    return 0;
+}
+
+static void set_passing(struct healer *healer, bool is_passing)
+{
+    (void)pthread_mutex_lock(&healer->lock);
+    healer->is_passing = is_passing;
+    (void)pthread_mutex_unlock(&healer->lock);
+}
+
+static void count_pass(struct healer *healer)
+{
+    (void)pthread_mutex_lock(&healer->lock);
+    healer->n_passes++;
+    (void)pthread_mutex_unlock(&healer->lock);
+}
+
+/* Go through all objects. Errors: -EAGAIN there is a newer layout */
+static int run_pass(struct healer *healer, struct pass *pass)
+{
+    int64_t begin_ms = clock_mono_ms();
+    bool is_done = false;
+    int rc = 0;
+
+    set_passing(healer, true);
+    heal_verify_begin(healer->verify);
+    while (rc == 0 && !is_done &&
+           (!pass->only_verifies || heal_verify_is_useful(healer->verify))) {
+        rc = is_outdated(healer) ? -EAGAIN
+                                 : pass_portion(healer, pass, &is_done);
+        if (rc == 0) {
+            (void)poll_nodes(healer);
+            rc = publish_verified(healer, is_done);
+        }
+    }
+    set_passing(healer, false);
+    if (rc == 0 && (pass->number != 0 || pass->n_astray > 0)) {
+        log_info("looked for blocks shard=%" PRIu32 " objects=%" PRIu64
+                 " astray=%" PRIu64 " layout=%s ms=%" PRId64,
+                 shard_number(healer->config.shard), pass->n_objects,
+                 pass->n_astray, pass->number != 0 ? "new" : "old",
+                 clock_mono_ms() - begin_ms);
+    }
+    return rc;
+}
+
+/* Bring the marks to the layout of the map. */
+static int take_layout(struct healer *healer)
+{
+    struct pass pass = { 0 };
+    int rc = random_number(&pass.number);
+
+    if (rc == 0) {
+        rc = set_layout(healer, healer->layout, pass.number);
+    }
+    if (rc == 0) {
+        rc = run_pass(healer, &pass);
+    }
+    return rc != 0 ? rc : set_layout(healer, 0, pass.number);
+}
+
+/* A pass if one is due. */
+static int look_after_all(struct healer *healer)
+{
+    struct pass pass = { 0 };
+    struct meta_reader *reader;
+    uint64_t layout;
+    uint64_t number;
+    int rc = shard_reader_take(healer->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_place(reader, &layout, &number);
+        shard_reader_give(healer->config.shard, reader);
+    }
+    if (rc == 0 && (layout != healer->layout || number != 0)) {
+        rc = take_layout(healer);
+    } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
+        rc = run_pass(healer, &pass);
+    } else if (rc == 0 && clock_mono_ms() >= healer->next_verify_ms &&
+               heal_verify_is_due(healer->verify)) {
+        healer->next_verify_ms = clock_mono_ms() + VERIFY_RETRY_MS;
+        pass.only_verifies = true;
+        return run_pass(healer, &pass);
+    } else {
+        return rc;
+    }
+    if (rc == 0) {
+        healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
+        count_pass(healer);
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------------- round */
+
+/* Read marked objects into the portion; garbage is settled as it is. `*last` is
+ * the last one, `*ret_n` how many they are. */
+static int read_marked(struct healer *healer,
+                       struct meta_stored *last,
+                       struct settlements *settled,
+                       size_t *ret_n)
+{
+    struct heal_work *work = healer->work;
+    struct meta_stored stored[HEAL_PORTION];
+    struct meta_reader *reader;
+    uint64_t bytes = 0;
+    size_t n = 0;
+    int rc = shard_reader_take(healer->config.shard, &reader);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = meta_read_repairs(reader, last->mark != 0 ? last : NULL, HEAL_PORTION,
+                           stored, &n);
+    shard_reader_give(healer->config.shard, reader);
+    work->n = 0;
+    *ret_n = 0;
+    for (size_t i = 0; i < n && rc == 0 && bytes < PORTION_BYTES; i++) {
+        bytes += stored[i].size;
+        if (stored[i].is_live) {
+            work->objects[work->n++].stored = stored[i];
+        } else {
+            add_settled(settled, &stored[i]);
+        }
+        *last = stored[i];
+        ++*ret_n;
+    }
+    return rc;
+}
+
+/* Whether the object is in more danger, or in less, than was known. Silent
+ * homes say nothing. */
+static bool has_other_margin(const struct heal_object *object)
+{
+    int32_t margin = (int32_t)(object->stored.m - heal_object_lacking(object));
+
+    return margin < object->stored.margin ||
+           (margin > object->stored.margin && object->unsure == 0);
+}
+
+/* Settle what is complete of the portion; note how the others are. */
+static int note_portion(struct healer *healer, struct settlements *settled)
+{
+    const struct heal_work *work = healer->work;
+    struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
+    int rc;
+
+    for (size_t i = 0; i < work->n; i++) {
+        const struct heal_object *object = &work->objects[i];
+
+        if (object->home == heal_object_all(object)) {
+            add_settled(settled, &object->stored);
+        } else if (has_other_margin(object)) {
+            add_mark(&marks, object);
+        }
+    }
+    rc = run_settled(healer, settled);
+    return rc != 0 ? rc : run_marks(healer, &marks);
+}
+
+static void tell_begin(struct healer *healer)
+{
+    healer->begin_ms = clock_mono_ms();
+    healer->begin_bytes = healer->n_bytes;
+    healer->begin_settled = healer->n_settled;
+    speed_begin(&healer->speed);
+    log_info("blocks are astray, bringing them home shard=%" PRIu32,
+             shard_number(healer->config.shard));
+}
+
+/* One portion of the marked objects. `*ret_n`: so many there were. */
+static int heal_portion(struct healer *healer,
+                        struct meta_stored *last,
+                        size_t *ret_n)
+{
+    struct settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
+    int rc = read_marked(healer, last, &settled, ret_n);
+
+    if (rc == 0 && healer->work->n > 0 && healer->begin_ms == 0) {
+        tell_begin(healer);
+    }
+    if (rc == 0 && healer->work->n > 0) {
+        rc = heal_work_survey(healer->work, true);
+    }
+    if (rc == 0 && healer->work->n > 0) {
+        rc = heal_work_restore(healer->work);
+    }
+    if (rc == 0) {
+        rc = note_portion(healer, &settled);
+    }
+    if (rc == 0) {
+        healer->n_settled += settled.body.n_object;
+        speed_count(&healer->speed, 0, settled.body.n_object);
+    }
+    return rc;
+}
+
+static void tell_end(struct healer *healer)
+{
+    log_info("all blocks are at home shard=%" PRIu32 " objects=%" PRIu64
+             " bytes=%" PRIu64 " ms=%" PRId64,
+             shard_number(healer->config.shard),
+             healer->n_settled - healer->begin_settled,
+             healer->n_bytes - healer->begin_bytes,
+             clock_mono_ms() - healer->begin_ms);
+    healer->begin_ms = 0;
+}
+
+/* Go through the marked objects once. `*ret_n_left`: so many are left. */
+static int run_round(struct healer *healer, uint64_t *ret_n_left)
+{
+    struct meta_stored last = { .mark = 0 };
+    uint64_t n_settled = healer->n_settled;
+    uint64_t n_seen = 0;
+    size_t n = 0;
+    int rc;
+
+    do {
+        rc = heal_portion(healer, &last, &n);
+        n_seen += n;
+        if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
+            rc = -EAGAIN;
+        }
+    } while (rc == 0 && n > 0);
+    *ret_n_left = n_seen - (healer->n_settled - n_settled);
+    return rc;
+}
+
+/* When to go on after a round, in milliseconds from now. */
+static int64_t after_round(struct healer *healer,
+                           uint64_t n_left,
+                           bool any_settled)
+{
+    if (n_left == 0) {
+        healer->back_off_ms = 0;
+        if (healer->begin_ms != 0) {
+            tell_end(healer);
+        }
+        return LOOK_MS;
+    }
+    healer->back_off_ms = any_settled ? 0 : 2 * healer->back_off_ms;
+    if (healer->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
+        healer->back_off_ms = HEAL_BACK_OFF_MIN_MS;
+    }
+    if (healer->back_off_ms > HEAL_BACK_OFF_MAX_MS) {
+        healer->back_off_ms = HEAL_BACK_OFF_MAX_MS;
+    }
+    healer->next_round_ms = clock_mono_ms() + healer->back_off_ms;
+    return healer->back_off_ms < LOOK_MS ? healer->back_off_ms : LOOK_MS;
+}
+
+/* ------------------------------------------------------------------- steps */
+
+uint64_t healer_look(struct healer *healer)
+{
+    uint64_t pass;
+
+    (void)pthread_mutex_lock(&healer->lock);
+    healer->is_wanted = true;
+    pass = healer->n_passes + (healer->is_passing ? 2 : 1);
+    (void)pthread_mutex_unlock(&healer->lock);
+    keeper_wake(healer->keeper);
+    return pass;
+}
+
+/* Whether somebody wants a pass now. */
+static bool take_wish(struct healer *healer)
+{
+    bool is_wanted;
+
+    (void)pthread_mutex_lock(&healer->lock);
+    is_wanted = healer->is_wanted;
+    healer->is_wanted = false;
+    (void)pthread_mutex_unlock(&healer->lock);
+    return is_wanted;
+}
+
+static int heal(struct healer *healer, int64_t *ret_wait_ms)
+{
+    uint64_t n_settled = healer->n_settled;
+    uint64_t n_left = 0;
+    int rc = follow_map(healer);
+
+    *ret_wait_ms = LOOK_MS;
+    if (rc == 0 && look_for_returned(healer)) {
+        note_return(healer);
+    }
+    if (rc == 0) {
+        (void)poll_nodes(healer);
+    }
+    if (rc == 0 && take_wish(healer)) {
+        heal_nodes_forgive(healer->nodes);
+        healer->next_round_ms = 0;
+        healer->next_pass_ms = 0;
+    }
+    if (rc == 0) {
+        rc = look_after_all(healer);
+    }
+    if (rc != 0 || clock_mono_ms() < healer->next_round_ms) {
+        return rc;
+    }
+    rc = run_round(healer, &n_left);
+    if (rc == 0) {
+        *ret_wait_ms =
+            after_round(healer, n_left, healer->n_settled != n_settled);
+    }
+    return rc;
+}
+
+static int64_t healer_step(void *context)
+{
+    static struct log_limit limit;
+    struct healer *healer = context;
+    int64_t wait_ms;
+    uint64_t dropped;
+    int rc;
+
+    if (!healer->config.serves(healer->config.context)) {
+        healer->begin_ms = 0;
+        healer->n_up = 0;
+        heal_verify_cancel(healer->verify);
+        return -1;
+    }
+    rc = heal(healer, &wait_ms);
+    if (rc == -EAGAIN || rc == -ESTALE) {
+        return 0; /* there is a newer layout, or an unverified node */
+    }
+    if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED &&
+        log_limit_pass(&limit, 60000, &dropped)) {
+        log_warn("cannot heal objects, trying on error=\"%s\"", err_text(rc));
+    }
+    return wait_ms;
+}
+
+/* --------------------------------------------------------------------- life */
+
+int healer_new(const struct healer_config *config, struct healer **ret_healer)
+{
+    struct healer *healer = calloc(1, sizeof *healer);
+    int rc;
+
+    if (healer == NULL) {
+        return -ENOMEM;
+    }
+    speed_init(&healer->speed);
+    healer->config = *config;
+    healer->config.map = cluster_map_ref(config->map);
+    healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
+    healer->work = calloc(1, sizeof *healer->work);
+    if (healer->work == NULL) {
+        healer_free(healer);
+        return -ENOMEM;
+    }
+    rc = heal_nodes_new(config->rpc, &healer->nodes);
+    if (rc == 0) {
+        rc = heal_verify_new(config->rpc, config->map->id, &healer->verify);
+    }
+    if (rc == 0) {
+        rc = keeper_new(healer_step, healer, PERIOD_MS, &healer->keeper);
+    }
+    if (rc != 0) {
+        healer_free(healer);
+        return rc;
+    }
+    healer->work->nodes = healer->nodes;
+    healer->work->cluster = config->map->id;
+    healer->work->is_stopping = is_stopping;
+    healer->work->restored = note_restored;
+    healer->work->context = healer;
+    *ret_healer = healer;
+    return 0;
+}
+
+void healer_free(struct healer *healer)
+{
+    if (healer == NULL) {
+        return;
+    }
+    keeper_free(healer->keeper);
+    heal_verify_free(healer->verify);
+    heal_nodes_free(healer->nodes);
+    free(healer->work);
+    cluster_map_unref(healer->map);
+    cluster_map_unref(healer->config.map);
+    speed_close(&healer->speed);
+    free(healer);
+}
+
+int healer_start(struct healer *healer)
+{
+    return keeper_start(healer->keeper);
+}
+
+void healer_stop(struct healer *healer)
+{
+    keeper_stop(healer->keeper);
+    heal_verify_cancel(healer->verify);
+}
+
+void healer_wake(struct healer *healer)
+{
+    keeper_wake(healer->keeper);
+}

@@ -1,0 +1,16 @@
+storaged_sources += files(
+  'garbage.c',
+  'heal_nodes.c',
+  'heal_verify.c',
+  'heal_work.c',
+  'healer.c',
+  'inline_copy.c',
+  'object_copier.c',
+  'put_off.c',
+  'reaper.c',
+  'replica_compare.c',
+  'rewrite_plan.c',
+  'rewriter.c',
+  'sparse_objects.c',
+  'speed.c',
+)

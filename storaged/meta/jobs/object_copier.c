@@ -1,0 +1,210 @@
+#include "storaged/meta/jobs/object_copier.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/thread/turns.h"
+
+/* The rest after a stripe that had company: so many times its time, but not
+ * longer than REST_MS_MAX. */
+#define REST_FACTOR 3
+#define REST_MS_MAX 500
+
+struct object_copier {
+    struct object_copier_config config;
+    struct turns turns;   /* at copying a stripe; taken before `lock` */
+    pthread_mutex_t lock; /* guards is_stopping */
+    pthread_cond_t stopped;
+    bool is_stopping;
+};
+
+/* How far a copy has come. */
+struct source {
+    size_t piece;  /* of the plan */
+    uint64_t done; /* bytes of it */
+};
+
+static bool is_stopping(struct object_copier *copier,
+                        const struct object_copy *copy)
+{
+    bool stopping;
+
+    (void)pthread_mutex_lock(&copier->lock);
+    stopping = copier->is_stopping;
+    (void)pthread_mutex_unlock(&copier->lock);
+    return stopping || copy->is_stopping(copy->context);
+}
+
+static void rest(struct object_copier *copier, int64_t ms)
+{
+    int64_t until_ms = clock_mono_ms() + (ms < REST_MS_MAX ? ms : REST_MS_MAX);
+    struct timespec until = { .tv_sec = until_ms / 1000,
+                              .tv_nsec = until_ms % 1000 * 1000000 };
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&copier->lock);
+    while (!copier->is_stopping && rc == 0) {
+        rc = pthread_cond_clockwait(&copier->stopped, &copier->lock,
+                                    CLOCK_MONOTONIC, &until);
+    }
+    (void)pthread_mutex_unlock(&copier->lock);
+}
+
+/* As objio_read(), but that nodes are away is a matter of this object: others
+ * may be on nodes that are there. */
+static int read_object(struct object_copier *copier,
+                       const struct object_info *object,
+                       uint64_t offset,
+                       size_t length,
+                       uint8_t *target)
+{
+    int rc = objio_read(copier->config.objio, object, offset, length, target);
+
+    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -ENOKEY ? -EIO : rc;
+}
+
+/* Read the next `length` bytes of the pieces. */
+static int read_pieces(struct object_copier *copier,
+                       const struct object_copy *copy,
+                       struct source *source,
+                       uint8_t *target,
+                       size_t length)
+{
+    int rc = 0;
+
+    while (length > 0 && rc == 0) {
+        const struct meta_piece *piece = &copy->plan->pieces[source->piece];
+        uint64_t left = piece->length - source->done;
+        size_t n = length < left ? length : (size_t)left;
+
+        rc = is_stopping(copier, copy)
+                 ? -ECANCELED
+                 : read_object(copier, &piece->object,
+                               piece->object_offset + source->done, n, target);
+        source->done += n;
+        if (source->done == piece->length) {
+            *source = (struct source){ .piece = source->piece + 1 };
+        }
+        target += n;
+        length -= n;
+    }
+    return rc;
+}
+
+static int copy_stripe(struct object_copier *copier,
+                       const struct object_copy *copy,
+                       struct source *source,
+                       struct object_writer *writer,
+                       uint32_t stripe,
+                       size_t length)
+{
+    struct buf *buf = buf_new(objio_stripe_buf_size(&copy->plan->policy));
+    int rc = buf != NULL ? read_pieces(copier, copy, source, buf->data, length)
+                         : -ENOMEM;
+
+    if (rc == 0) {
+        rc = object_writer_put(writer, stripe, buf, length);
+    }
+    buf_unref(buf);
+    return rc;
+}
+
+static int copy_stripes(struct object_copier *copier,
+                        const struct object_copy *copy,
+                        struct object_writer *writer)
+{
+    const struct objio_policy *policy = &copy->plan->policy;
+    size_t stripe_size = (size_t)policy->k * policy->unit;
+    struct source source = { 0 };
+    uint64_t left = copy->plan->bytes;
+    int rc = 0;
+
+    for (uint32_t stripe = 0; left > 0 && rc == 0; stripe++) {
+        size_t length = left < stripe_size ? (size_t)left : stripe_size;
+        uint64_t load;
+        int64_t begin_ms;
+
+        turns_take(&copier->turns);
+        load = copier->config.load(copier->config.context);
+        begin_ms = clock_mono_ms();
+        rc = copy_stripe(copier, copy, &source, writer, stripe, length);
+        if (copier->config.load(copier->config.context) != load) {
+            rest(copier, REST_FACTOR * (clock_mono_ms() - begin_ms) + 1);
+        }
+        turns_pass(&copier->turns);
+        left -= length;
+    }
+    return rc;
+}
+
+int object_copier_run(struct object_copier *copier,
+                      struct object_copy *copy,
+                      struct object_info *ret_info)
+{
+    const struct objio_policy *policy = &copy->plan->policy;
+    struct object_writer *writer;
+    int rc =
+        object_writer_new(copier->config.objio, policy, &copy->id, &writer);
+
+    if (rc != 0) {
+        return rc == -ENOKEY ? -EIO : rc;
+    }
+    if (copy->makes_room) {
+        object_writer_make_room(writer);
+    }
+    rc = copy_stripes(copier, copy, writer);
+    if (rc == 0) {
+        rc = object_writer_sync(writer);
+    }
+    if (rc == 0) {
+        *ret_info = (struct object_info){
+            .id = copy->id,
+            .size = copy->plan->bytes,
+            .k = policy->k,
+            .m = policy->m,
+            .unit = policy->unit,
+            .missing = object_writer_missing(writer),
+            .layout = object_writer_layout(writer),
+        };
+    }
+    object_writer_free(writer);
+    return rc;
+}
+
+int object_copier_new(const struct object_copier_config *config,
+                      struct object_copier **ret_copier)
+{
+    struct object_copier *copier = calloc(1, sizeof *copier);
+
+    if (copier == NULL) {
+        return -ENOMEM;
+    }
+    copier->config = *config;
+    turns_init(&copier->turns);
+    (void)pthread_mutex_init(&copier->lock, NULL);
+    (void)pthread_cond_init(&copier->stopped, NULL);
+    *ret_copier = copier;
+    return 0;
+}
+
+void object_copier_stop(struct object_copier *copier)
+{
+    (void)pthread_mutex_lock(&copier->lock);
+    copier->is_stopping = true;
+    (void)pthread_cond_broadcast(&copier->stopped);
+    (void)pthread_mutex_unlock(&copier->lock);
+}
+
+void object_copier_free(struct object_copier *copier)
+{
+    if (copier == NULL) {
+        return;
+    }
+    (void)pthread_cond_destroy(&copier->stopped);
+    (void)pthread_mutex_destroy(&copier->lock);
+    turns_close(&copier->turns);
+    free(copier);
+}

@@ -1,0 +1,58 @@
+/* Compares the replicas of a shard in the background.
+ *
+ * The leader commits a TakeDigest op. Each replica ends its apply transaction
+ * at that entry, captures its database (meta_digest.h), and computes the digest
+ * on a thread of its own while it goes on applying. Then it fetches the digests
+ * of the other replicas:
+ *
+ *     NONE -> DIGESTING -> WAITING -> EQUAL      a majority has this digest
+ *                                  -> DIFFERENT  a majority has another one
+ *                                  -> UNDECIDED  neither
+ *
+ * Each replica decides only about itself, so a damaged leader has no more say
+ * than a follower. A replica that is DIFFERENT reports itself as damaged.
+ *
+ * A comparison begins on request, after each replica's start, and then once per
+ * `scrub_period`, but at least daily; with a period of 0 only on request. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_server.h"
+#include "proto/cluster_map.h"
+#include "storaged/meta/shard/shard.h"
+#include "storaged/state/cluster_view.h"
+
+struct replica_compare;
+
+struct replica_compare_config {
+    struct shard *shard;             /* borrowed */
+    struct rpc_client *rpc;          /* borrowed */
+    const struct cluster_view *view; /* borrowed */
+};
+
+/* Errors: -ENOMEM */
+MUST_CHECK int replica_compare_new(const struct replica_compare_config *config,
+                                   struct replica_compare **ret_compare);
+
+/* It must be stopped, or never have been started. NULL is allowed. */
+void replica_compare_free(struct replica_compare *compare);
+
+/* Errors: -EAGAIN  No more threads. */
+MUST_CHECK int replica_compare_start(struct replica_compare *compare);
+
+/* Abort the comparison and release the database. Call it before shard_stop(),
+ * also when it was not started. */
+void replica_compare_stop(struct replica_compare *compare);
+
+/* Capture the database for a comparison, which replaces any earlier one. Call
+ * it on the apply thread, right after the commit of a TakeDigest op. */
+void replica_compare_capture(struct replica_compare *compare,
+                             uint64_t comparison);
+
+/* Serve and consume a CompareReplicas request. Any thread. */
+void replica_compare_serve(struct replica_compare *compare,
+                           struct rpc_request *rpc);

@@ -1,0 +1,218 @@
+#include "storaged/meta/jobs/rewrite_plan.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+
+#include "proto/ino.h"
+
+/* Pieces of a file that are read at a time. */
+#define PORTION 128u
+
+/* ------------------------------------------------------------------ objects */
+
+static bool is_encrypted(const struct object_info *object)
+{
+    return object_id_key(&object->id) != 0;
+}
+
+/* Whether the objects have the same code. */
+static bool has_code(const struct object_info *object,
+                     const struct objio_policy *policy)
+{
+    return object->k == policy->k && object->m == policy->m &&
+           object->unit == policy->unit &&
+           is_encrypted(object) == policy->is_encrypted;
+}
+
+/* The policy of a copy of the object. */
+static struct objio_policy policy_of(const struct object_info *object,
+                                     const struct objio_policy *policy)
+{
+    uint32_t n = object->k + object->m;
+
+    return (struct objio_policy){
+        .k = object->k,
+        .m = object->m,
+        .unit = object->unit,
+        .min_write = has_code(object, policy) ? policy->min_write
+                     : object->k < n          ? object->k + 1
+                                              : n,
+        .is_encrypted = is_encrypted(object),
+    };
+}
+
+static uint32_t realm_of(const struct meta_piece *piece)
+{
+    return ino_realm(piece->ino);
+}
+
+/* Take in the `n` pieces behind the plan's end, which are of one object. False:
+ * they are for another plan. */
+static bool add_object(struct rewrite_plan *plan,
+                       size_t n,
+                       const struct objio_policy *policy)
+{
+    const struct meta_piece *first = &plan->pieces[plan->n];
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        bytes += first[i].length;
+    }
+    if (plan->n == 0) {
+        plan->policy = policy_of(&first->object, policy);
+    } else if (realm_of(first) != realm_of(&plan->pieces[0]) ||
+               !has_code(&first->object, &plan->policy) ||
+               bytes > OBJECT_SIZE_MAX - plan->bytes ||
+               plan->n + n == REWRITE_PIECES_MAX) {
+        return false; /* with so many pieces there may be more */
+    }
+    plan->n += n;
+    plan->bytes += bytes;
+    return true;
+}
+
+static int compare(const void *left, const void *right)
+{
+    const struct meta_piece *a = left;
+    const struct meta_piece *b = right;
+
+    return a->ino != b->ino ? (a->ino > b->ino) - (a->ino < b->ino)
+                            : (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+int rewrite_plan_objects(struct meta_reader *reader,
+                         const struct objio_policy *policy,
+                         const struct object_id *ids,
+                         size_t n,
+                         struct rewrite_plan *ret_plan,
+                         size_t *ret_n)
+{
+    struct rewrite_plan *plan = ret_plan;
+    bool is_full = false;
+    int rc = 0;
+
+    plan->n = 0;
+    plan->bytes = 0;
+    *ret_n = 0;
+    while (*ret_n < n && rc == 0 && !is_full) {
+        size_t n_pieces;
+
+        rc = meta_read_on_object(reader, &ids[*ret_n],
+                                 REWRITE_PIECES_MAX - plan->n,
+                                 &plan->pieces[plan->n], &n_pieces);
+        if (rc == 0 && n_pieces > 0) {
+            is_full = !add_object(plan, n_pieces, policy);
+        }
+        *ret_n += !is_full;
+        is_full = is_full || plan->n == REWRITE_PIECES_MAX;
+    }
+    qsort(plan->pieces, plan->n, sizeof plan->pieces[0], compare);
+    return rc;
+}
+
+/* -------------------------------------------------------------------- files */
+
+/* Pieces at the end of the plan that lie side by side in the file. */
+struct run {
+    size_t begin;   /* in the plan */
+    bool is_needed; /* however short it is */
+};
+
+/* Drop the run if it is not worth while, and begin a new one. */
+static void end_run(struct rewrite_plan *plan, struct run *run)
+{
+    if (!run->is_needed && plan->n - run->begin < REWRITE_FRAGMENTS_MIN) {
+        while (plan->n > run->begin) {
+            plan->bytes -= plan->pieces[--plan->n].length;
+        }
+    }
+    *run = (struct run){ .begin = plan->n };
+}
+
+static bool has_other_code(const struct meta_note *note,
+                           const struct objio_policy *policy,
+                           const struct meta_piece *piece)
+{
+    return (note->why & META_REWRITE_CODING) != 0 &&
+           piece->object.id.session != 0 &&
+           (piece->object.k != policy->k || piece->object.m != policy->m ||
+            is_encrypted(&piece->object) != policy->is_encrypted);
+}
+
+/* An object with more live bytes than it has is shared by clones: copying would
+ * cost space. */
+static bool is_fragment(const struct meta_piece *piece)
+{
+    return piece->object.id.session != 0 && piece->length < META_FRAGMENT_MAX &&
+           piece->live <= piece->object.size;
+}
+
+static bool has_room(const struct rewrite_plan *plan,
+                     const struct meta_piece *piece)
+{
+    return plan->n < REWRITE_PIECES_MAX &&
+           piece->length <= OBJECT_SIZE_MAX - plan->bytes;
+}
+
+static bool follows(const struct rewrite_plan *plan,
+                    const struct run *run,
+                    const struct meta_piece *piece)
+{
+    const struct meta_piece *last;
+
+    if (plan->n == run->begin) {
+        return true;
+    }
+    last = &plan->pieces[plan->n - 1];
+    return last->offset + last->length == piece->offset;
+}
+
+/* Look at the next piece of the file. False: the plan is full without it. */
+static bool add_piece(struct rewrite_plan *plan,
+                      struct run *run,
+                      const struct meta_note *note,
+                      const struct meta_piece *piece)
+{
+    bool is_needed = has_other_code(note, &plan->policy, piece);
+
+    if (!is_needed && !is_fragment(piece)) {
+        end_run(plan, run);
+        return true;
+    }
+    if (!follows(plan, run, piece) || !has_room(plan, piece)) {
+        end_run(plan, run);
+    }
+    if (!has_room(plan, piece)) {
+        return false;
+    }
+    plan->pieces[plan->n++] = *piece;
+    plan->bytes += piece->length;
+    run->is_needed = run->is_needed || is_needed;
+    return true;
+}
+
+int rewrite_plan_file(struct meta_reader *reader,
+                      const struct objio_policy *policy,
+                      const struct meta_note *note,
+                      uint64_t *offset,
+                      struct rewrite_plan *ret_plan)
+{
+    struct meta_piece pieces[PORTION];
+    struct run run = { 0 };
+    bool is_full = false;
+    size_t n = PORTION;
+    int rc = 0;
+
+    ret_plan->policy = *policy;
+    ret_plan->n = 0;
+    ret_plan->bytes = 0;
+    while (rc == 0 && n == PORTION && !is_full) {
+        rc = meta_read_pieces(reader, note->ino, *offset, PORTION, pieces, &n);
+        for (size_t i = 0; i < n && rc == 0 && !is_full; i++) {
+            is_full = !add_piece(ret_plan, &run, note, &pieces[i]);
+            *offset = pieces[i].offset + (is_full ? 0 : pieces[i].length);
+        }
+    }
+    end_run(ret_plan, &run);
+    return rc;
+}

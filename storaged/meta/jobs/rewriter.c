@@ -1,0 +1,578 @@
+#include "storaged/meta/jobs/rewriter.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/object/policy.h"
+#include "common/thread/keeper.h"
+#include "proto/ino.h"
+#include "storaged/meta/jobs/inline_copy.h"
+#include "storaged/meta/jobs/put_off.h"
+#include "storaged/meta/jobs/sparse_objects.h"
+#include "storaged/meta/jobs/speed.h"
+#include "storaged/state/data_keys.h"
+
+/* Between steps, at least, and between looks for work. */
+#define PERIOD_MS 1000
+#define LOOK_MS   2000
+
+/* Between looks at the noted files, and before sparse objects are emptied, at
+ * most. */
+#define QUIET_MS_MAX 60000
+
+/* After a failure. */
+#define BACK_OFF_MS 10000
+
+/* How long what cannot be read is left as it is. */
+#define UNREADABLE_MS ((int64_t)600 * 1000)
+
+/* Objects that are emptied together. */
+#define OBJECTS_MAX 64u
+
+struct rewriter {
+    struct rewriter_config config;
+    struct keeper *keeper;     /* owned */
+    struct cluster_map *map;   /* counted: of the step under way */
+    struct rewrite_plan *plan; /* owned: while a step runs */
+    int64_t next_notes_ms;     /* when to look at the noted files */
+    struct sparse_objects sparse;
+    struct put_off unreadable; /* objects, and notes by ino and mark */
+    struct speed speed;
+};
+
+static bool is_stopping(void *context)
+{
+    const struct rewriter *rewriter = context;
+
+    return keeper_is_stopping(rewriter->keeper) ||
+           !rewriter->config.serves(rewriter->config.context);
+}
+
+/* ---------------------------------------------------------------------- ops */
+
+static int run_op(struct rewriter *rewriter,
+                  Gabion__Op__BodyCase which,
+                  void *body)
+{
+    Gabion__Op op = GABION__OP__INIT;
+    int error;
+    int rc;
+
+    op.now_ns = rewriter->config.real_ns();
+    op.body_case = which;
+    op.create = body; /* the members of the union are all pointers */
+    rc = shard_run(rewriter->config.shard, &op, &error);
+    return rc != 0 ? rc : -error;
+}
+
+/* An id that nobody else has, for files of the realm. Errors: -ESTALE another
+ * leader was faster */
+static int claim_object(struct rewriter *rewriter,
+                        uint32_t realm,
+                        struct object_id *ret_id)
+{
+    struct shard *shard = rewriter->config.shard;
+    Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_next_object(reader, &body.number);
+        shard_reader_give(shard, reader);
+    }
+    if (rc == 0) {
+        rc = run_op(rewriter, GABION__OP__BODY_CLAIM_OBJECT, &body);
+    }
+    *ret_id =
+        (struct object_id){ OBJECT_SESSION_SHARD,
+                            object_serial(shard_number(shard), body.number) };
+    object_id_set_realm(ret_id, realm);
+    return rc;
+}
+
+static int settle_note(struct rewriter *rewriter, const struct meta_note *note)
+{
+    Gabion__SettleFiles body = GABION__SETTLE_FILES__INIT;
+    Gabion__NotedFile file = GABION__NOTED_FILE__INIT;
+    Gabion__NotedFile *files = &file;
+
+    file.ino = note->ino;
+    file.mark = note->mark;
+    body.n_file = 1;
+    body.file = &files;
+    return run_op(rewriter, GABION__OP__BODY_SETTLE_FILES, &body);
+}
+
+/* A MoveExtents in the making. */
+struct moves {
+    Gabion__MovedPiece pieces[REWRITE_PIECES_MAX];
+    Gabion__MovedPiece *pointers[REWRITE_PIECES_MAX];
+    ProtobufCBinaryData old[REWRITE_PIECES_MAX];
+    uint8_t ids[REWRITE_PIECES_MAX][OBJECT_ID_SIZE];
+    uint32_t n_old;
+};
+
+/* Name the piece's object, which often is the one before, too. */
+static uint32_t add_old(struct moves *moves, const struct object_id *id)
+{
+    uint8_t *bytes = moves->ids[moves->n_old];
+
+    object_id_encode(id, bytes);
+    if (moves->n_old == 0 ||
+        memcmp(bytes - OBJECT_ID_SIZE, bytes, OBJECT_ID_SIZE) != 0) {
+        moves->old[moves->n_old++] =
+            (ProtobufCBinaryData){ OBJECT_ID_SIZE, bytes };
+    }
+    return moves->n_old - 1;
+}
+
+static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
+{
+    for (size_t i = 0; i < plan->n; i++) {
+        const struct meta_piece *piece = &plan->pieces[i];
+        Gabion__MovedPiece *moved = &moves->pieces[i];
+
+        gabion__moved_piece__init(moved);
+        moved->ino = piece->ino;
+        moved->offset = piece->offset;
+        moved->length = piece->length;
+        moved->old = add_old(moves, &piece->object.id);
+        moved->old_offset = piece->object_offset;
+        moves->pointers[i] = moved;
+    }
+}
+
+/* Have the files of the plan refer to the copy. Without one (NULL) nothing
+ * does, and the object is garbage. */
+static int commit(struct rewriter *rewriter,
+                  const struct object_info *info,
+                  const struct rewrite_plan *plan)
+{
+    Gabion__MoveExtents body = GABION__MOVE_EXTENTS__INIT;
+    Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
+    struct moves *moves = calloc(1, sizeof *moves);
+    uint8_t id[OBJECT_ID_SIZE];
+    int rc;
+
+    if (moves == NULL) {
+        return -ENOMEM;
+    }
+    if (plan != NULL) {
+        add_pieces(moves, plan);
+        body.n_piece = plan->n;
+    }
+    object_id_encode(&info->id, id);
+    object.id = (ProtobufCBinaryData){ sizeof id, id };
+    object.size = info->size;
+    object.k = info->k;
+    object.m = info->m;
+    object.unit = info->unit;
+    object.missing = info->missing;
+    object.layout = info->layout;
+    body.object = &object;
+    body.n_old = moves->n_old;
+    body.old = moves->old;
+    body.piece = moves->pointers;
+    rc = run_op(rewriter, GABION__OP__BODY_MOVE_EXTENTS, &body);
+    free(moves);
+    return rc;
+}
+
+/* Have the blocks deleted of a copy that was given up. Should that fail, they
+ * are found as those of mounts are that have died. */
+static void discard(struct rewriter *rewriter, const struct object_id *id)
+{
+    const struct rewrite_plan *plan = rewriter->plan;
+    struct object_info info = { .id = *id,
+                                .size = plan->bytes,
+                                .k = plan->policy.k,
+                                .m = plan->policy.m,
+                                .unit = plan->policy.unit };
+    int rc = is_stopping(rewriter) ? 0 : commit(rewriter, &info, NULL);
+
+    (void)rc;
+}
+
+/* Carry out the plan. */
+static int move(struct rewriter *rewriter, bool makes_room)
+{
+    struct object_copy copy = { .plan = rewriter->plan,
+                                .makes_room = makes_room,
+                                .is_stopping = is_stopping,
+                                .context = rewriter };
+    struct object_info info;
+    int rc = claim_object(rewriter, ino_realm(rewriter->plan->pieces[0].ino),
+                          &copy.id);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = object_copier_run(rewriter->config.copier, &copy, &info);
+    if (rc != 0) {
+        discard(rewriter, &copy.id);
+        return rc;
+    }
+    rc = commit(rewriter, &info, rewriter->plan);
+    if (rc == 0) {
+        speed_count(&rewriter->speed, info.size, 1);
+        log_debug("bytes of files moved shard=%" PRIu32 " pieces=%zu"
+                  " bytes=%" PRIu64,
+                  shard_number(rewriter->config.shard), rewriter->plan->n,
+                  info.size);
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------- sparse objects */
+
+/* See which objects are sparse by now. */
+static int look_at_objects(struct rewriter *rewriter)
+{
+    struct shard *shard = rewriter->config.shard;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = sparse_objects_update(&rewriter->sparse, reader, clock_mono_ms());
+        shard_reader_give(shard, reader);
+    }
+    return rc;
+}
+
+static int plan_objects(struct rewriter *rewriter,
+                        const struct object_id *ids,
+                        size_t n,
+                        size_t *ret_n)
+{
+    struct shard *shard = rewriter->config.shard;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = rewrite_plan_objects(reader, &rewriter->map->policy, ids, n,
+                                  rewriter->plan, ret_n);
+        shard_reader_give(shard, reader);
+    }
+    return rc;
+}
+
+/* Empty these objects. When something of several cannot be read, or there is no
+ * room for all, they are taken one by one; one that cannot be read is left as
+ * it is. */
+static int empty_these(struct rewriter *rewriter,
+                       const struct object_id *ids,
+                       size_t n)
+{
+    size_t n_together = n;
+    size_t i = 0;
+    int rc = 0;
+
+    while (i < n && rc == 0) {
+        size_t n_planned;
+
+        rc = plan_objects(rewriter, &ids[i],
+                          n_together < n - i ? n_together : n - i, &n_planned);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = rewriter->plan->n > 0 ? move(rewriter, true) : 0;
+        if ((rc == -EIO || rc == -ENOSPC) && n_planned > 1) {
+            n_together = 1;
+            rc = 0;
+            continue;
+        }
+        if (rc == -EIO) {
+            put_off_add(&rewriter->unreadable, ids[i].session, ids[i].serial,
+                        clock_mono_ms() + UNREADABLE_MS);
+            rc = 0;
+        }
+        i += n_planned;
+    }
+    return rc;
+}
+
+/* Take out of the `n` objects those that could not be read lately. */
+static size_t drop_unreadable(const struct rewriter *rewriter,
+                              struct object_id *ids,
+                              size_t n)
+{
+    int64_t now_ms = clock_mono_ms();
+    size_t n_left = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (!put_off_has(&rewriter->unreadable, ids[i].session, ids[i].serial,
+                         now_ms)) {
+            ids[n_left++] = ids[i];
+        }
+    }
+    return n_left;
+}
+
+/* Empty all objects that have been sparse for long enough. */
+static int empty_objects(struct rewriter *rewriter, int64_t quiet_ms)
+{
+    int64_t since_ms = clock_mono_ms() - quiet_ms;
+    struct object_id ids[OBJECTS_MAX];
+    size_t index = 0;
+    size_t n = 1;
+    int rc = look_at_objects(rewriter);
+
+    while (rc == 0 && n > 0) {
+        n = sparse_objects_pick(&rewriter->sparse, since_ms, OBJECTS_MAX,
+                                &index, ids);
+        rc = empty_these(rewriter, ids, drop_unreadable(rewriter, ids, n));
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------- noted files */
+
+/* Whether nobody has changed the file for long enough, if that matters at all.
+ * A time in the future comes from a clock that is wrong. */
+static bool is_quiet(const struct rewriter *rewriter,
+                     const struct meta_note *note)
+{
+    int64_t after_ns = (int64_t)rewriter->map->rewrite_after_s * 1000000000;
+    int64_t now_ns = rewriter->config.real_ns();
+
+    return after_ns > 0 && (note->changed_ns < now_ns - after_ns ||
+                            note->changed_ns > now_ns + after_ns);
+}
+
+static int plan_file(struct rewriter *rewriter,
+                     const struct meta_note *note,
+                     uint64_t *offset)
+{
+    struct objio_policy policy =
+        policy_objects(note->policy, &rewriter->map->policy);
+    struct shard *shard = rewriter->config.shard;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = rewrite_plan_file(reader, &policy, note, offset, rewriter->plan);
+        shard_reader_give(shard, reader);
+    }
+    return rc;
+}
+
+static int plan_inline(struct rewriter *rewriter,
+                       const struct meta_note *note,
+                       uint64_t *offset,
+                       Gabion__CommitWrites **ret_commit)
+{
+    struct data_keys *keys = rewriter->config.keys;
+    struct shard *shard = rewriter->config.shard;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = inline_copy_make(reader, note,
+                              keys != NULL ? data_keys_ring(keys) : NULL,
+                              offset, ret_commit);
+        shard_reader_give(shard, reader);
+    }
+    return rc;
+}
+
+/* Encrypt what the file has inline, or decrypt it. Errors: -EAGAIN somebody
+ * changes the file; -EIO a key is missing */
+static int rewrite_inline(struct rewriter *rewriter,
+                          const struct meta_note *note)
+{
+    Gabion__CommitWrites *commit;
+    uint64_t offset = 0;
+    int rc = 0;
+
+    while (rc == 0) {
+        rc = plan_inline(rewriter, note, &offset, &commit);
+        if (rc == 0) {
+            rc = run_op(rewriter, GABION__OP__BODY_COMMIT_WRITES, commit);
+            gabion__commit_writes__free_unpacked(commit, NULL);
+        }
+    }
+    return rc == -ENOENT                         ? 0
+           : rc == -ESTALE || rc == -EINPROGRESS ? -EAGAIN
+           : rc == -ENOKEY                       ? -EIO
+                                                 : rc;
+}
+
+static int rewrite_file(struct rewriter *rewriter, const struct meta_note *note)
+{
+    uint64_t offset = 0;
+    int rc = (note->why & META_REWRITE_CODING) != 0
+                 ? rewrite_inline(rewriter, note)
+                 : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    do {
+        rc = plan_file(rewriter, note, &offset);
+        if (rc == 0 && rewriter->plan->n > 0) {
+            rc = move(rewriter, false);
+        }
+    } while (rc == 0 && rewriter->plan->n > 0);
+    return rc != 0 ? rc : settle_note(rewriter, note);
+}
+
+static int read_note(struct rewriter *rewriter,
+                     uint64_t ino,
+                     struct meta_note *ret_note)
+{
+    struct shard *shard = rewriter->config.shard;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_note(reader, ino, ret_note);
+        shard_reader_give(shard, reader);
+    }
+    return rc;
+}
+
+/* Whether the file's turn has come. */
+static bool is_due(const struct rewriter *rewriter,
+                   const struct meta_note *note)
+{
+    return ((note->why & META_REWRITE_CODING) != 0 ||
+            is_quiet(rewriter, note)) &&
+           !put_off_has(&rewriter->unreadable, note->ino, note->mark,
+                        clock_mono_ms());
+}
+
+/* Go through the noted files once. One that cannot be read stays noted. */
+static int rewrite_files(struct rewriter *rewriter)
+{
+    struct meta_note note = { .ino = 0 };
+    int rc = 0;
+
+    while (rc == 0 && !is_stopping(rewriter)) {
+        rc = read_note(rewriter, note.ino, &note);
+        if (rc != 0 || !is_due(rewriter, &note)) {
+            continue;
+        }
+        rc = rewrite_file(rewriter, &note);
+        if (rc == -EIO) {
+            put_off_add(&rewriter->unreadable, note.ino, note.mark,
+                        clock_mono_ms() + UNREADABLE_MS);
+            rc = 0;
+        }
+        rc = rc == -EAGAIN ? 0 : rc; /* another time */
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* -------------------------------------------------------------------- steps */
+
+static int work(struct rewriter *rewriter)
+{
+    int64_t after_ms = (int64_t)rewriter->map->rewrite_after_s * 1000;
+    int64_t quiet_ms =
+        after_ms > 0 && after_ms < QUIET_MS_MAX ? after_ms : QUIET_MS_MAX;
+    int rc = after_ms > 0 ? empty_objects(rewriter, quiet_ms) : 0;
+
+    if (rc != 0 || clock_mono_ms() < rewriter->next_notes_ms) {
+        return rc;
+    }
+    rc = rewrite_files(rewriter);
+    rewriter->next_notes_ms = clock_mono_ms() + quiet_ms;
+    return rc;
+}
+
+static void take_map(struct rewriter *rewriter)
+{
+    const struct cluster_view *view = rewriter->config.view;
+
+    cluster_map_unref(rewriter->map);
+    rewriter->map = view != NULL ? view->map(view->context)
+                                 : cluster_map_ref(rewriter->config.map);
+}
+
+static int64_t rewriter_step(void *context)
+{
+    static struct log_limit limit;
+    struct rewriter *rewriter = context;
+    uint64_t dropped;
+    int rc = 0;
+
+    if (!rewriter->config.serves(rewriter->config.context) ||
+        rewriter->config.copier == NULL) {
+        return -1;
+    }
+    take_map(rewriter);
+    rewriter->plan = malloc(sizeof *rewriter->plan);
+    rc = rewriter->plan != NULL ? work(rewriter) : -ENOMEM;
+    free(rewriter->plan);
+    rewriter->plan = NULL;
+    if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED && rc != -ESTALE &&
+        log_limit_pass(&limit, 60000, &dropped)) {
+        log_warn("cannot rewrite objects, trying on error=\"%s\"",
+                 err_text(rc));
+    }
+    return rc != 0 ? BACK_OFF_MS : LOOK_MS;
+}
+
+/* --------------------------------------------------------------------- life */
+
+int rewriter_new(const struct rewriter_config *config,
+                 struct rewriter **ret_rewriter)
+{
+    struct rewriter *rewriter = calloc(1, sizeof *rewriter);
+    int rc;
+
+    if (rewriter == NULL) {
+        return -ENOMEM;
+    }
+    speed_init(&rewriter->speed);
+    rewriter->config = *config;
+    rewriter->config.map = cluster_map_ref(config->map);
+    rc = keeper_new(rewriter_step, rewriter, PERIOD_MS, &rewriter->keeper);
+    if (rc != 0) {
+        rewriter_free(rewriter);
+        return rc;
+    }
+    *ret_rewriter = rewriter;
+    return 0;
+}
+
+void rewriter_free(struct rewriter *rewriter)
+{
+    if (rewriter == NULL) {
+        return;
+    }
+    keeper_free(rewriter->keeper);
+    sparse_objects_close(&rewriter->sparse);
+    cluster_map_unref(rewriter->map);
+    cluster_map_unref(rewriter->config.map);
+    speed_close(&rewriter->speed);
+    free(rewriter);
+}
+
+int rewriter_start(struct rewriter *rewriter)
+{
+    return keeper_start(rewriter->keeper);
+}
+
+void rewriter_stop(struct rewriter *rewriter)
+{
+    keeper_stop(rewriter->keeper);
+}
+
+void rewriter_wake(struct rewriter *rewriter)
+{
+    keeper_wake(rewriter->keeper);
+}
+
+uint64_t rewriter_get_speed(struct rewriter *rewriter)
+{
+    uint64_t bytes_per_s;
+    uint64_t objects_per_hour;
+
+    speed_get(&rewriter->speed, &bytes_per_s, &objects_per_hour);
+    return bytes_per_s;
+}

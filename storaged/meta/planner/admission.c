@@ -1,0 +1,85 @@
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/log.h"
+#include "common/tls/join_token.h"
+#include "storaged/membership/client_change.h"
+#include "storaged/membership/map_edit.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+/* --------------------------------------------------------- change a client */
+
+struct client_edit {
+    const Gabion__ChangeClientRequest *request; /* borrowed */
+    uint32_t *number;                           /* borrowed: of the client */
+};
+
+/* planner_edit; the context is a struct client_edit. */
+static int edit_change_client(struct planner *planner,
+                              Gabion__ClusterMap *map,
+                              const void *context,
+                              struct errmsg *msg)
+{
+    const struct client_edit *edit = context;
+
+    (void)planner;
+    return client_change_apply(map, edit->request, edit->number, msg);
+}
+
+void admission_change_client(struct planner *planner, struct rpc_request *rpc)
+{
+    uint32_t number = 0;
+    struct client_edit edit = {
+        .request =
+            (const Gabion__ChangeClientRequest *)rpc_request_message(rpc),
+        .number = &number,
+    };
+    Gabion__ChangeClientReply reply;
+    struct errmsg msg = { "" };
+    int rc = planner_change(planner, edit_change_client, &edit, &msg);
+
+    if (rc != 0) {
+        planner_answer(rpc, PLANNER_CHANGE_CLIENT, rc, &msg);
+        return;
+    }
+    log_info("a client has been %s client=%s",
+             edit.request->limits != NULL ? "given other limits"
+             : edit.request->id != 0      ? "added"
+                                          : "removed",
+             edit.request->name);
+    gabion__change_client_reply__init(&reply);
+    reply.number = number;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+/* ------------------------------------------------------------ admit a join */
+
+/* planner_edit; the context is the request. */
+static int edit_admit_join(struct planner *planner,
+                           Gabion__ClusterMap *map,
+                           const void *context,
+                           struct errmsg *msg)
+{
+    const Gabion__AdmitJoinRequest *request = context;
+    int rc = map_edit_admit_join(map, request->node, request->made_ms,
+                                 request->join);
+
+    (void)planner;
+    if (rc == -ENOENT) {
+        errmsg_set(msg, "the cluster has no node %" PRIu32, request->node);
+    } else if (rc == -EEXIST) {
+        errmsg_set(msg, JOIN_TOKEN_USED, request->node);
+    }
+    return rc;
+}
+
+void admission_admit_join(struct planner *planner, struct rpc_request *rpc)
+{
+    const Gabion__AdmitJoinRequest *request =
+        (const Gabion__AdmitJoinRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+
+    planner_answer(rpc, PLANNER_ADMIT_JOIN,
+                   planner_change(planner, edit_admit_join, request, &msg),
+                   &msg);
+}

@@ -1,0 +1,6 @@
+storaged_sources += files(
+  'admission.c',
+  'planner.c',
+  'planner_feature.c',
+  'planner_nodes.c',
+)

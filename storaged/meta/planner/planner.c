@@ -1,0 +1,482 @@
+#include "storaged/meta/planner/planner.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/object/policy.h"
+#include "common/thread/keeper.h"
+#include "proto/key_client.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/access/access.h"
+#include "storaged/membership/map_place.h"
+#include "storaged/meta/planner/planner_internal.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+#define JOBS_MAX 256u /* requests that wait */
+#define TRIES    4u   /* when somebody else changes the map at the same time */
+#define LOOK_MS  1000 /* how often it looks who is silent */
+
+/* When a node was last seen. */
+struct seen {
+    uint32_t node;
+    int64_t up_ms; /* clock_mono_ms() */
+};
+
+/* A request that waits. */
+struct job {
+    enum planner_method method;
+    struct rpc_request *rpc; /* owned */
+    struct job *next;
+};
+
+static const ProtobufCMessageDescriptor *const reply_types[] = {
+    [PLANNER_ANNOUNCE] = &gabion__announce_reply__descriptor,
+    [PLANNER_ADD_NODE] = &gabion__add_node_reply__descriptor,
+    [PLANNER_DECLARE_DEAD] = &gabion__declare_dead_reply__descriptor,
+    [PLANNER_CHANGE_NODE] = &gabion__change_node_reply__descriptor,
+    [PLANNER_CHANGE_CLIENT] = &gabion__change_client_reply__descriptor,
+    [PLANNER_ADMIT_JOIN] = &gabion__admit_join_reply__descriptor,
+    [PLANNER_ADMIT_POLICY] = &gabion__admit_policy_reply__descriptor,
+    [PLANNER_RECLAIM] = &gabion__reclaim_reply__descriptor,
+};
+
+/* --------------------------------------------------------------------- map */
+
+int planner_read_map(struct planner *planner, struct cluster_map **ret_map)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(planner->config.shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_map(reader, ret_map);
+        shard_reader_give(planner->config.shard, reader);
+    }
+    return rc;
+}
+
+/* Replace the map that is there by `map`, of the next version. Errors: -ESTALE
+ * another one is there by now; -EINVAL it is not a good one; those of
+ * shard_run() */
+static int set_map(struct planner *planner,
+                   const Gabion__ClusterMap *map,
+                   struct errmsg *msg)
+{
+    Gabion__SetMap body = GABION__SET_MAP__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct cluster_map *checked = NULL;
+    int error = 0;
+    int rc = cluster_map_decode(map, &checked, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    cluster_map_unref(checked);
+    body.version = map->version - 1;
+    body.map.len = gabion__cluster_map__get_packed_size(map);
+    body.map.data = malloc(body.map.len);
+    if (body.map.data == NULL) {
+        return -ENOMEM;
+    }
+    (void)gabion__cluster_map__pack(map, body.map.data);
+    op.now_ns = planner->config.real_ns();
+    op.body_case = GABION__OP__BODY_SET_MAP;
+    op.set_map = &body;
+    rc = shard_run(planner->config.shard, &op, &error);
+    free(body.map.data);
+    return rc != 0 ? rc : -error;
+}
+
+static int change_once(struct planner *planner,
+                       planner_edit *edit,
+                       const void *context,
+                       struct errmsg *msg)
+{
+    struct cluster_map *map = NULL;
+    Gabion__ClusterMap *message;
+    int rc = planner_read_map(planner, &map);
+
+    if (rc != 0) {
+        return rc;
+    }
+    message = cluster_map_encode(map);
+    cluster_map_unref(map);
+    if (message == NULL) {
+        return -ENOMEM;
+    }
+    rc = edit(planner, message, context, msg);
+    if (rc == 0) {
+        rc = set_map(planner, message, msg);
+    }
+    gabion__cluster_map__free_unpacked(message, NULL);
+    return rc == -EALREADY ? 0 : rc;
+}
+
+int planner_change(struct planner *planner,
+                   planner_edit *edit,
+                   const void *context,
+                   struct errmsg *msg)
+{
+    int rc = -ESTALE;
+
+    for (unsigned i = 0; i < TRIES && rc == -ESTALE; i++) {
+        rc = change_once(planner, edit, context, msg);
+    }
+    return rc == -ESTALE ? -EREMCHG : rc;
+}
+
+void planner_answer(struct rpc_request *rpc,
+                    enum planner_method method,
+                    int rc,
+                    const struct errmsg *msg)
+{
+    if (rc == -EREMCHG || rc == -ECANCELED) {
+        meta_reply_not_leader(rpc, reply_types[method], 0);
+    } else {
+        meta_reply_error(rpc, reply_types[method], -rc,
+                         msg->text[0] != '\0' || rc == 0 ? msg->text : NULL);
+    }
+}
+
+/* ---------------------------------------------------------- admit a policy */
+
+struct admission {
+    uint32_t policy;
+    uint32_t *key; /* borrowed: number of the key, if it needs one */
+};
+
+/* Files that are encrypted with the key must outlive a node, and be readable
+ * while it is away: the majority has to have it. */
+static int check_spread(const struct planner *planner,
+                        const Gabion__ClusterMap *map,
+                        const Gabion__DataKey *key,
+                        struct errmsg *msg)
+{
+    size_t n_nodes = 0;
+    size_t n_have = 0;
+
+    for (size_t i = 0; i < map->n_node; i++) {
+        const Gabion__Node *node = map->node[i];
+        bool is_there = !node->dead && planner_nodes_is_up(planner, node->id);
+
+        n_nodes += !node->dead;
+        n_have += node->id == planner->config.node ||
+                  (is_there && key_client_confirm(planner->config.rpc,
+                                                  node->address, map->id, key));
+    }
+    if (2 * n_have > n_nodes) {
+        return 0;
+    }
+    errmsg_set(msg,
+               "of %zu nodes only %zu have key %" PRIu32
+               ": copy the file with the keys from node %" PRIu32
+               " to all of them",
+               n_nodes, n_have, key->number, planner->config.node);
+    return -ENOKEY;
+}
+
+/* planner_edit; the context is a struct admission. */
+static int edit_admit(struct planner *planner,
+                      Gabion__ClusterMap *map,
+                      const void *context,
+                      struct errmsg *msg)
+{
+    const struct admission *admission = context;
+    uint64_t version = map->version + 1;
+    int placed = map_place_admit(map, admission->policy, msg);
+    int keyed;
+
+    if ((placed != 0 && placed != -EALREADY) ||
+        !policy_is_encrypted(admission->policy)) {
+        return placed;
+    }
+    keyed = data_keys_admit(planner->config.keys, map, admission->key, msg);
+    if (keyed == 0) {
+        keyed = check_spread(planner, map, map->key[map->n_key - 1], msg);
+    }
+    if (keyed != 0 && (keyed != -EALREADY || placed != 0)) {
+        return keyed;
+    }
+    map->version = version;
+    return 0;
+}
+
+static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
+{
+    const Gabion__AdmitPolicyRequest *request =
+        (const Gabion__AdmitPolicyRequest *)rpc_request_message(rpc);
+    Gabion__AdmitPolicyReply reply;
+    const struct admission admission = { request->policy, &reply.key };
+    struct errmsg msg = { "" };
+    int rc;
+
+    gabion__admit_policy_reply__init(&reply);
+    rc = planner_change(planner, edit_admit, &admission, &msg);
+    if (rc != 0) {
+        planner_answer(rpc, PLANNER_ADMIT_POLICY, rc, &msg);
+        return;
+    }
+    log_info("a policy has its places k=%" PRIu32 " m=%" PRIu32 " key=%" PRIu32,
+             policy_k(request->policy), policy_m(request->policy), reply.key);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+/* ----------------------------------------------------- without being asked */
+
+/* When the node was last seen, which for a new one is now. */
+static int64_t last_seen(const struct planner *planner,
+                         uint32_t node,
+                         int64_t now_ms)
+{
+    for (size_t i = 0; i < planner->n_seen; i++) {
+        if (planner->seen[i].node == node) {
+            return planner->seen[i].up_ms;
+        }
+    }
+    return now_ms;
+}
+
+/* Note who is up. Errors: -ENOMEM */
+static int look(struct planner *planner, const struct cluster_map *map)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct seen *seen = calloc(map->n_nodes, sizeof *seen);
+
+    if (seen == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        uint32_t node = map->nodes[i].id;
+
+        seen[i].node = node;
+        seen[i].up_ms = planner_nodes_is_up(planner, node)
+                            ? now_ms
+                            : last_seen(planner, node, now_ms);
+    }
+    free(planner->seen);
+    planner->seen = seen;
+    planner->n_seen = map->n_nodes;
+    return 0;
+}
+
+/* Give up the nodes that have been silent for too long. One that was added and
+ * never came is none. */
+static void give_up_silent(struct planner *planner,
+                           const struct cluster_map *map)
+{
+    int64_t limit_ms = (int64_t)map->dead_after_s * 1000;
+    int64_t now_ms = clock_mono_ms();
+
+    for (size_t i = 0; i < map->n_nodes && limit_ms > 0; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        if (node->incarnation != 0 && !node->is_dead &&
+            now_ms - last_seen(planner, node->id, now_ms) > limit_ms) {
+            struct errmsg msg = { "" };
+            int rc = planner_nodes_give_up(planner, node->id, &msg);
+
+            (void)rc; /* tried again */
+        }
+    }
+}
+
+/* planner_edit */
+static int edit_places(struct planner *planner,
+                       Gabion__ClusterMap *map,
+                       const void *context,
+                       struct errmsg *msg)
+{
+    (void)planner;
+    (void)context;
+    (void)msg;
+    return map_rearrange(map);
+}
+
+static void settle(struct planner *planner, const struct cluster_map *map)
+{
+    struct errmsg msg = { "" };
+    int rc;
+
+    if (map->version == planner->settled_version) {
+        return;
+    }
+    rc = planner_change(planner, edit_places, NULL, &msg);
+    if (rc == 0) {
+        planner->settled_version = map->version;
+    } else {
+        log_warn("data not placed anew, trying again error=\"%s\"",
+                 msg.text[0] != '\0' ? msg.text : err_text(rc));
+    }
+}
+
+/* What is to be done by itself. Answers when to look again. */
+static int64_t care(struct planner *planner)
+{
+    const struct cluster_view *view = planner->config.view;
+    struct cluster_map *map;
+
+    if (view == NULL) {
+        return -1;
+    }
+    if (!planner->config.serves(planner->config.context)) {
+        planner->n_seen = 0; /* later everybody gets the whole time again */
+        return LOOK_MS;
+    }
+    map = view->map(view->context);
+    if (look(planner, map) == 0) {
+        give_up_silent(planner, map);
+    }
+    settle(planner, map);
+    planner_feature_raise(planner, map);
+    cluster_map_unref(map);
+    return LOOK_MS;
+}
+
+/* -------------------------------------------------------------- the thread */
+
+static struct job *take_job(struct planner *planner)
+{
+    struct job *job;
+
+    (void)pthread_mutex_lock(&planner->lock);
+    job = planner->jobs;
+    if (job != NULL) {
+        planner->jobs = job->next;
+        planner->n_jobs--;
+    }
+    (void)pthread_mutex_unlock(&planner->lock);
+    return job;
+}
+
+static void run_job(struct planner *planner, const struct job *job)
+{
+    static void (*const serve[])(struct planner *, struct rpc_request *) = {
+        [PLANNER_ANNOUNCE] = planner_nodes_announce,
+        [PLANNER_ADD_NODE] = planner_nodes_add,
+        [PLANNER_DECLARE_DEAD] = planner_nodes_declare_dead,
+        [PLANNER_CHANGE_NODE] = planner_nodes_change,
+        [PLANNER_CHANGE_CLIENT] = admission_change_client,
+        [PLANNER_ADMIT_JOIN] = admission_admit_join,
+        [PLANNER_ADMIT_POLICY] = serve_admit_policy,
+        [PLANNER_RECLAIM] = planner_nodes_reclaim,
+    };
+
+    if (!planner->config.serves(planner->config.context)) {
+        meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
+        return;
+    }
+    access_log_act(job->rpc);
+    serve[job->method](planner, job->rpc);
+}
+
+/* As keeper_step. */
+static int64_t plan(void *context)
+{
+    struct planner *planner = context;
+    struct job *job;
+
+    while (!keeper_is_stopping(planner->keeper) &&
+           (job = take_job(planner)) != NULL) {
+        run_job(planner, job);
+        free(job);
+    }
+    return keeper_is_stopping(planner->keeper) ? -1 : care(planner);
+}
+
+void planner_serve(struct planner *planner,
+                   enum planner_method method,
+                   struct rpc_request *rpc)
+{
+    struct job *job;
+    struct job **end;
+
+    if (planner == NULL) {
+        meta_reply_error(rpc, reply_types[method], EINVAL,
+                         "shard 0 keeps the cluster map");
+        return;
+    }
+    if (!planner->config.serves(planner->config.context)) {
+        meta_reply_not_leader(rpc, reply_types[method],
+                              shard_leader_node(planner->config.shard));
+        return;
+    }
+    job = malloc(sizeof *job);
+    if (job == NULL) {
+        meta_reply_error(rpc, reply_types[method], ENOMEM, NULL);
+        return;
+    }
+    *job = (struct job){ .method = method, .rpc = rpc };
+    (void)pthread_mutex_lock(&planner->lock);
+    if (planner->n_jobs < JOBS_MAX) {
+        for (end = &planner->jobs; *end != NULL; end = &(*end)->next) {
+        }
+        *end = job;
+        planner->n_jobs++;
+        job = NULL;
+    }
+    (void)pthread_mutex_unlock(&planner->lock);
+    if (job != NULL) {
+        free(job);
+        meta_reply_error(rpc, reply_types[method], EAGAIN, NULL);
+        return;
+    }
+    keeper_wake(planner->keeper);
+}
+
+/* -------------------------------------------------------------------- life */
+
+int planner_new(const struct planner_config *config,
+                struct planner **ret_planner)
+{
+    struct planner *planner = calloc(1, sizeof *planner);
+    int rc;
+
+    if (planner == NULL) {
+        return -ENOMEM;
+    }
+    planner->config = *config;
+    (void)pthread_mutex_init(&planner->lock, NULL);
+    rc = keeper_new(plan, planner, 0, &planner->keeper);
+    if (rc != 0) {
+        planner_free(planner);
+        return rc;
+    }
+    *ret_planner = planner;
+    return 0;
+}
+
+void planner_free(struct planner *planner)
+{
+    if (planner == NULL) {
+        return;
+    }
+    assert(planner->jobs == NULL);
+    keeper_free(planner->keeper);
+    free(planner->seen);
+    (void)pthread_mutex_destroy(&planner->lock);
+    free(planner);
+}
+
+int planner_start(struct planner *planner)
+{
+    return keeper_start(planner->keeper);
+}
+
+void planner_stop(struct planner *planner)
+{
+    struct job *job;
+
+    if (planner == NULL) {
+        return;
+    }
+    keeper_stop(planner->keeper);
+    while ((job = take_job(planner)) != NULL) {
+        meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
+        free(job);
+    }
+}

@@ -1,0 +1,125 @@
+/* Raises the feature level of the cluster map (common/feature.h), in three
+ * steps:
+ *
+ *   1. Query the level that each node supports. This changes nothing, so a node
+ *      can go back to the older release while any other node still runs it.
+ *   2. Have each node record the new level in its superblock. From then on an
+ *      older release refuses to start there.
+ *   3. Commit the map, unless it has changed since step 1.
+ *
+ * Step 2 ensures that no node has gone back between steps 1 and 3. After any
+ * failure the planner starts again at step 1. */
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/log.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+#define CALL_TIMEOUT_MS 2000
+
+struct raise {
+    uint64_t version; /* of the map whose nodes were queried */
+    uint32_t level;
+};
+
+/* A node that has never started, or that is dead and has been replaced in all
+ * shards, does not hold up the upgrade. It must support the level when it
+ * announces itself. */
+static bool takes_part(const struct cluster_map *map,
+                       const struct cluster_node *node)
+{
+    return (node->incarnation != 0 && !node->is_dead) ||
+           cluster_map_count_replicas(map, node->id) > 0;
+}
+
+/* The level that the node supports, after it has recorded `require`.
+ * FEATURE_LEVEL_BASE if it is unreachable, fails, or does not know the RPC. */
+static uint32_t query_node(struct planner *planner,
+                           const struct cluster_map *map,
+                           const struct cluster_node *node,
+                           uint32_t require)
+{
+    Gabion__FeatureLevelRequest request = GABION__FEATURE_LEVEL_REQUEST__INIT;
+    struct rpc_call call = {
+        .method = "/gabion.Cluster/FeatureLevel",
+        .lane = RPC_CONTROL,
+        .request = &request.base,
+        .reply_type = &gabion__feature_level_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS,
+    };
+    uint32_t supported = FEATURE_LEVEL_BASE;
+    struct rpc_peer *peer;
+
+    if (!planner_nodes_is_up(planner, node->id) ||
+        rpc_client_peer(planner->config.rpc, node->address, &peer) != 0) {
+        return supported;
+    }
+    request.cluster = map->id;
+    request.require = require;
+    if (rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
+        const Gabion__FeatureLevelReply *reply =
+            (const Gabion__FeatureLevelReply *)call.reply;
+
+        if (reply->error == 0 && reply->incarnation == node->incarnation) {
+            supported = reply->supported;
+        }
+    }
+    rpc_call_clear(&call);
+    return supported;
+}
+
+/* The highest level that all nodes support. Stops at the first node that rules
+ * out a rise. */
+static uint32_t query_nodes(struct planner *planner,
+                            const struct cluster_map *map,
+                            uint32_t require)
+{
+    uint32_t level = FEATURE_LEVEL_MAX;
+
+    for (size_t i = 0; i < map->n_nodes && level > map->feature_level; i++) {
+        if (takes_part(map, &map->nodes[i])) {
+            uint32_t supported =
+                query_node(planner, map, &map->nodes[i], require);
+
+            level = supported < level ? supported : level;
+        }
+    }
+    return level;
+}
+
+/* planner_edit; the context is a struct raise. */
+static int edit_level(struct planner *planner,
+                      Gabion__ClusterMap *map,
+                      const void *context,
+                      struct errmsg *msg)
+{
+    const struct raise *raise = context;
+
+    (void)planner;
+    (void)msg;
+    if (map->version != raise->version) {
+        return -EAGAIN;
+    }
+    map->feature_level = raise->level;
+    map->version++;
+    return 0;
+}
+
+void planner_feature_raise(struct planner *planner,
+                           const struct cluster_map *map)
+{
+    const struct raise raise = {
+        .version = map->version,
+        .level = query_nodes(planner, map, FEATURE_LEVEL_BASE),
+    };
+    struct errmsg msg = { "" };
+
+    if (raise.level > map->feature_level &&
+        query_nodes(planner, map, raise.level) >= raise.level &&
+        planner_change(planner, edit_level, &raise, &msg) == 0) {
+        log_info("all nodes are upgraded, feature level raised level=%" PRIu32,
+                 raise.level);
+    }
+}

@@ -1,0 +1,353 @@
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/cluster_client.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/membership/map_edit.h"
+#include "storaged/membership/map_place.h"
+#include "storaged/membership/node_change.h"
+#include "storaged/membership/node_holdings.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+#define PROBE_MS 1000 /* for the answer of a node that may be alive */
+
+/* ---------------------------------------------------------------- announce */
+
+/* Whether a process with this data directory answers at the address. */
+static bool is_alive(struct planner *planner,
+                     uint64_t cluster,
+                     const Gabion__Node *node)
+{
+    Gabion__HelloRequest request = GABION__HELLO_REQUEST__INIT;
+    struct rpc_call call = { .method = "/gabion.Cluster/Hello",
+                             .lane = RPC_CONTROL,
+                             .request = &request.base,
+                             .reply_type = &gabion__hello_reply__descriptor,
+                             .deadline_ms = clock_mono_ms() + PROBE_MS };
+    struct rpc_peer *peer;
+    bool is_alive = false;
+
+    if (rpc_client_peer(planner->config.rpc, node->address, &peer) != 0) {
+        return false;
+    }
+    request.protocol = CLUSTER_PROTOCOL;
+    request.cluster = cluster;
+    if (rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
+        const Gabion__HelloReply *reply =
+            (const Gabion__HelloReply *)call.reply;
+
+        is_alive = reply->self != NULL && reply->self->node == node->id &&
+                   reply->self->incarnation == node->incarnation;
+    }
+    rpc_call_clear(&call);
+    return is_alive;
+}
+
+/* Have blocks and replicas follow a change of the nodes, as one with it. */
+static int rearrange(Gabion__ClusterMap *map)
+{
+    uint64_t version = map->version;
+    int rc = map_rearrange(map);
+
+    map->version = version;
+    return rc == -EALREADY ? 0 : rc;
+}
+
+/* planner_edit; the context is the request. */
+static int edit_announce(struct planner *planner,
+                         Gabion__ClusterMap *map,
+                         const void *context,
+                         struct errmsg *msg)
+{
+    const Gabion__AnnounceRequest *request = context;
+    int rc;
+
+    if (request->feature_level < map->feature_level) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " supports feature level %" PRIu32
+                   ", the cluster is at level %" PRIu32 ": upgrade the node",
+                   request->node, request->feature_level, map->feature_level);
+        return -EPROTONOSUPPORT;
+    }
+    for (size_t i = 0; i < map->n_node; i++) {
+        const Gabion__Node *node = map->node[i];
+
+        if (node->id == request->node && node->incarnation != 0 &&
+            node->incarnation != request->incarnation &&
+            is_alive(planner, map->id, node)) {
+            errmsg_set(msg,
+                       "another process is node %" PRIu32
+                       ": give one of them another id",
+                       request->node);
+            return -EBUSY;
+        }
+    }
+    rc = map_edit_announce(map, request->node, request->incarnation,
+                           request->address);
+    return rc == 0 ? rearrange(map) : rc;
+}
+
+void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)
+{
+    const Gabion__AnnounceRequest *request =
+        (const Gabion__AnnounceRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    int rc = request->incarnation == 0
+                 ? -EINVAL
+                 : planner_change(planner, edit_announce, request, &msg);
+
+    if (rc == -ENOENT) {
+        errmsg_set(&msg,
+                   "the cluster has no node %" PRIu32
+                   ": add it by 'gabion node add'",
+                   request->node);
+    }
+    if (rc == 0) {
+        log_info("a node has announced itself node=%" PRIu32
+                 " incarnation=%016" PRIx64 " address=%s",
+                 request->node, request->incarnation, request->address);
+    }
+    planner_answer(rpc, PLANNER_ANNOUNCE, rc, &msg);
+}
+
+/* ---------------------------------------------------------------- add a node
+ */
+
+struct addition {
+    const Gabion__AddNodeRequest *request; /* borrowed */
+    uint32_t *node;                        /* borrowed: its id */
+};
+
+/* planner_edit; the context is a struct addition. */
+static int edit_add_node(struct planner *planner,
+                         Gabion__ClusterMap *map,
+                         const void *context,
+                         struct errmsg *msg)
+{
+    const struct addition *addition = context;
+    const Gabion__AddNodeRequest *request = addition->request;
+    int rc = map_edit_add_node(map, request->address, request->zone,
+                               request->weight, addition->node);
+
+    (void)planner;
+    if (rc == -EEXIST) {
+        errmsg_set(msg, "there is a node at %s already", request->address);
+    } else if (rc == -ENOSPC) {
+        errmsg_set(msg, "there are too many nodes");
+    }
+    return rc;
+}
+
+void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
+{
+    uint32_t node = 0;
+    struct addition addition = {
+        .request = (const Gabion__AddNodeRequest *)rpc_request_message(rpc),
+        .node = &node,
+    };
+    Gabion__AddNodeReply reply;
+    struct errmsg msg = { "" };
+    int rc = planner_change(planner, edit_add_node, &addition, &msg);
+
+    if (rc != 0) {
+        planner_answer(rpc, PLANNER_ADD_NODE, rc, &msg);
+        return;
+    }
+    log_info("a node has been added node=%" PRIu32 " address=%s", node,
+             addition.request->address);
+    gabion__add_node_reply__init(&reply);
+    reply.node = node;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+/* ---------------------------------------------------------- give a node up */
+
+/* planner_edit; the context is the node's id. What it has moves at once, or
+ * when there is where to. */
+static int edit_dead(struct planner *planner,
+                     Gabion__ClusterMap *map,
+                     const void *context,
+                     struct errmsg *msg)
+{
+    const uint32_t *node = context;
+    int rc = map_edit_declare_dead(map, *node);
+
+    (void)planner;
+    if (rc == -ENOENT) {
+        errmsg_set(msg, "the cluster has no node %" PRIu32, *node);
+    }
+    return rc == 0 ? rearrange(map) : rc;
+}
+
+int planner_nodes_give_up(struct planner *planner,
+                          uint32_t node,
+                          struct errmsg *msg)
+{
+    int rc = planner_change(planner, edit_dead, &node, msg);
+
+    if (rc == 0) {
+        log_warn("node declared dead, what it had moves node=%" PRIu32, node);
+    }
+    return rc;
+}
+
+bool planner_nodes_is_up(const struct planner *planner, uint32_t node)
+{
+    const struct cluster_view *view = planner->config.view;
+
+    return node == planner->config.node ||
+           (view != NULL && view->is_up(view->context, node));
+}
+
+void planner_nodes_declare_dead(struct planner *planner,
+                                struct rpc_request *rpc)
+{
+    const Gabion__DeclareDeadRequest *request =
+        (const Gabion__DeclareDeadRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    int rc = -EBUSY;
+
+    if (planner_nodes_is_up(planner, request->node)) {
+        errmsg_set(&msg, "node %" PRIu32 " answers: stop it first",
+                   request->node);
+    } else {
+        rc = planner_nodes_give_up(planner, request->node, &msg);
+    }
+    planner_answer(rpc, PLANNER_DECLARE_DEAD, rc, &msg);
+}
+
+/* ----------------------------------------------------------- change a node */
+
+/* Whether a node that answers, or may come back, has nothing that would be
+ * missed. Replicas that the map has given to others already are gone a moment
+ * later: -EAGAIN. */
+static int check_empty(struct planner *planner,
+                       const struct cluster_map *map,
+                       uint32_t id,
+                       struct errmsg *msg)
+{
+    const struct cluster_node *node = cluster_map_node(map, id);
+    struct node_holdings holdings;
+    int rc;
+
+    if (node == NULL || node->incarnation == 0) {
+        return 0;
+    }
+    if (node->is_dead) {
+        if (node_holdings_all_is_home(planner->config.rpc, map)) {
+            return 0;
+        }
+        errmsg_set(msg,
+                   "what node %" PRIu32 " had is not all on others yet: wait",
+                   id);
+        return -EBUSY;
+    }
+    rc = node_holdings_ask(planner->config.rpc, map, node, &holdings);
+    if (rc != 0) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " does not say what it has (%s): if it is "
+                   "lost, give it up by 'gabion node dead'",
+                   id, err_text(rc));
+        return rc;
+    }
+    if (cluster_map_count_replicas(map, id) > 0 ||
+        (holdings.n_blocks > 0 &&
+         !node_holdings_all_is_home(planner->config.rpc, map))) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " still has %" PRIu64 " blocks and %" PRIu32
+                   " replicas of the metadata: drain it, and wait",
+                   id, holdings.n_blocks, holdings.n_replicas);
+        return -EBUSY;
+    }
+    if (holdings.n_replicas > 0) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " is still giving up its replicas of the "
+                   "metadata: try again",
+                   id);
+        return -EAGAIN;
+    }
+    return 0;
+}
+
+/* planner_edit; the context is the request. */
+static int edit_change_node(struct planner *planner,
+                            Gabion__ClusterMap *map,
+                            const void *context,
+                            struct errmsg *msg)
+{
+    (void)planner;
+    return node_change_apply(map, context, msg);
+}
+
+static int change_node(struct planner *planner,
+                       const Gabion__ChangeNodeRequest *request,
+                       struct errmsg *msg)
+{
+    struct cluster_map *map = NULL;
+    int rc = 0;
+
+    if (request->change == GABION__NODE_CHANGE__NODE_REMOVE) {
+        rc = planner_read_map(planner, &map);
+        if (rc == 0) {
+            rc = check_empty(planner, map, request->node, msg);
+        }
+        cluster_map_unref(map);
+    }
+    return rc == 0 ? planner_change(planner, edit_change_node, request, msg)
+                   : rc;
+}
+
+void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
+{
+    static const char *const words[] = {
+        [GABION__NODE_CHANGE__NODE_DRAIN] = "is drained",
+        [GABION__NODE_CHANGE__NODE_UNDRAIN] = "is not drained any more",
+        [GABION__NODE_CHANGE__NODE_WEIGHT] = "has another weight",
+        [GABION__NODE_CHANGE__NODE_REMOVE] = "has been removed",
+    };
+    const Gabion__ChangeNodeRequest *request =
+        (const Gabion__ChangeNodeRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    int rc = change_node(planner, request, &msg);
+
+    if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_SPREAD) {
+        log_info("blocks and replicas are assigned by failure domain");
+    } else if (rc == 0) {
+        log_info("a node %s node=%" PRIu32, words[request->change],
+                 request->node);
+    }
+    planner_answer(rpc, PLANNER_CHANGE_NODE, rc, &msg);
+}
+
+/* ----------------------------------------------------------------- reclaim */
+
+/* planner_edit; the context is the request. */
+static int edit_reclaim(struct planner *planner,
+                        Gabion__ClusterMap *map,
+                        const void *context,
+                        struct errmsg *msg)
+{
+    const Gabion__ReclaimRequest *request = context;
+
+    (void)planner;
+    (void)msg;
+    return map_edit_reclaim(map, request->group, request->node,
+                            request->replica_id);
+}
+
+void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc)
+{
+    const Gabion__ReclaimRequest *request =
+        (const Gabion__ReclaimRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    int rc = planner_change(planner, edit_reclaim, request, &msg);
+
+    if (rc == 0) {
+        log_warn("a shard was recovered by hand: its other replicas are void "
+                 "shard=%" PRIu32 " node=%" PRIu32,
+                 request->group, request->node);
+    }
+    planner_answer(rpc, PLANNER_RECLAIM, rc, &msg);
+}

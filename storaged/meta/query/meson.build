@@ -1,0 +1,15 @@
+storaged_sources += files(
+  'meta_check.c',
+  'meta_crossings.c',
+  'meta_read.c',
+  'meta_read_file_lock.c',
+  'meta_read_find.c',
+  'meta_read_judge.c',
+  'meta_read_map.c',
+  'meta_read_repair.c',
+  'meta_read_rewrite.c',
+  'meta_read_shard.c',
+  'meta_read_txn.c',
+  'meta_reader.c',
+  'reader_pool.c',
+)

@@ -1,0 +1,769 @@
+#include "storaged/meta/query/meta_read.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+#define READ_DIR_MAX 4096u
+#define LAYOUT_MAX   8192u
+
+/* Inline bytes after which a layout reply ends: a message must stay small. */
+#define LAYOUT_INLINE_MAX (1u << 20)
+
+/* Extents of a file whose layout comes along with another one's. */
+#define ALSO_EXTENTS_MAX 4u
+
+static bool is_logical(int rc)
+{
+    return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM;
+}
+
+/* End a read: a logical failure goes to the reply's `error`; on any other the
+ * reply is freed. */
+static int finish(int rc, ProtobufCMessage *reply, int32_t *error)
+{
+    if (rc != 0 && !is_logical(rc)) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+        return rc;
+    }
+    *error = -rc;
+    return 0;
+}
+
+static int set_attr(Gabion__Attr **attr, const struct meta_inode *inode)
+{
+    *attr = meta_inode_attr(inode);
+    return *attr != NULL ? 0 : -ENOMEM;
+}
+
+/* Copy a column's bytes into a message. */
+static int set_bytes(ProtobufCBinaryData *target, sqlite3_stmt *row, int column)
+{
+    size_t size = (size_t)sqlite3_column_bytes(row, column);
+
+    if (size == 0) {
+        return 0;
+    }
+    target->data = malloc(size);
+    if (target->data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(target->data, sqlite3_column_blob(row, column), size);
+    target->len = size;
+    return 0;
+}
+
+/* ---------------------------------------------------------------- attributes
+ */
+
+/* The attributes for a session that has only looked up the name: of a directory
+ * that another one has leased they are not known here. */
+static int set_found(Gabion__Attr **attr,
+                     const struct meta_inode *inode,
+                     uint64_t session)
+{
+    struct meta_inode bare = { .ino = inode->ino,
+                               .mode = inode->mode & S_IFMT };
+
+    return set_attr(attr,
+                    meta_reader_is_leased(inode, session) ? &bare : inode);
+}
+
+/* The inode of a name other than "." and "..", if no lease of the directory may
+ * be in the way. Errors: -ENOENT */
+static int lookup_name(struct meta_reader *reader,
+                       const Gabion__LookupRequest *request,
+                       struct meta_inode *ret_inode)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_LOOKUP, (int64_t[]){ (int64_t)request->parent }, 1);
+    uint64_t lease; /* of the parent */
+    int rc;
+
+    meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        lease = (uint64_t)sqlite3_column_int64(row, META_INODE_N_COLUMNS);
+        if (lease != 0 && lease != request->session) {
+            rc = -ENOENT; /* maybe: look slowly */
+        }
+        meta_inode_from_row(row, 0, ret_inode);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+/* The same for a name that may lead to another shard: only number and type are
+ * known here then. */
+static int lookup_entry(struct meta_reader *reader,
+                        const Gabion__LookupRequest *request,
+                        struct meta_inode *ret_inode)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_ENTRY, (int64_t[]){ (int64_t)request->parent }, 1);
+    struct meta_inode inode = { .ino = 0 };
+    int rc;
+
+    meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
+    rc = meta_sql_row(row);
+    if (rc != 0) {
+        return rc;
+    }
+    inode.ino = (uint64_t)sqlite3_column_int64(row, 0);
+    inode.mode = (uint32_t)sqlite3_column_int64(row, 1);
+    (void)sqlite3_reset(row);
+    *ret_inode = inode;
+    if (!meta_db_owns(reader->db, inode.ino)) {
+        return 0;
+    }
+    rc = meta_reader_inode(reader, inode.ino, ret_inode);
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+/* Go from a directory to its parent, of which only the number is known when it
+ * is another shard's. */
+static int get_parent(struct meta_reader *reader, struct meta_inode *inode)
+{
+    uint64_t parent = inode->parent;
+
+    if (parent == 0 || meta_db_owns(reader->db, parent)) {
+        return meta_reader_inode(reader, parent, inode);
+    }
+    *inode = (struct meta_inode){ .ino = parent, .mode = S_IFDIR };
+    return 0;
+}
+
+static bool is_name(const ProtobufCBinaryData *name, const char *text)
+{
+    return name->len == strlen(text) &&
+           memcmp(name->data, text, name->len) == 0;
+}
+
+/* A lookup that has not simply found the name. */
+static int lookup_slowly(struct meta_reader *reader,
+                         const void *request_ptr,
+                         void *reply_ptr)
+{
+    const Gabion__LookupRequest *request = request_ptr;
+    Gabion__AttrReply *reply = reply_ptr;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->parent, &inode);
+
+    if (rc == 0 && !meta_inode_is_directory(&inode)) {
+        rc = -ENOTDIR;
+    }
+    if (rc == 0) {
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
+    if (rc == 0 && is_name(&request->name, "..")) {
+        rc = get_parent(reader, &inode);
+    } else if (rc == 0 && !is_name(&request->name, ".")) {
+        rc = lookup_entry(reader, request, &inode);
+    }
+    return rc != 0 ? rc : set_found(&reply->attr, &inode, request->session);
+}
+
+/* What is about to change when the inode's attributes are: itself, or a name in
+ * it. */
+static int check_inode(struct meta_reader *reader, uint64_t ino)
+{
+    int rc = meta_reader_check(reader, READ_LOCK_INODE, ino, NULL);
+
+    return rc != 0 ? rc : meta_reader_check(reader, READ_LOCK_BELOW, ino, NULL);
+}
+
+static int check_lookup(struct meta_reader *reader,
+                        const void *request_ptr,
+                        void *reply_ptr)
+{
+    const Gabion__LookupRequest *request = request_ptr;
+    const Gabion__AttrReply *reply = reply_ptr;
+    int rc = meta_reader_check(reader, READ_LOCK_INODE, request->parent, NULL);
+
+    if (rc == 0) {
+        rc = meta_reader_check(reader, READ_LOCK_NAME, request->parent,
+                               &request->name);
+    }
+    return rc == 0 && reply->attr != NULL
+               ? check_inode(reader, reply->attr->ino)
+               : rc;
+}
+
+int meta_read_lookup(struct meta_reader *reader,
+                     const Gabion__LookupRequest *request,
+                     Gabion__AttrReply **ret_reply)
+{
+    Gabion__AttrReply *reply = malloc(sizeof *reply);
+    struct meta_inode inode;
+    uint64_t epoch;
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__attr_reply__init(reply);
+    epoch = meta_reader_epoch(reader);
+    rc = lookup_name(reader, request, &inode);
+    if (rc == 0 && meta_reader_is_free(reader, epoch)) {
+        rc = set_found(&reply->attr, &inode, request->session);
+    } else if (rc == 0 || rc == -ENOENT) {
+        rc = meta_reader_run(reader, lookup_slowly, check_lookup, request,
+                             reply);
+    }
+    rc = finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+static int fill_attr(struct meta_reader *reader,
+                     const void *request_ptr,
+                     void *reply_ptr)
+{
+    const Gabion__GetAttrRequest *request = request_ptr;
+    Gabion__AttrReply *reply = reply_ptr;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc == 0) {
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
+    return rc != 0 ? rc : set_attr(&reply->attr, &inode);
+}
+
+static int check_attr(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__GetAttrRequest *request = request_ptr;
+
+    (void)reply_ptr;
+    return check_inode(reader, request->ino);
+}
+
+int meta_read_attr(struct meta_reader *reader,
+                   const Gabion__GetAttrRequest *request,
+                   Gabion__AttrReply **ret_reply)
+{
+    Gabion__AttrReply *reply = malloc(sizeof *reply);
+    struct meta_inode inode;
+    uint64_t epoch;
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__attr_reply__init(reply);
+    epoch = meta_reader_epoch(reader);
+    rc = meta_reader_inode(reader, request->ino, &inode);
+    if ((rc == 0 || rc == -ENOENT) && !meta_reader_is_free(reader, epoch)) {
+        rc = meta_reader_run(reader, fill_attr, check_attr, request, reply);
+    } else if (rc == 0) {
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+        if (rc == 0) {
+            rc = set_attr(&reply->attr, &inode);
+        }
+    }
+    rc = finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- directories
+ */
+
+static int add_entry(sqlite3_stmt *row,
+                     const Gabion__ReadDirRequest *request,
+                     Gabion__ReadDirReply *reply)
+{
+    Gabion__DirEntry *entry = malloc(sizeof *entry);
+    struct meta_inode inode;
+    int rc;
+
+    if (entry == NULL) {
+        return -ENOMEM;
+    }
+    gabion__dir_entry__init(entry);
+    reply->entry[reply->n_entry++] = entry;
+    entry->ino = (uint64_t)sqlite3_column_int64(row, 1);
+    entry->cookie = (uint64_t)sqlite3_column_int64(row, 2);
+    entry->mode = (uint32_t)sqlite3_column_int64(row, 3);
+    rc = set_bytes(&entry->name, row, 0);
+    if (rc != 0 || !request->plus ||
+        sqlite3_column_type(row, 4) == SQLITE_NULL) {
+        return rc;
+    }
+    meta_inode_from_row(row, 4, &inode);
+    return meta_reader_is_leased(&inode, request->session)
+               ? 0
+               : set_attr(&entry->attr, &inode);
+}
+
+static int fill_dir(struct meta_reader *reader,
+                    const void *request_ptr,
+                    void *reply_ptr)
+{
+    const Gabion__ReadDirRequest *request = request_ptr;
+    Gabion__ReadDirReply *reply = reply_ptr;
+    sqlite3_stmt *rows;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc != 0 || !meta_inode_is_directory(&inode)) {
+        return rc != 0 ? rc : -ENOTDIR;
+    }
+    rc = meta_reader_check_lease(reader, &inode, request->session);
+    if (rc != 0) {
+        return rc;
+    }
+    reply->next_cookie = inode.next_cookie;
+    if (request->plus && request->after == 0) {
+        rc = set_attr(&reply->attr, &inode);
+    }
+    if (rc != 0 || request->after > INT64_MAX || inode.size == 0) {
+        reply->end = true;
+        return rc;
+    }
+    reply->entry = calloc(request->limit, sizeof(Gabion__DirEntry *));
+    if (reply->entry == NULL) {
+        return -ENOMEM;
+    }
+    /* One more than wanted tells whether this is the end. */
+    rows = meta_reader_statement(
+        reader, request->plus ? READ_DIR_PLUS : READ_DIR,
+        (int64_t[]){ (int64_t)request->ino, (int64_t)request->after,
+                     (int64_t)request->limit + 1 },
+        3);
+    while ((rc = meta_sql_row(rows)) == 0 && reply->n_entry < request->limit) {
+        rc = add_entry(rows, request, reply);
+        if (rc != 0) {
+            break;
+        }
+    }
+    reply->end = rc == -ENOENT;
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Attributes of entries that are about to change are left out. */
+static int check_dir(struct meta_reader *reader,
+                     const void *request_ptr,
+                     void *reply_ptr)
+{
+    const Gabion__ReadDirRequest *request = request_ptr;
+    Gabion__ReadDirReply *reply = reply_ptr;
+    int rc = check_inode(reader, request->ino);
+
+    for (size_t i = 0; rc == 0 && i < reply->n_entry; i++) {
+        Gabion__DirEntry *entry = reply->entry[i];
+
+        if (entry->attr == NULL) {
+            continue;
+        }
+        rc = check_inode(reader, entry->ino);
+        if (rc == -EINPROGRESS) {
+            gabion__attr__free_unpacked(entry->attr, NULL);
+            entry->attr = NULL;
+            rc = 0;
+        }
+    }
+    return rc;
+}
+
+int meta_read_dir(struct meta_reader *reader,
+                  const Gabion__ReadDirRequest *request,
+                  Gabion__ReadDirReply **ret_reply)
+{
+    Gabion__ReadDirReply *reply = malloc(sizeof *reply);
+    int rc = -EINVAL;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__read_dir_reply__init(reply);
+    if (request->limit > 0 && request->limit <= READ_DIR_MAX) {
+        rc = meta_reader_run(reader, fill_dir, check_dir, request, reply);
+    }
+    rc = finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+static int fill_link(struct meta_reader *reader,
+                     const void *request_ptr,
+                     void *reply_ptr)
+{
+    const Gabion__ReadLinkRequest *request = request_ptr;
+    Gabion__ReadLinkReply *reply = reply_ptr;
+    sqlite3_stmt *row;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc != 0 || !S_ISLNK(inode.mode)) {
+        return rc != 0 ? rc : -EINVAL;
+    }
+    row = meta_reader_statement(reader, READ_SYMLINK,
+                                (int64_t[]){ (int64_t)request->ino }, 1);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        rc = set_bytes(&reply->target, row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+static int check_link(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__ReadLinkRequest *request = request_ptr;
+
+    (void)reply_ptr;
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+}
+
+int meta_read_link(struct meta_reader *reader,
+                   const Gabion__ReadLinkRequest *request,
+                   Gabion__ReadLinkReply **ret_reply)
+{
+    Gabion__ReadLinkReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__read_link_reply__init(reply);
+    rc = meta_reader_run(reader, fill_link, check_link, request, reply);
+    rc = finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- xattrs */
+
+static int list_xattrs(struct meta_reader *reader,
+                       const struct meta_inode *inode,
+                       Gabion__GetXattrReply *reply)
+{
+    sqlite3_stmt *rows;
+    int rc = 0;
+
+    if (inode->n_xattrs == 0) {
+        return 0;
+    }
+    reply->name = calloc(inode->n_xattrs, sizeof(ProtobufCBinaryData));
+    if (reply->name == NULL) {
+        return -ENOMEM;
+    }
+    rows = meta_reader_statement(reader, READ_XATTR_NAMES,
+                                 (int64_t[]){ (int64_t)inode->ino }, 1);
+    while (reply->n_name < inode->n_xattrs && (rc = meta_sql_row(rows)) == 0) {
+        rc = set_bytes(&reply->name[reply->n_name++], rows, 0);
+        if (rc != 0) {
+            break;
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? -EBADMSG : rc; /* fewer than the inode says */
+}
+
+static int fill_xattr(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__GetXattrRequest *request = request_ptr;
+    Gabion__GetXattrReply *reply = reply_ptr;
+    sqlite3_stmt *row;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc == 0) {
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (request->name.len == 0) {
+        return list_xattrs(reader, &inode, reply);
+    }
+    row = meta_reader_statement(reader, READ_XATTR,
+                                (int64_t[]){ (int64_t)request->ino }, 1);
+    meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        rc = set_bytes(&reply->value, row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? -ENODATA : rc;
+}
+
+static int check_xattr(struct meta_reader *reader,
+                       const void *request_ptr,
+                       void *reply_ptr)
+{
+    const Gabion__GetXattrRequest *request = request_ptr;
+
+    (void)reply_ptr;
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+}
+
+int meta_read_xattr(struct meta_reader *reader,
+                    const Gabion__GetXattrRequest *request,
+                    Gabion__GetXattrReply **ret_reply)
+{
+    Gabion__GetXattrReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__get_xattr_reply__init(reply);
+    rc = meta_reader_run(reader, fill_xattr, check_xattr, request, reply);
+    rc = finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- layouts */
+
+static int add_extent(sqlite3_stmt *row,
+                      struct meta_object_tally *objects,
+                      Gabion__GetLayoutReply *reply)
+{
+    Gabion__Extent *extent = malloc(sizeof *extent);
+    struct object_id id;
+    size_t index;
+    int rc;
+
+    if (extent == NULL) {
+        return -ENOMEM;
+    }
+    gabion__extent__init(extent);
+    reply->extent[reply->n_extent++] = extent;
+    extent->offset = (uint64_t)sqlite3_column_int64(row, 0);
+    extent->length = (uint64_t)sqlite3_column_int64(row, 1);
+    id.session = (uint64_t)sqlite3_column_int64(row, 2);
+    id.serial = (uint64_t)sqlite3_column_int64(row, 3);
+    if (id.session != 0 || id.serial != 0) {
+        extent->object_offset = (uint64_t)sqlite3_column_int64(row, 4);
+    }
+    if (id.session == 0) {
+        extent->stream = id.serial;
+        return set_bytes(&extent->data, row, 5);
+    }
+    rc = meta_object_tally_find(objects, &id, &index);
+    extent->object = (uint32_t)index + 1;
+    return rc;
+}
+
+static int read_object(struct meta_reader *reader,
+                       const struct object_id *id,
+                       Gabion__ObjectInfo *info)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_OBJECT,
+        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    info->size = (uint64_t)sqlite3_column_int64(row, 0);
+    info->k = (uint32_t)sqlite3_column_int64(row, 1);
+    info->m = (uint32_t)sqlite3_column_int64(row, 2);
+    info->unit = (uint32_t)sqlite3_column_int64(row, 3);
+    info->missing = (uint32_t)sqlite3_column_int64(row, 4);
+    (void)sqlite3_reset(row);
+    info->id.data = malloc(OBJECT_ID_SIZE);
+    if (info->id.data == NULL) {
+        return -ENOMEM;
+    }
+    info->id.len = OBJECT_ID_SIZE;
+    object_id_encode(id, info->id.data);
+    return 0;
+}
+
+static int add_objects(struct meta_reader *reader,
+                       const struct meta_object_tally *objects,
+                       Gabion__GetLayoutReply *reply)
+{
+    int rc = 0;
+
+    if (objects->n == 0) {
+        return 0;
+    }
+    reply->object = calloc(objects->n, sizeof(Gabion__ObjectInfo *));
+    if (reply->object == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; rc == 0 && i < objects->n; i++) {
+        Gabion__ObjectInfo *info = malloc(sizeof *info);
+
+        if (info == NULL) {
+            return -ENOMEM;
+        }
+        gabion__object_info__init(info);
+        reply->object[reply->n_object++] = info;
+        rc = read_object(reader, &objects->changes[i].id, info);
+    }
+    return rc;
+}
+
+/* Add the extents, up to the limits; their objects are left in `objects`. */
+static int add_extents(struct meta_reader *reader,
+                       const Gabion__GetLayoutRequest *request,
+                       struct meta_object_tally *objects,
+                       Gabion__GetLayoutReply *reply)
+{
+    size_t inline_bytes = 0;
+    sqlite3_stmt *rows;
+    int rc;
+
+    reply->extent = calloc(request->limit, sizeof(Gabion__Extent *));
+    if (reply->extent == NULL) {
+        return -ENOMEM;
+    }
+    /* One more than wanted tells whether this is the end. */
+    rows = meta_reader_statement(reader, READ_EXTENTS,
+                                 (int64_t[]){ (int64_t)request->ino,
+                                              (int64_t)request->offset,
+                                              (int64_t)request->limit + 1 },
+                                 3);
+    while ((rc = meta_sql_row(rows)) == 0 && reply->n_extent < request->limit &&
+           inline_bytes < LAYOUT_INLINE_MAX) {
+        rc = add_extent(rows, objects, reply);
+        if (rc != 0) {
+            break;
+        }
+        inline_bytes += reply->extent[reply->n_extent - 1]->data.len;
+    }
+    reply->end = rc == -ENOENT;
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int fill_layout(struct meta_reader *reader,
+                       const void *request_ptr,
+                       void *reply_ptr)
+{
+    const Gabion__GetLayoutRequest *request = request_ptr;
+    Gabion__GetLayoutReply *reply = reply_ptr;
+    struct meta_object_tally objects = { 0 };
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc == 0 && !S_ISREG(inode.mode)) {
+        rc = meta_inode_is_directory(&inode) ? -EISDIR : -EINVAL;
+    }
+    if (rc == 0) {
+        rc = set_attr(&reply->attr, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (inode.allocated == 0 || request->offset > INT64_MAX) {
+        reply->end = true;
+        return 0;
+    }
+    rc = add_extents(reader, request, &objects, reply);
+    if (rc == 0) {
+        rc = add_objects(reader, &objects, reply);
+    }
+    meta_object_tally_close(&objects);
+    return rc;
+}
+
+static int check_layout(struct meta_reader *reader,
+                        const void *request_ptr,
+                        void *reply_ptr)
+{
+    const Gabion__GetLayoutRequest *request = request_ptr;
+
+    (void)reply_ptr;
+    return meta_reader_check(reader, READ_LOCK_INODE, request->ino, NULL);
+}
+
+static int read_layout(struct meta_reader *reader,
+                       const Gabion__GetLayoutRequest *request,
+                       Gabion__GetLayoutReply **ret_reply)
+{
+    Gabion__GetLayoutReply *reply = malloc(sizeof *reply);
+    int rc = -EINVAL;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__get_layout_reply__init(reply);
+    if (request->limit > 0 && request->limit <= LAYOUT_MAX) {
+        rc = meta_reader_run(reader, fill_layout, check_layout, request, reply);
+    }
+    rc = finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+/* Add the layout of another file, if it is short and to be had. Returns its
+ * size. */
+static size_t add_also(struct meta_reader *reader,
+                       uint64_t ino,
+                       Gabion__GetLayoutReply *reply)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    ProtobufCBinaryData packed = { 0, NULL };
+    Gabion__GetLayoutReply *other;
+
+    request.ino = ino;
+    request.limit = ALSO_EXTENTS_MAX;
+    if (read_layout(reader, &request, &other) != 0) {
+        return 0;
+    }
+    if (other->error == 0 && other->end) {
+        packed.data = malloc(gabion__get_layout_reply__get_packed_size(other));
+    }
+    if (packed.data != NULL) {
+        packed.len = gabion__get_layout_reply__pack(other, packed.data);
+        reply->also[reply->n_also++] = packed;
+    }
+    gabion__get_layout_reply__free_unpacked(other, NULL);
+    return packed.len;
+}
+
+int meta_read_layout(struct meta_reader *reader,
+                     const Gabion__GetLayoutRequest *request,
+                     Gabion__GetLayoutReply **ret_reply)
+{
+    Gabion__GetLayoutReply *reply;
+    size_t size = 0;
+    int rc = read_layout(reader, request, &reply);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (reply->error == 0 && request->n_also > 0) {
+        reply->also = calloc(request->n_also, sizeof *reply->also);
+    }
+    for (size_t i = 0;
+         reply->also != NULL && i < request->n_also && size < LAYOUT_INLINE_MAX;
+         i++) {
+        size += add_also(reader, request->also[i], reply);
+    }
+    *ret_reply = reply;
+    return 0;
+}

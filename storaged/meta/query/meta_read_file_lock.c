@@ -1,0 +1,105 @@
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* NULL when out of memory. */
+static Gabion__LockFile *lock_of_row(sqlite3_stmt *row,
+                                     const Gabion__LockFile *wanted)
+{
+    Gabion__LockFile *lock = malloc(sizeof *lock);
+
+    if (lock != NULL) {
+        gabion__lock_file__init(lock);
+        lock->ino = wanted->ino;
+        lock->whole = wanted->whole;
+        lock->owner = (uint64_t)sqlite3_column_int64(row, 1);
+        lock->type = (uint32_t)sqlite3_column_int64(row, 2);
+        lock->first = (uint64_t)sqlite3_column_int64(row, 3);
+        lock->last = (uint64_t)sqlite3_column_int64(row, 4);
+        lock->pid = (uint32_t)sqlite3_column_int64(row, 5);
+    }
+    return lock;
+}
+
+/* Errors: -EINPROGRESS another session has leased the file's locks, remembered
+ * for meta_reader_leased() */
+static int check_lease(struct meta_reader *reader,
+                       uint64_t ino,
+                       uint64_t session)
+{
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_FILE_LOCK_LEASE,
+                              (int64_t[]){ (int64_t)ino, (int64_t)session }, 2);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        reader->leased =
+            (struct meta_leased){ ino, (uint64_t)sqlite3_column_int64(row, 0) };
+        (void)sqlite3_reset(row);
+        return -EINPROGRESS;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int fill(struct meta_reader *reader,
+                const Gabion__FindLockRequest *request,
+                Gabion__FindLockReply *reply)
+{
+    const Gabion__LockFile *wanted = request->lock;
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_FILE_LOCK,
+        (int64_t[]){ (int64_t)wanted->ino, wanted->whole,
+                     (int64_t)request->session, (int64_t)wanted->owner,
+                     (int64_t)wanted->first, (int64_t)wanted->last,
+                     wanted->type },
+        7);
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    reply->session = (uint64_t)sqlite3_column_int64(row, 0);
+    reply->lock = lock_of_row(row, wanted);
+    (void)sqlite3_reset(row);
+    return reply->lock != NULL ? 0 : -ENOMEM;
+}
+
+int meta_read_file_lock(struct meta_reader *reader,
+                        const Gabion__FindLockRequest *request,
+                        Gabion__FindLockReply **ret_reply)
+{
+    Gabion__FindLockReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__find_lock_reply__init(reply);
+    rc = check_lease(reader, request->lock->ino, request->session);
+    if (rc == 0) {
+        rc = fill(reader, request, reply);
+    }
+    if (rc != 0 && rc != -EINPROGRESS) {
+        gabion__find_lock_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    reply->error = -rc;
+    *ret_reply = reply;
+    return 0;
+}
+
+int meta_read_holdings(struct meta_reader *reader,
+                       uint64_t session,
+                       uint64_t *ret_n)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_HOLDINGS, (int64_t[]){ (int64_t)session }, 1);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        *ret_n = (uint64_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}

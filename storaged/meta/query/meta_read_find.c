@@ -1,0 +1,312 @@
+#include "storaged/meta/query/meta_read_find.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/validate.h"
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/query/meta_read_repair.h"
+
+/* Rows that one call looks through. */
+#define STRETCH 10000
+
+/* Room for one more in a message's array of pointers, which doubles when it is
+ * full. NULL: out of memory, the array is as it was. */
+static void *grow(void *array, size_t n)
+{
+    return (n & (n - 1)) == 0
+               ? reallocarray(array, n > 0 ? 2 * n : 1, sizeof(void *))
+               : array;
+}
+
+static int copy_bytes(ProtobufCBinaryData *target,
+                      const void *bytes,
+                      size_t size)
+{
+    target->data = malloc(size + 1);
+    if (target->data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(target->data, bytes, size);
+    target->len = size;
+    return 0;
+}
+
+/* ------------------------------------------------------------------- objects
+ */
+
+static int add_object(Gabion__ListObjectsReply *reply,
+                      const struct meta_stored *object)
+{
+    Gabion__ObjectInfo *info = malloc(sizeof *info);
+    uint8_t id[OBJECT_ID_SIZE];
+
+    if (info == NULL) {
+        return -ENOMEM;
+    }
+    gabion__object_info__init(info);
+    reply->object[reply->n_object++] = info;
+    reply->marked[reply->n_marked++] = object->is_marked;
+    info->size = object->size;
+    info->k = object->k;
+    info->m = object->m;
+    info->unit = object->unit;
+    object_id_encode(&object->id, id);
+    return copy_bytes(&info->id, id, sizeof id);
+}
+
+static int list_objects(struct meta_reader *reader,
+                        const Gabion__ListObjectsRequest *request,
+                        Gabion__ListObjectsReply *reply)
+{
+    struct meta_stored *objects = calloc(request->limit, sizeof *objects);
+    struct object_id after;
+    size_t n = 0;
+    int rc;
+
+    reply->object = calloc(request->limit, sizeof(Gabion__ObjectInfo *));
+    reply->marked = calloc(request->limit, sizeof *reply->marked);
+    if (objects == NULL || reply->object == NULL || reply->marked == NULL) {
+        free(objects);
+        return -ENOMEM;
+    }
+    if (request->after.len > 0) {
+        object_id_decode(request->after.data, &after);
+    }
+    rc = meta_read_objects(reader, request->after.len > 0 ? &after : NULL,
+                           request->limit, objects, &n);
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = add_object(reply, &objects[i]);
+    }
+    reply->end = n < request->limit;
+    free(objects);
+    return rc;
+}
+
+int meta_read_objects_list(struct meta_reader *reader,
+                           const Gabion__ListObjectsRequest *request,
+                           Gabion__ListObjectsReply **ret_reply)
+{
+    Gabion__ListObjectsReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__list_objects_reply__init(reply);
+    rc = list_objects(reader, request, reply);
+    if (rc != 0) {
+        gabion__list_objects_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+/* ------------------------------------------------------------------- extents
+ */
+
+/* Place of the object among those that are looked for; -1: it is not. */
+static long find_object(const Gabion__FindExtentsRequest *request,
+                        const struct object_id *id)
+{
+    uint8_t bytes[OBJECT_ID_SIZE];
+    size_t low = 0;
+    size_t high = request->n_object;
+
+    object_id_encode(id, bytes);
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        int order = memcmp(request->object[middle].data, bytes, sizeof bytes);
+
+        if (order == 0) {
+            return (long)middle;
+        }
+        if (order < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return -1;
+}
+
+/* Take over the row's extent if it is wanted. */
+static int take_extent(sqlite3_stmt *row,
+                       const Gabion__FindExtentsRequest *request,
+                       Gabion__FindExtentsReply *reply)
+{
+    struct object_id id = { (uint64_t)sqlite3_column_int64(row, 3),
+                            (uint64_t)sqlite3_column_int64(row, 4) };
+    long place = id.session != 0 ? find_object(request, &id) : -1;
+    Gabion__FoundExtent *extent;
+    void *array;
+
+    reply->ino = (uint64_t)sqlite3_column_int64(row, 0);
+    reply->offset = (uint64_t)sqlite3_column_int64(row, 1);
+    if (place < 0) {
+        return 0;
+    }
+    array = grow(reply->extent, reply->n_extent);
+    extent = malloc(sizeof *extent);
+    if (array != NULL) {
+        reply->extent = array;
+    }
+    if (array == NULL || extent == NULL) {
+        free(extent);
+        return -ENOMEM;
+    }
+    gabion__found_extent__init(extent);
+    reply->extent[reply->n_extent++] = extent;
+    extent->ino = reply->ino;
+    extent->offset = reply->offset;
+    extent->length = (uint64_t)sqlite3_column_int64(row, 2);
+    extent->object = (uint32_t)place;
+    extent->object_offset = (uint64_t)sqlite3_column_int64(row, 5);
+    return 0;
+}
+
+int meta_read_find_extents(struct meta_reader *reader,
+                           const Gabion__FindExtentsRequest *request,
+                           Gabion__FindExtentsReply **ret_reply)
+{
+    Gabion__FindExtentsReply *reply = malloc(sizeof *reply);
+    sqlite3_stmt *rows;
+    int rc = 0;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__find_extents_reply__init(reply);
+    rows = meta_reader_statement(
+        reader, READ_ALL_EXTENTS,
+        (int64_t[]){ (int64_t)request->ino, (int64_t)request->offset }, 2);
+    for (int i = 0; i < STRETCH && rc == 0; i++) {
+        rc = meta_sql_row(rows);
+        if (rc == 0) {
+            rc = take_extent(rows, request, reply);
+        }
+    }
+    (void)sqlite3_reset(rows);
+    reply->end = rc == -ENOENT;
+    if (rc != 0 && rc != -ENOENT) {
+        gabion__find_extents_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+/* --------------------------------------------------------------------- names
+ */
+
+static int compare_inos(const void *a, const void *b)
+{
+    uint64_t first = *(const uint64_t *)a;
+    uint64_t second = *(const uint64_t *)b;
+
+    return (first > second) - (first < second);
+}
+
+/* Take over the row's name if it is wanted. */
+static int take_name(sqlite3_stmt *row,
+                     const Gabion__FindNamesRequest *request,
+                     Gabion__FindNamesReply *reply)
+{
+    uint64_t ino = (uint64_t)sqlite3_column_int64(row, 2);
+    Gabion__FoundName *found;
+    void *array;
+
+    if (bsearch(&ino, request->ino, request->n_ino, sizeof ino, compare_inos) ==
+        NULL) {
+        return 0;
+    }
+    array = grow(reply->found, reply->n_found);
+    found = malloc(sizeof *found);
+    if (array != NULL) {
+        reply->found = array;
+    }
+    if (array == NULL || found == NULL) {
+        free(found);
+        return -ENOMEM;
+    }
+    gabion__found_name__init(found);
+    reply->found[reply->n_found++] = found;
+    found->ino = ino;
+    found->parent = (uint64_t)sqlite3_column_int64(row, 0);
+    return copy_bytes(&found->name, sqlite3_column_blob(row, 1),
+                      (size_t)sqlite3_column_bytes(row, 1));
+}
+
+/* Look through a stretch. Errors: -ENOENT it was the last one */
+static int look_through_names(sqlite3_stmt *rows,
+                              const Gabion__FindNamesRequest *request,
+                              Gabion__FindNamesReply *reply)
+{
+    int rc = 0;
+
+    for (int i = 1; rc == 0; i++) {
+        rc = meta_sql_row(rows);
+        if (rc == 0) {
+            rc = take_name(rows, request, reply);
+        }
+        if (rc == 0 && i == STRETCH) {
+            reply->parent = (uint64_t)sqlite3_column_int64(rows, 0);
+            return copy_bytes(&reply->name, sqlite3_column_blob(rows, 1),
+                              (size_t)sqlite3_column_bytes(rows, 1));
+        }
+    }
+    return rc;
+}
+
+int meta_read_find_names(struct meta_reader *reader,
+                         const Gabion__FindNamesRequest *request,
+                         Gabion__FindNamesReply **ret_reply)
+{
+    Gabion__FindNamesReply *reply = malloc(sizeof *reply);
+    sqlite3_stmt *rows;
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__find_names_reply__init(reply);
+    rows = meta_reader_statement(reader, READ_ALL_NAMES,
+                                 (int64_t[]){ (int64_t)request->parent }, 1);
+    meta_sql_bind_bytes(rows, 2, request->name.data, request->name.len);
+    rc = look_through_names(rows, request, reply);
+    (void)sqlite3_reset(rows);
+    reply->end = rc == -ENOENT;
+    if (rc != 0 && rc != -ENOENT) {
+        gabion__find_names_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+/* --------------------------------------------------------------- directories
+ */
+
+int meta_read_directories(struct meta_reader *reader,
+                          uint64_t after,
+                          size_t limit,
+                          struct meta_directory *ret_directories,
+                          size_t *ret_n)
+{
+    sqlite3_stmt *rows =
+        meta_reader_statement(reader, READ_DIRECTORIES,
+                              (int64_t[]){ (int64_t)after, (int64_t)limit }, 2);
+    int rc = 0;
+
+    *ret_n = 0;
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_directories[(*ret_n)++] = (struct meta_directory){
+            (uint64_t)sqlite3_column_int64(rows, 0),
+            (uint64_t)sqlite3_column_int64(rows, 1),
+        };
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}

@@ -1,0 +1,27 @@
+/* The cluster map that shard 0 keeps. */
+#include <errno.h>
+
+#include "proto/cluster_map.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+int meta_read_map(struct meta_reader *reader, struct cluster_map **ret_map)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_MAP, NULL, 0);
+    Gabion__ClusterMap *message;
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc;
+    }
+    message =
+        gabion__cluster_map__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+                                    sqlite3_column_blob(row, 0));
+    (void)sqlite3_reset(row);
+    if (message == NULL) {
+        return -EBADMSG;
+    }
+    rc = cluster_map_decode(message, ret_map, NULL);
+    gabion__cluster_map__free_unpacked(message, NULL);
+    return rc == -EINVAL ? -EBADMSG : rc;
+}

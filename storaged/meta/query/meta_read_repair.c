@@ -1,0 +1,91 @@
+#include "storaged/meta/query/meta_read_repair.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+static struct meta_stored to_stored(sqlite3_stmt *row)
+{
+    return (struct meta_stored){
+        .id = { .session = (uint64_t)sqlite3_column_int64(row, 0),
+                .serial = (uint64_t)sqlite3_column_int64(row, 1) },
+        .size = (uint64_t)sqlite3_column_int64(row, 2),
+        .k = (uint32_t)sqlite3_column_int64(row, 3),
+        .m = (uint32_t)sqlite3_column_int64(row, 4),
+        .unit = (uint32_t)sqlite3_column_int64(row, 5),
+        .is_live = sqlite3_column_int64(row, 6) > 0,
+        .is_marked = sqlite3_column_type(row, 7) != SQLITE_NULL,
+        .mark = (uint64_t)sqlite3_column_int64(row, 7),
+        .margin = sqlite3_column_int(row, 8),
+    };
+}
+
+static int read_rows(sqlite3_stmt *rows,
+                     size_t limit,
+                     struct meta_stored *ret_objects,
+                     size_t *ret_n)
+{
+    int rc = 0;
+
+    *ret_n = 0;
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_objects[(*ret_n)++] = to_stored(rows);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_objects(struct meta_reader *reader,
+                      const struct object_id *after,
+                      size_t limit,
+                      struct meta_stored *ret_objects,
+                      size_t *ret_n)
+{
+    static const struct object_id first = { 0, 0 };
+
+    if (after == NULL) {
+        after = &first;
+    }
+    return read_rows(meta_reader_statement(reader, READ_OBJECTS,
+                                           (int64_t[]){ (int64_t)after->session,
+                                                        (int64_t)after->serial,
+                                                        (int64_t)limit },
+                                           3),
+                     limit, ret_objects, ret_n);
+}
+
+int meta_read_repairs(struct meta_reader *reader,
+                      const struct meta_stored *after,
+                      size_t limit,
+                      struct meta_stored *ret_objects,
+                      size_t *ret_n)
+{
+    static const struct meta_stored first = { .margin = INT32_MIN };
+
+    if (after == NULL) {
+        after = &first;
+    }
+    return read_rows(
+        meta_reader_statement(
+            reader, READ_REPAIRS,
+            (int64_t[]){ after->margin, (int64_t)after->id.session,
+                         (int64_t)after->id.serial, (int64_t)limit },
+            4),
+        limit, ret_objects, ret_n);
+}
+
+int meta_read_place(struct meta_reader *reader,
+                    uint64_t *ret_layout,
+                    uint64_t *ret_pass)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_LAYOUT, NULL, 0);
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    *ret_layout = (uint64_t)sqlite3_column_int64(row, 0);
+    *ret_pass = (uint64_t)sqlite3_column_int64(row, 1);
+    (void)sqlite3_reset(row);
+    return 0;
+}

@@ -1,0 +1,130 @@
+#include "storaged/meta/query/meta_read_rewrite.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+int meta_read_sparse(struct meta_reader *reader,
+                     const struct object_id *after,
+                     size_t limit,
+                     struct object_id *ret_ids,
+                     size_t *ret_n)
+{
+    sqlite3_stmt *rows = meta_reader_statement(
+        reader, READ_SPARSE,
+        (int64_t[]){ (int64_t)after->session, (int64_t)after->serial,
+                     (int64_t)limit },
+        3);
+    int rc = 0;
+
+    *ret_n = 0;
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_ids[(*ret_n)++] = (struct object_id){
+            .session = (uint64_t)sqlite3_column_int64(rows, 0),
+            .serial = (uint64_t)sqlite3_column_int64(rows, 1),
+        };
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static struct meta_piece to_piece(sqlite3_stmt *row)
+{
+    return (struct meta_piece){
+        .ino = (uint64_t)sqlite3_column_int64(row, 0),
+        .offset = (uint64_t)sqlite3_column_int64(row, 1),
+        .length = (uint64_t)sqlite3_column_int64(row, 2),
+        .object_offset = (uint64_t)sqlite3_column_int64(row, 3),
+        .object = { .id = { .session = (uint64_t)sqlite3_column_int64(row, 4),
+                            .serial = (uint64_t)sqlite3_column_int64(row, 5) },
+                    .size = (uint64_t)sqlite3_column_int64(row, 6),
+                    .k = (uint32_t)sqlite3_column_int64(row, 7),
+                    .m = (uint32_t)sqlite3_column_int64(row, 8),
+                    .unit = (uint32_t)sqlite3_column_int64(row, 9),
+                    .missing = (uint32_t)sqlite3_column_int64(row, 10) },
+        .live = (uint64_t)sqlite3_column_int64(row, 11),
+    };
+}
+
+static int read_pieces(sqlite3_stmt *rows,
+                       size_t limit,
+                       struct meta_piece *ret_pieces,
+                       size_t *ret_n)
+{
+    int rc = 0;
+
+    *ret_n = 0;
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_pieces[(*ret_n)++] = to_piece(rows);
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_on_object(struct meta_reader *reader,
+                        const struct object_id *id,
+                        size_t limit,
+                        struct meta_piece *ret_pieces,
+                        size_t *ret_n)
+{
+    return read_pieces(meta_reader_statement(reader, READ_ON_OBJECT,
+                                             (int64_t[]){ (int64_t)id->session,
+                                                          (int64_t)id->serial,
+                                                          (int64_t)limit },
+                                             3),
+                       limit, ret_pieces, ret_n);
+}
+
+int meta_read_pieces(struct meta_reader *reader,
+                     uint64_t ino,
+                     uint64_t offset,
+                     size_t limit,
+                     struct meta_piece *ret_pieces,
+                     size_t *ret_n)
+{
+    return read_pieces(
+        meta_reader_statement(
+            reader, READ_PIECES,
+            (int64_t[]){ (int64_t)ino, (int64_t)offset, (int64_t)limit }, 3),
+        limit, ret_pieces, ret_n);
+}
+
+int meta_read_note(struct meta_reader *reader,
+                   uint64_t ino,
+                   struct meta_note *ret_note)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_NOTES,
+                                              (int64_t[]){ (int64_t)ino }, 1);
+    struct meta_inode inode;
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_note = (struct meta_note){
+        .ino = (uint64_t)sqlite3_column_int64(row, 0),
+        .why = (uint32_t)sqlite3_column_int64(row, 1),
+        .mark = (uint64_t)sqlite3_column_int64(row, 2),
+        .changed_ns = INT64_MIN,
+    };
+    (void)sqlite3_reset(row);
+    rc = meta_reader_inode(reader, ret_note->ino, &inode);
+    if (rc == 0) {
+        ret_note->changed_ns = inode.ctime_ns;
+        ret_note->policy = inode.policy;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_next_object(struct meta_reader *reader, uint64_t *ret_number)
+{
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_NEXT_OBJECT, NULL, 0);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        *ret_number = (uint64_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? -EBADMSG : rc;
+}

@@ -1,0 +1,192 @@
+/* What the keepers of a shard, and status, read of it. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/object/ec.h"
+#include "common/object/policy.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* The policies of the objects, each found by one look at an index. */
+static int read_policies(struct meta_reader *reader,
+                         Gabion__ShardStatsReply *reply)
+{
+    const size_t n_max = (size_t)EC_K_MAX * (EC_M_MAX + 1);
+    int64_t last[2] = { 0, 0 };
+    int rc = 0;
+
+    reply->policy = calloc(n_max, sizeof *reply->policy);
+    if (reply->policy == NULL) {
+        return -ENOMEM;
+    }
+    while (rc == 0 && reply->n_policy < n_max) {
+        sqlite3_stmt *row = meta_reader_statement(reader, READ_POLICY, last, 2);
+
+        rc = meta_sql_row(row);
+        if (rc == 0) {
+            last[0] = sqlite3_column_int64(row, 0);
+            last[1] = sqlite3_column_int64(row, 1);
+            reply->policy[reply->n_policy++] =
+                policy_pack((uint32_t)last[0], (uint32_t)last[1]);
+            (void)sqlite3_reset(row);
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_stats(struct meta_reader *reader,
+                    Gabion__ShardStatsReply **ret_reply)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_STATS, NULL, 0);
+    Gabion__ShardStatsReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__shard_stats_reply__init(reply);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        reply->n_inodes = (uint64_t)sqlite3_column_int64(row, 0);
+        reply->n_objects = (uint64_t)sqlite3_column_int64(row, 1);
+        reply->applied = (uint64_t)sqlite3_column_int64(row, 2);
+        reply->n_garbage = (uint64_t)sqlite3_column_int64(row, 3);
+        reply->n_sessions = (uint64_t)sqlite3_column_int64(row, 4);
+        reply->n_repair = (uint64_t)sqlite3_column_int64(row, 5);
+        reply->n_endangered = (uint64_t)sqlite3_column_int64(row, 6);
+        reply->margin = sqlite3_column_int(row, 7);
+        reply->n_lost = (uint64_t)sqlite3_column_int64(row, 8);
+        reply->layout = (uint64_t)sqlite3_column_int64(row, 9);
+        reply->n_leases = (uint64_t)sqlite3_column_int64(row, 10);
+        reply->n_rewrite = (uint64_t)sqlite3_column_int64(row, 11) +
+                           (uint64_t)sqlite3_column_int64(row, 12);
+        (void)sqlite3_reset(row);
+        rc = read_policies(reader, reply);
+    }
+    if (rc != 0) {
+        gabion__shard_stats_reply__free_unpacked(reply, NULL);
+        return rc == -ENOENT ? -EBADMSG : rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int meta_read_orphans(struct meta_reader *reader,
+                      uint64_t after,
+                      size_t limit,
+                      struct meta_orphan *ret_orphans,
+                      size_t *ret_n)
+{
+    sqlite3_stmt *rows;
+    int rc = -ENOENT;
+
+    *ret_n = 0;
+    if (after > INT64_MAX) {
+        return 0;
+    }
+    rows = meta_reader_statement(
+        reader, READ_ORPHANS, (int64_t[]){ (int64_t)after, (int64_t)limit }, 2);
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        ret_orphans[*ret_n].number = (uint64_t)sqlite3_column_int64(rows, 0);
+        ret_orphans[*ret_n].ino = (uint64_t)sqlite3_column_int64(rows, 1);
+        ++*ret_n;
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_expired(struct meta_reader *reader,
+                      int (*visit)(void *context,
+                                   uint64_t session,
+                                   uint64_t next_orphan),
+                      void *context)
+{
+    sqlite3_stmt *rows = meta_reader_statement(reader, READ_EXPIRED, NULL, 0);
+    int rc;
+
+    while ((rc = meta_sql_row(rows)) == 0 &&
+           (rc = visit(context, (uint64_t)sqlite3_column_int64(rows, 0),
+                       (uint64_t)sqlite3_column_int64(rows, 1))) == 0) {
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_garbage(struct meta_reader *reader,
+                      const struct meta_garbage *after,
+                      size_t limit,
+                      struct meta_garbage *ret_objects,
+                      size_t *ret_n)
+{
+    struct object_id above = { 0 };
+    sqlite3_stmt *rows;
+    int rc = 0;
+
+    if (after != NULL) {
+        object_id_decode(after->object, &above);
+    }
+    rows = meta_reader_statement(reader, READ_GARBAGE,
+                                 (int64_t[]){ (int64_t)above.session,
+                                              (int64_t)above.serial,
+                                              (int64_t)limit },
+                                 3);
+    *ret_n = 0;
+    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+        struct object_id id = {
+            .session = (uint64_t)sqlite3_column_int64(rows, 0),
+            .serial = (uint64_t)sqlite3_column_int64(rows, 1),
+        };
+
+        object_id_encode(&id, ret_objects[*ret_n].object);
+        ++*ret_n;
+    }
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_next_mark(struct meta_reader *reader, uint64_t *ret_mark)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_NEXT_MARK, NULL, 0);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        *ret_mark = (uint64_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+int meta_read_sessions(struct meta_reader *reader,
+                       uint64_t **ret_sessions,
+                       size_t *ret_n)
+{
+    sqlite3_stmt *rows = meta_reader_statement(reader, READ_SESSIONS, NULL, 0);
+    uint64_t *sessions = NULL;
+    size_t n = 0;
+    size_t capacity = 0;
+    int rc;
+
+    while ((rc = meta_sql_row(rows)) == 0) {
+        if (n == capacity) {
+            uint64_t *grown;
+
+            capacity = capacity > 0 ? 2 * capacity : 16;
+            grown = reallocarray(sessions, capacity, sizeof *sessions);
+            if (grown == NULL) {
+                rc = -ENOMEM;
+                break;
+            }
+            sessions = grown;
+        }
+        sessions[n++] = (uint64_t)sqlite3_column_int64(rows, 0);
+    }
+    (void)sqlite3_reset(rows);
+    if (rc != -ENOENT) {
+        free(sessions);
+        return rc;
+    }
+    *ret_sessions = sessions;
+    *ret_n = n;
+    return 0;
+}

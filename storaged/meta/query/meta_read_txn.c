@@ -1,0 +1,210 @@
+#include "storaged/meta/query/meta_read_txn.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* ------------------------------------------------------------------ answers */
+
+static int see_entry(struct meta_reader *reader,
+                     const Gabion__TxnPeek *peek,
+                     Gabion__TxnSeen *seen)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_ENTRY, (int64_t[]){ (int64_t)peek->ino }, 1);
+    int rc;
+
+    meta_sql_bind_bytes(row, 2, peek->name.data, peek->name.len);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        seen->entry_ino = (uint64_t)sqlite3_column_int64(row, 0);
+        seen->entry_type = (uint32_t)sqlite3_column_int64(row, 1);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int fill_seen(struct meta_reader *reader,
+                     const void *request_ptr,
+                     void *reply_ptr)
+{
+    const Gabion__TxnPeek *peek = request_ptr;
+    Gabion__TxnReply *reply = reply_ptr;
+    struct meta_inode inode;
+    int rc;
+
+    reply->seen = malloc(sizeof *reply->seen);
+    if (reply->seen == NULL) {
+        return -ENOMEM;
+    }
+    gabion__txn_seen__init(reply->seen);
+    rc = meta_reader_inode(reader, peek->ino, &inode);
+    if (rc == -ENOENT) {
+        return 0;
+    }
+    if (rc == 0 && peek->name.len > 0) {
+        rc = meta_reader_check_lease(reader, &inode, peek->session);
+    }
+    if (rc == 0) {
+        reply->seen->attr = meta_inode_attr(&inode);
+        rc = reply->seen->attr != NULL ? 0 : -ENOMEM;
+    }
+    return rc == 0 && peek->name.len > 0 ? see_entry(reader, peek, reply->seen)
+                                         : rc;
+}
+
+static int check_seen(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__TxnPeek *peek = request_ptr;
+
+    int rc;
+
+    (void)reply_ptr;
+    rc = meta_reader_check(reader, READ_LOCK_INODE, peek->ino, NULL);
+    return rc == 0 && peek->name.len > 0
+               ? meta_reader_check(reader, READ_LOCK_NAME, peek->ino,
+                                   &peek->name)
+               : rc;
+}
+
+static int read_state(struct meta_reader *reader,
+                      uint64_t number,
+                      uint32_t *ret_state)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_TXN_STATE, (int64_t[]){ (int64_t)number }, 1);
+    int rc = meta_sql_row(row);
+
+    *ret_state = META_TXN_NONE;
+    if (rc == 0) {
+        *ret_state = (uint32_t)sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_txn(struct meta_reader *reader,
+                  const Gabion__TxnRequest *request,
+                  Gabion__TxnReply **ret_reply)
+{
+    Gabion__TxnReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__txn_reply__init(reply);
+    switch (request->body_case) {
+    case GABION__TXN_REQUEST__BODY_PEEK:
+        rc = meta_reader_run(reader, fill_seen, check_seen, request->peek,
+                             reply);
+        break;
+    case GABION__TXN_REQUEST__BODY_STATUS:
+        rc = read_state(reader, request->status->number, &reply->state);
+        break;
+    default:
+        rc = -EINVAL;
+    }
+    if (rc == -EINPROGRESS || rc == -EINVAL) {
+        reply->error = -rc;
+        rc = 0;
+    }
+    if (rc != 0) {
+        gabion__txn_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+/* ------------------------------------------------------------------ records */
+
+static int add_txn(struct txn_records *records, sqlite3_stmt *row)
+{
+    struct txn_record *txns = reallocarray(records->txns, records->n_txns + 1,
+                                           sizeof records->txns[0]);
+    struct txn_record *txn;
+
+    if (txns == NULL) {
+        return -ENOMEM;
+    }
+    records->txns = txns;
+    txn = &txns[records->n_txns++];
+    *txn = (struct txn_record){
+        .number = (uint64_t)sqlite3_column_int64(row, 0),
+        .state = (uint32_t)sqlite3_column_int64(row, 1),
+        .session = (uint64_t)sqlite3_column_int64(row, 2),
+        .sequence = (uint64_t)sqlite3_column_int64(row, 3),
+        .parts = gabion__txn_begin__unpack(NULL,
+                                           (size_t)sqlite3_column_bytes(row, 4),
+                                           sqlite3_column_blob(row, 4)),
+    };
+    return txn->parts != NULL ? 0 : -EBADMSG;
+}
+
+static int add_intent(struct txn_records *records, sqlite3_stmt *row)
+{
+    struct txn_intent *intents = reallocarray(
+        records->intents, records->n_intents + 1, sizeof records->intents[0]);
+
+    if (intents == NULL) {
+        return -ENOMEM;
+    }
+    records->intents = intents;
+    intents[records->n_intents++] = (struct txn_intent){
+        .coordinator = (uint32_t)sqlite3_column_int64(row, 0),
+        .part = (uint32_t)sqlite3_column_int64(row, 2),
+        .number = (uint64_t)sqlite3_column_int64(row, 1),
+    };
+    return 0;
+}
+
+static int read_rows(sqlite3_stmt *rows,
+                     int (*add)(struct txn_records *records, sqlite3_stmt *row),
+                     struct txn_records *records)
+{
+    int rc;
+
+    while ((rc = meta_sql_row(rows)) == 0) {
+        rc = add(records, rows);
+        if (rc != 0) {
+            (void)sqlite3_reset(rows);
+            return rc;
+        }
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int meta_read_txns(struct meta_reader *reader, struct txn_records *ret_records)
+{
+    sqlite3_stmt *intents = meta_reader_statement(
+        reader, READ_INTENTS, (int64_t[]){ reader->db->id.shard }, 1);
+    int rc;
+
+    *ret_records = (struct txn_records){ 0 };
+    rc = read_rows(meta_reader_statement(reader, READ_TXNS, NULL, 0), add_txn,
+                   ret_records);
+    if (rc == 0) {
+        rc = read_rows(intents, add_intent, ret_records);
+    }
+    if (rc != 0) {
+        txn_records_close(ret_records);
+    }
+    return rc;
+}
+
+void txn_records_close(struct txn_records *records)
+{
+    for (size_t i = 0; i < records->n_txns; i++) {
+        if (records->txns[i].parts != NULL) {
+            gabion__txn_begin__free_unpacked(records->txns[i].parts, NULL);
+        }
+    }
+    free(records->txns);
+    free(records->intents);
+    *records = (struct txn_records){ 0 };
+}

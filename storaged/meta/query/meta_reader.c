@@ -1,0 +1,262 @@
+/* The reading connection and its statements. */
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/sql/page_scrub.h"
+
+#define READER_CACHE_KIB 16384u
+
+static const char *const reader_texts[READ_STATEMENTS] = {
+    [READ_BEGIN] = "BEGIN",
+    [READ_END] = "COMMIT",
+    [READ_INODE] = "SELECT " META_INODE_COLUMNS " FROM inode WHERE ino = ?1",
+    [READ_LOOKUP] = "SELECT " META_INODE_COLUMNS
+                    ", (SELECT p.lease FROM inode AS p WHERE p.ino = ?1)"
+                    " FROM inode WHERE ino = (SELECT d.ino FROM dentry AS d"
+                    " WHERE d.parent = ?1 AND d.name = ?2)",
+    [READ_ENTRY] = "SELECT ino, type FROM dentry"
+                   " WHERE parent = ?1 AND name = ?2",
+    [READ_DIR] = "SELECT name, ino, cookie, type FROM dentry"
+                 " INDEXED BY dentry_cookie"
+                 " WHERE parent = ?1 AND cookie > ?2 ORDER BY cookie LIMIT ?3",
+    [READ_DIR_PLUS] =
+        "SELECT d.name, d.ino, d.cookie, d.type, i.* FROM dentry AS d"
+        " INDEXED BY dentry_cookie LEFT JOIN"
+        " (SELECT " META_INODE_COLUMNS " FROM inode) AS i ON i.ino = d.ino"
+        " WHERE d.parent = ?1 AND d.cookie > ?2 ORDER BY d.cookie LIMIT ?3",
+    [READ_SYMLINK] = "SELECT target FROM symlink WHERE ino = ?1",
+    [READ_XATTR] = "SELECT value FROM xattr WHERE ino = ?1 AND name = ?2",
+    [READ_XATTR_NAMES] = "SELECT name FROM xattr WHERE ino = ?1 ORDER BY name",
+    [READ_FILE_LOCK] = META_FILE_LOCK_IN_THE_WAY,
+    [READ_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
+                             " WHERE ino = ?1 AND kind = 2 AND session <> ?2",
+    [READ_HOLDINGS] =
+        "SELECT (SELECT count(*) FROM file_lock WHERE session = ?1) +"
+        " (SELECT count(*) FROM inode WHERE lease = ?1 AND lease <> 0)",
+    [READ_EXTENTS] =
+        "SELECT offset, length, session, serial, object_offset, data"
+        " FROM extent WHERE ino = ?1 AND offset >= coalesce("
+        "(SELECT e.offset FROM extent AS e WHERE e.ino = ?1 AND e.offset <= ?2"
+        " ORDER BY e.offset DESC LIMIT 1), ?2) AND offset + length > ?2"
+        " ORDER BY offset LIMIT ?3",
+    [READ_OBJECT] = "SELECT size, k, m, unit, missing FROM object"
+                    " WHERE session = ?1 AND serial = ?2",
+    [READ_ORPHANS] = "SELECT number, ino FROM orphan WHERE number > ?1"
+                     " ORDER BY number LIMIT ?2",
+    [READ_EXPIRED] = "SELECT CAST(substr(key, 9) AS INTEGER), value FROM meta"
+                     " WHERE key > 'expired:' AND key < 'expired;'",
+    [READ_GARBAGE] = "SELECT session, serial FROM object"
+                     " INDEXED BY object_garbage WHERE live = 0"
+                     " AND (session, serial) > (?1, ?2)"
+                     " ORDER BY session, serial LIMIT ?3",
+    [READ_OBJECTS] =
+        "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"
+        " r.margin FROM object o LEFT JOIN repair r"
+        " ON r.session = o.session AND r.serial = o.serial"
+        " WHERE (o.session, o.serial) > (?1, ?2) AND o.live > 0"
+        " ORDER BY o.session, o.serial LIMIT ?3",
+    [READ_ALL_EXTENTS] =
+        "SELECT ino, offset, length, session, serial, object_offset FROM extent"
+        " WHERE (ino, offset) > (?1, ?2) ORDER BY ino, offset",
+    [READ_ALL_NAMES] = "SELECT parent, name, ino FROM dentry"
+                       " WHERE (parent, name) > (?1, ?2) ORDER BY parent, name",
+    [READ_DIRECTORIES] =
+        "SELECT ino, parent FROM inode"
+        " WHERE ino > ?1 AND (mode & 61440) = 16384 ORDER BY ino LIMIT ?2",
+    [READ_REPAIRS] =
+        "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"
+        " r.margin FROM repair r INDEXED BY repair_order CROSS JOIN object o"
+        " ON r.session = o.session AND r.serial = o.serial"
+        " WHERE (r.margin, r.session, r.serial) > (?1, ?2, ?3)"
+        " ORDER BY r.margin, r.session, r.serial LIMIT ?4",
+    [READ_LAYOUT] = "SELECT layout, pass FROM counter",
+    [READ_SPARSE] = "SELECT session, serial FROM object"
+                    " INDEXED BY object_sparse WHERE " META_IS_SPARSE
+                    " AND (session, serial) > (?1, ?2)"
+                    " ORDER BY session, serial LIMIT ?3",
+    /* Each piece is followed by its object. */
+    [READ_ON_OBJECT] =
+        "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"
+        " o.serial, o.size, o.k, o.m, o.unit, o.missing, o.live"
+        " FROM object o CROSS JOIN extent e INDEXED BY extent_object"
+        " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0"
+        " WHERE o.session = ?1 AND o.serial = ?2 AND " META_IS_SPARSE
+        " LIMIT ?3",
+    [READ_PIECES] =
+        "SELECT e.ino, e.offset, e.length, e.object_offset, o.session,"
+        " o.serial, o.size, o.k, o.m, o.unit, o.missing, o.live"
+        " FROM extent e LEFT JOIN object o"
+        " ON o.session = e.session AND o.serial = e.serial"
+        " WHERE e.ino = ?1 AND e.offset >= ?2 ORDER BY e.offset LIMIT ?3",
+    [READ_NOTES] = "SELECT ino, why, mark FROM rewrite WHERE ino > ?1"
+                   " ORDER BY ino LIMIT 1",
+    [READ_NEXT_OBJECT] = "SELECT next_object FROM counter",
+    [READ_NEXT_MARK] = "SELECT next_mark FROM counter",
+    [READ_HELD] = "SELECT live > 0, EXISTS (SELECT 1 FROM repair AS r"
+                  " WHERE r.session = ?1 AND r.serial = ?2)"
+                  " FROM object WHERE session = ?1 AND serial = ?2",
+    [READ_REFUSED] =
+        "SELECT 1 FROM refused WHERE session = ?1 AND serial >= ?2",
+    [READ_KEPT_UNTIL] = "SELECT value FROM meta WHERE key = 'kept_until'",
+    [READ_SESSIONS] = "SELECT id FROM session ORDER BY id",
+    [READ_MAP] = "SELECT map FROM cluster_map WHERE id = 1",
+    [READ_STATS] = "SELECT n_inodes, n_objects, applied,"
+                   " (SELECT count(*) FROM object INDEXED BY object_garbage"
+                   "  WHERE live = 0),"
+                   " (SELECT count(*) FROM session),"
+                   " (SELECT count(*) FROM repair),"
+                   " (SELECT count(*) FROM repair WHERE margin <= 0),"
+                   " (SELECT min(margin) FROM repair),"
+                   " (SELECT count(*) FROM repair WHERE margin < 0),"
+                   " CASE pass WHEN 0 THEN layout ELSE 0 END,"
+                   " (SELECT count(*) FROM inode INDEXED BY inode_lease"
+                   "  WHERE lease <> 0),"
+                   " (SELECT count(*) FROM object INDEXED BY object_sparse"
+                   "  WHERE " META_IS_SPARSE "),"
+                   " (SELECT count(*) FROM rewrite) FROM counter",
+    [READ_POLICY] = "SELECT k, m FROM object WHERE (k, m) > (?1, ?2)"
+                    " ORDER BY k, m LIMIT 1",
+    [READ_LOCK_INODE] = "SELECT 1 FROM lock WHERE ino = ?1 AND name = x''",
+    [READ_LOCK_NAME] = "SELECT 1 FROM lock WHERE ino = ?1 AND name = ?2",
+    [READ_LOCK_BELOW] =
+        "SELECT 1 FROM lock WHERE ino = ?1 AND name > x'' LIMIT 1",
+    [READ_TXN_STATE] = "SELECT state FROM txn WHERE number = ?1",
+    [READ_TXNS] = "SELECT number, state, session, sequence, parts FROM txn"
+                  " ORDER BY number",
+    [READ_INTENTS] = "SELECT coordinator, number, part FROM intent"
+                     " WHERE coordinator <> ?1"
+                     " ORDER BY coordinator, number, part",
+};
+
+int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
+{
+    struct meta_reader *reader = calloc(1, sizeof *reader);
+    int rc;
+
+    if (reader == NULL) {
+        return -ENOMEM;
+    }
+    reader->db = db;
+    rc = meta_sql_open(db->path, NULL, READER_CACHE_KIB, &reader->sql, NULL);
+    if (rc == 0) {
+        rc = meta_sql_prepare(&reader->sql, reader_texts, READ_STATEMENTS);
+    }
+    if (rc != 0) {
+        meta_reader_close(reader);
+        return page_scrub_probe(db->path) == -EBADMSG ? -EREMCHG : rc;
+    }
+    *ret_reader = reader;
+    return 0;
+}
+
+void meta_reader_close(struct meta_reader *reader)
+{
+    if (reader != NULL) {
+        meta_sql_close(&reader->sql);
+        free(reader);
+    }
+}
+
+sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
+                                    enum reader_statement which,
+                                    const int64_t values[],
+                                    size_t n)
+{
+    sqlite3_stmt *found = reader->sql.statements[which];
+
+    meta_sql_bind(found, values, n);
+    return found;
+}
+
+int meta_reader_inode(struct meta_reader *reader,
+                      uint64_t ino,
+                      struct meta_inode *ret_inode)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_INODE,
+                                              (int64_t[]){ (int64_t)ino }, 1);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0) {
+        meta_inode_from_row(row, 0, ret_inode);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session)
+{
+    return inode->lease != 0 && inode->lease != session;
+}
+
+int meta_reader_check_lease(struct meta_reader *reader,
+                            const struct meta_inode *inode,
+                            uint64_t session)
+{
+    if (!meta_reader_is_leased(inode, session)) {
+        return 0;
+    }
+    reader->leased = (struct meta_leased){ inode->ino, inode->lease };
+    return -EINPROGRESS;
+}
+
+struct meta_leased meta_reader_leased(struct meta_reader *reader)
+{
+    struct meta_leased leased = reader->leased;
+
+    reader->leased = (struct meta_leased){ 0 };
+    return leased;
+}
+
+uint64_t meta_reader_epoch(const struct meta_reader *reader)
+{
+    return atomic_load(&reader->db->locks.epoch);
+}
+
+bool meta_reader_is_free(const struct meta_reader *reader, uint64_t epoch)
+{
+    return epoch % 2 == 0 && epoch == meta_reader_epoch(reader);
+}
+
+int meta_reader_run(struct meta_reader *reader,
+                    reader_body body,
+                    reader_body check,
+                    const void *request,
+                    void *reply)
+{
+    uint64_t epoch = meta_reader_epoch(reader);
+    int rc = meta_sql_run(reader->sql.statements[READ_BEGIN]);
+    int end_rc;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = body(reader, request, reply);
+    if (!meta_reader_is_free(reader, epoch)) {
+        int check_rc = check(reader, request, reply);
+
+        rc = check_rc != 0 ? check_rc : rc;
+    }
+    end_rc = meta_sql_run(reader->sql.statements[READ_END]);
+    return end_rc != 0 ? end_rc : rc;
+}
+
+int meta_reader_check(struct meta_reader *reader,
+                      enum reader_statement which,
+                      uint64_t ino,
+                      const ProtobufCBinaryData *name)
+{
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, which, (int64_t[]){ (int64_t)ino }, 1);
+    int rc;
+
+    if (name != NULL) {
+        meta_sql_bind_bytes(row, 2, name->data, name->len);
+    }
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        (void)sqlite3_reset(row);
+        return -EINPROGRESS;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}

@@ -1,0 +1,317 @@
+#include "storaged/meta/service/checker.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/log.h"
+#include "common/thread/keeper.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/query/meta_crossings.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+/* How long a list is kept for the one who has asked for it, before somebody
+ * else may have one. */
+#define LIST_KEPT_MS 10000
+
+struct checker {
+    struct shard *shard;   /* borrowed */
+    struct keeper *keeper; /* owned */
+
+    pthread_mutex_t lock;          /* guards what follows */
+    uint64_t check;                /* number of the latest; 0: none yet */
+    bool is_running;               /* the latest is not done */
+    int rc;                        /* what became of it */
+    struct meta_findings findings; /* of it */
+    uint64_t listing;              /* number of the latest list; 0: none yet */
+    bool is_listing;               /* the latest is not done */
+    int list_rc;                   /* what became of it */
+    struct meta_crossings *list;   /* owned; NULL there is none */
+    int64_t kept_until_ms;         /* it has not been fetched to its end */
+};
+
+static bool is_stopping(void *context)
+{
+    const struct checker *checker = context;
+
+    return keeper_is_stopping(checker->keeper) ||
+           shard_is_wanted(checker->shard);
+}
+
+static void tell(const struct meta_findings *findings)
+{
+    for (size_t i = 0; i < findings->n_texts; i++) {
+        log_error("metadata contradicts itself finding=\"%s\"",
+                  findings->texts[i]);
+    }
+    if (findings->n > findings->n_texts) {
+        log_error("metadata contradicts itself more=%" PRIu64,
+                  findings->n - findings->n_texts);
+    }
+}
+
+static void run_check(struct checker *checker)
+{
+    struct meta_findings findings = { 0 };
+    struct meta_db *db;
+    int rc = -EAGAIN;
+
+    db = shard_hold(checker->shard);
+    if (db != NULL) {
+        rc = meta_check(db, is_stopping, checker, &findings);
+        shard_let_go(checker->shard);
+    }
+    if (rc == 0) {
+        tell(&findings);
+    }
+    (void)pthread_mutex_lock(&checker->lock);
+    checker->rc = rc;
+    checker->findings = findings;
+    checker->is_running = false;
+    (void)pthread_mutex_unlock(&checker->lock);
+}
+
+static void run_listing(struct checker *checker)
+{
+    struct meta_crossings *list = NULL;
+    struct meta_db *db = shard_hold(checker->shard);
+    int rc = -EAGAIN;
+
+    if (db != NULL) {
+        rc = meta_crossings_new(db, is_stopping, checker, &list);
+        shard_let_go(checker->shard);
+    }
+    (void)pthread_mutex_lock(&checker->lock);
+    checker->list_rc = rc;
+    checker->list = list;
+    checker->kept_until_ms = rc == 0 ? clock_mono_ms() + LIST_KEPT_MS : 0;
+    checker->is_listing = false;
+    (void)pthread_mutex_unlock(&checker->lock);
+}
+
+/* The keeper's step: what is wanted. */
+static int64_t run(void *context)
+{
+    struct checker *checker = context;
+    bool is_check_wanted;
+    bool is_list_wanted;
+
+    (void)pthread_mutex_lock(&checker->lock);
+    is_check_wanted = checker->is_running;
+    is_list_wanted = checker->is_listing;
+    (void)pthread_mutex_unlock(&checker->lock);
+    if (is_check_wanted) {
+        run_check(checker);
+    }
+    if (is_list_wanted) {
+        run_listing(checker);
+    }
+    return -1;
+}
+
+/* ------------------------------------------------------- asking for a check */
+
+static void begin_locked(struct checker *checker)
+{
+    if (checker->is_running) {
+        return;
+    }
+    meta_findings_clear(&checker->findings);
+    checker->check++;
+    checker->is_running = true;
+    keeper_wake(checker->keeper);
+}
+
+static void answer_locked(const struct checker *checker,
+                          struct rpc_request *rpc)
+{
+    Gabion__CheckShardReply reply;
+    char *texts[META_FINDINGS_MAX];
+
+    gabion__check_shard_reply__init(&reply);
+    reply.check = checker->check;
+    reply.done = !checker->is_running;
+    if (reply.done) {
+        reply.n_findings = checker->findings.n;
+        reply.n_finding = checker->findings.n_texts;
+        reply.finding = texts;
+        for (size_t i = 0; i < reply.n_finding; i++) {
+            texts[i] = checker->findings.texts[i];
+        }
+    }
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+void checker_serve(struct checker *checker, struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type =
+        &gabion__check_shard_reply__descriptor;
+    const Gabion__CheckShardRequest *request =
+        (const Gabion__CheckShardRequest *)rpc_request_message(rpc);
+
+    (void)pthread_mutex_lock(&checker->lock);
+    if (request->check == 0) {
+        begin_locked(checker);
+    }
+    if (request->check != 0 && request->check != checker->check) {
+        meta_reply_error(rpc, type, ESTALE, "there is no such check");
+    } else if (!checker->is_running && checker->rc != 0) {
+        meta_reply_error(rpc, type, -checker->rc, NULL);
+    } else {
+        answer_locked(checker, rpc);
+    }
+    (void)pthread_mutex_unlock(&checker->lock);
+}
+
+/* -------------------------------------------------------- asking for a list */
+
+/* A request that waits for the proof that this replica leads. */
+struct pending {
+    struct shard_read read;
+    struct rpc_request *rpc; /* owned */
+    struct checker *checker; /* borrowed */
+};
+
+static void begin_list_locked(struct checker *checker, uint64_t listing)
+{
+    meta_crossings_free(checker->list);
+    checker->list = NULL;
+    checker->listing = listing;
+    checker->is_listing = true;
+    keeper_wake(checker->keeper);
+}
+
+/* There is nothing to show yet. */
+static void answer_later(struct rpc_request *rpc)
+{
+    Gabion__ListCrossingsReply reply;
+
+    gabion__list_crossings_reply__init(&reply);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+/* Errors: nothing has been answered */
+static int answer_page_locked(struct checker *checker, struct rpc_request *rpc)
+{
+    const Gabion__ListCrossingsRequest *request =
+        (const Gabion__ListCrossingsRequest *)rpc_request_message(rpc);
+    Gabion__ListCrossingsReply *reply;
+    int rc = checker->list_rc;
+
+    if (rc == 0) {
+        rc = meta_crossings_page(checker->list, request->after, &reply);
+    }
+    if (rc == 0) {
+        checker->kept_until_ms =
+            reply->next != 0 ? clock_mono_ms() + LIST_KEPT_MS : 0;
+        rpc_reply(rpc, &reply->base, NULL, 0, 0);
+        gabion__list_crossings_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+/* One list at a time: that of somebody else may be older than this request. */
+static void list_locked(struct checker *checker, struct rpc_request *rpc)
+{
+    const Gabion__ListCrossingsRequest *request =
+        (const Gabion__ListCrossingsRequest *)rpc_request_message(rpc);
+    bool is_new = request->listing != checker->listing;
+    int rc = 0;
+
+    if (request->listing == 0 || request->after > INT64_MAX) {
+        rc = -EINVAL;
+    } else if (is_new && request->after != 0) {
+        rc = -ESTALE;
+    } else if (is_new && !checker->is_listing &&
+               clock_mono_ms() >= checker->kept_until_ms) {
+        begin_list_locked(checker, request->listing);
+        answer_later(rpc);
+    } else if (is_new || checker->is_listing) {
+        answer_later(rpc);
+    } else {
+        rc = answer_page_locked(checker, rpc);
+    }
+    if (rc != 0) {
+        meta_reply_error(rpc, &gabion__list_crossings_reply__descriptor, -rc,
+                         rc == -ESTALE ? "there is no such list" : NULL);
+    }
+}
+
+static void leads(struct shard_read *read, int rc)
+{
+    struct pending *pending = CONTAINER_OF(read, struct pending, read);
+    struct checker *checker = pending->checker;
+
+    if (rc != 0) {
+        meta_reply_not_leader(pending->rpc,
+                              &gabion__list_crossings_reply__descriptor,
+                              shard_leader_node(checker->shard));
+    } else {
+        (void)pthread_mutex_lock(&checker->lock);
+        list_locked(checker, pending->rpc);
+        (void)pthread_mutex_unlock(&checker->lock);
+    }
+    free(pending);
+}
+
+void checker_serve_list(struct checker *checker, struct rpc_request *rpc)
+{
+    struct pending *pending = calloc(1, sizeof *pending);
+
+    if (pending == NULL) {
+        meta_reply_error(rpc, &gabion__list_crossings_reply__descriptor, ENOMEM,
+                         NULL);
+        return;
+    }
+    pending->rpc = rpc;
+    pending->checker = checker;
+    pending->read.ready = leads;
+    shard_read(checker->shard, &pending->read);
+}
+
+/* --------------------------------------------------------------------- life */
+
+int checker_new(struct shard *shard, struct checker **ret_checker)
+{
+    struct checker *checker = calloc(1, sizeof *checker);
+    int rc;
+
+    if (checker == NULL) {
+        return -ENOMEM;
+    }
+    checker->shard = shard;
+    (void)pthread_mutex_init(&checker->lock, NULL);
+    rc = keeper_new(run, checker, 0, &checker->keeper);
+    if (rc != 0) {
+        checker_free(checker);
+        return rc;
+    }
+    *ret_checker = checker;
+    return 0;
+}
+
+void checker_free(struct checker *checker)
+{
+    if (checker == NULL) {
+        return;
+    }
+    keeper_free(checker->keeper);
+    meta_findings_clear(&checker->findings);
+    meta_crossings_free(checker->list);
+    (void)pthread_mutex_destroy(&checker->lock);
+    free(checker);
+}
+
+int checker_start(struct checker *checker)
+{
+    return keeper_start(checker->keeper);
+}
+
+void checker_stop(struct checker *checker)
+{
+    keeper_stop(checker->keeper);
+}

@@ -1,0 +1,66 @@
+#include "storaged/meta/service/meta_heartbeat.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+/* Answer with the orphans in `orphans`. Errors: -ENOMEM nothing answered */
+static int reply_orphans(int64_t expiry_ms,
+                         struct rpc_request *rpc,
+                         const struct meta_orphan *orphans,
+                         size_t n)
+{
+    Gabion__HeartbeatReply reply;
+    Gabion__Orphan *messages = calloc(n + 1, sizeof *messages);
+    Gabion__Orphan **pointers = calloc(n + 1, sizeof(void *));
+    int rc = -ENOMEM;
+
+    if (messages != NULL && pointers != NULL) {
+        for (size_t i = 0; i < n; i++) {
+            gabion__orphan__init(&messages[i]);
+            messages[i].number = orphans[i].number;
+            messages[i].ino = orphans[i].ino;
+            pointers[i] = &messages[i];
+        }
+        gabion__heartbeat_reply__init(&reply);
+        reply.orphan = pointers;
+        reply.n_orphan = n;
+        reply.expiry_ms = (uint32_t)expiry_ms;
+        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+        rc = 0;
+    }
+    free(pointers);
+    free(messages);
+    return rc;
+}
+
+int meta_heartbeat_serve(struct shard *shard,
+                         struct sessions *sessions,
+                         int64_t expiry_ms,
+                         struct rpc_request *rpc)
+{
+    const Gabion__HeartbeatRequest *request =
+        (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
+    struct meta_orphan *orphans = NULL;
+    struct meta_reader *reader = NULL;
+    size_t n = 0;
+    int rc;
+
+    rc = sessions_heartbeat(sessions, request->session, request->orphans_seen,
+                            request->held, request->n_held);
+    if (rc < 0) {
+        return rc;
+    }
+    sessions_replace(sessions, request->session, request->replaces);
+    orphans = malloc(META_ORPHANS_MAX * sizeof *orphans);
+    rc = orphans == NULL ? -ENOMEM : shard_reader_take(shard, &reader);
+    if (rc == 0) {
+        rc = meta_read_orphans(reader, request->orphans_seen, META_ORPHANS_MAX,
+                               orphans, &n);
+        shard_reader_give(shard, reader);
+    }
+    if (rc == 0) {
+        rc = reply_orphans(expiry_ms, rpc, orphans, n);
+    }
+    free(orphans);
+    return rc;
+}

@@ -1,0 +1,527 @@
+#include "storaged/meta/service/meta_reads.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/log.h"
+#include "proto/metadata.pb-c.h"
+#include "proto/validate.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_find.h"
+#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+/* How long a read waits for a transaction or a lease, and before it is tried
+ * again: doubled each time up to the highest. */
+#define LOCK_WAIT_MS 2000
+#define PAUSE_MS_MIN 2
+#define PAUSE_MS_MAX 64
+
+/* One call: the read of a request in form. `*ret_reply` is heap-built.
+ * Errors: -EINVAL bad form; those of meta_read.h */
+typedef int read_fn(struct meta_reader *reader,
+                    const ProtobufCMessage *request,
+                    ProtobufCMessage **ret_reply);
+
+struct call {
+    struct meta_method method;
+    read_fn *read; /* NULL: every replica answers, for itself, ShardStats */
+};
+
+struct meta_reads {
+    struct shard *shard;           /* borrowed */
+    struct txn_shard *txns;        /* borrowed */
+    struct shares *shares;         /* borrowed */
+    struct share_service *sharing; /* borrowed */
+    struct healer *healer;         /* borrowed, as the next */
+    struct rewriter *rewriter;
+};
+
+static bool is_ino(uint64_t ino)
+{
+    return ino > 0 && ino <= INT64_MAX;
+}
+
+static uint32_t clamp(uint32_t limit, uint32_t max)
+{
+    return limit < max ? limit : max;
+}
+
+static int read_lookup(struct meta_reader *reader,
+                       const ProtobufCMessage *message,
+                       ProtobufCMessage **ret_reply)
+{
+    const Gabion__LookupRequest *request =
+        (const Gabion__LookupRequest *)message;
+    Gabion__AttrReply *reply;
+    int rc;
+
+    if (!is_ino(request->parent) || request->name.len == 0 ||
+        request->name.len > NAME_LENGTH_MAX) {
+        return -EINVAL;
+    }
+    rc = meta_read_lookup(reader, request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int read_attr(struct meta_reader *reader,
+                     const ProtobufCMessage *message,
+                     ProtobufCMessage **ret_reply)
+{
+    const Gabion__GetAttrRequest *request =
+        (const Gabion__GetAttrRequest *)message;
+    Gabion__AttrReply *reply;
+    int rc;
+
+    if (!is_ino(request->ino)) {
+        return -EINVAL;
+    }
+    rc = meta_read_attr(reader, request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int read_dir(struct meta_reader *reader,
+                    const ProtobufCMessage *message,
+                    ProtobufCMessage **ret_reply)
+{
+    Gabion__ReadDirRequest request = *(const Gabion__ReadDirRequest *)message;
+    Gabion__ReadDirReply *reply;
+    int rc;
+
+    if (!is_ino(request.ino) || request.after > INT64_MAX ||
+        request.limit == 0) {
+        return -EINVAL;
+    }
+    request.limit = clamp(request.limit, META_DIR_LIMIT);
+    rc = meta_read_dir(reader, &request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int read_link(struct meta_reader *reader,
+                     const ProtobufCMessage *message,
+                     ProtobufCMessage **ret_reply)
+{
+    const Gabion__ReadLinkRequest *request =
+        (const Gabion__ReadLinkRequest *)message;
+    Gabion__ReadLinkReply *reply;
+    int rc;
+
+    if (!is_ino(request->ino)) {
+        return -EINVAL;
+    }
+    rc = meta_read_link(reader, request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int read_xattr(struct meta_reader *reader,
+                      const ProtobufCMessage *message,
+                      ProtobufCMessage **ret_reply)
+{
+    const Gabion__GetXattrRequest *request =
+        (const Gabion__GetXattrRequest *)message;
+    Gabion__GetXattrReply *reply;
+    int rc;
+
+    if (!is_ino(request->ino) || request->name.len > NAME_LENGTH_MAX) {
+        return -EINVAL;
+    }
+    rc = meta_read_xattr(reader, request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int read_layout(struct meta_reader *reader,
+                       const ProtobufCMessage *message,
+                       ProtobufCMessage **ret_reply)
+{
+    Gabion__GetLayoutRequest request =
+        *(const Gabion__GetLayoutRequest *)message;
+    Gabion__GetLayoutReply *reply;
+    int rc;
+
+    if (!is_ino(request.ino) || request.offset > INT64_MAX ||
+        request.n_also > LAYOUTS_ALSO_MAX || request.limit == 0) {
+        return -EINVAL;
+    }
+    request.limit = clamp(request.limit, META_LAYOUT_LIMIT);
+    rc = meta_read_layout(reader, &request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int find_lock(struct meta_reader *reader,
+                     const ProtobufCMessage *message,
+                     ProtobufCMessage **ret_reply)
+{
+    const Gabion__FindLockRequest *request =
+        (const Gabion__FindLockRequest *)message;
+    Gabion__FindLockReply *reply;
+    int rc =
+        request->lock != NULL ? validate_lock(request->lock, NULL) : -EINVAL;
+
+    if (rc == 0) {
+        rc = meta_read_file_lock(reader, request, &reply);
+    }
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int list_objects(struct meta_reader *reader,
+                        const ProtobufCMessage *message,
+                        ProtobufCMessage **ret_reply)
+{
+    Gabion__ListObjectsRequest request =
+        *(const Gabion__ListObjectsRequest *)message;
+    Gabion__ListObjectsReply *reply;
+    int rc;
+
+    if (request.limit == 0 ||
+        (request.after.len != 0 && request.after.len != OBJECT_ID_SIZE)) {
+        return -EINVAL;
+    }
+    request.limit = clamp(request.limit, FIND_MAX);
+    rc = meta_read_objects_list(reader, &request, &reply);
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int find_extents(struct meta_reader *reader,
+                        const ProtobufCMessage *message,
+                        ProtobufCMessage **ret_reply)
+{
+    const Gabion__FindExtentsRequest *request =
+        (const Gabion__FindExtentsRequest *)message;
+    Gabion__FindExtentsReply *reply;
+    int rc = validate_find_extents(request, NULL);
+
+    if (rc == 0) {
+        rc = meta_read_find_extents(reader, request, &reply);
+    }
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+static int find_names(struct meta_reader *reader,
+                      const ProtobufCMessage *message,
+                      ProtobufCMessage **ret_reply)
+{
+    const Gabion__FindNamesRequest *request =
+        (const Gabion__FindNamesRequest *)message;
+    Gabion__FindNamesReply *reply;
+    int rc = validate_find_names(request, NULL);
+
+    if (rc == 0) {
+        rc = meta_read_find_names(reader, request, &reply);
+    }
+    if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
+/* Without memory there are none, as before anything is known of the group. */
+static void add_members(const struct raft_members *members,
+                        Gabion__ShardStatsReply *reply)
+{
+    reply->member = calloc(members->n, sizeof *reply->member);
+    for (size_t i = 0; i < members->n && reply->member != NULL; i++) {
+        reply->member[reply->n_member++] = members->member[i].id;
+        reply->n_voters += members->member[i].role == MEMBER_VOTER;
+    }
+}
+
+/* What is known of the group, to what the database says. */
+static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
+{
+    struct raft_view view;
+
+    if (shard_view(shard, &view) == 0) {
+        reply->term = view.term;
+        reply->leader = view.leader_node;
+        reply->leads = view.is_leader;
+        reply->committed = view.is_leader ? view.read_index : 0;
+        reply->catching_up = reply->applied < view.catch_up_index;
+        reply->settled = view.are_settled;
+        add_members(&view.members, reply);
+    }
+}
+
+static void add_speeds(const struct meta_reads *reads,
+                       Gabion__ShardStatsReply *reply)
+{
+    healer_get_speed(reads->healer, &reply->repair_bytes_per_s,
+                     &reply->repair_objects_per_hour);
+    reply->n_passes = healer_n_passes(reads->healer);
+    reply->rewrite_bytes_per_s = rewriter_get_speed(reads->rewriter);
+}
+
+static const struct call calls[META_READS_METHODS] = {
+    { { "/gabion.Meta/Lookup", &gabion__lookup_request__descriptor,
+        &gabion__attr_reply__descriptor },
+      read_lookup },
+    { { "/gabion.Meta/GetAttr", &gabion__get_attr_request__descriptor,
+        &gabion__attr_reply__descriptor },
+      read_attr },
+    { { "/gabion.Meta/ReadDir", &gabion__read_dir_request__descriptor,
+        &gabion__read_dir_reply__descriptor },
+      read_dir },
+    { { "/gabion.Meta/ReadLink", &gabion__read_link_request__descriptor,
+        &gabion__read_link_reply__descriptor },
+      read_link },
+    { { "/gabion.Meta/GetXattr", &gabion__get_xattr_request__descriptor,
+        &gabion__get_xattr_reply__descriptor },
+      read_xattr },
+    { { "/gabion.Meta/GetLayout", &gabion__get_layout_request__descriptor,
+        &gabion__get_layout_reply__descriptor },
+      read_layout },
+    { { "/gabion.Meta/FindLock", &gabion__find_lock_request__descriptor,
+        &gabion__find_lock_reply__descriptor },
+      find_lock },
+    { { "/gabion.Meta/ListObjects", &gabion__list_objects_request__descriptor,
+        &gabion__list_objects_reply__descriptor },
+      list_objects },
+    { { "/gabion.Meta/FindExtents", &gabion__find_extents_request__descriptor,
+        &gabion__find_extents_reply__descriptor },
+      find_extents },
+    { { "/gabion.Meta/FindNames", &gabion__find_names_request__descriptor,
+        &gabion__find_names_reply__descriptor },
+      find_names },
+    { { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
+        &gabion__shard_stats_reply__descriptor },
+      NULL },
+};
+
+/* A read that waits for the proof that this replica leads, or for the end of a
+ * transaction or a lease. */
+struct pending {
+    struct shard_read read;
+    struct txn_later later;
+    struct rpc_request *rpc;  /* owned */
+    struct meta_reads *reads; /* borrowed */
+    const struct call *call;  /* static */
+    int64_t give_up_ms;       /* waits for nothing after that */
+    int64_t pause_ms;         /* before the next try */
+};
+
+/* Run the call on the last commit. `*ret_reply` is to be freed after 0. */
+static int run(struct meta_reads *reads,
+               const struct call *call,
+               struct rpc_request *rpc,
+               ProtobufCMessage **ret_reply)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(reads->shard, &reader);
+
+    if (rc == 0) {
+        rc = call->read(reader, rpc_request_message(rpc), ret_reply);
+        shard_reader_give(reads->shard, reader);
+    }
+    return rc;
+}
+
+static void reply_failure(const struct meta_method *method,
+                          struct rpc_request *rpc,
+                          int rc)
+{
+    static struct log_limit limit;
+    uint64_t dropped;
+
+    if (rc == -EREMCHG) {
+        meta_reply_not_leader(rpc, method->reply_type, 0);
+        return;
+    }
+    if (rc != -EINVAL && log_limit_pass(&limit, 60000, &dropped)) {
+        log_error("metadata read failed method=%s error=\"%s\"", method->path,
+                  err_text(rc));
+    }
+    meta_reply_error(rpc, method->reply_type, -rc,
+                     rc == -EINVAL ? "a field is out of its range" : NULL);
+}
+
+/* Consumes request and reply. `moment`: as in share_rules_read() */
+static void answer(const struct meta_reads *reads,
+                   uint64_t moment,
+                   struct rpc_request *rpc,
+                   ProtobufCMessage *reply)
+{
+    uint64_t session = share_rules_read(reads->shares, moment,
+                                        rpc_request_message(rpc), reply);
+
+    share_service_reply(reads->sharing, session, rpc, reply);
+    protobuf_c_message_free_unpacked(reply, NULL);
+}
+
+/* After the lock that it has met: a new read, from the proof on. */
+static void try_again(struct txn_later *later)
+{
+    struct pending *pending = CONTAINER_OF(later, struct pending, later);
+
+    shard_read(pending->reads->shard, &pending->read);
+}
+
+static void wait(struct pending *pending)
+{
+    int64_t pause_ms = pending->pause_ms;
+
+    pending->pause_ms =
+        2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX;
+    txn_shard_later(pending->reads->txns, &pending->later, pause_ms);
+}
+
+static void read_ready(struct shard_read *read, int rc)
+{
+    struct pending *pending = CONTAINER_OF(read, struct pending, read);
+    struct meta_reads *reads = pending->reads;
+    const struct call *call = pending->call;
+    uint64_t moment = shares_moment(reads->shares);
+    ProtobufCMessage *reply = NULL;
+
+    if (rc != 0) {
+        meta_reply_not_leader(pending->rpc, call->method.reply_type,
+                              shard_leader_node(reads->shard));
+        free(pending);
+        return;
+    }
+    rc = run(reads, call, pending->rpc, &reply);
+    if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+        if (clock_mono_ms() < pending->give_up_ms) {
+            wait(pending);
+            return;
+        }
+        rc = -EREMCHG; /* it may be better elsewhere, or later */
+    } else if (rc == 0) {
+        answer(reads, moment, pending->rpc, reply);
+    }
+    if (rc != 0) {
+        reply_failure(&call->method, pending->rpc, rc);
+    }
+    free(pending);
+}
+
+int meta_reads_get_stats(struct meta_reads *reads,
+                         Gabion__ShardStatsReply **ret_reply)
+{
+    size_t n_verified;
+    uint64_t *verified = healer_list_verified(reads->healer, &n_verified);
+    struct meta_reader *reader;
+    int rc = shard_reader_take(reads->shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_stats(reader, ret_reply);
+        shard_reader_give(reads->shard, reader);
+    }
+    if (rc == 0) {
+        add_view(reads->shard, *ret_reply);
+        add_speeds(reads, *ret_reply);
+        (*ret_reply)->verifies = true;
+        (*ret_reply)->verified = verified;
+        (*ret_reply)->n_verified = n_verified;
+    } else {
+        free(verified);
+    }
+    return rc;
+}
+
+static void serve_stats(struct meta_reads *reads,
+                        const struct call *call,
+                        struct rpc_request *rpc)
+{
+    Gabion__ShardStatsReply *reply;
+    int rc = meta_reads_get_stats(reads, &reply);
+
+    if (rc == 0) {
+        answer(reads, 0, rpc, &reply->base);
+    } else {
+        reply_failure(&call->method, rpc, rc);
+    }
+}
+
+void meta_reads_set_keepers(struct meta_reads *reads,
+                            struct healer *healer,
+                            struct rewriter *rewriter)
+{
+    reads->healer = healer;
+    reads->rewriter = rewriter;
+}
+
+const struct meta_method *meta_reads_method(size_t place)
+{
+    return &calls[place].method;
+}
+
+void meta_reads_serve(struct meta_reads *reads,
+                      size_t place,
+                      struct rpc_request *rpc)
+{
+    const struct call *call = &calls[place];
+    struct pending *pending;
+
+    if (call->read == NULL) {
+        serve_stats(reads, call, rpc);
+        return;
+    }
+    pending = calloc(1, sizeof *pending);
+    if (pending == NULL) {
+        meta_reply_error(rpc, call->method.reply_type, ENOMEM, NULL);
+        return;
+    }
+    pending->rpc = rpc;
+    pending->reads = reads;
+    pending->call = call;
+    pending->give_up_ms = clock_mono_ms() + LOCK_WAIT_MS;
+    pending->read.ready = read_ready;
+    pending->pause_ms = PAUSE_MS_MIN;
+    pending->later.run = try_again;
+    pending->later.is_woken = true;
+    shard_read(reads->shard, &pending->read);
+}
+
+int meta_reads_new(struct shard *shard,
+                   struct txn_shard *txns,
+                   struct shares *shares,
+                   struct share_service *sharing,
+                   struct meta_reads **ret_reads)
+{
+    struct meta_reads *reads = calloc(1, sizeof *reads);
+
+    if (reads == NULL) {
+        return -ENOMEM;
+    }
+    reads->shard = shard;
+    reads->txns = txns;
+    reads->shares = shares;
+    reads->sharing = sharing;
+    *ret_reads = reads;
+    return 0;
+}
+
+void meta_reads_free(struct meta_reads *reads)
+{
+    free(reads);
+}

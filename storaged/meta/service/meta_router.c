@@ -1,0 +1,109 @@
+#include "storaged/meta/service/meta_router.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "storaged/meta/shard/meta_reply.h"
+
+/* One method of all shards. */
+struct route {
+    struct meta_router *router; /* borrowed: the owner */
+    size_t place;               /* of the method among those of a service */
+};
+
+struct meta_router {
+    uint64_t cluster;
+    pthread_rwlock_t lock; /* guards services; held while one is handed a
+                              request, which takes microseconds */
+    struct meta_service *services[META_SHARDS_MAX]; /* borrowed, or NULL */
+    struct route routes[META_SERVICE_METHODS];
+    struct rpc_method methods[META_SERVICE_METHODS];
+};
+
+static void handle(struct rpc_request *rpc, void *context)
+{
+    const struct route *route = context;
+    struct meta_router *router = route->router;
+    const ProtobufCMessageDescriptor *reply_type =
+        meta_service_method(route->place)->reply_type;
+    uint32_t shard;
+    struct meta_service *service;
+
+    if (!meta_request_is_for(rpc, router->cluster, reply_type)) {
+        return;
+    }
+    shard = meta_request_shard(rpc);
+    (void)pthread_rwlock_rdlock(&router->lock);
+    service = shard < META_SHARDS_MAX ? router->services[shard] : NULL;
+    if (service != NULL) {
+        meta_service_serve(service, route->place, rpc);
+    }
+    (void)pthread_rwlock_unlock(&router->lock);
+    if (service == NULL) {
+        meta_reply_not_leader(rpc, reply_type, 0);
+    }
+}
+
+int meta_router_new(uint64_t cluster, struct meta_router **ret_router)
+{
+    struct meta_router *router = calloc(1, sizeof *router);
+
+    if (router == NULL) {
+        return -ENOMEM;
+    }
+    router->cluster = cluster;
+    (void)pthread_rwlock_init(&router->lock, NULL);
+    for (size_t i = 0; i < META_SERVICE_METHODS; i++) {
+        const struct meta_method *method = meta_service_method(i);
+
+        router->routes[i] = (struct route){ router, i };
+        router->methods[i] = (struct rpc_method){
+            .path = method->path,
+            .request_type = method->request_type,
+            .handler = handle,
+            .context = &router->routes[i],
+        };
+    }
+    *ret_router = router;
+    return 0;
+}
+
+void meta_router_free(struct meta_router *router)
+{
+    if (router == NULL) {
+        return;
+    }
+    (void)pthread_rwlock_destroy(&router->lock);
+    free(router);
+}
+
+void meta_router_set(struct meta_router *router,
+                     uint32_t shard,
+                     struct meta_service *service)
+{
+    (void)pthread_rwlock_wrlock(&router->lock);
+    router->services[shard] = service;
+    (void)pthread_rwlock_unlock(&router->lock);
+}
+
+void meta_router_visit(struct meta_router *router,
+                       void (*visit)(void *context,
+                                     struct meta_service *service),
+                       void *context)
+{
+    (void)pthread_rwlock_rdlock(&router->lock);
+    for (size_t i = 0; i < META_SHARDS_MAX; i++) {
+        if (router->services[i] != NULL) {
+            visit(context, router->services[i]);
+        }
+    }
+    (void)pthread_rwlock_unlock(&router->lock);
+}
+
+const struct rpc_method *meta_router_methods(struct meta_router *router,
+                                             size_t *ret_n)
+{
+    *ret_n = META_SERVICE_METHODS;
+    return router->methods;
+}

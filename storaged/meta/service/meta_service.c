@@ -1,0 +1,796 @@
+#include "storaged/meta/service/meta_service.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/log.h"
+#include "proto/validate.h"
+#include "storaged/meta/jobs/garbage.h"
+#include "storaged/meta/jobs/healer.h"
+#include "storaged/meta/jobs/reaper.h"
+#include "storaged/meta/jobs/replica_compare.h"
+#include "storaged/meta/jobs/rewriter.h"
+#include "storaged/meta/planner/planner.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/service/checker.h"
+#include "storaged/meta/service/meta_heartbeat.h"
+#include "storaged/meta/service/meta_judge.h"
+#include "storaged/meta/service/meta_pause.h"
+#include "storaged/meta/service/meta_reads.h"
+#include "storaged/meta/service/meta_submit.h"
+#include "storaged/meta/service/recall.h"
+#include "storaged/meta/service/share_service.h"
+#include "storaged/meta/session/sessions.h"
+#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/shard/meta_reply.h"
+#include "storaged/state/space.h"
+
+struct meta_service {
+    void (*map_news)(void *context, struct cluster_map *map); /* see config */
+    void *news_context;                                       /* borrowed */
+    int64_t expiry_ms;
+    struct shard *shard;             /* owned */
+    struct sessions *sessions;       /* owned */
+    struct recall *recall;           /* owned */
+    struct shares *shares;           /* owned */
+    struct share_service *sharing;   /* owned */
+    struct meta_submit *submit;      /* owned */
+    struct meta_reads *reads;        /* owned */
+    struct meta_pause *pause;        /* owned */
+    struct reaper *reaper;           /* owned */
+    struct garbage *garbage;         /* owned */
+    struct healer *healer;           /* owned */
+    struct rewriter *rewriter;       /* owned */
+    struct checker *checker;         /* owned */
+    struct replica_compare *compare; /* owned */
+    struct planner *planner;         /* owned; NULL but for shard 0 */
+    uint64_t leads;          /* atomic: the term it leads in; 0: it does not */
+    uint64_t serves;         /* atomic: the term it serves in; 0: not now */
+    struct shard_read begin; /* makes sure that it leads, then it serves */
+    struct task begin_task;  /* beside the applying: loads the sessions */
+    int begin_rc;            /* what came of `begin` */
+    bool is_beginning;       /* `begin` is under way; the apply thread's */
+    uint64_t begin_term;     /* that it is about; the apply thread's */
+    int dir;                 /* owned: where the database is; -1 none */
+    bool has_space;          /* `space` is to be closed */
+    struct space space;      /* of the filesystem there */
+};
+
+static void reply_not_leader(const struct meta_service *service,
+                             struct rpc_request *rpc,
+                             const ProtobufCMessageDescriptor *type)
+{
+    meta_reply_not_leader(rpc, type, shard_leader_node(service->shard));
+}
+
+static bool serves(void *context)
+{
+    struct meta_service *service = context;
+
+    return __atomic_load_n(&service->serves, __ATOMIC_ACQUIRE) != 0;
+}
+
+static void serve_submit(struct meta_service *service, struct rpc_request *rpc)
+{
+    if (serves(service)) {
+        meta_submit_serve(service->submit, rpc);
+    } else {
+        reply_not_leader(service, rpc, &gabion__submit_reply__descriptor);
+    }
+}
+
+static void serve_txn(struct meta_service *service, struct rpc_request *rpc)
+{
+    meta_submit_serve_txn(service->submit, rpc);
+}
+
+/* ------------------------------------------------------- what was committed */
+
+/* Shard 0: pass on the cluster map that the database has. */
+static void tell_map(struct meta_service *service)
+{
+    struct cluster_map *map = NULL;
+    struct meta_reader *reader;
+    int rc;
+
+    if (service->map_news == NULL || shard_number(service->shard) != 0 ||
+        shard_reader_take(service->shard, &reader) != 0) {
+        return; /* a database that is replaced: the next leader tells */
+    }
+    rc = meta_read_map(reader, &map);
+    shard_reader_give(service->shard, reader);
+    if (rc == 0) {
+        service->map_news(service->news_context, map);
+        cluster_map_unref(map);
+    } else if (rc != -ENOENT) {
+        log_error("cluster map not readable error=\"%s\"", err_text(rc));
+    }
+}
+
+/* shard_config.leased: on replicas that do not lead, too. */
+static void leased(void *context, const struct meta_leased *leased)
+{
+    struct meta_service *service = context;
+
+    recall_meet(service->recall, leased);
+}
+
+/* Runs after each entry: wake those who find work in what it left. */
+static void applied(void *context, const Gabion__Batch *batch)
+{
+    struct meta_service *service = context;
+
+    shares_commit(service->shares);
+    share_service_look(service->sharing);
+    for (size_t i = 0; i < batch->n_op; i++) {
+        switch (batch->op[i]->body_case) {
+        case GABION__OP__BODY_GIVE_LEASES:
+            txn_shard_wake(meta_submit_txns(service->submit));
+            break;
+        case GABION__OP__BODY_CLOSE_SESSION:
+            txn_shard_wake(meta_submit_txns(service->submit));
+            /* fall through */
+        case GABION__OP__BODY_UNLINK:
+        case GABION__OP__BODY_RENAME:
+        case GABION__OP__BODY_TXN_COMMIT:
+        case GABION__OP__BODY_TXN_FINISH:
+            reaper_wake(service->reaper);
+            garbage_wake(service->garbage);
+            break;
+        case GABION__OP__BODY_SET_ATTR:
+        case GABION__OP__BODY_COMMIT_WRITES:
+        case GABION__OP__BODY_ALLOCATE:
+        case GABION__OP__BODY_CLONE:
+        case GABION__OP__BODY_REAP_ORPHANS:
+        case GABION__OP__BODY_MOVE_EXTENTS:
+            garbage_wake(service->garbage);
+            break;
+        case GABION__OP__BODY_MARK_OBJECTS:
+            healer_apply_marks(service->healer, batch->op[i]->mark_objects);
+            break;
+        case GABION__OP__BODY_TAKE_DIGEST:
+            replica_compare_capture(service->compare,
+                                    batch->op[i]->take_digest->comparison);
+            break;
+        case GABION__OP__BODY_SET_MAP:
+            tell_map(service);
+            break;
+        default:
+            break;
+        }
+    }
+}
+
+/* --------------------------------------------------------------- serving */
+
+static void serve_heartbeat(struct meta_service *service,
+                            struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type =
+        &gabion__heartbeat_reply__descriptor;
+    int rc;
+
+    if (!serves(service)) {
+        reply_not_leader(service, rpc, type);
+        return;
+    }
+    rc = meta_heartbeat_serve(service->shard, service->sessions,
+                              service->expiry_ms, rpc);
+    reaper_wake(service->reaper);
+    if (rc == -EREMCHG) {
+        reply_not_leader(service, rpc, type);
+    } else if (rc < 0) {
+        meta_reply_error(rpc, type, -rc,
+                         rc == -ESTALE ? "the session has expired" : NULL);
+    }
+}
+
+/* Whether a request of the session is to be served; else it is refused. */
+static bool admits(struct meta_service *service,
+                   uint64_t session,
+                   struct rpc_request *rpc,
+                   const ProtobufCMessageDescriptor *reply_type)
+{
+    if (!serves(service)) {
+        reply_not_leader(service, rpc, reply_type);
+        return false;
+    }
+    if (sessions_touch(service->sessions, session) < 0) {
+        meta_reply_error(rpc, reply_type, ESTALE, "the session has expired");
+        return false;
+    }
+    return true;
+}
+
+static void serve_recall(struct meta_service *service, struct rpc_request *rpc)
+{
+    const Gabion__AwaitRecallRequest *request =
+        (const Gabion__AwaitRecallRequest *)rpc_request_message(rpc);
+
+    if (admits(service, request->session, rpc,
+               &gabion__await_recall_reply__descriptor)) {
+        recall_serve(service->recall, meta_submit_txns(service->submit), rpc);
+    }
+}
+
+static void serve_renew(struct meta_service *service, struct rpc_request *rpc)
+{
+    const Gabion__RenewSharesRequest *request =
+        (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
+
+    if (admits(service, request->session, rpc,
+               &gabion__renew_shares_reply__descriptor)) {
+        share_service_renew(service->sharing, rpc);
+    }
+}
+
+static void serve_check(struct meta_service *service, struct rpc_request *rpc)
+{
+    checker_serve(service->checker, rpc);
+}
+
+static void serve_list(struct meta_service *service, struct rpc_request *rpc)
+{
+    checker_serve_list(service->checker, rpc);
+}
+
+static void serve_judge(struct meta_service *service, struct rpc_request *rpc)
+{
+    meta_judge_serve(service->shard, rpc);
+}
+
+static void serve_verdicts(struct meta_service *service,
+                           struct rpc_request *rpc)
+{
+    meta_judge_serve_local(service->shard, rpc);
+}
+
+static void serve_compare(struct meta_service *service, struct rpc_request *rpc)
+{
+    replica_compare_serve(service->compare, rpc);
+}
+
+static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
+{
+    Gabion__RepairReply reply;
+
+    if (!serves(service)) {
+        reply_not_leader(service, rpc, &gabion__repair_reply__descriptor);
+        return;
+    }
+    gabion__repair_reply__init(&reply);
+    reply.pass = healer_look(service->healer);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
+{
+    if (serves(service)) {
+        meta_pause_serve(service->pause, rpc);
+    } else {
+        reply_not_leader(service, rpc, &gabion__pause_reply__descriptor);
+    }
+}
+
+static void serve_announce(struct meta_service *service,
+                           struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_ANNOUNCE, rpc);
+}
+
+static void serve_add_node(struct meta_service *service,
+                           struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_ADD_NODE, rpc);
+}
+
+static void serve_declare_dead(struct meta_service *service,
+                               struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_DECLARE_DEAD, rpc);
+}
+
+static void serve_admit_policy(struct meta_service *service,
+                               struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_ADMIT_POLICY, rpc);
+}
+
+static void serve_change_node(struct meta_service *service,
+                              struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_CHANGE_NODE, rpc);
+}
+
+static void serve_change_client(struct meta_service *service,
+                                struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_CHANGE_CLIENT, rpc);
+}
+
+static void serve_admit_join(struct meta_service *service,
+                             struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_ADMIT_JOIN, rpc);
+}
+
+static void serve_reclaim(struct meta_service *service, struct rpc_request *rpc)
+{
+    planner_serve(service->planner, PLANNER_RECLAIM, rpc);
+}
+
+/* ------------------------------------------------------------------ life */
+
+/* Every session of the database lives, for now. */
+static int load_sessions(struct meta_service *service)
+{
+    struct meta_reader *reader;
+    uint64_t *ids = NULL;
+    size_t n = 0;
+    int rc = shard_reader_take(service->shard, &reader);
+
+    if (rc < 0) {
+        return rc;
+    }
+    rc = meta_read_sessions(reader, &ids, &n);
+    shard_reader_give(service->shard, reader);
+    sessions_clear(service->sessions);
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = sessions_add(service->sessions, ids[i]);
+    }
+    if (rc == 0) {
+        rc = shares_lead(service->shares, service->begin_term, ids, n);
+    }
+    free(ids);
+    return rc;
+}
+
+/* Begin to serve in the term that it leads in, by steps: a linearizable read
+ * shows that it leads and has applied all there is; then, on the apply thread
+ * again, the sessions are loaded. */
+static void begin_to_serve(struct meta_service *service)
+{
+    uint64_t leads = __atomic_load_n(&service->leads, __ATOMIC_ACQUIRE);
+
+    if (leads != 0 && !service->is_beginning) {
+        service->is_beginning = true;
+        service->begin_term = leads;
+        shard_read(service->shard, &service->begin);
+    }
+}
+
+static void begin_ready(struct shard_read *read, int rc)
+{
+    struct meta_service *service =
+        CONTAINER_OF(read, struct meta_service, begin);
+
+    service->begin_rc = rc;
+    task_post(&service->begin_task);
+}
+
+static void begin_step(struct task *task)
+{
+    struct meta_service *service =
+        CONTAINER_OF(task, struct meta_service, begin_task);
+    uint64_t leads = __atomic_load_n(&service->leads, __ATOMIC_ACQUIRE);
+    int rc = service->begin_rc;
+
+    service->is_beginning = false;
+    if (leads == 0) {
+        return;
+    }
+    if (rc == 0 && leads == service->begin_term) {
+        rc = load_sessions(service);
+    }
+    if (rc != 0 || leads != service->begin_term) {
+        begin_to_serve(service);
+        return;
+    }
+    recall_lead(service->recall, true);
+    meta_submit_lead(service->submit, true);
+    __atomic_store_n(&service->serves, leads, __ATOMIC_RELEASE);
+    log_info("leads metadata shard=%" PRIu32 " term=%" PRIu64,
+             shard_number(service->shard), leads);
+    reaper_wake(service->reaper);
+    garbage_wake(service->garbage);
+    healer_wake(service->healer);
+    rewriter_wake(service->rewriter);
+}
+
+/* shard_config.led: on the apply thread. */
+static void led(void *context, bool leads, uint64_t term)
+{
+    struct meta_service *service = context;
+
+    __atomic_store_n(&service->serves, 0, __ATOMIC_RELEASE);
+    __atomic_store_n(&service->leads, leads ? term : 0, __ATOMIC_RELEASE);
+    meta_submit_lead(service->submit, false);
+    recall_lead(service->recall, false);
+    shares_resign(service->shares);
+    share_service_look(service->sharing);
+    meta_pause_end(service->pause);
+    if (!leads) {
+        sessions_clear(service->sessions);
+    } else {
+        tell_map(service);
+        begin_to_serve(service);
+    }
+}
+
+static int keepers_new(struct meta_service *service,
+                       const struct meta_service_config *config)
+{
+    int64_t (*real_ns)(void) =
+        config->real_ns != NULL ? config->real_ns : clock_real_ns;
+    struct reaper_config reaper = { service->shard, service->sessions, real_ns,
+                                    serves, service };
+    struct garbage_config garbage = { .shard = service->shard,
+                                      .rpc = config->rpc,
+                                      .map = config->map,
+                                      .view = config->view,
+                                      .real_ns = real_ns,
+                                      .serves = serves,
+                                      .context = service };
+    struct healer_config healer = { .shard = service->shard,
+                                    .rpc = config->rpc,
+                                    .map = config->map,
+                                    .view = config->view,
+                                    .real_ns = real_ns,
+                                    .serves = serves,
+                                    .context = service };
+    struct rewriter_config rewriter = { .shard = service->shard,
+                                        .copier = config->copier,
+                                        .keys = config->keys,
+                                        .map = config->map,
+                                        .view = config->view,
+                                        .real_ns = real_ns,
+                                        .serves = serves,
+                                        .context = service };
+    struct planner_config planner = { .shard = service->shard,
+                                      .rpc = config->rpc,
+                                      .node = config->node,
+                                      .real_ns = real_ns,
+                                      .view = config->view,
+                                      .keys = config->keys,
+                                      .serves = serves,
+                                      .context = service };
+    int rc = reaper_new(&reaper, &service->reaper);
+
+    if (rc == 0) {
+        rc = garbage_new(&garbage, &service->garbage);
+    }
+    if (rc == 0) {
+        rc = healer_new(&healer, &service->healer);
+    }
+    if (rc == 0) {
+        rc = rewriter_new(&rewriter, &service->rewriter);
+    }
+    if (rc == 0) {
+        meta_reads_set_keepers(service->reads, service->healer,
+                               service->rewriter);
+    }
+    if (rc == 0) {
+        rc = checker_new(service->shard, &service->checker);
+    }
+    if (rc == 0 && shard_number(service->shard) == 0) {
+        rc = planner_new(&planner, &service->planner);
+    }
+    return rc;
+}
+
+static int space_new(struct meta_service *service,
+                     const struct meta_service_config *config)
+{
+    service->dir = meta_db_open_directory(config->shard.path);
+    if (service->dir < 0) {
+        return service->dir;
+    }
+    service->has_space = true;
+    return space_init(&service->space, service->dir, config->reserve);
+}
+
+static int submit_new(struct meta_service *service,
+                      const struct meta_service_config *config)
+{
+    struct meta_submit_config submit = {
+        service->shard,   service->sessions, &service->space,
+        config->txns,     service->recall,   service->shares,
+        service->sharing, config->resign,    config->resign_context
+    };
+
+    return meta_submit_new(&submit, &service->submit);
+}
+
+/* Everything behind the shard. */
+static int parts_new(struct meta_service *service,
+                     const struct meta_service_config *config)
+{
+    int rc = space_new(service, config);
+
+    if (rc == 0) {
+        rc = sessions_new(service->expiry_ms,
+                          config->mono_ms != NULL ? config->mono_ms
+                                                  : clock_mono_ms,
+                          &service->sessions);
+    }
+    if (rc == 0) {
+        rc = recall_new(&service->recall);
+    }
+    if (rc == 0) {
+        rc = share_service_new(service->shard, service->shares,
+                               &service->sharing);
+    }
+    if (rc == 0) {
+        rc = submit_new(service, config);
+    }
+    if (rc == 0) {
+        share_service_set_timer(service->sharing,
+                                meta_submit_txns(service->submit));
+        rc = meta_reads_new(service->shard, meta_submit_txns(service->submit),
+                            service->shares, service->sharing, &service->reads);
+    }
+    if (rc == 0) {
+        rc = meta_pause_new(service->shard, meta_submit_txns(service->submit),
+                            &service->pause);
+    }
+    if (rc == 0) {
+        rc = keepers_new(service, config);
+    }
+    if (rc == 0) {
+        const struct replica_compare_config compare = { service->shard,
+                                                        config->rpc,
+                                                        config->view };
+
+        rc = replica_compare_new(&compare, &service->compare);
+    }
+    return rc;
+}
+
+int meta_service_new(const struct meta_service_config *config,
+                     struct meta_service **ret_service,
+                     struct errmsg *msg)
+{
+    struct meta_service *service = calloc(1, sizeof *service);
+    struct shard_config shard = config->shard;
+    int rc;
+
+    if (service == NULL) {
+        errmsg_set(msg, "out of memory");
+        return -ENOMEM;
+    }
+    service->dir = -1;
+    service->expiry_ms =
+        config->expiry_ms != 0 ? config->expiry_ms : META_EXPIRY_MS;
+    service->map_news = config->map_news;
+    service->news_context = config->news_context;
+    service->begin.ready = begin_ready;
+    shard.applied = applied;
+    shard.leased = leased;
+    shard.led = led;
+    shard.context = service;
+    task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
+              begin_step);
+    rc = shares_new(clock_mono_ms, &service->shares);
+    if (rc == 0) {
+        shard.observer = share_rules_observer(service->shares);
+        rc = shard_new(&shard, &service->shard);
+    }
+    if (rc == 0) {
+        rc = parts_new(service, config);
+    }
+    if (rc < 0) {
+        errmsg_set(msg, "metadata service: %s", err_text(rc));
+        meta_service_free(service);
+        return rc;
+    }
+    *ret_service = service;
+    return 0;
+}
+
+void meta_service_free(struct meta_service *service)
+{
+    if (service == NULL) {
+        return;
+    }
+    planner_free(service->planner);
+    replica_compare_free(service->compare);
+    checker_free(service->checker);
+    rewriter_free(service->rewriter);
+    healer_free(service->healer);
+    garbage_free(service->garbage);
+    reaper_free(service->reaper);
+    meta_submit_free(service->submit);
+    meta_pause_free(service->pause);
+    recall_free(service->recall);
+    meta_reads_free(service->reads);
+    share_service_free(service->sharing);
+    shard_free(service->shard);
+    shares_free(service->shares);
+    sessions_free(service->sessions);
+    if (service->has_space) {
+        space_close(&service->space);
+    }
+    if (service->dir >= 0) {
+        (void)close(service->dir);
+    }
+    free(service);
+}
+
+/* Methods that are not reads, by place; the reads follow. */
+static const struct {
+    struct meta_method method;
+    void (*serve)(struct meta_service *service, struct rpc_request *rpc);
+} own_methods[] = {
+    { { "/gabion.Meta/Submit", &gabion__submit_request__descriptor,
+        &gabion__submit_reply__descriptor },
+      serve_submit },
+    { { "/gabion.Meta/Heartbeat", &gabion__heartbeat_request__descriptor,
+        &gabion__heartbeat_reply__descriptor },
+      serve_heartbeat },
+    { { "/gabion.Meta/AwaitRecall", &gabion__await_recall_request__descriptor,
+        &gabion__await_recall_reply__descriptor },
+      serve_recall },
+    { { "/gabion.Meta/RenewShares", &gabion__renew_shares_request__descriptor,
+        &gabion__renew_shares_reply__descriptor },
+      serve_renew },
+    { { "/gabion.Meta/CheckShard", &gabion__check_shard_request__descriptor,
+        &gabion__check_shard_reply__descriptor },
+      serve_check },
+    { { "/gabion.Meta/ListCrossings",
+        &gabion__list_crossings_request__descriptor,
+        &gabion__list_crossings_reply__descriptor },
+      serve_list },
+    { { "/gabion.Meta/Txn", &gabion__txn_request__descriptor,
+        &gabion__txn_reply__descriptor },
+      serve_txn },
+    { { "/gabion.Meta/JudgeObjects", &gabion__judge_objects_request__descriptor,
+        &gabion__judge_objects_reply__descriptor },
+      serve_judge },
+    { { "/gabion.Meta/ReadVerdicts", &gabion__judge_objects_request__descriptor,
+        &gabion__judge_objects_reply__descriptor },
+      serve_verdicts },
+    { { "/gabion.Meta/CompareReplicas",
+        &gabion__compare_replicas_request__descriptor,
+        &gabion__compare_replicas_reply__descriptor },
+      serve_compare },
+    { { "/gabion.Meta/Repair", &gabion__repair_request__descriptor,
+        &gabion__repair_reply__descriptor },
+      serve_repair },
+    { { "/gabion.Meta/Pause", &gabion__pause_request__descriptor,
+        &gabion__pause_reply__descriptor },
+      serve_pause },
+    { { "/gabion.Cluster/Announce", &gabion__announce_request__descriptor,
+        &gabion__announce_reply__descriptor },
+      serve_announce },
+    { { "/gabion.Cluster/AddNode", &gabion__add_node_request__descriptor,
+        &gabion__add_node_reply__descriptor },
+      serve_add_node },
+    { { "/gabion.Cluster/DeclareDead",
+        &gabion__declare_dead_request__descriptor,
+        &gabion__declare_dead_reply__descriptor },
+      serve_declare_dead },
+    { { "/gabion.Cluster/AdmitPolicy",
+        &gabion__admit_policy_request__descriptor,
+        &gabion__admit_policy_reply__descriptor },
+      serve_admit_policy },
+    { { "/gabion.Cluster/ChangeNode", &gabion__change_node_request__descriptor,
+        &gabion__change_node_reply__descriptor },
+      serve_change_node },
+    { { "/gabion.Cluster/ChangeClient",
+        &gabion__change_client_request__descriptor,
+        &gabion__change_client_reply__descriptor },
+      serve_change_client },
+    { { "/gabion.Cluster/AdmitJoin", &gabion__admit_join_request__descriptor,
+        &gabion__admit_join_reply__descriptor },
+      serve_admit_join },
+    { { "/gabion.Cluster/Reclaim", &gabion__reclaim_request__descriptor,
+        &gabion__reclaim_reply__descriptor },
+      serve_reclaim },
+};
+
+#define OWN_METHODS (sizeof own_methods / sizeof own_methods[0])
+_Static_assert(OWN_METHODS + META_READS_METHODS == META_SERVICE_METHODS,
+               "every method has a place");
+
+const struct meta_method *meta_service_method(size_t place)
+{
+    return place < OWN_METHODS ? &own_methods[place].method
+                               : meta_reads_method(place - OWN_METHODS);
+}
+
+void meta_service_serve(struct meta_service *service,
+                        size_t place,
+                        struct rpc_request *rpc)
+{
+    if (place < OWN_METHODS) {
+        own_methods[place].serve(service, rpc);
+    } else {
+        meta_reads_serve(service->reads, place - OWN_METHODS, rpc);
+    }
+}
+
+int meta_service_start(struct meta_service *service,
+                       const struct raft_saved *first,
+                       struct errmsg *msg)
+{
+    int rc = shard_start(service->shard, first, msg);
+
+    if (rc == 0) {
+        rc = reaper_start(service->reaper);
+    }
+    if (rc == 0) {
+        rc = garbage_start(service->garbage);
+    }
+    if (rc == 0) {
+        rc = healer_start(service->healer);
+    }
+    if (rc == 0) {
+        rc = rewriter_start(service->rewriter);
+    }
+    if (rc == 0) {
+        rc = checker_start(service->checker);
+    }
+    if (rc == 0) {
+        rc = replica_compare_start(service->compare);
+    }
+    if (rc == 0 && service->planner != NULL) {
+        rc = planner_start(service->planner);
+    }
+    return rc;
+}
+
+/* What uses the shard. */
+static void stop_users(struct meta_service *service)
+{
+    planner_stop(service->planner);
+    replica_compare_stop(service->compare);
+    checker_stop(service->checker);
+    rewriter_stop(service->rewriter);
+    healer_stop(service->healer);
+    garbage_stop(service->garbage);
+    reaper_stop(service->reaper);
+}
+
+static void stop_rest(struct meta_service *service)
+{
+    __atomic_store_n(&service->leads, 0, __ATOMIC_RELEASE);
+    task_cancel(&service->begin_task);
+    shares_resign(service->shares);
+    share_service_look(service->sharing);
+    meta_submit_free(service->submit);
+    service->submit = NULL;
+}
+
+void meta_service_stop(struct meta_service *service)
+{
+    stop_users(service);
+    shard_stop(service->shard);
+    stop_rest(service);
+}
+
+int meta_service_leave(struct meta_service *service)
+{
+    int rc;
+
+    stop_users(service);
+    rc = shard_leave(service->shard);
+    stop_rest(service);
+    return rc;
+}
+
+int meta_service_get_stats(struct meta_service *service,
+                           Gabion__ShardStatsReply **ret_reply)
+{
+    return meta_reads_get_stats(service->reads, ret_reply);
+}
+
+struct shard *meta_service_shard(struct meta_service *service)
+{
+    return service->shard;
+}

@@ -1,0 +1,473 @@
+#include "storaged/meta/service/meta_submit.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/container.h"
+#include "common/log.h"
+#include "proto/validate.h"
+#include "storaged/meta/session/session_limits.h"
+#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/txn/txn_serve.h"
+
+/* Room that an op takes at most, and each of its extents: about. */
+#define OP_BYTES     8192u
+#define EXTENT_BYTES 128u
+
+struct meta_submit {
+    struct meta_submit_config config;
+    struct txn_shard *txns; /* owned */
+};
+
+/* A Submit on its way. */
+struct submission {
+    struct meta_submit *submit;   /* borrowed */
+    struct rpc_request *rpc;      /* owned; the ops lie in it */
+    struct shard_request request; /* the ops that are not done */
+    Gabion__OpResult **results;   /* owned: of all ops, NULL from n_done on; or
+                                     NULL as long as none is done */
+    size_t n_done;
+    uint64_t session; /* of the ops; 0: they open one */
+};
+
+/* ------------------------------------------------------------------ checks */
+
+/* Whether it is one that mounts make, not shards. */
+static bool is_of_mounts(const Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
+        return !op->close_session->expired;
+    }
+    return (op->body_case >= GABION__OP__BODY_CREATE &&
+            op->body_case <= GABION__OP__BODY_RESERVE_INODES) ||
+           op->body_case == GABION__OP__BODY_TAKE_LEASE ||
+           op->body_case == GABION__OP__BODY_GIVE_LEASES ||
+           op->body_case == GABION__OP__BODY_NOTE_READS ||
+           op->body_case == GABION__OP__BODY_LOCK_FILE;
+}
+
+/* Whether a mount may send these ops together; `*ret_session` is whose they
+ * are, 0 when that is no matter. Errors: -EINVAL with the reason in `msg` */
+static int check_ops(const Gabion__SubmitRequest *request,
+                     uint64_t *ret_session,
+                     struct errmsg *msg)
+{
+    uint64_t session = request->n_op > 0 ? request->op[0]->session : 0;
+
+    if (request->n_op > SHARD_OPS_MAX) {
+        errmsg_set(msg, "%zu ops in one request, at most %u are allowed",
+                   request->n_op, SHARD_OPS_MAX);
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < request->n_op; i++) {
+        const Gabion__Op *op = request->op[i];
+
+        if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
+            session = 0;
+            if (request->n_op > 1) {
+                errmsg_set(msg, "OpenSession does not come alone");
+                return -EINVAL;
+            }
+        } else if (op->session == 0 || op->session != session) {
+            errmsg_set(msg, "the ops are not of one session");
+            return -EINVAL;
+        }
+        if (!is_of_mounts(op)) {
+            errmsg_set(msg, "an op that only the shard itself may make");
+            return -EINVAL;
+        }
+    }
+    *ret_session = session;
+    return 0;
+}
+
+/* Bytes that the op adds to the database; 0: it may even take away. */
+static uint64_t room_for(const Gabion__Op *op)
+{
+    uint64_t bytes = OP_BYTES;
+
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+    case GABION__OP__BODY_LINK:
+    case GABION__OP__BODY_CLONE:
+        return bytes;
+    case GABION__OP__BODY_LOCK_FILE:
+        return op->lock_file->type != 0 ? bytes : 0;
+    case GABION__OP__BODY_SET_XATTR:
+        return bytes + op->set_xattr->value.len;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        for (size_t i = 0; i < op->commit_writes->n_file; i++) {
+            const Gabion__FileWrite *file = op->commit_writes->file[i];
+
+            bytes += EXTENT_BYTES * file->n_extent;
+            for (size_t j = 0; j < file->n_extent; j++) {
+                bytes += file->extent[j]->data.len;
+            }
+        }
+        return bytes;
+    default:
+        return 0;
+    }
+}
+
+/* Whether there is room for the ops. Errors: -ENOSPC; -EREMCHG not here, but a
+ * node that has it may lead soon; those of space_take() */
+static int take_room(struct meta_submit *submit,
+                     const Gabion__SubmitRequest *request)
+{
+    const struct meta_submit_config *config = &submit->config;
+    static struct log_limit limit;
+    uint64_t bytes = 0;
+    uint64_t dropped;
+    int rc;
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        bytes += room_for(request->op[i]);
+    }
+    rc = bytes > 0 ? space_take(config->space, bytes, false) : 0;
+    if (rc < 0 && log_limit_pass(&limit, 60000, &dropped)) {
+        log_warn("no room for more metadata error=\"%s\"", err_text(rc));
+    }
+    if (rc == -ENOSPC && config->resign != NULL &&
+        config->resign(config->resign_context, shard_number(config->shard),
+                       bytes)) {
+        return -EREMCHG;
+    }
+    return rc;
+}
+
+/* ----------------------------------------------------------------- answers */
+
+/* A session has come or gone with this op. */
+static void note_session(struct meta_submit *submit,
+                         const Gabion__Op *op,
+                         Gabion__OpResult *result)
+{
+    if (result->error != 0) {
+        return;
+    }
+    if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
+        int rc = sessions_add(submit->config.sessions, result->ino);
+
+        /* -EEXIST: told again. Out of memory it expires under the next
+         * leader. */
+        result->error = rc == -EEXIST ? 0 : -rc;
+        log_info("session opened session=%" PRIx64 " host=\"%s\"", result->ino,
+                 op->open_session->host);
+    } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
+        sessions_remove(submit->config.sessions, op->session);
+        log_info("session closed session=%" PRIx64, op->session);
+    }
+}
+
+static void submission_free(struct submission *submission)
+{
+    for (size_t i = 0; i < submission->n_done; i++) {
+        gabion__op_result__free_unpacked(submission->results[i], NULL);
+    }
+    free(submission->results);
+    free(submission);
+}
+
+static void reply_results(struct submission *submission,
+                          Gabion__OpResult **results,
+                          size_t n)
+{
+    Gabion__SubmitReply reply;
+
+    gabion__submit_reply__init(&reply);
+    reply.n_result = n;
+    reply.result = results;
+    share_service_reply(submission->submit->config.sharing, submission->session,
+                        submission->rpc, &reply.base);
+    submission_free(submission);
+}
+
+static void reply_failure(struct submission *submission, int rc)
+{
+    const ProtobufCMessageDescriptor *type = &gabion__submit_reply__descriptor;
+    struct shard *shard = submission->submit->config.shard;
+
+    if (rc == -EREMCHG || rc == -ECANCELED || rc == -ETIMEDOUT) {
+        meta_reply_not_leader(submission->rpc, type, shard_leader_node(shard));
+    } else {
+        meta_reply_error(submission->rpc, type, -rc, NULL);
+    }
+    submission_free(submission);
+}
+
+/* Keep the first results, while others are still to come. Errors: -ENOMEM */
+static int keep_results(struct submission *submission,
+                        Gabion__OpResult **results,
+                        size_t n)
+{
+    size_t n_ops = submission->n_done + submission->request.n_ops;
+
+    if (submission->results == NULL) {
+        submission->results = calloc(n_ops, sizeof(Gabion__OpResult *));
+    }
+    if (submission->results == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n; i++) {
+        submission->results[submission->n_done++] = results[i];
+        results[i] = NULL;
+    }
+    submission->request.ops += n;
+    submission->request.n_ops -= n;
+    return 0;
+}
+
+/* Answer with what has been kept and the last results. */
+static void reply_all(struct submission *submission,
+                      Gabion__OpResult **results,
+                      size_t n)
+{
+    if (submission->n_done == 0) {
+        reply_results(submission, results, n);
+    } else if (keep_results(submission, results, n) != 0) {
+        reply_failure(submission, -ENOMEM);
+    } else {
+        reply_results(submission, submission->results, submission->n_done);
+    }
+}
+
+/* The coordinator has carried the op to its end. */
+static void txn_answer(void *cookie, int rc, const Gabion__OpResult *result)
+{
+    struct submission *submission = cookie;
+    Gabion__OpResult *copy = rc == 0 ? meta_reply_copy(&result->base) : NULL;
+
+    if (rc == 0) {
+        rc = copy != NULL ? keep_results(submission, &copy, 1) : -ENOMEM;
+    }
+    if (copy != NULL) {
+        gabion__op_result__free_unpacked(copy, NULL);
+    }
+    if (rc != 0) {
+        reply_failure(submission, rc);
+    } else if (submission->request.n_ops == 0) {
+        reply_results(submission, submission->results, submission->n_done);
+    } else {
+        submission->request.ops[0]->follows = false;
+        shard_submit(submission->submit->config.shard, &submission->request);
+    }
+}
+
+/* How many of the ops are done; the one after them is for the coordinator. */
+static size_t count_done(const struct shard_request *request)
+{
+    for (size_t i = 0; i < request->n_ops; i++) {
+        int error = request->results[i]->error;
+
+        if (error == EREMOTE || error == EINPROGRESS) {
+            return i;
+        }
+    }
+    return request->n_ops;
+}
+
+static void submit_done(struct shard_request *request)
+{
+    struct submission *submission =
+        CONTAINER_OF(request, struct submission, request);
+    struct meta_submit *submit = submission->submit;
+    size_t n;
+    int error;
+
+    if (request->rc != 0) {
+        reply_failure(submission, request->rc);
+        return;
+    }
+    n = count_done(request);
+    for (size_t i = 0; i < n; i++) {
+        note_session(submit, request->ops[i], request->results[i]);
+    }
+    if (n == request->n_ops) {
+        reply_all(submission, request->results, n);
+        return;
+    }
+    error = request->results[n]->error;
+    if (keep_results(submission, request->results, n) != 0) {
+        reply_failure(submission, -ENOMEM);
+        return;
+    }
+    request->ops[0]->follows = false; /* those before it are done */
+    txn_shard_start(submit->txns, request->ops[0], error, submission);
+}
+
+/* ------------------------------------------------------------------ serving */
+
+/* Fill in what is the leader's to say: each op waits for the one before, and
+ * nobody gets a lease that others want. */
+static void complete(struct meta_submit *submit,
+                     const Gabion__SubmitRequest *request)
+{
+    for (size_t i = 0; i < request->n_op; i++) {
+        Gabion__Op *op = request->op[i];
+
+        op->follows = i > 0;
+        if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
+            op->take_lease->is_wanted =
+                recall_is_wanted(submit->config.recall, op->take_lease->ino);
+        }
+    }
+}
+
+static void begin(struct meta_submit *submit,
+                  struct rpc_request *rpc,
+                  const Gabion__SubmitRequest *request,
+                  uint64_t session)
+{
+    struct submission *submission = calloc(1, sizeof *submission);
+
+    if (submission == NULL) {
+        meta_reply_error(rpc, &gabion__submit_reply__descriptor, ENOMEM, NULL);
+        return;
+    }
+    complete(submit, request);
+    submission->submit = submit;
+    submission->rpc = rpc;
+    submission->session = session;
+    submission->request = (struct shard_request){ .ops = request->op,
+                                                  .n_ops = request->n_op,
+                                                  .done = submit_done };
+    if (request->n_op == 1 && txn_shard_wants(submit->txns, request->op[0])) {
+        txn_shard_start(submit->txns, request->op[0], 0, submission);
+    } else {
+        shard_submit(submit->config.shard, &submission->request);
+    }
+}
+
+void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type = &gabion__submit_reply__descriptor;
+    const Gabion__SubmitRequest *request =
+        (const Gabion__SubmitRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    uint64_t session = 0;
+    int rc;
+
+    if (validate_submit(request, &msg) < 0 ||
+        check_ops(request, &session, &msg) < 0) {
+        meta_reply_error(rpc, type, EINVAL, msg.text);
+        return;
+    }
+    if (session != 0 && sessions_touch(submit->config.sessions, session) < 0) {
+        meta_reply_error(rpc, type, ESTALE, "the session has expired");
+        return;
+    }
+    if (request->n_op > 0 && session == 0 &&
+        shard_number(submit->config.shard) == 0) {
+        request->op[0]->session = 0; /* OpenSession: shard 0 chooses */
+    }
+    rc = session_limits_check(submit->config.sessions, submit->config.shard,
+                              request);
+    if (rc == 0) {
+        rc = take_room(submit, request);
+    }
+    if (rc == -EREMCHG) {
+        meta_reply_not_leader(rpc, type, 0);
+        return;
+    }
+    if (rc < 0) {
+        meta_reply_error(rpc, type, -rc, NULL);
+        return;
+    }
+    begin(submit, rpc, request, session);
+}
+
+/* ------------------------------------------- requests of other coordinators */
+
+struct foreign {
+    struct txn_job job;
+    struct share_service *sharing; /* borrowed */
+    struct rpc_request *rpc;       /* owned; the message lies in it */
+};
+
+static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
+{
+    struct foreign *foreign = CONTAINER_OF(job, struct foreign, job);
+    uint64_t session = reply->result != NULL ? share_rules_session(job->op) : 0;
+
+    share_service_reply(foreign->sharing, session, foreign->rpc, &reply->base);
+    free(foreign);
+}
+
+/* Of another shard's coordinator: it prepares and finishes parts here. */
+static bool is_foreign_op(const Gabion__TxnRequest *request)
+{
+    return request->body_case != GABION__TXN_REQUEST__BODY_OP ||
+           request->op->body_case == GABION__OP__BODY_TXN_PREPARE ||
+           request->op->body_case == GABION__OP__BODY_TXN_FINISH;
+}
+
+void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type = &gabion__txn_reply__descriptor;
+    const Gabion__TxnRequest *request =
+        (const Gabion__TxnRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    struct foreign *foreign;
+
+    if (validate_txn_request(request, &msg) < 0) {
+        meta_reply_error(rpc, type, EINVAL, msg.text);
+        return;
+    }
+    if (!is_foreign_op(request)) {
+        meta_reply_error(rpc, type, EINVAL,
+                         "an op that only the shard itself may make");
+        return;
+    }
+    foreign = calloc(1, sizeof *foreign);
+    if (foreign == NULL) {
+        meta_reply_error(rpc, type, ENOMEM, NULL);
+        return;
+    }
+    foreign->rpc = rpc;
+    foreign->sharing = submit->config.sharing;
+    foreign->job.message = request;
+    foreign->job.done = foreign_done;
+    txn_serve(submit->config.shard, &foreign->job);
+}
+
+/* --------------------------------------------------------------------- life */
+
+int meta_submit_new(const struct meta_submit_config *config,
+                    struct meta_submit **ret_submit)
+{
+    struct meta_submit *submit = calloc(1, sizeof *submit);
+    int rc = -ENOMEM;
+
+    if (submit != NULL) {
+        submit->config = *config;
+        rc = txn_runner_add(config->txns, config->shard, config->shares,
+                            txn_answer, &submit->txns);
+    }
+    if (rc != 0) {
+        free(submit);
+        return rc;
+    }
+    *ret_submit = submit;
+    return 0;
+}
+
+void meta_submit_free(struct meta_submit *submit)
+{
+    if (submit != NULL) {
+        txn_runner_remove(submit->txns);
+        free(submit);
+    }
+}
+
+void meta_submit_lead(struct meta_submit *submit, bool leads)
+{
+    txn_shard_lead(submit->txns, leads);
+}
+
+struct txn_shard *meta_submit_txns(struct meta_submit *submit)
+{
+    return submit->txns;
+}

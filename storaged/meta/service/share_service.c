@@ -1,0 +1,248 @@
+#include "storaged/meta/service/share_service.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+/* How often it is looked whether somebody's time is over. */
+#define TICK_MS 125
+
+/* A request that waits: for its session's debts if it has a reply, else for a
+ * recall. */
+struct held {
+    struct held *next;
+    struct share_service *service; /* borrowed */
+    struct rpc_request *rpc;       /* owned */
+    uint64_t session;
+    ProtobufCMessage *reply; /* owned, or NULL */
+    uint64_t ticket;         /* with a reply: for shares_check() */
+    struct shard_read read;  /* without: shows that this replica leads */
+    bool is_renewed;         /* then: by shares_renew() */
+    int64_t until_ms;        /* then: it is answered in any case */
+};
+
+struct share_service {
+    struct shard *shard;     /* borrowed */
+    struct shares *shares;   /* borrowed */
+    struct txn_shard *timer; /* borrowed */
+    pthread_mutex_t lock;    /* guards all below; before that of the shares */
+    struct held *helds;      /* owned */
+    struct txn_later tick;
+    bool is_ticking; /* the timer has `tick` */
+};
+
+/* --------------------------------------------------------------- answering */
+
+static void refuse(struct rpc_request *rpc,
+                   const ProtobufCMessageDescriptor *type,
+                   int rc)
+{
+    if (rc == -ESTALE) {
+        meta_reply_error(rpc, type, ESTALE, "the session has no shares here");
+    } else { /* the request comes again */
+        meta_reply_not_leader(rpc, type, 0);
+    }
+}
+
+/* `rc`: of shares_check() */
+static void send_reply(struct rpc_request *rpc,
+                       const ProtobufCMessage *reply,
+                       int rc)
+{
+    if (rc == 0) {
+        rpc_reply(rpc, reply, NULL, 0, 0);
+    } else {
+        refuse(rpc, reply->descriptor, rc);
+    }
+}
+
+static bool try_reply(struct held *held)
+{
+    int rc = shares_check(held->service->shares, held->session, &held->ticket);
+
+    if (rc != -EAGAIN) {
+        send_reply(held->rpc, held->reply, rc);
+        protobuf_c_message_free_unpacked(held->reply, NULL);
+    }
+    return rc != -EAGAIN;
+}
+
+static bool try_renewal(const struct held *held)
+{
+    Gabion__RenewSharesReply reply;
+    struct shares_recalled recalled;
+    int rc =
+        shares_list_recalled(held->service->shares, held->session, &recalled);
+
+    if (rc != 0) {
+        refuse(held->rpc, &gabion__renew_shares_reply__descriptor, rc);
+        return true;
+    }
+    if (!recalled.is_all && recalled.n_inos == 0 &&
+        clock_mono_ms() < held->until_ms) {
+        return false;
+    }
+    gabion__renew_shares_reply__init(&reply);
+    reply.number = recalled.number;
+    reply.is_all = recalled.is_all;
+    reply.ino = recalled.inos;
+    reply.n_ino = recalled.n_inos;
+    reply.is_renewed = held->is_renewed;
+    rpc_reply(held->rpc, &reply.base, NULL, 0, 0);
+    return true;
+}
+
+/* Answers are only queued. */
+static void look_locked(struct share_service *service)
+{
+    struct held **link = &service->helds;
+
+    while (*link != NULL) {
+        struct held *held = *link;
+
+        if (held->reply != NULL ? try_reply(held) : try_renewal(held)) {
+            *link = held->next;
+            free(held);
+        } else {
+            link = &held->next;
+        }
+    }
+    if (service->helds != NULL && !service->is_ticking) {
+        service->is_ticking = true;
+        txn_shard_later(service->timer, &service->tick, TICK_MS);
+    }
+}
+
+void share_service_look(struct share_service *service)
+{
+    (void)pthread_mutex_lock(&service->lock);
+    look_locked(service);
+    (void)pthread_mutex_unlock(&service->lock);
+}
+
+static void tick(struct txn_later *later)
+{
+    struct share_service *service =
+        CONTAINER_OF(later, struct share_service, tick);
+
+    (void)pthread_mutex_lock(&service->lock);
+    service->is_ticking = false;
+    look_locked(service);
+    (void)pthread_mutex_unlock(&service->lock);
+}
+
+/* ----------------------------------------------------------------- holding */
+
+/* A session waits for recalls by one request: a second one ends the first. */
+static void hold(struct held *held)
+{
+    struct share_service *service = held->service;
+
+    (void)pthread_mutex_lock(&service->lock);
+    for (struct held *h = service->helds; h != NULL; h = h->next) {
+        if (held->reply == NULL && h->session == held->session) {
+            h->until_ms = 0;
+        }
+    }
+    held->next = service->helds;
+    service->helds = held;
+    look_locked(service);
+    (void)pthread_mutex_unlock(&service->lock);
+}
+
+void share_service_reply(struct share_service *service,
+                         uint64_t session,
+                         struct rpc_request *rpc,
+                         const ProtobufCMessage *reply)
+{
+    uint64_t ticket = 0;
+    int rc = session != 0 ? shares_check(service->shares, session, &ticket) : 0;
+    struct held *held = rc == -EAGAIN ? malloc(sizeof *held) : NULL;
+    ProtobufCMessage *copy = held != NULL ? meta_reply_copy(reply) : NULL;
+
+    if (copy == NULL) {
+        free(held);
+        send_reply(rpc, reply, rc);
+        return;
+    }
+    *held = (struct held){ .service = service,
+                           .rpc = rpc,
+                           .session = session,
+                           .reply = copy,
+                           .ticket = ticket };
+    hold(held);
+}
+
+/* A leader that has been replaced and does not know it must not renew: the next
+ * one waits for one term only. */
+static void renew_if_leading(struct shard_read *read, int rc)
+{
+    struct held *held = CONTAINER_OF(read, struct held, read);
+
+    if (rc != 0) {
+        refuse(held->rpc, &gabion__renew_shares_reply__descriptor, rc);
+        free(held);
+        return;
+    }
+    held->is_renewed = shares_renew(held->service->shares, held->session);
+    hold(held);
+}
+
+void share_service_renew(struct share_service *service, struct rpc_request *rpc)
+{
+    const Gabion__RenewSharesRequest *request =
+        (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
+    uint32_t wait_ms =
+        request->wait_ms < SHARE_TERM_MS ? request->wait_ms : SHARE_TERM_MS;
+    struct held *held = malloc(sizeof *held);
+
+    shares_acknowledge(service->shares, request->session, request->acked);
+    share_service_look(service);
+    if (held == NULL) {
+        refuse(rpc, &gabion__renew_shares_reply__descriptor, -ENOMEM);
+        return;
+    }
+    *held = (struct held){ .service = service,
+                           .rpc = rpc,
+                           .session = request->session,
+                           .read.ready = renew_if_leading,
+                           .until_ms = clock_mono_ms() + wait_ms };
+    shard_read(service->shard, &held->read);
+}
+
+/* -------------------------------------------------------------------- life */
+
+int share_service_new(struct shard *shard,
+                      struct shares *shares,
+                      struct share_service **ret_service)
+{
+    struct share_service *service = calloc(1, sizeof *service);
+
+    if (service == NULL) {
+        return -ENOMEM;
+    }
+    service->shard = shard;
+    service->shares = shares;
+    service->tick.run = tick;
+    (void)pthread_mutex_init(&service->lock, NULL);
+    *ret_service = service;
+    return 0;
+}
+
+void share_service_set_timer(struct share_service *service,
+                             struct txn_shard *timer)
+{
+    service->timer = timer;
+}
+
+void share_service_free(struct share_service *service)
+{
+    if (service != NULL) {
+        (void)pthread_mutex_destroy(&service->lock);
+        free(service);
+    }
+}

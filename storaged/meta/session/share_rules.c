@@ -1,0 +1,146 @@
+/* A transaction recalls what it will change when it locks that, and its answer
+ * waits for each part that is prepared. What is locked cannot be read: so
+ * nothing is left to recall when it is carried out, which may be after the
+ * answer. */
+#include "storaged/meta/session/share_rules.h"
+
+/* Of an inode that its shard does not tell about there are only number and
+ * type. `attr` may be NULL. */
+static void grant_attr(struct shares *shares,
+                       uint64_t session,
+                       uint64_t moment,
+                       Gabion__Attr *attr)
+{
+    if (attr != NULL && attr->data_version != 0 && attr->nlink > 0) {
+        attr->is_shared = shares_grant(shares, session, attr->ino, moment);
+    }
+}
+
+/* --------------------------------------------------------------------- ops */
+
+uint64_t share_rules_session(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_TXN_PREPARE
+               ? op->txn_prepare->session
+               : op->session;
+}
+
+static void op_reads(void *context, const Gabion__Op *op, uint64_t ino)
+{
+    shares_see(context, share_rules_session(op), ino);
+}
+
+static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
+{
+    if (op->body_case != GABION__OP__BODY_TXN_COMMIT &&
+        op->body_case != GABION__OP__BODY_TXN_FINISH) {
+        shares_change(context, share_rules_session(op), ino,
+                      op->body_case != GABION__OP__BODY_NOTE_READS);
+    }
+}
+
+static void op_is_done(void *context,
+                       const Gabion__Op *op,
+                       Gabion__OpResult *result)
+{
+    if (op->body_case == GABION__OP__BODY_OPEN_SESSION &&
+        op->open_session->takes_shares) {
+        shares_open(context, result->ino);
+    } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
+        shares_close(context, op->session);
+    } else if (op->body_case != GABION__OP__BODY_TXN_BEGIN) {
+        for (size_t i = 0; i < result->n_attr; i++) {
+            grant_attr(context, op->session, SHARES_NOW, result->attr[i]);
+        }
+    }
+}
+
+struct meta_observer share_rules_observer(struct shares *shares)
+{
+    return (struct meta_observer){ .reads = op_reads,
+                                   .changes = op_changes,
+                                   .is_done = op_is_done,
+                                   .context = shares };
+}
+
+/* ------------------------------------------------------------------- reads */
+
+static uint64_t after_lookup(struct shares *shares,
+                             uint64_t moment,
+                             const Gabion__LookupRequest *request,
+                             Gabion__AttrReply *reply)
+{
+    if (reply->error == 0) {
+        reply->is_shared =
+            shares_grant(shares, request->session, request->parent, moment);
+        grant_attr(shares, request->session, moment, reply->attr);
+    } else {
+        shares_see(shares, request->session, request->parent);
+    }
+    return request->session;
+}
+
+static uint64_t after_read_dir(struct shares *shares,
+                               uint64_t moment,
+                               const Gabion__ReadDirRequest *request,
+                               Gabion__ReadDirReply *reply)
+{
+    if (reply->error == 0) {
+        reply->is_shared =
+            shares_grant(shares, request->session, request->ino, moment);
+    } else {
+        shares_see(shares, request->session, request->ino);
+    }
+    grant_attr(shares, request->session, moment, reply->attr);
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        grant_attr(shares, request->session, moment, reply->entry[i]->attr);
+    }
+    return request->session;
+}
+
+/* A read of one inode; `attr` is what it tells, or NULL. */
+static uint64_t after_inode(struct shares *shares,
+                            uint64_t moment,
+                            uint64_t session,
+                            uint64_t ino,
+                            Gabion__Attr *attr)
+{
+    if (attr != NULL) {
+        attr->is_shared = shares_grant(shares, session, ino, moment);
+    } else {
+        shares_see(shares, session, ino);
+    }
+    return session;
+}
+
+uint64_t share_rules_read(struct shares *shares,
+                          uint64_t moment,
+                          const ProtobufCMessage *request,
+                          ProtobufCMessage *reply)
+{
+    const ProtobufCMessageDescriptor *type = request->descriptor;
+    const Gabion__GetAttrRequest *attr = (const void *)request;
+    const Gabion__GetLayoutRequest *layout = (const void *)request;
+    const Gabion__GetXattrRequest *xattr = (const void *)request;
+
+    if (type == &gabion__lookup_request__descriptor) {
+        return after_lookup(shares, moment, (const void *)request,
+                            (void *)reply);
+    }
+    if (type == &gabion__read_dir_request__descriptor) {
+        return after_read_dir(shares, moment, (const void *)request,
+                              (void *)reply);
+    }
+    if (type == &gabion__get_attr_request__descriptor) {
+        return after_inode(shares, moment, attr->session, attr->ino,
+                           ((Gabion__AttrReply *)reply)->attr);
+    }
+    if (type == &gabion__get_layout_request__descriptor) {
+        return after_inode(shares, moment, layout->session, layout->ino,
+                           ((Gabion__GetLayoutReply *)reply)->attr);
+    }
+    if (type == &gabion__get_xattr_request__descriptor) {
+        return after_inode(shares, moment, xattr->session, xattr->ino, NULL);
+    }
+    return 0;
+}

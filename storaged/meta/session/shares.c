@@ -1,0 +1,668 @@
+#include "storaged/meta/session/shares.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "common/mix64.h"
+
+#define BUCKETS 16384u
+
+/* Recalls are numbered from the leader's term of Raft on, shifted so. */
+#define NUMBER_SHIFT 36
+
+/* As debt.session. */
+#define EVERYBODY 0u
+
+/* A session, and its recalls, which are numbered one after the other. */
+struct holder {
+    struct holder *next;
+    uint64_t session;
+    int64_t until_ms; /* end of its term */
+    size_t n_shares;
+    uint64_t last;  /* number of the latest recall */
+    uint64_t all;   /* of the latest one of all its shares */
+    uint64_t acked; /* up to which it has acknowledged them */
+    uint64_t due;   /* up to which it must have done so by `due_ms` */
+    int64_t due_ms;
+    uint64_t ended; /* shares granted before this recall are believed no more */
+    uint64_t inos[SHARE_RECALLS_MAX]; /* of the latest recalls, by number */
+};
+
+struct share {
+    struct share *next;    /* in the bucket */
+    struct holder *holder; /* borrowed */
+    uint64_t ino;
+    uint64_t granted;  /* holder->last when it last was */
+    uint64_t recalled; /* number of its latest recall; 0: none */
+    int64_t until_ms;  /* that one needs no acknowledgement any more */
+};
+
+/* A session waits for a holder to acknowledge a recall. */
+struct debt {
+    struct debt *next;     /* an older one */
+    uint64_t ticket;       /* grows from debt to debt */
+    uint64_t moment;       /* when it was made */
+    uint64_t session;      /* or EVERYBODY */
+    struct holder *holder; /* borrowed */
+    uint64_t number;       /* of the recall */
+    int64_t until_ms;      /* at the longest */
+};
+
+/* Of an inode, as long as who has made it may be in debt for it. */
+struct change {
+    LIST_ENTRY(change) in_bucket;
+    STAILQ_ENTRY(change) by_age;
+    uint64_t ino;
+    uint64_t session;
+    uint64_t moment;
+};
+
+/* Inodes of one hash. */
+struct bucket {
+    struct share *shares;        /* owned */
+    LIST_HEAD(, change) changes; /* borrowed, the newest first */
+    uint64_t changed;            /* first moment that has their latest change */
+};
+
+struct shares {
+    int64_t (*mono_ms)(void);
+    pthread_mutex_t lock;   /* guards all below */
+    struct bucket *buckets; /* owned, BUCKETS; NULL while it does not lead */
+    struct holder *holders; /* owned */
+    struct debt *debts;     /* owned, the newest first */
+    STAILQ_HEAD(, change) changes; /* owned, the oldest first */
+    size_t n_shares;
+    uint64_t first_number; /* see NUMBER_SHIFT */
+    uint64_t moment;       /* grows with each commit */
+    uint64_t first_moment; /* of this leader */
+    uint64_t ticket;       /* of the next debt */
+    uint64_t first_ticket; /* of this leader */
+    int64_t unknown_ms; /* until when there are debts that memory lacked for */
+};
+
+static struct bucket *bucket_of(const struct shares *shares, uint64_t ino)
+{
+    return &shares->buckets[mix64(ino) % BUCKETS];
+}
+
+/* ------------------------------------------------------------------- debts */
+
+/* Let an earlier debt stand for this one, if there is one that can. Only those
+ * of this moment grow: else who waits might never be done. */
+static bool merge_locked(const struct shares *shares, const struct debt *debt)
+{
+    for (struct debt *d = shares->debts; d != NULL; d = d->next) {
+        if (d->session != debt->session || d->holder != debt->holder) {
+            continue;
+        }
+        if (d->number < debt->number && d->moment == shares->moment) {
+            d->number = debt->number;
+            d->until_ms = debt->until_ms;
+        }
+        if (d->number >= debt->number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void owe_locked(struct shares *shares, struct debt debt)
+{
+    struct debt *added;
+
+    if (merge_locked(shares, &debt)) {
+        return;
+    }
+    added = malloc(sizeof *added);
+    if (added == NULL) {
+        shares->unknown_ms = shares->mono_ms() + SHARE_TERM_MS;
+        return;
+    }
+    *added = debt;
+    added->ticket = shares->ticket++;
+    added->moment = shares->moment;
+    added->next = shares->debts;
+    shares->debts = added;
+}
+
+static void drop_paid_locked(struct shares *shares)
+{
+    int64_t now_ms = shares->mono_ms();
+    struct debt **link = &shares->debts;
+
+    while (*link != NULL) {
+        struct debt *debt = *link;
+
+        if (debt->holder->acked >= debt->number || now_ms >= debt->until_ms) {
+            *link = debt->next;
+            free(debt);
+        } else {
+            link = &debt->next;
+        }
+    }
+}
+
+static bool is_in_debt_locked(const struct shares *shares,
+                              uint64_t session,
+                              uint64_t ticket)
+{
+    for (const struct debt *d = shares->debts; d != NULL; d = d->next) {
+        bool is_alone =
+            d->holder->session == session && shares->holders->next == NULL;
+
+        if (d->ticket < ticket &&
+            (d->session == session || (d->session == EVERYBODY && !is_alone))) {
+            return true;
+        }
+    }
+    return shares->mono_ms() < shares->unknown_ms;
+}
+
+int shares_check(struct shares *shares, uint64_t session, uint64_t *ticket)
+{
+    int rc = -EREMCHG;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    *ticket = *ticket != 0 ? *ticket : shares->ticket;
+    if (shares->buckets != NULL && *ticket >= shares->first_ticket) {
+        drop_paid_locked(shares);
+        rc = is_in_debt_locked(shares, session, *ticket) ? -EAGAIN : 0;
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+    return rc;
+}
+
+/* ----------------------------------------------------------------- holders */
+
+static struct holder **link_of_locked(struct shares *shares, uint64_t session)
+{
+    struct holder **link = &shares->holders;
+
+    while (*link != NULL && (*link)->session != session) {
+        link = &(*link)->next;
+    }
+    return link;
+}
+
+/* NULL when out of memory. */
+static struct holder *add_holder_locked(struct shares *shares, uint64_t session)
+{
+    struct holder *holder = calloc(1, sizeof *holder);
+
+    if (holder != NULL) {
+        holder->session = session;
+        holder->until_ms = shares->mono_ms() + SHARE_TERM_MS;
+        holder->last = shares->first_number;
+        holder->acked = shares->first_number;
+        holder->next = shares->holders;
+        shares->holders = holder;
+    }
+    return holder;
+}
+
+/* Whether its holder does not believe in it any more. */
+static bool is_given_back(const struct share *share)
+{
+    const struct holder *holder = share->holder;
+
+    return share->granted < holder->ended ||
+           (share->granted < share->recalled &&
+            share->recalled <= holder->acked);
+}
+
+static void sweep_locked(struct shares *shares, struct bucket *bucket)
+{
+    struct share **link = &bucket->shares;
+
+    while (*link != NULL) {
+        struct share *share = *link;
+
+        if (is_given_back(share)) {
+            *link = share->next;
+            share->holder->n_shares--;
+            shares->n_shares--;
+            free(share);
+        } else {
+            link = &share->next;
+        }
+    }
+}
+
+/* The latest recall of all its shares has had its effect. */
+static void end_all_locked(struct shares *shares, struct holder *holder)
+{
+    holder->ended = holder->all;
+    for (size_t i = 0; i < BUCKETS && holder->n_shares > 0; i++) {
+        sweep_locked(shares, &shares->buckets[i]);
+    }
+}
+
+static void acknowledge_locked(struct shares *shares,
+                               struct holder *holder,
+                               uint64_t number)
+{
+    uint64_t before = holder->acked;
+
+    holder->acked = number;
+    if (holder->all > before && holder->all <= number) {
+        end_all_locked(shares, holder);
+    } else {
+        for (uint64_t i = before + 1; i <= number; i++) {
+            sweep_locked(
+                shares, bucket_of(shares, holder->inos[i % SHARE_RECALLS_MAX]));
+        }
+    }
+    drop_paid_locked(shares);
+}
+
+static void recall_all(struct holder *holder)
+{
+    holder->all = ++holder->last;
+}
+
+static void remove_holder_locked(struct shares *shares, struct holder **link)
+{
+    struct holder *holder = *link;
+
+    recall_all(holder);
+    acknowledge_locked(shares, holder, holder->last);
+    *link = holder->next;
+    free(holder);
+}
+
+void shares_open(struct shares *shares, uint64_t session)
+{
+    (void)pthread_mutex_lock(&shares->lock);
+    if (shares->buckets != NULL && *link_of_locked(shares, session) == NULL) {
+        (void)add_holder_locked(shares, session); /* else it gets no shares */
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+void shares_close(struct shares *shares, uint64_t session)
+{
+    struct holder **link;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    link = link_of_locked(shares, session);
+    if (*link != NULL) {
+        remove_holder_locked(shares, link);
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+void shares_acknowledge(struct shares *shares,
+                        uint64_t session,
+                        uint64_t number)
+{
+    struct holder *holder;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    holder = *link_of_locked(shares, session);
+    if (holder != NULL && number > holder->acked && number <= holder->last) {
+        acknowledge_locked(shares, holder, number);
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+bool shares_renew(struct shares *shares, uint64_t session)
+{
+    struct holder *holder;
+    int64_t now_ms;
+    bool is_renewed;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    now_ms = shares->mono_ms();
+    holder = *link_of_locked(shares, session);
+    if (holder != NULL && holder->acked >= holder->due) {
+        holder->due = holder->last;
+        holder->due_ms = now_ms + SHARE_TERM_MS;
+    }
+    is_renewed = holder != NULL && now_ms < holder->due_ms;
+    if (is_renewed) {
+        holder->until_ms = now_ms + SHARE_TERM_MS;
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+    return is_renewed;
+}
+
+static void list_recalled(const struct holder *holder,
+                          struct shares_recalled *ret_recalled)
+{
+    ret_recalled->number = holder->last;
+    ret_recalled->is_all = holder->all > holder->acked;
+    ret_recalled->n_inos =
+        ret_recalled->is_all ? 0 : (size_t)(holder->last - holder->acked);
+    for (size_t i = 0; i < ret_recalled->n_inos; i++) {
+        ret_recalled->inos[i] =
+            holder->inos[(holder->acked + 1 + i) % SHARE_RECALLS_MAX];
+    }
+}
+
+int shares_list_recalled(struct shares *shares,
+                         uint64_t session,
+                         struct shares_recalled *ret_recalled)
+{
+    const struct holder *holder;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    holder = *link_of_locked(shares, session);
+    if (holder != NULL) {
+        list_recalled(holder, ret_recalled);
+    } else {
+        rc = shares->buckets != NULL ? -ESTALE : -EREMCHG;
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+    return rc;
+}
+
+/* ------------------------------------------------------ changing and seeing */
+
+static void recall(struct share *share)
+{
+    struct holder *holder = share->holder;
+
+    if (holder->last - holder->acked >= SHARE_RECALLS_MAX) {
+        recall_all(holder);
+    } else {
+        holder->inos[++holder->last % SHARE_RECALLS_MAX] = share->ino;
+    }
+    share->recalled = holder->last;
+    share->until_ms = holder->until_ms;
+}
+
+static bool is_debt_for(const struct debt *debt, const struct change *change)
+{
+    return debt->session == change->session && debt->moment <= change->moment;
+}
+
+/* An op changes several inodes at once: who sees one of them changed takes on
+ * all debts of who did it, also those to himself. */
+static void see_locked(struct shares *shares, uint64_t session, uint64_t ino)
+{
+    const struct change *change = LIST_FIRST(&bucket_of(shares, ino)->changes);
+
+    while (change != NULL && change->ino != ino) {
+        change = LIST_NEXT(change, in_bucket);
+    }
+    if (session == 0 || change == NULL || change->session == session) {
+        return;
+    }
+    for (const struct debt *d = shares->debts; d != NULL; d = d->next) {
+        if (is_debt_for(d, change)) {
+            struct debt debt = *d;
+
+            debt.session = session;
+            owe_locked(shares, debt);
+        }
+    }
+}
+
+void shares_see(struct shares *shares, uint64_t session, uint64_t ino)
+{
+    (void)pthread_mutex_lock(&shares->lock);
+    if (shares->buckets != NULL) {
+        see_locked(shares, session, ino);
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+static void note_change_locked(struct shares *shares,
+                               uint64_t session,
+                               uint64_t ino)
+{
+    struct change *change = malloc(sizeof *change);
+
+    if (change == NULL) {
+        shares->unknown_ms = shares->mono_ms() + SHARE_TERM_MS;
+        return;
+    }
+    *change = (struct change){ .ino = ino,
+                               .session = session,
+                               .moment = shares->moment };
+    LIST_INSERT_HEAD(&bucket_of(shares, ino)->changes, change, in_bucket);
+    STAILQ_INSERT_TAIL(&shares->changes, change, by_age);
+}
+
+static void forget_changes_locked(struct shares *shares)
+{
+    struct change *oldest;
+
+    while ((oldest = STAILQ_FIRST(&shares->changes)) != NULL) {
+        for (const struct debt *d = shares->debts; d != NULL; d = d->next) {
+            if (is_debt_for(d, oldest)) {
+                return;
+            }
+        }
+        STAILQ_REMOVE_HEAD(&shares->changes, by_age);
+        LIST_REMOVE(oldest, in_bucket);
+        free(oldest);
+    }
+}
+
+static void change_locked(struct shares *shares,
+                          uint64_t session,
+                          uint64_t ino,
+                          bool waits)
+{
+    struct bucket *bucket = bucket_of(shares, ino);
+
+    if (waits) {
+        see_locked(shares, session, ino);
+        note_change_locked(shares, session, ino);
+    }
+    bucket->changed = shares->moment + 1;
+    for (struct share *s = bucket->shares; s != NULL; s = s->next) {
+        if (s->ino != ino || s->holder->session == session) {
+            continue;
+        }
+        if (s->recalled <= s->granted) {
+            recall(s);
+        }
+        if (waits) {
+            owe_locked(shares, (struct debt){ .session = session,
+                                              .holder = s->holder,
+                                              .number = s->recalled,
+                                              .until_ms = s->until_ms });
+        }
+    }
+}
+
+void shares_change(struct shares *shares,
+                   uint64_t session,
+                   uint64_t ino,
+                   bool waits)
+{
+    (void)pthread_mutex_lock(&shares->lock);
+    if (shares->buckets != NULL) {
+        change_locked(shares, session, ino, waits && session != 0);
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+void shares_commit(struct shares *shares)
+{
+    (void)pthread_mutex_lock(&shares->lock);
+    shares->moment++;
+    drop_paid_locked(shares);
+    forget_changes_locked(shares);
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+uint64_t shares_moment(struct shares *shares)
+{
+    uint64_t moment;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    moment = shares->moment;
+    (void)pthread_mutex_unlock(&shares->lock);
+    return moment;
+}
+
+/* ---------------------------------------------------------------- granting */
+
+/* A holder whose term is over hears of the recall before it gets another. */
+static void make_room_locked(struct shares *shares, struct holder *asker)
+{
+    struct holder *largest = asker;
+
+    for (struct holder *h = shares->holders; h != NULL; h = h->next) {
+        largest = h->n_shares > largest->n_shares ? h : largest;
+    }
+    if (shares->mono_ms() >= largest->until_ms) {
+        recall_all(largest);
+        end_all_locked(shares, largest);
+    } else if (largest->all <= largest->acked) {
+        recall_all(largest);
+    }
+}
+
+/* NULL: there is no room for it. */
+static struct share *add_share_locked(struct shares *shares,
+                                      struct holder *holder,
+                                      uint64_t ino)
+{
+    struct bucket *bucket = bucket_of(shares, ino);
+    struct share *share;
+
+    if (holder->n_shares >= SHARES_OF_SESSION_MAX ||
+        shares->n_shares >= SHARES_MAX) {
+        make_room_locked(shares, holder);
+        return NULL;
+    }
+    share = malloc(sizeof *share);
+    if (share != NULL) {
+        *share = (struct share){ .next = bucket->shares,
+                                 .holder = holder,
+                                 .ino = ino };
+        bucket->shares = share;
+        holder->n_shares++;
+        shares->n_shares++;
+    }
+    return share;
+}
+
+static bool grant_locked(struct shares *shares,
+                         uint64_t session,
+                         uint64_t ino,
+                         uint64_t moment)
+{
+    struct holder *holder = *link_of_locked(shares, session);
+    struct share *share = bucket_of(shares, ino)->shares;
+
+    see_locked(shares, session, ino);
+    if (holder == NULL || shares->mono_ms() >= holder->until_ms ||
+        moment < shares->first_moment ||
+        moment < bucket_of(shares, ino)->changed) {
+        return false;
+    }
+    while (share != NULL && (share->ino != ino || share->holder != holder)) {
+        share = share->next;
+    }
+    if (share == NULL) {
+        share = add_share_locked(shares, holder, ino);
+    }
+    if (share != NULL) {
+        share->granted = holder->last;
+    }
+    return share != NULL;
+}
+
+bool shares_grant(struct shares *shares,
+                  uint64_t session,
+                  uint64_t ino,
+                  uint64_t moment)
+{
+    bool is_granted;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    is_granted =
+        shares->buckets != NULL && grant_locked(shares, session, ino, moment);
+    (void)pthread_mutex_unlock(&shares->lock);
+    return is_granted;
+}
+
+/* -------------------------------------------------------------------- life */
+
+static void resign_locked(struct shares *shares)
+{
+    while (shares->holders != NULL) {
+        remove_holder_locked(shares, &shares->holders);
+    }
+    forget_changes_locked(shares);
+    free(shares->buckets);
+    shares->buckets = NULL;
+}
+
+void shares_resign(struct shares *shares)
+{
+    (void)pthread_mutex_lock(&shares->lock);
+    resign_locked(shares);
+    (void)pthread_mutex_unlock(&shares->lock);
+}
+
+/* A session that may have shares from an earlier leader. Errors: -ENOMEM */
+static int inherit_locked(struct shares *shares, uint64_t session)
+{
+    struct holder *holder = add_holder_locked(shares, session);
+
+    if (holder == NULL) {
+        return -ENOMEM;
+    }
+    recall_all(holder);
+    owe_locked(shares, (struct debt){ .session = EVERYBODY,
+                                      .holder = holder,
+                                      .number = holder->all,
+                                      .until_ms = holder->until_ms });
+    return 0;
+}
+
+int shares_lead(struct shares *shares,
+                uint64_t raft_term,
+                const uint64_t *sessions,
+                size_t n_sessions)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&shares->lock);
+    resign_locked(shares);
+    shares->first_number = raft_term << NUMBER_SHIFT;
+    shares->first_moment = ++shares->moment;
+    shares->first_ticket = ++shares->ticket;
+    shares->buckets = calloc(BUCKETS, sizeof *shares->buckets);
+    rc = shares->buckets != NULL ? 0 : -ENOMEM;
+    for (size_t i = 0; i < n_sessions && rc == 0; i++) {
+        rc = inherit_locked(shares, sessions[i]);
+    }
+    if (rc != 0) {
+        resign_locked(shares);
+    }
+    (void)pthread_mutex_unlock(&shares->lock);
+    return rc;
+}
+
+int shares_new(int64_t (*mono_ms)(void), struct shares **ret_shares)
+{
+    struct shares *shares = calloc(1, sizeof *shares);
+
+    if (shares == NULL) {
+        return -ENOMEM;
+    }
+    shares->mono_ms = mono_ms;
+    STAILQ_INIT(&shares->changes);
+    (void)pthread_mutex_init(&shares->lock, NULL);
+    *ret_shares = shares;
+    return 0;
+}
+
+void shares_free(struct shares *shares)
+{
+    if (shares != NULL) {
+        shares_resign(shares);
+        (void)pthread_mutex_destroy(&shares->lock);
+        free(shares);
+    }
+}

@@ -1,0 +1,620 @@
+#include "storaged/meta/shard/copy_source.h"
+
+#include <assert.h>
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <sqlite3.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/raft.pb-c.h"
+#include "storaged/meta/db/meta_copy.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+#define IDLE_MS 60000
+
+/* Requests that wait; more are refused. */
+#define WAITING_MAX 256u
+
+/* A group whose database is here, and its copy. */
+struct source_group {
+    uint32_t group;
+    struct meta_db *db;     /* borrowed */
+    bool is_leaving;        /* guarded by the source's lock: to be let go of */
+    uint64_t id;            /* of the copy; 0: there is none */
+    struct meta_copy *copy; /* owned or NULL: the thread's */
+    int64_t asked_ms;       /* when it was last asked for; the thread's */
+    int64_t began_ms;       /* when it was begun; the thread's */
+    struct source_group *next;
+};
+
+struct waiting {
+    struct rpc_request *rpc; /* owned */
+    struct waiting *next;
+};
+
+struct copy_source {
+    char *dir; /* owned */
+    uint64_t cluster;
+    uint64_t reserve;
+    int64_t idle_ms;
+    uint64_t next_id; /* the thread's: never the same after a restart */
+
+    pthread_mutex_t lock;        /* guards what follows */
+    pthread_cond_t changed;      /* something to do for the thread */
+    pthread_cond_t left;         /* a group has been let go of */
+    struct source_group *groups; /* owned, linked; links are changed, and groups
+                                    freed, by the thread while there is one */
+    struct waiting *first;       /* owned, linked */
+    struct waiting **end;        /* where the next one goes */
+    size_t n_waiting;
+    bool is_running;
+    bool is_stopping;
+    pthread_t thread; /* if is_running */
+};
+
+/* ---------------------------------------------------------------- copies */
+
+static void drop_copy(struct source_group *group)
+{
+    meta_copy_free(group->copy);
+    group->copy = NULL;
+    group->id = 0;
+}
+
+static int make_copy(struct copy_source *source,
+                     const struct source_group *group,
+                     uint64_t applied_min,
+                     struct meta_copy **ret_copy)
+{
+    char *file = sqlite3_mprintf("%s/shard-%u-%llx.copy", source->dir,
+                                 group->group, source->next_id);
+    int rc = -ENOMEM;
+
+    if (file != NULL) {
+        rc = meta_copy_begin(group->db, file, applied_min, source->reserve,
+                             ret_copy);
+    }
+    sqlite3_free(file);
+    return rc;
+}
+
+/* Begin a copy in the place of the one there is, if any, which stays when there
+ * cannot be one that has applied enough. Errors: those of meta_copy_begin() */
+static int begin_copy(struct copy_source *source,
+                      struct source_group *group,
+                      uint64_t applied_min)
+{
+    struct meta_copy *copy;
+    int rc = make_copy(source, group, applied_min, &copy);
+
+    if (rc == -ENOSPC && group->copy != NULL) {
+        drop_copy(group);
+        rc = make_copy(source, group, applied_min, &copy);
+    }
+    if (rc != 0) {
+        log_warn("cannot copy metadata shard=%u error=\"%s\"", group->group,
+                 err_text(rc));
+        return rc;
+    }
+    drop_copy(group);
+    group->copy = copy;
+    group->id = source->next_id++;
+    group->began_ms = clock_mono_ms();
+    return 0;
+}
+
+/* Work on the group's copy. One that fails goes: who asks next begins it anew.
+ */
+static void step_copy(struct source_group *group)
+{
+    struct meta_copy_state state;
+    int rc = meta_copy_step(group->copy);
+
+    if (rc != 0) {
+        log_warn("copy of metadata failed shard=%u error=\"%s\"", group->group,
+                 err_text(rc));
+        drop_copy(group);
+        return;
+    }
+    meta_copy_get_state(group->copy, &state);
+    if (state.is_ready) {
+        log_info("metadata copied shard=%u applied=%" PRIu64 " bytes=%" PRIu64
+                 " ms=%" PRId64,
+                 group->group, state.applied, state.size,
+                 clock_mono_ms() - group->began_ms);
+    }
+}
+
+static bool is_in_the_making(const struct source_group *group)
+{
+    struct meta_copy_state state;
+
+    if (group->copy == NULL) {
+        return false;
+    }
+    meta_copy_get_state(group->copy, &state);
+    return !state.is_ready;
+}
+
+/* The copy that is being made: one at a time, in the order of the list. */
+static struct source_group *find_work(const struct copy_source *source)
+{
+    struct source_group *group = source->groups;
+
+    while (group != NULL && !is_in_the_making(group)) {
+        group = group->next;
+    }
+    return group;
+}
+
+/* --------------------------------------------------------------- answers */
+
+static void refuse(struct rpc_request *rpc, int error, const char *detail)
+{
+    meta_reply_error(rpc, &gabion__fetch_database_reply__descriptor, error,
+                     detail);
+}
+
+static void answer_chunk(struct source_group *group,
+                         const struct meta_copy_state *state,
+                         struct rpc_request *rpc)
+{
+    const Gabion__FetchDatabaseRequest *request =
+        (const Gabion__FetchDatabaseRequest *)rpc_request_message(rpc);
+    Gabion__FetchDatabaseReply reply;
+    struct buf *buf;
+    size_t size = 0;
+    int rc;
+
+    if (request->offset % META_COPY_CHUNK != 0 ||
+        request->offset >= state->size) {
+        refuse(rpc, EINVAL, "no such piece of the copy");
+        return;
+    }
+    buf = buf_new(META_COPY_CHUNK);
+    if (buf == NULL) {
+        refuse(rpc, ENOMEM, NULL);
+        return;
+    }
+    gabion__fetch_database_reply__init(&reply);
+    reply.copy = group->id;
+    reply.size = state->size;
+    reply.applied = state->applied;
+    reply.total = state->total;
+    rc = meta_copy_read(group->copy, request->offset, buf->data, &size,
+                        &reply.checksum);
+    if (rc != 0) {
+        log_warn("copy of metadata is damaged shard=%u error=\"%s\"",
+                 group->group, err_text(rc));
+        drop_copy(group);
+        refuse(rpc, ENOENT, "the copy was damaged");
+    } else {
+        rpc_reply(rpc, &reply.base, buf, 0, size);
+    }
+    buf_unref(buf);
+}
+
+static void answer_progress(const struct source_group *group,
+                            const struct meta_copy_state *state,
+                            struct rpc_request *rpc)
+{
+    Gabion__FetchDatabaseReply reply;
+
+    gabion__fetch_database_reply__init(&reply);
+    reply.error = EAGAIN;
+    reply.copy = group->id;
+    reply.size = state->size;
+    reply.made = state->made;
+    reply.applied = state->applied;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+/* The copy that the request is about, begun if need be. Errors: -ENOENT the one
+ * it names is gone; others of meta_copy_begin() */
+static int find_copy(struct copy_source *source,
+                     struct source_group *group,
+                     const Gabion__FetchDatabaseRequest *request,
+                     struct meta_copy_state *ret_state)
+{
+    int rc;
+
+    if (group->copy != NULL) {
+        bool is_wanted;
+
+        meta_copy_get_state(group->copy, ret_state);
+        is_wanted = request->copy == 0
+                        ? ret_state->applied >= request->applied_min
+                        : request->copy == group->id;
+        if (is_wanted) {
+            return 0;
+        }
+    }
+    if (request->copy != 0) {
+        return -ENOENT;
+    }
+    rc = begin_copy(source, group, request->applied_min);
+    if (rc == 0) {
+        meta_copy_get_state(group->copy, ret_state);
+    }
+    return rc;
+}
+
+static void answer(struct copy_source *source,
+                   struct source_group *group,
+                   struct rpc_request *rpc)
+{
+    const Gabion__FetchDatabaseRequest *request =
+        (const Gabion__FetchDatabaseRequest *)rpc_request_message(rpc);
+    struct meta_copy_state state;
+    int rc;
+
+    if (group == NULL) {
+        refuse(rpc, ENOENT, "this node has no such shard");
+        return;
+    }
+    rc = find_copy(source, group, request, &state);
+    if (rc != 0) {
+        refuse(rpc, -rc, NULL);
+        return;
+    }
+    group->asked_ms = clock_mono_ms();
+    if (state.is_ready) {
+        answer_chunk(group, &state, rpc);
+    } else {
+        answer_progress(group, &state, rpc);
+    }
+}
+
+/* ---------------------------------------------------------------- thread */
+
+static struct source_group *find_leaving(const struct copy_source *source)
+{
+    struct source_group *group = source->groups;
+
+    while (group != NULL && !group->is_leaving) {
+        group = group->next;
+    }
+    return group;
+}
+
+/* A group whose copy nobody wants any more, or NULL; `*ret_due_ms` is then when
+ * to look again, or -1. */
+static struct source_group *find_idle(const struct copy_source *source,
+                                      int64_t *ret_due_ms)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    *ret_due_ms = -1;
+    for (struct source_group *g = source->groups; g != NULL; g = g->next) {
+        int64_t idle_ms = g->asked_ms + source->idle_ms;
+
+        if (g->copy == NULL) {
+            continue;
+        }
+        if (idle_ms <= now_ms) {
+            return g;
+        }
+        if (*ret_due_ms < 0 || idle_ms < *ret_due_ms) {
+            *ret_due_ms = idle_ms;
+        }
+    }
+    return NULL;
+}
+
+static void unlink_group_locked(struct copy_source *source,
+                                struct source_group *group)
+{
+    struct source_group **link = &source->groups;
+
+    while (*link != group) {
+        link = &(*link)->next;
+    }
+    *link = group->next;
+    free(group);
+    (void)pthread_cond_broadcast(&source->left);
+}
+
+static struct waiting *take_waiting_locked(struct copy_source *source)
+{
+    struct waiting *waiting = source->first;
+
+    if (waiting != NULL) {
+        source->first = waiting->next;
+        source->n_waiting--;
+    }
+    if (source->first == NULL) {
+        source->end = &source->first;
+    }
+    return waiting;
+}
+
+static struct source_group *find_group(const struct copy_source *source,
+                                       uint32_t number)
+{
+    struct source_group *group = source->groups;
+
+    while (group != NULL && group->group != number) {
+        group = group->next;
+    }
+    return group;
+}
+
+static uint32_t group_of(const struct rpc_request *rpc)
+{
+    const Gabion__FetchDatabaseRequest *request =
+        (const Gabion__FetchDatabaseRequest *)rpc_request_message(rpc);
+
+    return request->group;
+}
+
+/* Do one thing, without the lock: what takes away goes first, then requests,
+ * each of which takes a millisecond, then a step of a copy. Groups stay
+ * meanwhile, as only this thread frees them. Returns whether there was
+ * something to do. */
+static bool work_locked(struct copy_source *source, int64_t *ret_due_ms)
+{
+    struct source_group *leaving = find_leaving(source);
+    struct source_group *idle = find_idle(source, ret_due_ms);
+    struct source_group *work = find_work(source);
+    struct source_group *asked = NULL;
+    struct waiting *waiting = NULL;
+
+    if (leaving == NULL && idle == NULL) {
+        waiting = take_waiting_locked(source);
+        asked =
+            waiting != NULL ? find_group(source, group_of(waiting->rpc)) : NULL;
+        if (waiting == NULL && work == NULL) {
+            return false;
+        }
+    }
+    (void)pthread_mutex_unlock(&source->lock);
+    if (leaving != NULL) {
+        drop_copy(leaving);
+    } else if (idle != NULL) {
+        drop_copy(idle);
+    } else if (waiting != NULL) {
+        answer(source, asked, waiting->rpc);
+        free(waiting);
+    } else {
+        step_copy(work);
+    }
+    (void)pthread_mutex_lock(&source->lock);
+    if (leaving != NULL) {
+        unlink_group_locked(source, leaving);
+    }
+    return true;
+}
+
+static void *run(void *context)
+{
+    struct copy_source *source = context;
+    int64_t due_ms;
+
+    (void)pthread_mutex_lock(&source->lock);
+    while (!source->is_stopping) {
+        if (!work_locked(source, &due_ms)) {
+            (void)clock_cond_wait(&source->changed, &source->lock,
+                                  due_ms < 0 ? INT64_MAX : due_ms);
+        }
+    }
+    (void)pthread_mutex_unlock(&source->lock);
+    return NULL;
+}
+
+static void handle_fetch(struct rpc_request *rpc, void *context)
+{
+    struct copy_source *source = context;
+    struct waiting *waiting;
+    int error = 0;
+
+    if (!meta_request_is_for(rpc, source->cluster,
+                             &gabion__fetch_database_reply__descriptor)) {
+        return;
+    }
+    waiting = calloc(1, sizeof *waiting);
+    if (waiting == NULL) {
+        refuse(rpc, ENOMEM, NULL);
+        return;
+    }
+    waiting->rpc = rpc;
+    (void)pthread_mutex_lock(&source->lock);
+    if (!source->is_running || source->is_stopping) {
+        error = ECANCELED;
+    } else if (source->n_waiting == WAITING_MAX) {
+        error = EBUSY;
+    } else {
+        *source->end = waiting;
+        source->end = &waiting->next;
+        source->n_waiting++;
+        (void)pthread_cond_signal(&source->changed);
+    }
+    (void)pthread_mutex_unlock(&source->lock);
+    if (error != 0) {
+        free(waiting);
+        refuse(rpc, error, NULL);
+    }
+}
+
+/* ---------------------------------------------------------------- groups */
+
+int copy_source_add(struct copy_source *source,
+                    uint32_t group,
+                    struct meta_db *db)
+{
+    struct source_group *added = calloc(1, sizeof *added);
+    int rc = 0;
+
+    if (added == NULL) {
+        return -ENOMEM;
+    }
+    added->group = group;
+    added->db = db;
+    (void)pthread_mutex_lock(&source->lock);
+    if (find_group(source, group) == NULL) {
+        added->next = source->groups;
+        source->groups = added;
+    } else {
+        rc = -EEXIST;
+    }
+    (void)pthread_mutex_unlock(&source->lock);
+    if (rc != 0) {
+        free(added);
+    }
+    return rc;
+}
+
+void copy_source_remove(struct copy_source *source, uint32_t group)
+{
+    struct source_group *found;
+
+    (void)pthread_mutex_lock(&source->lock);
+    while ((found = find_group(source, group)) != NULL) {
+        if (!source->is_running) {
+            drop_copy(found);
+            unlink_group_locked(source, found);
+            break;
+        }
+        found->is_leaving = true;
+        (void)pthread_cond_signal(&source->changed);
+        (void)pthread_cond_wait(&source->left, &source->lock);
+    }
+    (void)pthread_mutex_unlock(&source->lock);
+}
+
+/* ------------------------------------------------------------------ life */
+
+/* What an earlier process has left. */
+static int empty_directory(const char *path)
+{
+    DIR *dir;
+    const struct dirent *entry;
+
+    if (mkdir(path, 0700) != 0 && errno != EEXIST) {
+        return errno == ENOSPC ? -ENOSPC : -EIO;
+    }
+    dir = opendir(path);
+    if (dir == NULL) {
+        return -EIO;
+    }
+    while ((entry = readdir(dir)) != NULL) { /* NOLINT */
+        if (strncmp(entry->d_name, "shard-", 6) == 0) {
+            (void)unlinkat(dirfd(dir), entry->d_name, 0);
+        }
+    }
+    (void)closedir(dir);
+    return 0;
+}
+
+static struct copy_source *source_new(const struct copy_source_config *config)
+{
+    struct copy_source *source = calloc(1, sizeof *source);
+
+    if (source == NULL) {
+        return NULL;
+    }
+    source->cluster = config->cluster;
+    source->reserve = config->reserve;
+    source->idle_ms = config->idle_ms != 0 ? config->idle_ms : IDLE_MS;
+    source->next_id = (uint64_t)clock_real_ns();
+    source->end = &source->first;
+    (void)pthread_mutex_init(&source->lock, NULL);
+    clock_cond_init(&source->changed);
+    (void)pthread_cond_init(&source->left, NULL);
+    source->dir = strdup(config->dir);
+    if (source->dir == NULL) {
+        copy_source_free(source);
+        return NULL;
+    }
+    return source;
+}
+
+int copy_source_new(const struct copy_source_config *config,
+                    struct copy_source **ret_source,
+                    struct errmsg *msg)
+{
+    int rc = empty_directory(config->dir);
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot use the directory %s: %s", config->dir,
+                   err_text(rc));
+        return rc;
+    }
+    *ret_source = source_new(config);
+    if (*ret_source == NULL) {
+        errmsg_set(msg, "out of memory");
+        return -ENOMEM;
+    }
+    return 0;
+}
+
+void copy_source_free(struct copy_source *source)
+{
+    if (source == NULL) {
+        return;
+    }
+    assert(!source->is_running && source->groups == NULL);
+    (void)pthread_cond_destroy(&source->left);
+    (void)pthread_cond_destroy(&source->changed);
+    (void)pthread_mutex_destroy(&source->lock);
+    free(source->dir);
+    free(source);
+}
+
+int copy_source_start(struct copy_source *source)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&source->lock);
+    rc = pthread_create(&source->thread, NULL, run, source);
+    source->is_running = rc == 0;
+    (void)pthread_mutex_unlock(&source->lock);
+    return rc == 0 ? 0 : -EAGAIN;
+}
+
+void copy_source_stop(struct copy_source *source)
+{
+    struct waiting *waiting;
+
+    (void)pthread_mutex_lock(&source->lock);
+    if (!source->is_running) {
+        (void)pthread_mutex_unlock(&source->lock);
+        return;
+    }
+    source->is_stopping = true;
+    (void)pthread_cond_signal(&source->changed);
+    (void)pthread_mutex_unlock(&source->lock);
+    (void)pthread_join(source->thread, NULL);
+
+    (void)pthread_mutex_lock(&source->lock);
+    source->is_running = false;
+    for (struct source_group *g = source->groups; g != NULL; g = g->next) {
+        drop_copy(g);
+    }
+    (void)pthread_cond_broadcast(&source->left);
+    while ((waiting = take_waiting_locked(source)) != NULL) {
+        refuse(waiting->rpc, ECANCELED, NULL);
+        free(waiting);
+    }
+    (void)pthread_mutex_unlock(&source->lock);
+}
+
+struct rpc_method copy_source_method(struct copy_source *source)
+{
+    return (struct rpc_method){
+        .path = "/gabion.Raft/FetchDatabase",
+        .request_type = &gabion__fetch_database_request__descriptor,
+        .handler = handle_fetch,
+        .context = source,
+    };
+}

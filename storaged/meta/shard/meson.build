@@ -1,0 +1,10 @@
+storaged_sources += files(
+  'copy_source.c',
+  'copy_taker.c',
+  'meta_reply.c',
+  'shard.c',
+  'shard_apply.c',
+  'shard_repair.c',
+  'shard_request.c',
+  'shard_store.c',
+)

@@ -1,0 +1,141 @@
+#include "storaged/meta/shard/meta_reply.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/err.h"
+#include "common/log.h"
+
+/* Refusals of malformed requests are logged once in this time. */
+#define REFUSED_PERIOD_MS 60000
+
+/* Where a field lies in the message. */
+static unsigned field_offset(const ProtobufCMessageDescriptor *type,
+                             const char *name)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(type, name);
+
+    assert(field != NULL);
+    return field->offset;
+}
+
+static void log_refusal(const ProtobufCMessageDescriptor *reply_type,
+                        const char *detail)
+{
+    static struct log_limit limit;
+    uint64_t n_dropped;
+
+    if (log_limit_pass(&limit, REFUSED_PERIOD_MS, &n_dropped)) {
+        log_warn("request refused reply=%s detail=\"%s\" more=%" PRIu64,
+                 reply_type->short_name, detail, n_dropped);
+    }
+}
+
+bool meta_request_is_for(struct rpc_request *request,
+                         uint64_t cluster,
+                         const ProtobufCMessageDescriptor *reply_type)
+{
+    const ProtobufCMessage *message = rpc_request_message(request);
+    static const char detail[] = "this node belongs to another cluster";
+    uint64_t asked;
+
+    memcpy(&asked,
+           (const char *)message + field_offset(message->descriptor, "cluster"),
+           sizeof asked);
+    if (asked == cluster) {
+        return true;
+    }
+    log_refusal(reply_type, detail);
+    meta_reply_error(request, reply_type, ESTALE, detail);
+    return false;
+}
+
+uint32_t meta_request_shard(const struct rpc_request *request)
+{
+    const ProtobufCMessage *message = rpc_request_message(request);
+    uint32_t shard;
+
+    memcpy(&shard,
+           (const char *)message + field_offset(message->descriptor, "shard"),
+           sizeof shard);
+    return shard;
+}
+
+/* Answer with nothing but these fields. */
+static void reply_head(struct rpc_request *request,
+                       const ProtobufCMessageDescriptor *reply_type,
+                       int32_t error,
+                       char *detail,
+                       uint32_t leader)
+{
+    union {
+        ProtobufCMessage base;
+        max_align_t align;
+        char bytes[512]; /* the largest reply struct has 150 */
+    } reply;
+
+    assert(reply_type->sizeof_message <= sizeof reply);
+    protobuf_c_message_init(reply_type, &reply);
+    memcpy(reply.bytes + field_offset(reply_type, "error"), &error,
+           sizeof error);
+    memcpy(reply.bytes + field_offset(reply_type, "detail"), &detail,
+           sizeof detail);
+    if (leader != 0) { /* not every type has it */
+        memcpy(reply.bytes + field_offset(reply_type, "leader"), &leader,
+               sizeof leader);
+    }
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+void meta_reply_error(struct rpc_request *request,
+                      const ProtobufCMessageDescriptor *reply_type,
+                      int error,
+                      const char *detail)
+{
+    struct errmsg text;
+
+    errmsg_set(&text, "%s", detail != NULL ? detail : err_text(error));
+    if (error == EINVAL) {
+        log_refusal(reply_type, text.text);
+    }
+    reply_head(request, reply_type, error, text.text, 0);
+}
+
+void meta_reply_not_leader(struct rpc_request *request,
+                           const ProtobufCMessageDescriptor *reply_type,
+                           uint32_t leader)
+{
+    char detail[] = "this replica does not lead the shard";
+
+    reply_head(request, reply_type, EREMCHG, detail, leader);
+}
+
+int meta_reply_get_error(const ProtobufCMessage *reply)
+{
+    int32_t error;
+
+    memcpy(&error,
+           (const char *)reply + field_offset(reply->descriptor, "error"),
+           sizeof error);
+    return error;
+}
+
+void *meta_reply_copy(const ProtobufCMessage *message)
+{
+    size_t size = protobuf_c_message_get_packed_size(message);
+    uint8_t *packed = malloc(size + 1);
+    ProtobufCMessage *copy = NULL;
+
+    if (packed != NULL) {
+        (void)protobuf_c_message_pack(message, packed);
+        copy =
+            protobuf_c_message_unpack(message->descriptor, NULL, size, packed);
+    }
+    free(packed);
+    return copy;
+}

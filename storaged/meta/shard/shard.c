@@ -1,0 +1,303 @@
+#include "storaged/meta/shard/shard.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storaged/meta/shard/shard_internal.h"
+
+#define WAL_PAGES_MAX 16384u
+
+/* ------------------------------------------------------ the group's side */
+
+/* Wait for the end of all that is done in the background; a copy being fetched
+ * is given up. */
+static void cancel_tasks(struct shard *shard)
+{
+    atomic_store(&shard->cancels, true);
+    task_cancel(&shard->install_task);
+    task_cancel(&shard->repair_task);
+    atomic_store(&shard->is_repairing, false);
+    task_cancel(&shard->keeper_task);
+    task_cancel(&shard->apply_task);
+    atomic_store(&shard->cancels, false);
+}
+
+/* raft_machine: the database is opened anew, as what came before may have been
+ * an error of it. */
+static int machine_start(void *context,
+                         uint64_t *ret_applied,
+                         struct errmsg *msg)
+{
+    struct shard *shard = context;
+    int rc;
+
+    if (atomic_load(&shard->is_repairing)) {
+        rc = -EUCLEAN;
+    } else {
+        cancel_tasks(shard);
+        shard_drop_queues(shard);
+        shard_store_close(shard);
+        rc = shard_repair_open(shard, shard->expected, msg);
+    }
+    if (rc == -EUCLEAN) {
+        errmsg_set(msg, "the database %s is damaged and is being replaced",
+                   shard->path);
+    }
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&shard->lock);
+        shard->has_failed = false;
+        (void)pthread_mutex_unlock(&shard->lock);
+        *ret_applied = shard_applied(shard);
+    }
+    return rc;
+}
+
+static void machine_expect(void *context, uint64_t index)
+{
+    struct shard *shard = context;
+
+    shard->expected = index;
+}
+
+static void machine_apply(void *context,
+                          const struct log_entry *entries,
+                          size_t n)
+{
+    struct shard *shard = context;
+
+    if (shard_queue_committed(shard, entries, n) != 0) {
+        shard_fail(shard, "out of memory");
+    }
+}
+
+static void machine_install(void *context,
+                            const struct raft_pointer *snapshot,
+                            uint64_t from,
+                            uint32_t node)
+{
+    struct shard *shard = context;
+
+    (void)from;
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->install.index = snapshot->index;
+    shard->install.node = node;
+    (void)pthread_mutex_unlock(&shard->lock);
+    task_post(&shard->install_task);
+}
+
+/* No longer the leader: what is under way is for others to answer. */
+static void cease_to_lead(struct shard *shard)
+{
+    struct shard_read *reads;
+
+    shard_end_all(shard, -EREMCHG);
+    (void)pthread_mutex_lock(&shard->lock);
+    reads = shard->reads;
+    shard->reads = NULL;
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_end_reads(reads, -EREMCHG);
+}
+
+static void set_role(struct shard *shard, bool leads, uint64_t term)
+{
+    bool led;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    led = shard->leads;
+    shard->leads = leads;
+    shard->term = term;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (led) {
+        cease_to_lead(shard);
+    }
+    if ((led || leads) && shard_queue_role(shard, leads, term) != 0) {
+        raft_node_fail(shard->config.host->raft, shard->config.id.shard,
+                       "out of memory");
+    }
+}
+
+static void machine_role(void *context, enum group_role role, uint64_t term)
+{
+    set_role(context, role == GROUP_LEADER, term);
+}
+
+static void machine_failed(void *context, const char *why)
+{
+    struct shard *shard = context;
+
+    (void)why;
+    set_role(shard, false, 0);
+    shard_drop_queues(shard);
+}
+
+static const struct raft_machine machine = {
+    .start = machine_start,
+    .apply = machine_apply,
+    .install = machine_install,
+    .role = machine_role,
+    .failed = machine_failed,
+    .expect = machine_expect,
+};
+
+/* ------------------------------------------------------------------- life */
+
+int shard_new(const struct shard_config *config, struct shard **ret_shard)
+{
+    struct shard *shard = calloc(1, sizeof *shard);
+    const struct shard_host *host = config->host;
+    unsigned number = config->id.shard;
+
+    if (shard == NULL) {
+        return -ENOMEM;
+    }
+    shard->config = *config;
+    if (shard->config.wal_pages_max == 0) {
+        shard->config.wal_pages_max = WAL_PAGES_MAX;
+    }
+    if (shard->config.snapshot_entries == 0) {
+        shard->config.snapshot_entries = SHARD_SNAPSHOT_ENTRIES;
+    }
+    shard->queue_end = &shard->queue;
+    (void)pthread_mutex_init(&shard->lock, NULL);
+    (void)pthread_mutex_init(&shard->store_lock, NULL);
+    (void)pthread_cond_init(&shard->store_idle, NULL);
+    (void)pthread_cond_init(&shard->read_end, NULL);
+    task_init(&shard->apply_task, host->appliers, number, shard_apply);
+    task_init(&shard->keeper_task, host->keepers, number, shard_keep);
+    task_init(&shard->install_task, host->installers, number, shard_install);
+    task_init(&shard->repair_task, host->installers, number, shard_repair);
+    if (config->map != NULL) {
+        (void)cluster_map_ref(config->map);
+    }
+    shard->path = strdup(config->path);
+    shard->config.path = shard->path;
+    if (shard->path == NULL || page_watch_new(shard->path, shard_note_damage,
+                                              shard, &shard->watch) != 0) {
+        shard_free(shard);
+        return -ENOMEM;
+    }
+    *ret_shard = shard;
+    return 0;
+}
+
+int shard_start(struct shard *shard,
+                const struct raft_saved *first,
+                struct errmsg *msg)
+{
+    int rc;
+
+    assert(!shard->is_started);
+    shard->is_started = true;
+    rc = raft_node_add(shard->config.host->raft, shard->config.id.shard, first,
+                       &machine, shard, msg);
+    if (rc != 0) {
+        shard->is_started = false;
+        cancel_tasks(shard);
+        shard_store_close(shard);
+    }
+    return rc;
+}
+
+/* Reads that wait for applying end now, the others when they are checked. */
+static void end_all_reads(struct shard *shard)
+{
+    struct shard_read *reads;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    reads = shard->reads;
+    shard->reads = NULL;
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_end_reads(reads, -EREMCHG);
+    (void)pthread_mutex_lock(&shard->lock);
+    while (shard->n_reads > 0) {
+        (void)pthread_cond_wait(&shard->read_end, &shard->lock);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+}
+
+static int stop(struct shard *shard, bool forget)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    if (!shard->is_started) {
+        (void)pthread_mutex_unlock(&shard->lock);
+        return -ECANCELED;
+    }
+    shard->is_started = false;
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_end_all(shard, -ECANCELED);
+    end_all_reads(shard);
+    rc = raft_node_remove(shard->config.host->raft, shard->config.id.shard,
+                          forget);
+    cancel_tasks(shard);
+    shard_end_all(shard, -ECANCELED);
+    shard_drop_queues(shard);
+    shard_store_close(shard);
+    return rc;
+}
+
+void shard_stop(struct shard *shard)
+{
+    int rc = stop(shard, false);
+
+    (void)rc; /* it had failed, or the node has stopped: just as well */
+}
+
+int shard_leave(struct shard *shard)
+{
+    return stop(shard, true);
+}
+
+void shard_free(struct shard *shard)
+{
+    if (shard == NULL) {
+        return;
+    }
+    assert(!shard->is_started && shard->db == NULL);
+    assert(shard->in_flight == NULL && shard->queue == NULL);
+    page_watch_free(shard->watch);
+    free(shard->roles);
+    free(shard->committed);
+    cluster_map_unref(shard->config.map);
+    free(shard->path);
+    (void)pthread_cond_destroy(&shard->read_end);
+    (void)pthread_cond_destroy(&shard->store_idle);
+    (void)pthread_mutex_destroy(&shard->store_lock);
+    (void)pthread_mutex_destroy(&shard->lock);
+    free(shard);
+}
+
+/* ---------------------------------------------------------------- looking */
+
+int shard_view(struct shard *shard, struct raft_view *ret_view)
+{
+    return raft_node_view(shard->config.host->raft, shard->config.id.shard,
+                          ret_view);
+}
+
+uint32_t shard_leader_node(struct shard *shard)
+{
+    struct raft_view view;
+
+    return shard_view(shard, &view) == 0 ? view.leader_node : 0;
+}
+
+uint32_t shard_number(const struct shard *shard)
+{
+    return shard->config.id.shard;
+}
+
+uint64_t shard_applied(struct shard *shard)
+{
+    return __atomic_load_n(&shard->applied, __ATOMIC_ACQUIRE);
+}
+
+void shard_get_stats(struct shard *shard, struct shard_stats *ret_stats)
+{
+    (void)pthread_mutex_lock(&shard->lock);
+    *ret_stats = shard->stats;
+    (void)pthread_mutex_unlock(&shard->lock);
+}

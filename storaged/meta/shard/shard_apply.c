@@ -1,0 +1,453 @@
+/* The apply thread's part: committed entries go into the database, requests and
+ * reads that waited for them end, and roles are told in their order. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/buf.h"
+#include "common/container.h"
+#include "common/log.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/shard/shard_internal.h"
+
+/* Entries in one transaction. */
+#define PORTION 64u
+
+/* Nobody waits for a follower to apply. It gathers entries for so long: a
+ * transaction, and waking a thread for it, cost more than a small entry. */
+#define GATHER_MS 100
+
+/* An entry in the hands of the apply thread. */
+struct applied {
+    struct log_entry entry;       /* borrowed; index, term, data */
+    Gabion__Batch *batch;         /* owned */
+    struct apply_results results; /* owned */
+};
+
+/* ---------------------------------------------------------------- queueing */
+
+/* Double an array when it is full. Errors: -ENOMEM */
+static int make_room(void **array, size_t n, size_t *capacity, size_t size)
+{
+    size_t wanted = *capacity > 0 ? 2 * *capacity : 16;
+    void *grown;
+
+    if (n < *capacity) {
+        return 0;
+    }
+    grown = reallocarray(*array, wanted, size);
+    if (grown == NULL) {
+        return -ENOMEM;
+    }
+    *array = grown;
+    *capacity = wanted;
+    return 0;
+}
+
+static int push_committed_locked(struct shard *shard,
+                                 const struct log_entry *entry)
+{
+    void *array = shard->committed;
+    int rc = make_room(&array, shard->n_committed, &shard->committed_capacity,
+                       sizeof *shard->committed);
+
+    shard->committed = array;
+    if (rc == 0) {
+        shard->committed[shard->n_committed] = *entry;
+        shard->committed[shard->n_committed].data =
+            entry->kind == ENTRY_OPS ? buf_ref(entry->data) : NULL;
+        shard->n_committed++;
+    }
+    return rc;
+}
+
+int shard_queue_committed(struct shard *shard,
+                          const struct log_entry *entries,
+                          size_t n)
+{
+    bool leads;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    leads = shard->leads;
+    for (size_t i = 0; rc == 0 && i < n && !shard->has_failed; i++) {
+        rc = push_committed_locked(shard, &entries[i]);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    task_post_later(&shard->apply_task, leads ? 0 : GATHER_MS);
+    return rc;
+}
+
+int shard_queue_role(struct shard *shard, bool leads, uint64_t term)
+{
+    void *array;
+    int rc;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    array = shard->roles;
+    rc = make_room(&array, shard->n_roles, &shard->roles_capacity,
+                   sizeof *shard->roles);
+    shard->roles = array;
+    if (rc == 0) {
+        shard->roles[shard->n_roles++] = (struct shard_role){ leads, term };
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    task_post(&shard->apply_task);
+    return rc;
+}
+
+static void end_read(struct shard_read *read, int rc)
+{
+    struct shard *shard = read->shard;
+
+    read->ready(read, rc); /* the read may be gone now */
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->n_reads--;
+    if (shard->n_reads == 0) {
+        (void)pthread_cond_broadcast(&shard->read_end);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+}
+
+void shard_end_reads(struct shard_read *read, int rc)
+{
+    while (read != NULL) {
+        struct shard_read *next = read->next;
+
+        end_read(read, rc);
+        read = next;
+    }
+}
+
+void shard_drop_queues(struct shard *shard)
+{
+    struct shard_read *reads;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    for (size_t i = 0; i < shard->n_committed; i++) {
+        buf_unref(shard->committed[i].data);
+    }
+    shard->n_committed = 0;
+    reads = shard->reads;
+    shard->reads = NULL;
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_end_reads(reads, -EREMCHG);
+}
+
+/* The group may hand over more before it hears of the failure. */
+void shard_fail(struct shard *shard, const char *why)
+{
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->has_failed = true;
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_drop_queues(shard);
+    raft_node_fail(shard->config.host->raft, shard->config.id.shard, why);
+}
+
+/* ---------------------------------------------------------------- applying */
+
+/* What the log has is what a leader has checked; if it cannot be read, or is of
+ * a program that is too new, the replica must not guess. */
+static int decode(struct applied *applied)
+{
+    const struct buf *data = applied->entry.data;
+
+    if (data == NULL) {
+        applied->batch = malloc(sizeof *applied->batch);
+        if (applied->batch == NULL) {
+            return -ENOMEM;
+        }
+        gabion__batch__init(applied->batch);
+        return 0;
+    }
+    applied->batch = gabion__batch__unpack(NULL, data->size, data->data);
+    if (applied->batch == NULL) {
+        return -EBADMSG;
+    }
+    return applied->batch->version <= APPLY_VERSION ? 0 : -EPROTONOSUPPORT;
+}
+
+static bool takes_digest(const Gabion__Batch *batch)
+{
+    for (size_t i = 0; i < batch->n_op; i++) {
+        if (batch->op[i]->body_case == GABION__OP__BODY_TAKE_DIGEST) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Apply the first `*ret_n` of `n` entries in one transaction. It ends after an
+ * entry with a TakeDigest op, so that every replica commits that very state. */
+static int apply_some(struct meta_db *db,
+                      struct applied *applied,
+                      size_t n,
+                      size_t *ret_n)
+{
+    int rc = meta_db_begin(db);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = decode(&applied[i]);
+        if (rc == 0) {
+            rc = apply_entry(db, applied[i].entry.index, applied[i].batch,
+                             &applied[i].results);
+        }
+        if (rc == 0 && takes_digest(applied[i].batch)) {
+            n = i + 1;
+        }
+    }
+    *ret_n = n;
+    if (rc == 0) {
+        rc = meta_db_commit(db);
+    }
+    if (rc != 0) {
+        meta_db_rollback(db);
+    }
+    return rc;
+}
+
+static void count(struct shard *shard, const struct applied *applied, size_t n)
+{
+    (void)pthread_mutex_lock(&shard->lock);
+    for (size_t i = 0; i < n; i++) {
+        shard->stats.entries++;
+        shard->stats.ops += applied[i].batch->n_op;
+        shard->since_entries++;
+        shard->since_bytes +=
+            applied[i].entry.data != NULL ? applied[i].entry.data->size : 0;
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+}
+
+/* Whether a checkpoint or a snapshot is due. */
+static bool wants_keeping(struct shard *shard)
+{
+    bool wants_snapshot;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    wants_snapshot = shard_is_snapshot_due_locked(shard);
+    (void)pthread_mutex_unlock(&shard->lock);
+    return wants_snapshot ||
+           meta_db_wal_pages(shard->db) > shard->config.wal_pages_max;
+}
+
+/* Tell of the leases that ops have met. */
+static void tell_leased(struct shard *shard,
+                        const struct apply_results *results)
+{
+    for (size_t i = 0; i < results->n; i++) {
+        const Gabion__OpResult *result = results->results[i];
+        struct meta_leased leased = { result->leased, result->holder };
+
+        if (leased.ino != 0 && shard->config.leased != NULL) {
+            shard->config.leased(shard->config.context, &leased);
+        }
+    }
+}
+
+/* The entries are in the database: tell who waits. An entry that had been
+ * applied before (in an earlier life, or by a copy) has no results. */
+static void finish(struct shard *shard, struct applied *applied, size_t n)
+{
+    uint64_t index = applied[n - 1].entry.index;
+
+    if (index > shard_applied(shard)) { /* a copy may have been ahead */
+        __atomic_store_n(&shard->applied, index, __ATOMIC_RELEASE);
+    }
+    count(shard, applied, n);
+    for (size_t i = 0; i < n; i++) {
+        if (shard->config.applied != NULL) {
+            shard->config.applied(shard->config.context, applied[i].batch);
+        }
+        tell_leased(shard, &applied[i].results);
+        shard_end_applied(shard, applied[i].entry.index, applied[i].entry.term,
+                          applied[i].results.results);
+    }
+    if (wants_keeping(shard)) {
+        task_post(&shard->keeper_task);
+    }
+}
+
+/* Take up to PORTION committed entries; their number. */
+static size_t take_committed(struct shard *shard, struct applied *applied)
+{
+    size_t n;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    n = shard->n_committed < PORTION ? shard->n_committed : PORTION;
+    for (size_t i = 0; i < n; i++) {
+        applied[i].entry = shard->committed[i];
+    }
+    shard->n_committed -= n;
+    if (shard->n_committed > 0) {
+        memmove(shard->committed, shard->committed + n,
+                shard->n_committed * sizeof *shard->committed);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    return n;
+}
+
+/* False when nothing is left, or the replica has failed. */
+static bool apply_portion(struct shard *shard, struct meta_db *db)
+{
+    struct applied applied[PORTION] = { 0 };
+    size_t n = take_committed(shard, applied);
+    struct errmsg why;
+    int rc = 0;
+
+    for (size_t i = 0, n_done = 0; rc == 0 && i < n; i += n_done) {
+        rc = apply_some(db, applied + i, n - i, &n_done);
+        if (rc == 0) {
+            finish(shard, applied + i, n_done);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        buf_unref(applied[i].entry.data);
+        apply_results_free(&applied[i].results);
+        if (applied[i].batch != NULL) {
+            gabion__batch__free_unpacked(applied[i].batch, NULL);
+        }
+    }
+    if (rc != 0) {
+        errmsg_set(&why, "the database cannot be applied to: %s",
+                   rc == -EPROTONOSUPPORT
+                       ? "the change is of a newer Gabion, upgrade this node"
+                       : err_text(rc));
+        shard_fail(shard, why.text);
+    }
+    return n > 0 && rc == 0;
+}
+
+/* ------------------------------------------------------------ reads, roles */
+
+/* The reads that need no more than what is applied. */
+static struct shard_read *take_reads(struct shard *shard)
+{
+    uint64_t applied = shard_applied(shard);
+    struct shard_read *ready = NULL;
+    struct shard_read **ready_end = &ready;
+    struct shard_read **place = &shard->reads;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    while (*place != NULL) {
+        struct shard_read *read = *place;
+
+        if (read->check.index <= applied) {
+            *place = read->next;
+            *ready_end = read;
+            ready_end = &read->next;
+        } else {
+            place = &read->next;
+        }
+    }
+    *ready_end = NULL;
+    (void)pthread_mutex_unlock(&shard->lock);
+    return ready;
+}
+
+static bool take_role(struct shard *shard, struct shard_role *ret_role)
+{
+    bool any;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    any = shard->n_roles > 0;
+    if (any) {
+        *ret_role = shard->roles[0];
+        shard->n_roles--;
+        memmove(shard->roles, shard->roles + 1,
+                shard->n_roles * sizeof *shard->roles);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    return any;
+}
+
+static void tell_roles(struct shard *shard)
+{
+    struct shard_role role;
+
+    while (take_role(shard, &role)) {
+        if (shard->config.led == NULL || (role.leads == shard->told_leads &&
+                                          role.term == shard->told_term)) {
+            continue;
+        }
+        if (role.leads || shard->told_leads) {
+            shard->config.led(shard->config.context, role.leads, role.term);
+        }
+        shard->told_leads = role.leads;
+        shard->told_term = role.term;
+    }
+}
+
+void shard_apply(struct task *task)
+{
+    struct shard *shard = CONTAINER_OF(task, struct shard, apply_task);
+    struct meta_db *db = shard_hold(shard);
+
+    tell_roles(shard);
+    if (db != NULL) {
+        meta_db_observe(db, &shard->config.observer);
+        while (apply_portion(shard, db)) {
+            shard_end_reads(take_reads(shard), 0);
+            shard_propose(shard);
+            if (shard_is_wanted(shard)) {
+                break;
+            }
+        }
+        shard_let_go(shard);
+    }
+    shard_end_reads(take_reads(shard), 0);
+    shard_propose(shard);
+}
+
+/* What was committed is known; it may not be applied yet. */
+static bool wait_for_applying(struct shard *shard, struct shard_read *read)
+{
+    bool waits;
+
+    if (read->check.index <= shard_applied(shard)) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&shard->lock);
+    waits = shard->is_started && shard->leads;
+    if (waits) {
+        read->next = shard->reads;
+        shard->reads = read;
+    } else {
+        read->check.rc = -EREMCHG;
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (waits) { /* it may have been applied meanwhile */
+        task_post(&shard->apply_task);
+    }
+    return waits;
+}
+
+static void read_checked(struct read_request *check)
+{
+    struct shard_read *read = CONTAINER_OF(check, struct shard_read, check);
+
+    if (check->rc != 0 || !wait_for_applying(read->shard, read)) {
+        end_read(read, check->rc);
+    }
+}
+
+void shard_read(struct shard *shard, struct shard_read *read)
+{
+    bool is_started;
+
+    read->shard = shard;
+    read->check = (struct read_request){ .group = shard->config.id.shard,
+                                         .ready = read_checked };
+    (void)pthread_mutex_lock(&shard->lock);
+    is_started = shard->is_started;
+    shard->n_reads += is_started;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (is_started) {
+        read_check_submit(shard->config.host->reads, &read->check);
+    } else {
+        read->ready(read, -EREMCHG);
+    }
+}

@@ -1,0 +1,359 @@
+/* Requests on their way into the log, and back. */
+#include <assert.h>
+#include <errno.h>
+#include <semaphore.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/buf.h"
+#include "common/container.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/shard/shard_internal.h"
+
+/* ------------------------------------------------------------------ ending */
+
+static void end_one(struct shard_request *request, int rc)
+{
+    buf_unref(request->data);
+    request->data = NULL;
+    request->rc = rc;
+    request->done(request);
+}
+
+void shard_end_requests(struct shard_request *request, int rc)
+{
+    while (request != NULL) {
+        struct shard_request *next = request->next;
+
+        end_one(request, rc);
+        request = next;
+    }
+}
+
+static void entry_free(struct entry *entry)
+{
+    buf_unref(entry->submission.data);
+    free(entry);
+}
+
+/* Take the first entry out of those in flight. */
+static struct entry *pop_in_flight_locked(struct shard *shard)
+{
+    struct entry *entry = shard->in_flight;
+
+    shard->in_flight = entry->next;
+    shard->n_in_flight--;
+    return entry;
+}
+
+static struct shard_request *take_queue_locked(struct shard *shard)
+{
+    struct shard_request *queue = shard->queue;
+
+    shard->queue = NULL;
+    shard->queue_end = &shard->queue;
+    return queue;
+}
+
+void shard_end_all(struct shard *shard, int rc)
+{
+    struct shard_request *all = NULL;
+    struct shard_request **end = &all;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    while (shard->in_flight != NULL) {
+        struct entry *entry = pop_in_flight_locked(shard);
+
+        *end = entry->requests;
+        while (*end != NULL) {
+            end = &(*end)->next;
+        }
+        entry->requests = NULL;
+        if (entry->is_placed) { /* else the raft node still has it */
+            entry_free(entry);
+        }
+    }
+    *end = take_queue_locked(shard);
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_end_requests(all, rc);
+}
+
+/* Give each request its share of the results. */
+static void end_with_results(struct shard_request *request,
+                             Gabion__OpResult **results)
+{
+    while (request != NULL) {
+        struct shard_request *next = request->next;
+
+        request->results = results;
+        results += request->n_ops;
+        end_one(request, 0);
+        request = next;
+    }
+}
+
+void shard_end_applied(struct shard *shard,
+                       uint64_t index,
+                       uint64_t term,
+                       Gabion__OpResult **results)
+{
+    struct entry *entry = NULL;
+    bool is_ours;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    if (shard->in_flight != NULL && shard->in_flight->is_placed &&
+        shard->in_flight->submission.index <= index) {
+        entry = pop_in_flight_locked(shard);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (entry == NULL) {
+        return;
+    }
+    is_ours = entry->submission.index == index &&
+              entry->submission.term == term &&
+              (results != NULL || entry->n_ops == 0);
+    if (is_ours) {
+        end_with_results(entry->requests, results);
+    } else { /* another leader's entry took its place */
+        shard_end_requests(entry->requests, -EREMCHG);
+    }
+    entry_free(entry);
+}
+
+/* --------------------------------------------------------------- proposing */
+
+/* The raft node has taken the entry, or not. On the raft thread. */
+static void submission_done(struct raft_submission *submission)
+{
+    struct entry *entry = CONTAINER_OF(submission, struct entry, submission);
+    struct shard *shard = entry->shard;
+    struct shard_request *refused = NULL;
+    bool is_over;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    entry->is_placed = submission->rc == 0;
+    is_over = entry->requests == NULL;
+    if (!is_over && submission->rc != 0) {
+        struct entry **place = &shard->in_flight;
+
+        while (*place != entry) {
+            place = &(*place)->next;
+        }
+        *place = entry->next;
+        shard->n_in_flight--;
+        refused = entry->requests;
+        is_over = true;
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (refused != NULL) {
+        shard_end_requests(refused, submission->rc == -ENOENT ? -EREMCHG
+                                                              : submission->rc);
+    }
+    if (is_over) {
+        entry_free(entry);
+    }
+    if (refused != NULL) {
+        shard_propose(shard);
+    }
+}
+
+/* How many of the waiting requests fit into one entry, their ops and bytes. */
+static size_t measure_locked(const struct shard *shard,
+                             size_t *ret_n_ops,
+                             size_t *ret_size)
+{
+    size_t n_requests = 0;
+
+    *ret_n_ops = 0;
+    *ret_size = 0;
+    for (const struct shard_request *r = shard->queue; r != NULL; r = r->next) {
+        if (n_requests > 0 && (*ret_n_ops + r->n_ops > SHARD_OPS_MAX ||
+                               *ret_size + r->data->size > RAFT_DATA_MAX)) {
+            break;
+        }
+        n_requests++;
+        *ret_n_ops += r->n_ops;
+        *ret_size += r->data->size;
+    }
+    return n_requests;
+}
+
+/* Move the first waiting requests into an entry; NULL when out of memory. */
+static struct entry *entry_new_locked(struct shard *shard)
+{
+    struct entry *entry = calloc(1, sizeof *entry);
+    struct shard_request *last = shard->queue;
+    size_t n_ops;
+    size_t size;
+    size_t n = measure_locked(shard, &n_ops, &size);
+    struct buf *data = buf_new(size);
+
+    if (entry == NULL || data == NULL) {
+        free(entry);
+        buf_unref(data);
+        return NULL;
+    }
+    entry->shard = shard;
+    entry->requests = shard->queue;
+    entry->n_ops = n_ops;
+    entry->submission = (struct raft_submission){
+        .group = shard->config.id.shard,
+        .data = data,
+        .done = submission_done,
+    };
+    memcpy(data->data, last->data->data, last->data->size);
+    size = last->data->size;
+    for (size_t i = 1; i < n; i++) {
+        last = last->next;
+        memcpy(data->data + size, last->data->data, last->data->size);
+        size += last->data->size;
+    }
+    shard->queue = last->next;
+    last->next = NULL;
+    if (shard->queue == NULL) {
+        shard->queue_end = &shard->queue;
+    }
+    return entry;
+}
+
+static void append_in_flight_locked(struct shard *shard, struct entry *entry)
+{
+    struct entry **place = &shard->in_flight;
+
+    while (*place != NULL) {
+        place = &(*place)->next;
+    }
+    *place = entry;
+    shard->n_in_flight++;
+}
+
+/* Submitted under the lock, so that entries reach the raft node in their order:
+ * the node only queues them. */
+void shard_propose(struct shard *shard)
+{
+    struct shard_request *failed = NULL;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    while (shard->queue != NULL && !shard->is_paused &&
+           shard->n_in_flight < SHARD_IN_FLIGHT) {
+        struct entry *entry = entry_new_locked(shard);
+
+        if (entry == NULL) {
+            failed = take_queue_locked(shard);
+            break;
+        }
+        append_in_flight_locked(shard, entry);
+        raft_node_submit(shard->config.host->raft, &entry->submission);
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    shard_end_requests(failed, -ENOMEM);
+}
+
+void shard_pause(struct shard *shard, bool pauses)
+{
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->is_paused = pauses;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (!pauses) {
+        shard_propose(shard);
+    }
+}
+
+bool shard_is_idle(struct shard *shard)
+{
+    bool is_idle;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    is_idle = shard->n_in_flight == 0;
+    (void)pthread_mutex_unlock(&shard->lock);
+    return is_idle;
+}
+
+/* The ops as a Batch. Errors: -EINVAL too large; -ENOMEM */
+static int pack(struct shard_request *request)
+{
+    Gabion__Batch batch = GABION__BATCH__INIT;
+    size_t size;
+
+    assert(request->n_ops <= SHARD_OPS_MAX);
+    batch.version = 1;
+    for (size_t i = 0; i < request->n_ops; i++) {
+        uint32_t version = apply_version(request->ops[i]);
+
+        batch.version = version > batch.version ? version : batch.version;
+    }
+    batch.n_op = request->n_ops;
+    batch.op = request->ops;
+    size = gabion__batch__get_packed_size(&batch);
+    if (size > RAFT_DATA_MAX) {
+        return -EINVAL;
+    }
+    request->data = buf_new(size);
+    if (request->data == NULL) {
+        return -ENOMEM;
+    }
+    (void)gabion__batch__pack(&batch, request->data->data);
+    return 0;
+}
+
+void shard_submit(struct shard *shard, struct shard_request *request)
+{
+    bool may_propose;
+    int rc;
+
+    request->next = NULL;
+    request->results = NULL;
+    rc = pack(request);
+    (void)pthread_mutex_lock(&shard->lock);
+    if (rc == 0 && !shard->is_started) {
+        rc = -ECANCELED;
+    }
+    if (rc == 0 && !shard->leads) {
+        rc = -EREMCHG;
+    }
+    if (rc == 0) {
+        *shard->queue_end = request;
+        shard->queue_end = &request->next;
+    }
+    may_propose = rc == 0 && shard->n_in_flight < SHARD_IN_FLIGHT;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (rc != 0) {
+        end_one(request, rc);
+    }
+    if (may_propose) {
+        shard_propose(shard);
+    }
+}
+
+/* ------------------------------------------------------------- one's own op */
+
+struct run {
+    struct shard_request request;
+    sem_t done;
+    int error;
+};
+
+static void run_done(struct shard_request *request)
+{
+    struct run *run = request->context;
+
+    if (request->rc == 0) {
+        run->error = request->results[0]->error;
+    }
+    (void)sem_post(&run->done);
+}
+
+int shard_run(struct shard *shard, Gabion__Op *op, int *ret_error)
+{
+    struct run run = {
+        .request = { .ops = &op, .n_ops = 1, .done = run_done, .context = &run }
+    };
+
+    (void)sem_init(&run.done, 0, 0);
+    shard_submit(shard, &run.request);
+    while (sem_wait(&run.done) != 0) {
+    }
+    (void)sem_destroy(&run.done);
+    *ret_error = run.error;
+    return run.request.rc;
+}

@@ -1,0 +1,348 @@
+/* The database of a shard: who holds it, checkpoints and snapshots, and its
+ * replacement by a copy from another replica. */
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/container.h"
+#include "common/log.h"
+#include "storaged/meta/shard/shard_internal.h"
+#include "storaged/sql/meta_create.h"
+#include "storaged/sql/meta_replace.h"
+
+/* -------------------------------------------------------------- opening */
+
+int shard_store_open(struct shard *shard, struct errmsg *msg)
+{
+    const struct shard_config *config = &shard->config;
+    struct meta_db *db = NULL;
+    struct reader_pool *readers = NULL;
+    int rc = meta_db_open(config->path, config->cluster, &config->id, &db, msg);
+
+    if (rc == -ENOENT) {
+        rc = meta_db_create_first(config->path, config->cluster, &config->id,
+                                  config->created_ns, config->map, msg);
+        if (rc == 0) {
+            rc = meta_db_open(config->path, config->cluster, &config->id, &db,
+                              msg);
+        }
+    }
+    if (rc == 0) {
+        rc = reader_pool_new(db, &readers);
+    }
+    if (rc == 0 && config->host->copies != NULL) {
+        rc = copy_source_add(config->host->copies, config->id.shard, db);
+    }
+    if (rc != 0) {
+        reader_pool_free(readers);
+        meta_db_close(db);
+        return rc;
+    }
+    __atomic_store_n(&shard->applied, meta_db_applied(db), __ATOMIC_RELEASE);
+    (void)pthread_mutex_lock(&shard->store_lock);
+    assert(shard->db == NULL);
+    shard->db = db;
+    shard->readers = readers;
+    shard->is_wanted = false;
+    (void)pthread_mutex_unlock(&shard->store_lock);
+    return 0;
+}
+
+void shard_store_close(struct shard *shard)
+{
+    struct reader_pool *readers;
+    struct meta_db *db;
+
+    (void)pthread_mutex_lock(&shard->store_lock);
+    __atomic_store_n(&shard->is_wanted, true, __ATOMIC_RELAXED);
+    while (shard->n_holders > 0) {
+        (void)pthread_cond_wait(&shard->store_idle, &shard->store_lock);
+    }
+    readers = shard->readers;
+    db = shard->db;
+    shard->readers = NULL;
+    shard->db = NULL;
+    (void)pthread_mutex_unlock(&shard->store_lock);
+    if (db != NULL && shard->config.host->copies != NULL) {
+        copy_source_remove(shard->config.host->copies, shard->config.id.shard);
+    }
+    reader_pool_free(readers);
+    meta_db_close(db);
+}
+
+/* -------------------------------------------------------------- holding */
+
+struct meta_db *shard_hold(struct shard *shard)
+{
+    struct meta_db *db = NULL;
+
+    (void)pthread_mutex_lock(&shard->store_lock);
+    if (shard->db != NULL && !shard->is_wanted) {
+        db = shard->db;
+        shard->n_holders++;
+    }
+    (void)pthread_mutex_unlock(&shard->store_lock);
+    return db;
+}
+
+void shard_let_go(struct shard *shard)
+{
+    (void)pthread_mutex_lock(&shard->store_lock);
+    assert(shard->n_holders > 0);
+    shard->n_holders--;
+    if (shard->n_holders == 0) {
+        (void)pthread_cond_broadcast(&shard->store_idle);
+    }
+    (void)pthread_mutex_unlock(&shard->store_lock);
+}
+
+bool shard_is_wanted(struct shard *shard)
+{
+    return __atomic_load_n(&shard->is_wanted, __ATOMIC_RELAXED);
+}
+
+int shard_reader_take(struct shard *shard, struct meta_reader **ret_reader)
+{
+    int rc;
+
+    if (shard_hold(shard) == NULL) {
+        return -EREMCHG;
+    }
+    rc = reader_pool_take(shard->readers, ret_reader);
+    if (rc != 0) {
+        shard_let_go(shard);
+    }
+    return rc;
+}
+
+void shard_reader_give(struct shard *shard, struct meta_reader *reader)
+{
+    struct meta_leased leased = meta_reader_leased(reader);
+
+    if (leased.ino != 0 && shard->config.leased != NULL) {
+        shard->config.leased(shard->config.context, &leased);
+    }
+    reader_pool_give(shard->readers, reader);
+    shard_let_go(shard);
+}
+
+/* -------------------------------------------------- checkpoint, snapshot */
+
+static int take_snapshot(struct raft_group *group,
+                         uint64_t now_ms,
+                         void *context)
+{
+    const uint64_t *index = context;
+
+    return raft_group_snapshot(group, now_ms, *index);
+}
+
+/* The database is durable up to `index`: the log may forget that. The database
+ * is not held, as the raft node may be waiting for that. */
+static void offer_snapshot(struct shard *shard, uint64_t index)
+{
+    int rc = raft_node_call(shard->config.host->raft, shard->config.id.shard,
+                            take_snapshot, &index);
+
+    if (rc == 0) { /* else another time */
+        (void)pthread_mutex_lock(&shard->lock);
+        shard->stats.snapshots++;
+        (void)pthread_mutex_unlock(&shard->lock);
+    }
+}
+
+bool shard_is_snapshot_due_locked(const struct shard *shard)
+{
+    return shard->since_entries >= shard->config.snapshot_entries ||
+           shard->since_bytes >= SHARD_SNAPSHOT_BYTES;
+}
+
+static bool take_snapshot_due(struct shard *shard)
+{
+    bool is_due;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    is_due = shard_is_snapshot_due_locked(shard);
+    if (is_due) {
+        shard->since_entries = 0;
+        shard->since_bytes = 0;
+    }
+    (void)pthread_mutex_unlock(&shard->lock);
+    return is_due;
+}
+
+/* Checkpoint and sync as far as due. `*ret_durable`: up to there, 0 when a
+ * snapshot is not due. */
+static int keep(struct shard *shard, struct meta_db *db, uint64_t *ret_durable)
+{
+    int rc = 0;
+
+    *ret_durable = 0;
+    if (meta_db_wal_pages(db) > shard->config.wal_pages_max) {
+        rc = meta_db_checkpoint(db);
+        (void)pthread_mutex_lock(&shard->lock);
+        shard->stats.checkpoints++;
+        (void)pthread_mutex_unlock(&shard->lock);
+    }
+    if (rc == 0 && take_snapshot_due(shard)) {
+        *ret_durable = shard_applied(shard);
+        rc = meta_db_sync(db);
+    }
+    return rc;
+}
+
+void shard_keep(struct task *task)
+{
+    struct shard *shard = CONTAINER_OF(task, struct shard, keeper_task);
+    struct meta_db *db = shard_hold(shard);
+    struct errmsg why;
+    uint64_t durable;
+    int rc;
+
+    if (db == NULL) {
+        return;
+    }
+    rc = keep(shard, db, &durable);
+    shard_let_go(shard);
+    if (rc != 0) {
+        errmsg_set(&why, "the database cannot be synced: %s", err_text(rc));
+        raft_node_fail(shard->config.host->raft, shard->config.id.shard,
+                       why.text);
+    } else if (durable > 0) {
+        offer_snapshot(shard, durable);
+    }
+}
+
+/* --------------------------------------------------------------- installing */
+
+static int tell_installed(struct raft_group *group,
+                          uint64_t now_ms,
+                          void *context)
+{
+    const uint64_t *applied = context;
+
+    return raft_group_installed(group, now_ms, *applied);
+}
+
+/* Whether the database itself has applied what the copy is wanted for. It may
+ * be ahead of the log that the node has kept, and of the copy as well: what it
+ * has applied, or is about to, is not handed over again. */
+static bool has_applied(struct shard *shard, uint64_t index)
+{
+    return shard_applied(shard) >= index;
+}
+
+static int make_durable(struct shard *shard)
+{
+    struct meta_db *db = shard_hold(shard);
+    int rc;
+
+    if (db == NULL) { /* it starts again, and is asked again */
+        return -ECANCELED;
+    }
+    rc = meta_db_sync(db);
+    shard_let_go(shard);
+    return rc;
+}
+
+/* Put the copy in the place of the database, unless that has come as far
+ * meanwhile, and open it. */
+static int replace(struct shard *shard,
+                   uint64_t index,
+                   const char *copy,
+                   struct errmsg *msg)
+{
+    int rc = 0;
+
+    shard_store_close(shard);
+    if (has_applied(shard, index)) {
+        meta_create_remove(copy);
+    } else {
+        rc = meta_replace(shard->config.path, copy, NULL, msg);
+    }
+    if (rc == 0) {
+        rc = shard_store_open(shard, msg);
+    }
+    task_post(&shard->apply_task); /* it has left off */
+    return rc;
+}
+
+/* Fetch the copy that is wanted into the file `copy`, and put it in place. */
+static int fetch_and_replace(struct shard *shard,
+                             uint64_t index,
+                             uint32_t node,
+                             const char *copy,
+                             struct errmsg *why)
+{
+    const struct shard_config *config = &shard->config;
+    struct shard_fetch fetch = { &config->id,     node, index, copy,
+                                 &shard->cancels, false };
+    int rc = config->fetch(config->fetch_context, &fetch, why);
+
+    return rc != 0 ? rc : replace(shard, index, copy, why);
+}
+
+/* Have the database applied, durably, what is wanted. */
+static int install(struct shard *shard,
+                   uint64_t index,
+                   uint32_t node,
+                   const char *copy,
+                   struct errmsg *why)
+{
+    const struct shard_config *config = &shard->config;
+    uint64_t applied;
+    int rc = 0;
+
+    if (!has_applied(shard, index)) {
+        rc = fetch_and_replace(shard, index, node, copy, why);
+    }
+    if (rc == 0) {
+        rc = make_durable(shard);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    applied = shard_applied(shard);
+    log_info("metadata replica installed shard=%" PRIu32 " from=%" PRIu32
+             " applied=%" PRIu64,
+             config->id.shard, node, applied);
+    (void)pthread_mutex_lock(&shard->lock);
+    shard->stats.installs++;
+    (void)pthread_mutex_unlock(&shard->lock);
+    rc = raft_node_call(config->host->raft, config->id.shard, tell_installed,
+                        &applied);
+    return rc == -EINVAL ? rc : 0; /* else it has failed, and says so itself */
+}
+
+void shard_install(struct task *task)
+{
+    struct shard *shard = CONTAINER_OF(task, struct shard, install_task);
+    struct errmsg why = { "" };
+    uint64_t index;
+    uint32_t node;
+    char *copy;
+    int rc;
+
+    (void)pthread_mutex_lock(&shard->lock);
+    index = shard->install.index;
+    node = shard->install.node;
+    shard->install.index = 0;
+    (void)pthread_mutex_unlock(&shard->lock);
+    if (index == 0) {
+        return;
+    }
+    rc = asprintf(&copy, "%s.install", shard->config.path) < 0 ? -ENOMEM : 0;
+    if (rc == 0) {
+        rc = install(shard, index, node, copy, &why);
+        free(copy);
+    }
+    if (rc != 0 && rc != -ECANCELED) { /* the next life asks again */
+        if (why.text[0] == '\0') {
+            errmsg_set(&why, "no copy of the database: %s", err_text(rc));
+        }
+        raft_node_fail(shard->config.host->raft, shard->config.id.shard,
+                       why.text);
+    }
+}

@@ -1,0 +1,8 @@
+storaged_sources += files(
+  'txn_carry.c',
+  'txn_coordinator.c',
+  'txn_plan.c',
+  'txn_run.c',
+  'txn_runner.c',
+  'txn_serve.c',
+)

@@ -1,0 +1,367 @@
+/* What comes in from the outside, and what the database tells. */
+#include "storaged/meta/txn/txn_coordinator.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/txn/txn_internal.h"
+
+/* ------------------------------------------------------ looks at the database
+ */
+
+static bool is_known(const struct txn_coordinator *c,
+                     const struct txn_record *record)
+{
+    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        if (txn->number == record->number) {
+            return true;
+        }
+    }
+    /* Its Begin may just not have been answered yet. */
+    for (const struct txn_carry *carry = c->carries; carry != NULL;
+         carry = carry->next) {
+        if (carry->state == CARRY_BEGIN && carry->tag != 0 &&
+            carry->op->session == record->session &&
+            carry->op->sequence == record->sequence) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct txn_orphan *find_orphan(struct txn_coordinator *c,
+                                      const struct txn_intent *intent)
+{
+    for (size_t i = 0; i < c->n_orphans; i++) {
+        const struct txn_intent *other = &c->orphans[i].intent;
+
+        if (other->coordinator == intent->coordinator &&
+            other->number == intent->number && other->part == intent->part) {
+            return &c->orphans[i];
+        }
+    }
+    return NULL;
+}
+
+static void note_intent(struct txn_coordinator *c,
+                        const struct txn_intent *intent,
+                        int64_t now_ms)
+{
+    struct txn_orphan *orphan = find_orphan(c, intent);
+
+    if (orphan == NULL) {
+        struct txn_orphan *orphans =
+            reallocarray(c->orphans, c->n_orphans + 1, sizeof *orphans);
+
+        if (orphans == NULL) {
+            return; /* the next time */
+        }
+        c->orphans = orphans;
+        orphan = &orphans[c->n_orphans++];
+        *orphan = (struct txn_orphan){ .intent = *intent,
+                                       .due_ms = now_ms + TXN_ORPHAN_MS };
+    }
+    orphan->is_seen = true;
+}
+
+static void note_intents(struct txn_coordinator *c,
+                         const struct txn_records *records,
+                         int64_t now_ms)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->n_orphans; i++) {
+        c->orphans[i].is_seen = false;
+    }
+    for (size_t i = 0; i < records->n_intents; i++) {
+        note_intent(c, &records->intents[i], now_ms);
+    }
+    for (size_t i = 0; i < c->n_orphans; i++) {
+        if (c->orphans[i].is_seen) {
+            c->orphans[n++] = c->orphans[i];
+        }
+    }
+    c->n_orphans = n;
+    for (size_t i = 0; i < n; i++) {
+        struct txn_orphan *orphan = &c->orphans[i];
+
+        if (now_ms >= orphan->due_ms) {
+            orphan->due_ms = now_ms + TXN_ORPHAN_MS;
+            txn_call_status(c, &orphan->tag, orphan->intent.coordinator,
+                            orphan->intent.number);
+        }
+    }
+}
+
+/* What a part's coordinator says about its transaction. One that knows nothing
+ * of it has aborted it. */
+static void orphan_reply(struct txn_coordinator *c,
+                         struct txn_orphan *orphan,
+                         int rc,
+                         const Gabion__TxnReply *reply)
+{
+    Gabion__TxnFinish finish;
+    uint64_t tag; /* the next look shows whether it has worked */
+
+    orphan->tag = 0;
+    if (rc != 0 || reply->error != 0 || reply->state == META_TXN_PREPARING) {
+        return;
+    }
+    gabion__txn_finish__init(&finish);
+    finish.coordinator = orphan->intent.coordinator;
+    finish.number = orphan->intent.number;
+    finish.part = orphan->intent.part;
+    finish.commit = reply->state == META_TXN_COMMITTED;
+    txn_call_own(c, &tag, c->shard, GABION__OP__BODY_TXN_FINISH, &finish);
+}
+
+static void look_around(struct txn_coordinator *c, int64_t now_ms)
+{
+    struct txn_records records;
+
+    c->look_ms = now_ms + TXN_LOOK_MS;
+    if (c->host->list(c->context, &records) != 0) {
+        return; /* the shard stops, and says why */
+    }
+    for (size_t i = 0; i < records.n_txns; i++) {
+        if (!is_known(c, &records.txns[i])) {
+            txn_resume(c, &records.txns[i], now_ms);
+        }
+    }
+    note_intents(c, &records, now_ms);
+    txn_records_close(&records);
+}
+
+/* --------------------------------------------------------------- the outside
+ */
+
+int txn_coordinator_new(uint32_t shard,
+                        const struct txn_host *host,
+                        void *context,
+                        struct txn_coordinator **ret_coordinator)
+{
+    struct txn_coordinator *c = calloc(1, sizeof *c);
+
+    if (c == NULL) {
+        return -ENOMEM;
+    }
+    c->shard = shard;
+    c->host = host;
+    c->context = context;
+    c->map = (struct txn_map){ shard, host->shard_of, context };
+    *ret_coordinator = c;
+    return 0;
+}
+
+static void drop_txns(struct txn_coordinator *c)
+{
+    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        txn->state = TXN_GONE;
+    }
+    txn_drop_gone(c);
+    free(c->orphans);
+    c->orphans = NULL;
+    c->n_orphans = 0;
+}
+
+void txn_coordinator_free(struct txn_coordinator *c)
+{
+    if (c != NULL) {
+        txn_coordinator_lose(c);
+        free(c);
+    }
+}
+
+void txn_coordinator_lead(struct txn_coordinator *c, int64_t now_ms)
+{
+    c->is_leading = true;
+    look_around(c, now_ms);
+}
+
+void txn_coordinator_lose(struct txn_coordinator *c)
+{
+    c->is_leading = false;
+    drop_txns(c);
+    while (c->carries != NULL) {
+        carry_answer(c, c->carries, -EREMCHG, NULL);
+    }
+}
+
+bool txn_coordinator_wants(const struct txn_coordinator *c,
+                           const Gabion__Op *op)
+{
+    return txn_is_remote(op, &c->map);
+}
+
+static Gabion__Op *copy_op(const Gabion__Op *op)
+{
+    size_t size = gabion__op__get_packed_size(op);
+    uint8_t *packed = malloc(size > 0 ? size : 1);
+    Gabion__Op *copy = NULL;
+
+    if (packed != NULL) {
+        (void)gabion__op__pack(op, packed);
+        copy = gabion__op__unpack(NULL, size, packed);
+        free(packed);
+    }
+    return copy;
+}
+
+int txn_coordinator_start(struct txn_coordinator *c,
+                          int64_t now_ms,
+                          const Gabion__Op *op,
+                          int was_refused,
+                          void *cookie)
+{
+    struct txn_carry *carry;
+
+    if (!c->is_leading) {
+        return -EREMCHG;
+    }
+    carry = calloc(1, sizeof *carry);
+    if (carry == NULL) {
+        return -ENOMEM;
+    }
+    carry->op = copy_op(op);
+    if (carry->op == NULL) {
+        free(carry);
+        return -ENOMEM;
+    }
+    carry->cookie = cookie;
+    carry->give_up_ms = now_ms + TXN_GIVE_UP_MS;
+    carry->is_remote =
+        was_refused == EREMOTE || txn_is_remote(carry->op, &c->map);
+    carry->next = c->carries;
+    c->carries = carry;
+    if (was_refused == EINPROGRESS) {
+        carry_wait(c, carry, now_ms);
+    } else {
+        carry_go(c, carry, now_ms);
+    }
+    return 0;
+}
+
+/* Let what waits for the tag have the reply; nobody may. */
+static void dispatch(struct txn_coordinator *c,
+                     int64_t now_ms,
+                     uint64_t tag,
+                     int rc,
+                     const Gabion__TxnReply *reply)
+{
+    for (struct txn_carry *carry = c->carries; carry != NULL;
+         carry = carry->next) {
+        if (carry->tag == tag) {
+            carry_reply(c, carry, now_ms, rc, reply);
+            return;
+        }
+    }
+    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        if (txn->tag == tag) {
+            txn_reply(c, txn, now_ms, rc, reply);
+            return;
+        }
+        for (size_t i = 0; i < txn->n_parts; i++) {
+            if (txn->part_tags[i] == tag) {
+                txn_part_reply(c, txn, i, now_ms, txn_reply_error(rc, reply));
+                return;
+            }
+        }
+    }
+    for (size_t i = 0; i < c->n_orphans; i++) {
+        if (c->orphans[i].tag == tag) {
+            orphan_reply(c, &c->orphans[i], rc, reply);
+            return;
+        }
+    }
+}
+
+void txn_coordinator_reply(struct txn_coordinator *c,
+                           int64_t now_ms,
+                           uint64_t tag,
+                           int rc,
+                           const Gabion__TxnReply *reply)
+{
+    if (c->is_leading && tag != 0) {
+        dispatch(c, now_ms, tag, rc, reply);
+        txn_drop_gone(c);
+    }
+}
+
+void txn_coordinator_wake(struct txn_coordinator *c, int64_t now_ms)
+{
+    for (struct txn_carry *carry = c->carries; carry != NULL;
+         carry = carry->next) {
+        if (carry->state == CARRY_WAIT && carry->is_leased) {
+            carry->due_ms = now_ms;
+        }
+    }
+}
+
+void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
+{
+    struct txn_carry *next;
+
+    if (!c->is_leading) {
+        return;
+    }
+    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        txn_tick(c, txn, now_ms);
+    }
+    for (struct txn_carry *carry = c->carries; carry != NULL; carry = next) {
+        next = carry->next;
+        carry_tick(c, carry, now_ms);
+    }
+    if (now_ms >= c->look_ms) {
+        look_around(c, now_ms);
+    }
+    txn_drop_gone(c);
+}
+
+int64_t txn_coordinator_due(const struct txn_coordinator *c)
+{
+    int64_t due_ms = c->look_ms;
+
+    if (!c->is_leading) {
+        return INT64_MAX;
+    }
+    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        due_ms = txn->due_ms < due_ms ? txn->due_ms : due_ms;
+    }
+    for (const struct txn_carry *carry = c->carries; carry != NULL;
+         carry = carry->next) {
+        int64_t next_ms =
+            carry->state == CARRY_TXN || carry->give_up_ms < carry->due_ms
+                ? carry->give_up_ms
+                : carry->due_ms;
+
+        due_ms = next_ms < due_ms ? next_ms : due_ms;
+    }
+    return due_ms;
+}
+
+size_t txn_coordinator_n_ops(const struct txn_coordinator *c)
+{
+    size_t n = 0;
+
+    for (const struct txn_carry *carry = c->carries; carry != NULL;
+         carry = carry->next) {
+        n++;
+    }
+    return n;
+}
+
+size_t txn_coordinator_n_txns(const struct txn_coordinator *c)
+{
+    size_t n = 0;
+
+    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        n++;
+    }
+    return n;
+}
+
+void txn_coordinator_plant(struct txn_coordinator *c, unsigned bugs)
+{
+    c->bugs = bugs;
+}

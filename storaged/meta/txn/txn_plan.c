@@ -1,0 +1,452 @@
+#include "storaged/meta/txn/txn_plan.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#define FLAG_NOREPLACE 1u
+#define FLAG_EXCHANGE  2u
+
+/* Places in the results of apply_namespace.c. */
+#define PLACE_INODE      1u
+#define PLACE_PARENT     2u
+#define PLACE_NEW_PARENT 3u
+#define PLACE_VICTIM     4u
+
+static uint32_t shard_of(const struct txn_map *map, uint64_t ino)
+{
+    return map->shard_of(map->context, ino);
+}
+
+bool txn_is_remote(const Gabion__Op *op, const struct txn_map *map)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return S_ISDIR(op->create->mode) &&
+               shard_of(map, op->create->ino) != map->own;
+    case GABION__OP__BODY_LINK:
+        return shard_of(map, op->link->ino) != map->own;
+    case GABION__OP__BODY_RENAME:
+        return shard_of(map, op->rename->new_parent) != map->own;
+    default:
+        return false;
+    }
+}
+
+struct txn_sight *txn_facts_next(struct txn_facts *facts)
+{
+    if (!facts->here.is_known) {
+        return &facts->here;
+    }
+    return !facts->there.is_known ? &facts->there : &facts->moves;
+}
+
+/* ------------------------------------------------------------------ building
+ */
+
+/* Add a step to a part of the shard: to the last part, or to any from `first`
+ * on if `is_anywhere`; else a new one. */
+static Gabion__TxnStep *add_step(struct txn_plan *plan,
+                                 uint32_t shard,
+                                 enum txn_step kind,
+                                 uint64_t ino,
+                                 uint32_t place,
+                                 bool is_anywhere)
+{
+    struct txn_part *part = NULL;
+    Gabion__TxnStep *step;
+
+    for (size_t i = plan->walk_before; i < plan->n_parts; i++) {
+        if (plan->parts[i].shard == shard &&
+            (is_anywhere || i + 1 == plan->n_parts) &&
+            (i == 0 || i != plan->last)) {
+            part = &plan->parts[i];
+        }
+    }
+    if (part == NULL) {
+        part = &plan->parts[plan->n_parts++];
+        part->shard = shard;
+        part->n = 0;
+    }
+    step = &part->steps[part->n];
+    part->pointers[part->n++] = step;
+    gabion__txn_step__init(step);
+    step->kind = kind;
+    step->ino = ino;
+    step->place = place;
+    return step;
+}
+
+/* A name that leads to `old_ino` will lead to `new_ino`; 0: to nothing. */
+struct name_change {
+    uint64_t parent;
+    const ProtobufCBinaryData *name;
+    uint64_t old_ino;
+    uint64_t new_ino;
+    uint32_t new_type;
+};
+
+static Gabion__TxnStep *add_name(struct txn_plan *plan,
+                                 const struct txn_map *map,
+                                 const struct name_change *change)
+{
+    Gabion__TxnStep *step =
+        add_step(plan, shard_of(map, change->parent), TXN_STEP_NAME,
+                 change->parent, PLACE_PARENT, false);
+
+    step->name = *change->name;
+    step->old_ino = change->old_ino;
+    step->new_ino = change->new_ino;
+    step->new_type = change->new_ino != 0 ? change->new_type : 0;
+    return step;
+}
+
+static enum txn_need refuse(struct txn_plan *plan, int error)
+{
+    plan->error = (uint32_t)error;
+    return TXN_IS_PLANNED;
+}
+
+static enum txn_need peek_at(Gabion__TxnPeek *peek,
+                             uint64_t ino,
+                             const ProtobufCBinaryData *name)
+{
+    gabion__txn_peek__init(peek);
+    peek->ino = ino;
+    if (name != NULL) {
+        peek->name = *name;
+    }
+    return TXN_NEEDS_PEEK;
+}
+
+/* The errno of a parent that nothing can be changed in; 0. It does not come
+ * back, so that no lock is needed to say so. */
+static int parent_error(const struct txn_sight *parent)
+{
+    if (!parent->is_there) {
+        return ENOENT;
+    }
+    if (!S_ISDIR(parent->mode)) {
+        return ENOTDIR;
+    }
+    return parent->nlink == 0 ? ENOENT : 0;
+}
+
+/* -------------------------------------------------------------- simple ops */
+
+static enum txn_need plan_create(const Gabion__Create *op,
+                                 const struct txn_map *map,
+                                 const struct txn_facts *facts,
+                                 struct txn_plan *plan)
+{
+    Gabion__TxnStep *step;
+
+    if (!S_ISDIR(op->mode) || shard_of(map, op->ino) == map->own) {
+        return TXN_IS_SINGLE;
+    }
+    step =
+        add_name(plan, map,
+                 &(struct name_change){ op->parent, &op->name,
+                                        facts->here.entry, op->ino, S_IFDIR });
+    step->refuse = facts->here.entry != 0 ? EEXIST : 0;
+    (void)add_step(plan, shard_of(map, op->ino), TXN_STEP_INSERT, op->ino,
+                   PLACE_INODE, false);
+    plan->insert = op->ino;
+    return TXN_IS_PLANNED;
+}
+
+static enum txn_need plan_link(const Gabion__Link *op,
+                               const struct txn_map *map,
+                               const struct txn_facts *facts,
+                               Gabion__TxnPeek *peek,
+                               struct txn_plan *plan)
+{
+    Gabion__TxnStep *step;
+
+    if (shard_of(map, op->ino) == map->own) {
+        return TXN_IS_SINGLE;
+    }
+    if (!facts->there.is_known) {
+        return peek_at(peek, op->ino, NULL);
+    }
+    if (!facts->there.is_there || facts->there.nlink == 0) {
+        return refuse(plan, ENOENT);
+    }
+    step = add_name(plan, map,
+                    &(struct name_change){ op->parent, &op->name,
+                                           facts->here.entry, op->ino,
+                                           facts->there.mode & S_IFMT });
+    step->refuse = facts->here.entry != 0       ? EEXIST
+                   : S_ISDIR(facts->there.mode) ? EPERM
+                                                : 0;
+    (void)add_step(plan, shard_of(map, op->ino), TXN_STEP_LINK, op->ino,
+                   PLACE_INODE, false);
+    return TXN_IS_PLANNED;
+}
+
+static enum txn_need plan_unlink(const Gabion__Unlink *op,
+                                 const struct txn_map *map,
+                                 const struct txn_facts *facts,
+                                 struct txn_plan *plan)
+{
+    const struct txn_sight *here = &facts->here;
+    bool is_directory = S_ISDIR(here->entry_type);
+    Gabion__TxnStep *step;
+
+    if (here->entry != 0 && shard_of(map, here->entry) == map->own) {
+        return TXN_IS_SINGLE;
+    }
+    step = add_name(
+        plan, map,
+        &(struct name_change){ op->parent, &op->name, here->entry, 0, 0 });
+    if (here->entry == 0) {
+        step->refuse = ENOENT;
+        return TXN_IS_PLANNED;
+    }
+    if (is_directory != (op->directory != 0)) {
+        step->refuse = op->directory ? ENOTDIR : EISDIR;
+    }
+    (void)add_step(plan, shard_of(map, here->entry), TXN_STEP_DROP, here->entry,
+                   PLACE_INODE, false);
+    return TXN_IS_PLANNED;
+}
+
+/* ------------------------------------------------------------------ rename */
+
+/* A rename whose both ends are known. */
+struct rename {
+    const Gabion__Rename *op;
+    const struct txn_map *map;
+    const struct txn_sight *from;
+    const struct txn_sight *to;
+    bool is_exchange;
+    bool moves_directories; /* to another parent: only one such at a time */
+};
+
+/* The errno of a rename for what is where; 0. Rings and full directories show
+ * later. */
+static uint32_t rename_error(const struct rename *rename)
+{
+    uint64_t victim = rename->to->entry;
+
+    if (rename->op->flags == FLAG_NOREPLACE && victim != 0) {
+        return EEXIST;
+    }
+    if (rename->is_exchange && victim == 0) {
+        return ENOENT;
+    }
+    if (rename->is_exchange || victim == 0 || victim == rename->from->entry ||
+        S_ISDIR(rename->from->entry_type) == S_ISDIR(rename->to->entry_type)) {
+        return 0;
+    }
+    return S_ISDIR(rename->from->entry_type) ? ENOTDIR : EISDIR;
+}
+
+/* The lock of directory moves has a part of its own, which must be the last to
+ * be finished; part 0 is the coordinator's. */
+static void add_moves_lock(struct txn_plan *plan)
+{
+    struct txn_part *part = &plan->parts[plan->n_parts];
+
+    part->shard = 0;
+    part->n = 1;
+    part->pointers[0] = &part->steps[0];
+    gabion__txn_step__init(part->pointers[0]);
+    part->steps[0].kind = TXN_STEP_MOVES;
+    plan->last = plan->n_parts++;
+}
+
+/* Both names. */
+static void add_ends(const struct rename *rename, struct txn_plan *plan)
+{
+    const Gabion__Rename *op = rename->op;
+    const struct txn_sight *from = rename->from;
+    const struct txn_sight *to = rename->to;
+    bool is_same = from->entry == to->entry;
+    Gabion__TxnStep *step;
+
+    if (is_same) { /* two names of one inode, or twice the same: stays */
+        (void)add_name(plan, rename->map,
+                       &(struct name_change){ op->parent, &op->name,
+                                              from->entry, from->entry,
+                                              from->entry_type });
+    } else {
+        (void)add_name(
+            plan, rename->map,
+            &(struct name_change){ op->parent, &op->name, from->entry,
+                                   rename->is_exchange ? to->entry : 0,
+                                   to->entry_type });
+    }
+    if (rename->moves_directories) {
+        add_moves_lock(plan);
+    }
+    step = add_name(plan, rename->map,
+                    &(struct name_change){ op->new_parent, &op->new_name,
+                                           to->entry, from->entry,
+                                           from->entry_type });
+    step->place = PLACE_NEW_PARENT;
+    step->refuse = rename_error(rename);
+}
+
+/* The inode goes to another directory, or gets new times only. */
+static void add_move(const struct rename *rename,
+                     struct txn_plan *plan,
+                     const struct txn_sight *sight,
+                     uint32_t place,
+                     uint64_t parent)
+{
+    Gabion__TxnStep *step = add_step(plan, shard_of(rename->map, sight->entry),
+                                     TXN_STEP_MOVE, sight->entry, place, true);
+
+    step->parent = parent;
+}
+
+/* What happens to the inodes. Moves cannot fail, so that they may be prepared
+ * in any part; they are locked before the walks begin, which find a ring before
+ * a directory is found not to be empty. */
+static void add_inodes(const struct rename *rename, struct txn_plan *plan)
+{
+    const Gabion__Rename *op = rename->op;
+    uint64_t victim = rename->to->entry;
+
+    if (victim == rename->from->entry) {
+        (void)add_step(plan, shard_of(rename->map, victim), TXN_STEP_READ,
+                       victim, PLACE_INODE, true);
+        return;
+    }
+    if (victim != 0 && !rename->is_exchange && !rename->moves_directories) {
+        (void)add_step(plan, shard_of(rename->map, victim), TXN_STEP_DROP,
+                       victim, PLACE_VICTIM, false);
+    }
+    add_move(rename, plan, rename->from, PLACE_INODE, op->new_parent);
+    if (rename->is_exchange) {
+        add_move(rename, plan, rename->to, PLACE_VICTIM, op->parent);
+    }
+    if (!rename->moves_directories) {
+        return;
+    }
+    plan->walk_before = plan->n_parts;
+    if (victim != 0 && !rename->is_exchange) {
+        (void)add_step(plan, shard_of(rename->map, victim), TXN_STEP_DROP,
+                       victim, PLACE_VICTIM, false);
+    }
+}
+
+static void add_walks(const struct rename *rename, struct txn_plan *plan)
+{
+    const Gabion__Rename *op = rename->op;
+
+    if (!rename->moves_directories) {
+        return;
+    }
+    if (S_ISDIR(rename->from->entry_type)) {
+        plan->walks[plan->n_walks++] =
+            (struct txn_walk){ op->new_parent, rename->from->entry };
+    }
+    if (rename->is_exchange && S_ISDIR(rename->to->entry_type)) {
+        plan->walks[plan->n_walks++] =
+            (struct txn_walk){ op->parent, rename->to->entry };
+    }
+}
+
+static enum txn_need plan_rename(const Gabion__Rename *op,
+                                 const struct txn_map *map,
+                                 const struct txn_facts *facts,
+                                 Gabion__TxnPeek *peek,
+                                 struct txn_plan *plan)
+{
+    struct rename rename = { .op = op,
+                             .map = map,
+                             .from = &facts->here,
+                             .to = &facts->there,
+                             .is_exchange = op->flags == FLAG_EXCHANGE };
+    Gabion__TxnStep *step;
+    int error;
+
+    if (op->flags > FLAG_EXCHANGE) {
+        return TXN_IS_SINGLE;
+    }
+    if (!facts->there.is_known) {
+        return peek_at(peek, op->new_parent, &op->new_name);
+    }
+    error = parent_error(&facts->there);
+    if (error != 0) {
+        return refuse(plan, error);
+    }
+    if (facts->here.entry == 0) {
+        step = add_name(
+            plan, map, &(struct name_change){ op->parent, &op->name, 0, 0, 0 });
+        step->refuse = ENOENT;
+        return TXN_IS_PLANNED;
+    }
+    if (rename_error(&rename) == 0 && op->parent != op->new_parent &&
+        facts->here.entry != facts->there.entry) {
+        rename.moves_directories =
+            S_ISDIR(facts->here.entry_type) ||
+            (rename.is_exchange && S_ISDIR(facts->there.entry_type));
+    }
+    if (rename.moves_directories && !facts->moves.is_known) {
+        return peek_at(peek, 0, NULL);
+    }
+    add_ends(&rename, plan);
+    if (rename_error(&rename) == 0) {
+        add_inodes(&rename, plan);
+        add_walks(&rename, plan);
+    }
+    return TXN_IS_PLANNED;
+}
+
+/* ------------------------------------------------------------------ all ops */
+
+enum txn_need txn_plan(const Gabion__Op *op,
+                       const struct txn_map *map,
+                       const struct txn_facts *facts,
+                       Gabion__TxnPeek *ret_peek,
+                       struct txn_plan *ret_plan)
+{
+    uint64_t parent;
+    const ProtobufCBinaryData *name;
+    int error;
+
+    memset(ret_plan, 0, sizeof *ret_plan);
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        parent = op->create->parent;
+        name = &op->create->name;
+        break;
+    case GABION__OP__BODY_LINK:
+        parent = op->link->parent;
+        name = &op->link->name;
+        break;
+    case GABION__OP__BODY_UNLINK:
+        parent = op->unlink->parent;
+        name = &op->unlink->name;
+        break;
+    case GABION__OP__BODY_RENAME:
+        parent = op->rename->parent;
+        name = &op->rename->name;
+        break;
+    default:
+        return TXN_IS_SINGLE;
+    }
+    if (shard_of(map, parent) != map->own) {
+        return refuse(ret_plan, ENOENT); /* as apply says */
+    }
+    if (!facts->here.is_known) {
+        return peek_at(ret_peek, parent, name);
+    }
+    error = parent_error(&facts->here);
+    if (error != 0) {
+        return refuse(ret_plan, error);
+    }
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return plan_create(op->create, map, facts, ret_plan);
+    case GABION__OP__BODY_LINK:
+        return plan_link(op->link, map, facts, ret_peek, ret_plan);
+    case GABION__OP__BODY_UNLINK:
+        return plan_unlink(op->unlink, map, facts, ret_plan);
+    default:
+        return plan_rename(op->rename, map, facts, ret_peek, ret_plan);
+    }
+}

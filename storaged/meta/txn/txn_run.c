@@ -1,0 +1,685 @@
+/* Transactions, from Begin to Forget. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/txn/txn_internal.h"
+
+/* Before a directory on the way of a walk that is locked is looked at again,
+ * and a call is made again that has failed. */
+#define WALK_WAIT_MS 5
+#define FAIL_WAIT_MS 50
+
+/* ------------------------------------------------------------------ calls */
+
+void txn_call(struct txn_coordinator *c,
+              uint64_t *tag,
+              uint32_t shard,
+              Gabion__TxnRequest *request)
+{
+    *tag = ++c->last_tag;
+    request->shard = shard;
+    c->host->call(c->context, *tag, shard, request);
+}
+
+void txn_call_op(struct txn_coordinator *c,
+                 uint64_t *tag,
+                 uint32_t shard,
+                 Gabion__Op *op)
+{
+    Gabion__TxnRequest request;
+
+    gabion__txn_request__init(&request);
+    request.body_case = GABION__TXN_REQUEST__BODY_OP;
+    request.op = op;
+    txn_call(c, tag, shard, &request);
+}
+
+void txn_call_peek(struct txn_coordinator *c,
+                   uint64_t *tag,
+                   Gabion__TxnPeek *peek)
+{
+    Gabion__TxnRequest request;
+
+    gabion__txn_request__init(&request);
+    request.body_case = GABION__TXN_REQUEST__BODY_PEEK;
+    request.peek = peek;
+    txn_call(c, tag, c->map.shard_of(c->map.context, peek->ino), &request);
+}
+
+void txn_call_status(struct txn_coordinator *c,
+                     uint64_t *tag,
+                     uint32_t shard,
+                     uint64_t number)
+{
+    Gabion__TxnRequest request;
+    Gabion__TxnStatus status;
+
+    gabion__txn_status__init(&status);
+    status.number = number;
+    gabion__txn_request__init(&request);
+    request.body_case = GABION__TXN_REQUEST__BODY_STATUS;
+    request.status = &status;
+    txn_call(c, tag, shard, &request);
+}
+
+void txn_call_own(struct txn_coordinator *c,
+                  uint64_t *tag,
+                  uint32_t shard,
+                  Gabion__Op__BodyCase which,
+                  void *body)
+{
+    Gabion__Op op;
+
+    gabion__op__init(&op);
+    op.body_case = which;
+    op.create = body; /* the members of the union are all pointers */
+    txn_call_op(c, tag, shard, &op);
+}
+
+int txn_reply_error(int rc, const Gabion__TxnReply *reply)
+{
+    if (rc != 0 || reply->error != 0 || reply->result == NULL) {
+        return TXN_UNKNOWN;
+    }
+    return reply->result->error;
+}
+
+/* All transactions below are over here. */
+static uint64_t low_mark(const struct txn_coordinator *c)
+{
+    uint64_t low = UINT64_MAX;
+
+    for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        low = txn->number < low ? txn->number : low;
+    }
+    return low;
+}
+
+/* ------------------------------------------------------------------ steps */
+
+static void send_prepare(struct txn_coordinator *c, struct txn *txn)
+{
+    const Gabion__Op *op = txn->carry->op;
+    struct txn_part *part = &txn->carry->plan.parts[txn->next_part];
+    Gabion__TxnPrepare prepare;
+
+    gabion__txn_prepare__init(&prepare);
+    prepare.coordinator = c->shard;
+    prepare.number = txn->number;
+    prepare.part = (uint32_t)txn->next_part;
+    prepare.low = low_mark(c);
+    prepare.session = op->session;
+    prepare.now_ns = op->now_ns;
+    prepare.held_open = op->held_open;
+    prepare.n_step = part->n;
+    prepare.step = part->pointers;
+    for (size_t i = 0; i < part->n; i++) {
+        if (part->steps[i].kind == TXN_STEP_INSERT) {
+            part->steps[i].inode = txn->insert;
+        }
+    }
+    txn_call_own(c, &txn->tag, part->shard, GABION__OP__BODY_TXN_PREPARE,
+                 &prepare);
+}
+
+static void send_commit(struct txn_coordinator *c, struct txn *txn)
+{
+    Gabion__Attr *attrs[TXN_PLACES_MAX];
+    uint32_t places[TXN_PLACES_MAX];
+    Gabion__TxnCommit commit;
+
+    gabion__txn_commit__init(&commit);
+    commit.number = txn->number;
+    commit.attr = attrs;
+    commit.place = places;
+    for (uint32_t i = 1; i <= TXN_PLACES_MAX; i++) {
+        if (txn->attrs[i] != NULL) {
+            attrs[commit.n_attr++] = txn->attrs[i];
+            places[commit.n_place++] = i;
+        }
+    }
+    txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_COMMIT, &commit);
+}
+
+static void send_abort(struct txn_coordinator *c, struct txn *txn)
+{
+    Gabion__TxnAbort abort;
+
+    gabion__txn_abort__init(&abort);
+    abort.number = txn->number;
+    abort.error = (uint32_t)txn->error;
+    txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_ABORT, &abort);
+}
+
+static void send_forget(struct txn_coordinator *c, struct txn *txn)
+{
+    Gabion__TxnForget forget;
+
+    gabion__txn_forget__init(&forget);
+    forget.number = txn->number;
+    txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_FORGET, &forget);
+}
+
+static void send_finish(struct txn_coordinator *c, struct txn *txn, size_t i)
+{
+    Gabion__TxnFinish finish;
+
+    gabion__txn_finish__init(&finish);
+    finish.coordinator = c->shard;
+    finish.number = txn->number;
+    finish.part = (uint32_t)i;
+    finish.low = low_mark(c);
+    finish.commit = txn->is_committed;
+    txn_call_own(c, &txn->part_tags[i], txn->shards[i],
+                 GABION__OP__BODY_TXN_FINISH, &finish);
+}
+
+static bool is_all_finished_but_last(const struct txn *txn)
+{
+    for (size_t i = 0; i < txn->n_parts; i++) {
+        if (!txn->is_finished[i] && i != txn->last) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Finish what is not finished; the last part waits for the others. */
+static void send_finishes(struct txn_coordinator *c, struct txn *txn)
+{
+    bool is_last_due = is_all_finished_but_last(txn);
+
+    for (size_t i = 0; i < txn->n_parts; i++) {
+        bool is_last = i > 0 && i == txn->last;
+
+        if (!txn->is_finished[i] && (!is_last || is_last_due)) {
+            send_finish(c, txn, i);
+        }
+    }
+}
+
+static void ask_walk(struct txn_coordinator *c, struct txn *txn)
+{
+    Gabion__TxnPeek peek;
+
+    gabion__txn_peek__init(&peek);
+    peek.ino = txn->walk_ino;
+    txn_call_peek(c, &txn->tag, &peek);
+}
+
+/* Make the call that the state waits for. */
+static void send(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
+{
+    txn->due_ms = now_ms + TXN_RESEND_MS;
+    switch (txn->state) {
+    case TXN_PREPARE:
+        send_prepare(c, txn);
+        break;
+    case TXN_WALK:
+        ask_walk(c, txn);
+        break;
+    case TXN_COMMIT:
+        send_commit(c, txn);
+        break;
+    case TXN_LEARN:
+        txn_call_status(c, &txn->tag, c->shard, txn->number);
+        break;
+    case TXN_ABORT:
+        send_abort(c, txn);
+        break;
+    case TXN_FINISH:
+        send_finishes(c, txn);
+        break;
+    case TXN_FORGET:
+        send_forget(c, txn);
+        break;
+    case TXN_GONE:
+        break;
+    }
+}
+
+static void enter(struct txn_coordinator *c,
+                  struct txn *txn,
+                  enum txn_state state,
+                  int64_t now_ms)
+{
+    txn->state = state;
+    txn->tag = 0;
+    send(c, txn, now_ms);
+}
+
+/* --------------------------------------------------------------- decisions */
+
+/* The op is tried again, or asks for the result that has been kept. */
+static void release_carry(struct txn_coordinator *c,
+                          struct txn *txn,
+                          int64_t now_ms)
+{
+    if (txn->carry != NULL) {
+        carry_wait(c, txn->carry, now_ms);
+        txn->carry = NULL;
+    }
+}
+
+/* The transaction has been decided upon: tell all parts. Those of this shard
+ * have been told by the decision itself. */
+static void finish(struct txn_coordinator *c,
+                   struct txn *txn,
+                   bool is_committed,
+                   int64_t now_ms)
+{
+    bool is_all = true;
+
+    txn->is_committed = is_committed;
+    for (size_t i = 0; i < txn->n_parts; i++) {
+        bool is_left = i > 0 && i == txn->last && is_committed;
+
+        txn->is_finished[i] =
+            (txn->shards[i] == c->shard && !is_left) ||
+            (!is_committed && i > txn->next_part); /* never heard of it */
+        is_all = is_all && txn->is_finished[i];
+    }
+    enter(c, txn, is_all ? TXN_FORGET : TXN_FINISH, now_ms);
+}
+
+static void abort_txn(struct txn_coordinator *c,
+                      struct txn *txn,
+                      int error,
+                      int64_t now_ms)
+{
+    txn->error = error;
+    enter(c, txn, TXN_ABORT, now_ms);
+}
+
+static void committed(struct txn_coordinator *c,
+                      struct txn *txn,
+                      int64_t now_ms,
+                      const Gabion__OpResult *result)
+{
+    if (txn->carry != NULL) {
+        carry_answer(c, txn->carry, 0, result);
+        txn->carry = NULL;
+    }
+    finish(c, txn, true, now_ms);
+}
+
+static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
+{
+    Gabion__OpResult result;
+
+    if (txn->carry != NULL && txn->error != 0) {
+        gabion__op_result__init(&result);
+        result.error = txn->error;
+        carry_answer(c, txn->carry, 0, &result);
+        txn->carry = NULL;
+    }
+    release_carry(c, txn, now_ms);
+    finish(c, txn, false, now_ms);
+}
+
+/* Go on with preparing: the next part, or a walk, or the commit. */
+static void go_on(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
+{
+    const struct txn_plan *plan = &txn->carry->plan;
+    size_t n_walks = (c->bugs & TXN_PLANT_NO_WALK) != 0 ? 0 : plan->n_walks;
+
+    if (txn->next_part == plan->walk_before && txn->next_walk < n_walks) {
+        txn->walk_ino = plan->walks[txn->next_walk].from;
+        txn->state = TXN_WALK;
+    } else if (txn->next_part < txn->n_parts) {
+        enter(c, txn, TXN_PREPARE, now_ms);
+        return;
+    } else {
+        enter(c, txn, TXN_COMMIT, now_ms);
+        return;
+    }
+    if (txn->walk_ino == plan->walks[txn->next_walk].sought) {
+        abort_txn(c, txn, EINVAL, now_ms);
+    } else if (txn->walk_ino == META_ROOT_INO) {
+        txn->next_walk++;
+        go_on(c, txn, now_ms);
+    } else {
+        enter(c, txn, TXN_WALK, now_ms);
+    }
+}
+
+/* ------------------------------------------------------------------ replies */
+
+static Gabion__Attr *copy_attr(const Gabion__Attr *attr)
+{
+    uint8_t packed[256];
+    size_t size = gabion__attr__get_packed_size(attr);
+
+    if (size > sizeof packed) {
+        return NULL;
+    }
+    (void)gabion__attr__pack(attr, packed);
+    return gabion__attr__unpack(NULL, size, packed);
+}
+
+static void take_attrs(struct txn *txn, const Gabion__OpResult *result)
+{
+    for (size_t i = 0; i < result->n_attr && i < result->n_place; i++) {
+        uint32_t place = result->place[i];
+
+        if (place >= 1 && place <= TXN_PLACES_MAX &&
+            txn->attrs[place] == NULL) {
+            txn->attrs[place] = copy_attr(result->attr[i]);
+        }
+    }
+}
+
+static void prepared(struct txn_coordinator *c,
+                     struct txn *txn,
+                     int64_t now_ms,
+                     int error,
+                     const Gabion__TxnReply *reply)
+{
+    switch (error) {
+    case 0:
+        take_attrs(txn, reply->result);
+        txn->next_part++;
+        go_on(c, txn, now_ms);
+        break;
+    case EINPROGRESS:
+    case EAGAIN:
+    case ESTALE:
+        abort_txn(c, txn, 0, now_ms);
+        break;
+    default:
+        abort_txn(c, txn, error, now_ms);
+    }
+}
+
+static void walked(struct txn_coordinator *c,
+                   struct txn *txn,
+                   int64_t now_ms,
+                   int rc,
+                   const Gabion__TxnReply *reply)
+{
+    const struct txn_walk *walk = &txn->carry->plan.walks[txn->next_walk];
+
+    if (rc != 0 || reply->error != 0 || reply->seen == NULL) {
+        txn->due_ms = now_ms + WALK_WAIT_MS;
+        return;
+    }
+    if (reply->seen->attr == NULL || reply->seen->attr->nlink == 0) {
+        abort_txn(c, txn, 0, now_ms); /* it has gone meanwhile */
+        return;
+    }
+    txn->walk_ino = reply->seen->attr->parent;
+    if (txn->walk_ino == walk->sought) {
+        abort_txn(c, txn, EINVAL, now_ms);
+    } else if (txn->walk_ino == META_ROOT_INO) {
+        txn->next_walk++;
+        go_on(c, txn, now_ms);
+    } else {
+        enter(c, txn, TXN_WALK, now_ms);
+    }
+}
+
+static void learned(struct txn_coordinator *c,
+                    struct txn *txn,
+                    int64_t now_ms,
+                    uint32_t state)
+{
+    switch (state) {
+    case META_TXN_PREPARING:
+        enter(c, txn, TXN_COMMIT, now_ms);
+        break;
+    case META_TXN_COMMITTED: /* the op asks for its kept result */
+        release_carry(c, txn, now_ms);
+        finish(c, txn, true, now_ms);
+        break;
+    case META_TXN_ABORTED:
+        release_carry(c, txn, now_ms);
+        finish(c, txn, false, now_ms);
+        break;
+    default:
+        release_carry(c, txn, now_ms);
+        txn->state = TXN_GONE;
+    }
+}
+
+static void abort_answered(struct txn_coordinator *c,
+                           struct txn *txn,
+                           int64_t now_ms,
+                           int error)
+{
+    switch (error) {
+    case 0:
+        aborted(c, txn, now_ms);
+        break;
+    case EBUSY: /* it has been committed */
+        release_carry(c, txn, now_ms);
+        finish(c, txn, true, now_ms);
+        break;
+    default:
+        release_carry(c, txn, now_ms);
+        txn->state = TXN_GONE;
+    }
+}
+
+/* What is not known is asked again when it is due. */
+void txn_reply(struct txn_coordinator *c,
+               struct txn *txn,
+               int64_t now_ms,
+               int rc,
+               const Gabion__TxnReply *reply)
+{
+    int error = txn_reply_error(rc, reply);
+
+    txn->tag = 0;
+    if (txn->state == TXN_WALK) {
+        walked(c, txn, now_ms, rc, reply);
+        return;
+    }
+    if (txn->state == TXN_LEARN) {
+        txn->due_ms = now_ms + FAIL_WAIT_MS;
+        if (rc == 0 && reply->error == 0) {
+            learned(c, txn, now_ms, reply->state);
+        }
+        return;
+    }
+    if (error == TXN_UNKNOWN) {
+        txn->due_ms = now_ms + FAIL_WAIT_MS;
+        if (txn->state == TXN_COMMIT) {
+            txn->state = TXN_LEARN;
+        }
+        return;
+    }
+    switch (txn->state) {
+    case TXN_PREPARE:
+        prepared(c, txn, now_ms, error, reply);
+        break;
+    case TXN_COMMIT:
+        if (error == 0) {
+            committed(c, txn, now_ms, reply->result);
+        } else if (error == EINVAL) {
+            abort_txn(c, txn, 0, now_ms);
+        } else {
+            enter(c, txn, TXN_LEARN, now_ms);
+        }
+        break;
+    case TXN_ABORT:
+        abort_answered(c, txn, now_ms, error);
+        break;
+    default: /* TXN_FORGET */
+        txn->state = TXN_GONE;
+    }
+}
+
+void txn_part_reply(struct txn_coordinator *c,
+                    struct txn *txn,
+                    size_t i,
+                    int64_t now_ms,
+                    int error)
+{
+    txn->part_tags[i] = 0;
+    if (error != 0) {
+        txn->due_ms = now_ms + FAIL_WAIT_MS;
+        return;
+    }
+    txn->is_finished[i] = true;
+    if (!is_all_finished_but_last(txn)) {
+        return;
+    }
+    if (txn->last == 0 || txn->is_finished[txn->last]) {
+        enter(c, txn, TXN_FORGET, now_ms);
+    } else if (i != txn->last) {
+        send_finish(c, txn, txn->last);
+    }
+}
+
+/* --------------------------------------------------------- lists of all things
+ */
+
+static void txn_free(struct txn *txn)
+{
+    for (size_t i = 0; i <= TXN_PLACES_MAX; i++) {
+        if (txn->attrs[i] != NULL) {
+            gabion__attr__free_unpacked(txn->attrs[i], NULL);
+        }
+    }
+    if (txn->insert != NULL) {
+        gabion__txn_inode__free_unpacked(txn->insert, NULL);
+    }
+    free(txn);
+}
+
+void txn_drop_gone(struct txn_coordinator *c)
+{
+    struct txn **link = &c->txns;
+
+    while (*link != NULL) {
+        struct txn *txn = *link;
+
+        if (txn->state == TXN_GONE) {
+            *link = txn->next;
+            txn_free(txn);
+        } else {
+            link = &txn->next;
+        }
+    }
+}
+
+static struct txn *add_txn(struct txn_coordinator *c,
+                           uint64_t number,
+                           size_t n_parts)
+{
+    struct txn *txn = calloc(1, sizeof *txn);
+
+    if (txn != NULL) {
+        txn->number = number;
+        txn->n_parts = n_parts;
+        txn->next = c->txns;
+        c->txns = txn;
+    }
+    return txn;
+}
+
+static Gabion__TxnInode *copy_inode(const Gabion__TxnInode *inode)
+{
+    size_t size = gabion__txn_inode__get_packed_size(inode);
+    uint8_t *packed = malloc(size);
+    Gabion__TxnInode *copy = NULL;
+
+    if (packed != NULL) {
+        (void)gabion__txn_inode__pack(inode, packed);
+        copy = gabion__txn_inode__unpack(NULL, size, packed);
+        free(packed);
+    }
+    return copy;
+}
+
+void txn_run(struct txn_coordinator *c,
+             struct txn_carry *carry,
+             int64_t now_ms,
+             const Gabion__OpResult *begun)
+{
+    const struct txn_plan *plan = &carry->plan;
+    struct txn *txn = add_txn(c, begun->txn, plan->n_parts);
+
+    if (txn == NULL) {
+        carry_wait(c, carry, now_ms); /* the next look aborts it */
+        return;
+    }
+    for (size_t i = 0; i < plan->n_parts; i++) {
+        txn->shards[i] = plan->parts[i].shard;
+    }
+    txn->last = plan->last;
+    txn->carry = carry;
+    txn->next_part = 1;
+    txn->late_ms = now_ms + TXN_PREPARE_MS;
+    carry->state = CARRY_TXN;
+    if (plan->insert != 0) {
+        txn->insert = begun->inode != NULL ? copy_inode(begun->inode) : NULL;
+    }
+    if (plan->insert != 0 && txn->insert == NULL) {
+        abort_txn(c, txn, 0, now_ms);
+        return;
+    }
+    if ((c->bugs & TXN_PLANT_EARLY_ANSWER) != 0) {
+        c->host->answer(c->context, carry->cookie, 0, begun);
+        carry->cookie = NULL;
+    }
+    go_on(c, txn, now_ms);
+}
+
+void txn_leave(struct txn_coordinator *c,
+               struct txn_carry *carry,
+               int64_t now_ms)
+{
+    for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+        if (txn->carry != carry) {
+            continue;
+        }
+        txn->carry = NULL;
+        if (txn->state == TXN_PREPARE || txn->state == TXN_WALK) {
+            abort_txn(c, txn, 0, now_ms);
+        }
+    }
+}
+
+void txn_resume(struct txn_coordinator *c,
+                const struct txn_record *record,
+                int64_t now_ms)
+{
+    const Gabion__TxnBegin *parts = record->parts;
+    struct txn *txn;
+
+    if (parts->n_shard > TXN_PARTS_MAX) {
+        return; /* apply lets none in */
+    }
+    txn = add_txn(c, record->number, parts->n_shard);
+    if (txn == NULL) {
+        return; /* the next time */
+    }
+    for (size_t i = 0; i < parts->n_shard; i++) {
+        txn->shards[i] = parts->shard[i];
+    }
+    txn->last = parts->last;
+    txn->next_part = txn->n_parts; /* any may have been prepared */
+    if (record->state == META_TXN_PREPARING) {
+        abort_txn(c, txn, 0, now_ms);
+    } else {
+        finish(c, txn, record->state == META_TXN_COMMITTED, now_ms);
+    }
+}
+
+void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
+{
+    bool is_preparing = txn->state == TXN_PREPARE || txn->state == TXN_WALK;
+
+    if (is_preparing && now_ms >= txn->late_ms) {
+        abort_txn(c, txn, 0, now_ms);
+    } else if (now_ms >= txn->due_ms) {
+        if (txn->state == TXN_COMMIT) {
+            txn->state = TXN_LEARN; /* it may have been answered in vain */
+        }
+        send(c, txn, now_ms);
+    }
+}

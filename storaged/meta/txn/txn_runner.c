@@ -1,0 +1,727 @@
+#include "storaged/meta/txn/txn_runner.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "proto/ino.h"
+#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/txn/txn_coordinator.h"
+#include "storaged/meta/txn/txn_serve.h"
+
+/* A leader that is silent for longer is taken for lost: the next replica is
+ * asked. What it is asked does no harm when it comes twice. */
+#define CALL_MS 1000
+
+/* How often a part looks whether its recalls are over. */
+#define RECALL_LOOK_MS 2
+
+enum event_kind {
+    EVENT_ADD,    /* a new shard */
+    EVENT_START,  /* an op for its coordinator */
+    EVENT_REPLY,  /* the answer to a call of a coordinator */
+    EVENT_LEAD,   /* the replica leads, or does not */
+    EVENT_LATER,  /* something to be tried again */
+    EVENT_WAKE,   /* a lease has ended */
+    EVENT_REMOVE, /* the shard goes */
+    EVENT_GONE,   /* ... and nothing more of it comes */
+};
+
+/* What waits for the thread. Owned by the inbox. */
+struct event {
+    enum event_kind kind;
+    struct txn_shard *shard; /* borrowed */
+    struct event *next;
+    const Gabion__Op *op;    /* START: borrowed */
+    int was_refused;         /* START */
+    void *cookie;            /* START */
+    uint64_t tag;            /* REPLY */
+    int rc;                  /* REPLY: of the call */
+    Gabion__TxnReply *reply; /* REPLY: owned, or NULL */
+    bool leads;              /* LEAD */
+    struct txn_later *later; /* LATER: the caller's */
+};
+
+struct txn_shard {
+    struct txn_runner *runner;           /* borrowed */
+    struct shard *shard;                 /* borrowed */
+    struct shares *shares;               /* borrowed */
+    struct txn_coordinator *coordinator; /* owned; the thread's, when it runs */
+    void (*answer)(void *cookie, int rc, const Gabion__OpResult *result);
+    struct txn_shard *next; /* in the runner's list */
+    size_t n_calls;         /* under lock: under way for the coordinator */
+    bool is_removed;        /* under lock: the thread has let go of it */
+    bool is_gone;           /* under lock: nothing refers to it any more */
+};
+
+struct txn_runner {
+    struct txn_runner_config config; /* map counted */
+    struct rpc_queue *queue;         /* owned; when started */
+    pthread_t thread;
+    bool is_started;
+
+    pthread_mutex_t lock; /* guards what follows */
+    pthread_cond_t wake;  /* the thread: there are events, or is_ending */
+    pthread_cond_t idle;  /* a call has ended, or a shard is removed */
+    struct event *events; /* owned, in order */
+    struct event **events_end;
+    bool is_ending;
+    struct cluster_map *map; /* counted: the newest */
+    uint32_t *leaders; /* owned, by shard: node believed to lead; 0: unknown */
+
+    /* The thread's. */
+    struct txn_shard *shards; /* borrowed, linked */
+    struct txn_later *laters; /* borrowed, by due_ms */
+};
+
+/* A call of a coordinator to the leader of a shard. */
+struct call {
+    struct txn_shard *shard; /* borrowed: the caller's */
+    uint64_t tag;
+    Gabion__TxnRequest *request; /* owned */
+    unsigned attempts;           /* so far */
+    uint32_t node;               /* asked now */
+    struct rpc_call rpc;         /* to another node */
+    struct txn_job job;          /* here */
+    Gabion__TxnReply *reply;     /* owned: of the job */
+    struct txn_later later;      /* while that waits for recalls */
+    uint64_t ticket;             /* for shares_check() */
+};
+
+/* ------------------------------------------------------------------- events */
+
+static void push(struct txn_runner *runner, const struct event *event)
+{
+    struct event *copy = malloc(sizeof *copy);
+
+    /* An event that is lost would leave somebody waiting for ever. */
+    assert(copy != NULL);
+    *copy = *event;
+    copy->next = NULL;
+    (void)pthread_mutex_lock(&runner->lock);
+    *runner->events_end = copy;
+    runner->events_end = &copy->next;
+    (void)pthread_cond_signal(&runner->wake);
+    (void)pthread_mutex_unlock(&runner->lock);
+}
+
+void txn_shard_start(struct txn_shard *shard,
+                     const Gabion__Op *op,
+                     int was_refused,
+                     void *cookie)
+{
+    push(shard->runner, &(struct event){ .kind = EVENT_START,
+                                         .shard = shard,
+                                         .op = op,
+                                         .was_refused = was_refused,
+                                         .cookie = cookie });
+}
+
+void txn_shard_lead(struct txn_shard *shard, bool leads)
+{
+    push(shard->runner,
+         &(struct event){ .kind = EVENT_LEAD, .shard = shard, .leads = leads });
+}
+
+void txn_shard_wake(struct txn_shard *shard)
+{
+    push(shard->runner, &(struct event){ .kind = EVENT_WAKE, .shard = shard });
+}
+
+void txn_shard_later(struct txn_shard *shard,
+                     struct txn_later *later,
+                     int64_t delay_ms)
+{
+    later->shard = shard;
+    later->due_ms = clock_mono_ms() + delay_ms;
+    push(
+        shard->runner,
+        &(struct event){ .kind = EVENT_LATER, .shard = shard, .later = later });
+}
+
+/* -------------------------------------------------------------------- calls */
+
+static void call_send(struct call *call);
+
+/* Give the coordinator its answer; consumes call and reply. */
+static void call_end(struct call *call, int rc, Gabion__TxnReply *reply)
+{
+    struct txn_shard *shard = call->shard;
+    struct txn_runner *runner = shard->runner;
+
+    push(runner, &(struct event){ .kind = EVENT_REPLY,
+                                  .shard = shard,
+                                  .tag = call->tag,
+                                  .rc = rc,
+                                  .reply = reply });
+    gabion__txn_request__free_unpacked(call->request, NULL);
+    free(call);
+    (void)pthread_mutex_lock(&runner->lock);
+    shard->n_calls--;
+    (void)pthread_cond_broadcast(&runner->idle);
+    (void)pthread_mutex_unlock(&runner->lock);
+}
+
+/* Where the shard that is called is, by the newest map. */
+static struct cluster_shard place_of(const struct call *call)
+{
+    struct txn_runner *runner = call->shard->runner;
+    struct cluster_shard place;
+
+    (void)pthread_mutex_lock(&runner->lock);
+    place = runner->map->shards[call->request->shard];
+    (void)pthread_mutex_unlock(&runner->lock);
+    return place;
+}
+
+/* The node after `node` among the replicas of the shard. */
+static uint32_t next_replica(const struct cluster_shard *place, uint32_t node)
+{
+    for (size_t i = 0; i + 1 < place->n_replicas; i++) {
+        if (place->replicas[i] == node) {
+            return place->replicas[i + 1];
+        }
+    }
+    return place->replicas[0];
+}
+
+/* Whoever was asked does not lead, or does not answer: ask `leader`, or the
+ * next one. When all have been asked it is the coordinator's to wait. */
+static bool call_retry(struct call *call, uint32_t leader)
+{
+    struct txn_runner *runner = call->shard->runner;
+    const struct cluster_shard place = place_of(call);
+
+    call->node = leader != 0 && leader != call->node
+                     ? leader
+                     : next_replica(&place, call->node);
+    (void)pthread_mutex_lock(&runner->lock);
+    runner->leaders[call->request->shard] = call->node;
+    (void)pthread_mutex_unlock(&runner->lock);
+    if (call->attempts > place.n_replicas) {
+        return false;
+    }
+    call_send(call);
+    return true;
+}
+
+/* On the server's poller. */
+static void call_done(struct rpc_call *rpc)
+{
+    struct call *call = CONTAINER_OF(rpc, struct call, rpc);
+    Gabion__TxnReply *reply = NULL;
+    int rc = rpc->rc;
+    bool is_lost = rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
+    uint32_t leader = 0;
+
+    if (rc == 0) {
+        reply = (Gabion__TxnReply *)rpc_call_take_reply(rpc);
+        is_lost = reply->error == EREMCHG;
+        leader = reply->leader;
+    }
+    rpc_call_clear(rpc);
+    if (is_lost) {
+        if (reply != NULL) {
+            gabion__txn_reply__free_unpacked(reply, NULL);
+            reply = NULL;
+        }
+        if (call_retry(call, leader)) {
+            return;
+        }
+        rc = -EREMCHG;
+    }
+    call_end(call, rc, reply);
+}
+
+/* The node is no part of the cluster any more: do not believe that it leads. */
+static void forget_leader(const struct call *call)
+{
+    struct txn_runner *runner = call->shard->runner;
+    uint32_t *leader = &runner->leaders[call->request->shard];
+
+    (void)pthread_mutex_lock(&runner->lock);
+    if (*leader == call->node) {
+        *leader = 0;
+    }
+    (void)pthread_mutex_unlock(&runner->lock);
+}
+
+static void call_send(struct call *call)
+{
+    struct txn_runner *runner = call->shard->runner;
+    struct rpc_peer *peer =
+        runner->config.peer(runner->config.context, call->node);
+    int rc = -EHOSTUNREACH;
+
+    call->attempts++;
+    call->rpc = (struct rpc_call){
+        .method = "/gabion.Meta/Txn",
+        .lane = RPC_CONTROL,
+        .request = &call->request->base,
+        .reply_type = &gabion__txn_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + CALL_MS,
+        .done = call_done,
+    };
+    if (peer != NULL) {
+        rc = rpc_call_post(runner->queue, peer, &call->rpc);
+    } else {
+        forget_leader(call);
+    }
+    if (rc != 0) {
+        call_end(call, rc, NULL);
+    }
+}
+
+/* Like the other parts, the coordinator's own is prepared only when no mount
+ * believes any more in what it has locked. */
+static void end_when_recalled(struct txn_later *later)
+{
+    struct call *call = CONTAINER_OF(later, struct call, later);
+    uint64_t session =
+        call->reply->result != NULL ? share_rules_session(call->job.op) : 0;
+    int rc = session != 0
+                 ? shares_check(call->shard->shares, session, &call->ticket)
+                 : 0;
+
+    if (rc == -EAGAIN) {
+        txn_shard_later(call->shard, later, RECALL_LOOK_MS);
+    } else {
+        call->reply->error = rc != 0 ? -rc : call->reply->error;
+        call_end(call, 0, call->reply);
+    }
+}
+
+static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
+{
+    struct call *call = CONTAINER_OF(job, struct call, job);
+
+    call->reply = meta_reply_copy(&reply->base);
+    if (call->reply == NULL) {
+        call_end(call, -ENOMEM, NULL);
+        return;
+    }
+    call->later.run = end_when_recalled;
+    end_when_recalled(&call->later);
+}
+
+static Gabion__TxnRequest *copy_request(const Gabion__TxnRequest *request)
+{
+    size_t size = gabion__txn_request__get_packed_size(request);
+    uint8_t *packed = malloc(size + 1);
+    Gabion__TxnRequest *copy = NULL;
+
+    if (packed != NULL) {
+        (void)gabion__txn_request__pack(request, packed);
+        copy = gabion__txn_request__unpack(NULL, size, packed);
+    }
+    free(packed);
+    return copy;
+}
+
+/* --------------------------------------------------- the coordinator's host */
+
+static void host_call(void *context,
+                      uint64_t tag,
+                      uint32_t number,
+                      const Gabion__TxnRequest *request)
+{
+    struct txn_shard *shard = context;
+    struct txn_runner *runner = shard->runner;
+    struct call *call = calloc(1, sizeof *call);
+
+    if (call == NULL) {
+        return; /* the coordinator calls again */
+    }
+    call->shard = shard;
+    call->tag = tag;
+    call->request = copy_request(request);
+    if (call->request == NULL) {
+        free(call);
+        return;
+    }
+    call->request->cluster = runner->config.map->id;
+    call->request->shard = number;
+    (void)pthread_mutex_lock(&runner->lock);
+    shard->n_calls++;
+    call->node = runner->leaders[number];
+    (void)pthread_mutex_unlock(&runner->lock);
+    if (number == shard_number(shard->shard)) {
+        call->job.message = call->request;
+        call->job.done = job_done;
+        txn_serve(shard->shard, &call->job);
+        return;
+    }
+    if (call->node == 0) {
+        call->node = place_of(call).replicas[0];
+    }
+    call_send(call);
+}
+
+static void host_answer(void *context,
+                        void *cookie,
+                        int rc,
+                        const Gabion__OpResult *result)
+{
+    const struct txn_shard *shard = context;
+
+    shard->answer(cookie, rc, result);
+}
+
+static int host_list(void *context, struct txn_records *ret_records)
+{
+    const struct txn_shard *shard = context;
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard->shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_txns(reader, ret_records);
+        shard_reader_give(shard->shard, reader);
+    }
+    return rc;
+}
+
+static uint32_t host_shard_of(void *context, uint64_t ino)
+{
+    const struct txn_shard *shard = context;
+    const struct cluster_map *map = shard->runner->config.map;
+
+    return map->slot_shard[ino_slot(ino)];
+}
+
+static const struct txn_host host = { .call = host_call,
+                                      .answer = host_answer,
+                                      .list = host_list,
+                                      .shard_of = host_shard_of };
+
+/* -------------------------------------------------------------- the thread */
+
+static void run_later(struct txn_later **place)
+{
+    struct txn_later *later = *place;
+
+    *place = later->next;
+    later->run(later);
+}
+
+static void do_start(const struct event *event)
+{
+    struct txn_shard *shard = event->shard;
+    int rc =
+        txn_coordinator_start(shard->coordinator, clock_mono_ms(), event->op,
+                              event->was_refused, event->cookie);
+
+    if (rc != 0) {
+        shard->answer(event->cookie, rc, NULL);
+    }
+}
+
+static void do_lead(const struct event *event)
+{
+    if (event->leads) {
+        txn_coordinator_lead(event->shard->coordinator, clock_mono_ms());
+    } else {
+        txn_coordinator_lose(event->shard->coordinator);
+    }
+}
+
+static void do_later(struct txn_runner *runner, struct txn_later *later)
+{
+    struct txn_later **place = &runner->laters;
+
+    while (*place != NULL && (*place)->due_ms <= later->due_ms) {
+        place = &(*place)->next;
+    }
+    later->next = *place;
+    *place = later;
+}
+
+/* Run those of the shard; if `is_woken`, only those that can be woken. */
+static void run_laters(struct txn_runner *runner,
+                       const struct txn_shard *shard,
+                       bool is_woken)
+{
+    struct txn_later **later = &runner->laters;
+
+    while (*later != NULL) {
+        if ((*later)->shard == shard && (!is_woken || (*later)->is_woken)) {
+            run_later(later);
+        } else {
+            later = &(*later)->next;
+        }
+    }
+}
+
+static void tell_idle(struct txn_runner *runner, bool *flag)
+{
+    (void)pthread_mutex_lock(&runner->lock);
+    *flag = true;
+    (void)pthread_cond_broadcast(&runner->idle);
+    (void)pthread_mutex_unlock(&runner->lock);
+}
+
+static void do_remove(struct txn_runner *runner, struct txn_shard *shard)
+{
+    struct txn_shard **place = &runner->shards;
+
+    txn_coordinator_lose(shard->coordinator);
+    run_laters(runner, shard, false);
+    while (*place != shard) {
+        place = &(*place)->next;
+    }
+    *place = shard->next;
+    tell_idle(runner, &shard->is_removed);
+}
+
+static void do_event(struct txn_runner *runner, const struct event *event)
+{
+    switch (event->kind) {
+    case EVENT_ADD:
+        event->shard->next = runner->shards;
+        runner->shards = event->shard;
+        break;
+    case EVENT_START:
+        do_start(event);
+        break;
+    case EVENT_REPLY:
+        txn_coordinator_reply(event->shard->coordinator, clock_mono_ms(),
+                              event->tag, event->rc, event->reply);
+        if (event->reply != NULL) {
+            gabion__txn_reply__free_unpacked(event->reply, NULL);
+        }
+        break;
+    case EVENT_LEAD:
+        do_lead(event);
+        break;
+    case EVENT_LATER:
+        do_later(runner, event->later);
+        break;
+    case EVENT_WAKE:
+        txn_coordinator_wake(event->shard->coordinator, clock_mono_ms());
+        run_laters(runner, event->shard, true);
+        break;
+    case EVENT_REMOVE:
+        do_remove(runner, event->shard);
+        break;
+    case EVENT_GONE:
+        tell_idle(runner, &event->shard->is_gone);
+        break;
+    }
+}
+
+/* Do what is due; when something will be next. */
+static int64_t do_timers(struct txn_runner *runner)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t next_ms = INT64_MAX;
+
+    while (runner->laters != NULL && runner->laters->due_ms <= now_ms) {
+        run_later(&runner->laters);
+    }
+    if (runner->laters != NULL) {
+        next_ms = runner->laters->due_ms;
+    }
+    for (struct txn_shard *s = runner->shards; s != NULL; s = s->next) {
+        int64_t due_ms = txn_coordinator_due(s->coordinator);
+
+        if (due_ms <= now_ms) {
+            txn_coordinator_tick(s->coordinator, now_ms);
+            due_ms = txn_coordinator_due(s->coordinator);
+        }
+        next_ms = due_ms < next_ms ? due_ms : next_ms;
+    }
+    return next_ms;
+}
+
+/* Wait for events until `until_ms`, and take them all. */
+static struct event *take_events(struct txn_runner *runner, int64_t until_ms)
+{
+    struct timespec until = { .tv_sec = until_ms / 1000,
+                              .tv_nsec = until_ms % 1000 * 1000000 };
+    struct event *events;
+    int rc = 0;
+
+    (void)pthread_mutex_lock(&runner->lock);
+    while (runner->events == NULL && !runner->is_ending && rc == 0) {
+        if (until_ms == INT64_MAX) {
+            (void)pthread_cond_wait(&runner->wake, &runner->lock);
+        } else {
+            rc = pthread_cond_clockwait(&runner->wake, &runner->lock,
+                                        CLOCK_MONOTONIC, &until);
+        }
+    }
+    events = runner->events;
+    runner->events = NULL;
+    runner->events_end = &runner->events;
+    (void)pthread_mutex_unlock(&runner->lock);
+    return events;
+}
+
+static bool is_ending(struct txn_runner *runner)
+{
+    bool ending;
+
+    (void)pthread_mutex_lock(&runner->lock);
+    ending = runner->is_ending;
+    (void)pthread_mutex_unlock(&runner->lock);
+    return ending;
+}
+
+static void *run(void *context)
+{
+    struct txn_runner *runner = context;
+
+    while (!is_ending(runner)) {
+        struct event *event = take_events(runner, do_timers(runner));
+
+        while (event != NULL) {
+            struct event *next = event->next;
+
+            do_event(runner, event);
+            free(event);
+            event = next;
+        }
+    }
+    return NULL;
+}
+
+/* --------------------------------------------------------------------- life */
+
+int txn_runner_new(const struct txn_runner_config *config,
+                   struct txn_runner **ret_runner)
+{
+    struct txn_runner *runner = calloc(1, sizeof *runner);
+
+    if (runner == NULL) {
+        return -ENOMEM;
+    }
+    runner->config = *config;
+    runner->config.map = cluster_map_ref(config->map);
+    runner->map = cluster_map_ref(config->map);
+    runner->events_end = &runner->events;
+    (void)pthread_mutex_init(&runner->lock, NULL);
+    (void)pthread_cond_init(&runner->wake, NULL);
+    (void)pthread_cond_init(&runner->idle, NULL);
+    runner->leaders = calloc(config->map->n_shards, sizeof *runner->leaders);
+    if (runner->leaders == NULL) {
+        txn_runner_free(runner);
+        return -ENOMEM;
+    }
+    *ret_runner = runner;
+    return 0;
+}
+
+void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map)
+{
+    struct cluster_map *old;
+
+    (void)pthread_mutex_lock(&runner->lock);
+    old = runner->map;
+    runner->map = cluster_map_ref(map);
+    (void)pthread_mutex_unlock(&runner->lock);
+    cluster_map_unref(old);
+}
+
+void txn_runner_free(struct txn_runner *runner)
+{
+    if (runner == NULL) {
+        return;
+    }
+    assert(!runner->is_started && runner->shards == NULL);
+    free(runner->leaders);
+    cluster_map_unref(runner->map);
+    cluster_map_unref(runner->config.map);
+    (void)pthread_cond_destroy(&runner->idle);
+    (void)pthread_cond_destroy(&runner->wake);
+    (void)pthread_mutex_destroy(&runner->lock);
+    free(runner);
+}
+
+int txn_runner_start(struct txn_runner *runner, struct rpc_server *server)
+{
+    int rc = rpc_server_queue(server, runner->config.rpc, &runner->queue);
+
+    if (rc == 0) {
+        rc = -pthread_create(&runner->thread, NULL, run, runner);
+    }
+    if (rc == 0) {
+        runner->is_started = true;
+    } else if (runner->queue != NULL) {
+        rpc_queue_free(runner->queue);
+        runner->queue = NULL;
+    }
+    return rc;
+}
+
+void txn_runner_stop(struct txn_runner *runner)
+{
+    if (!runner->is_started) {
+        return;
+    }
+    (void)pthread_mutex_lock(&runner->lock);
+    runner->is_ending = true;
+    (void)pthread_cond_signal(&runner->wake);
+    (void)pthread_mutex_unlock(&runner->lock);
+    (void)pthread_join(runner->thread, NULL);
+    rpc_queue_free(runner->queue);
+    runner->queue = NULL;
+    runner->is_started = false;
+}
+
+int txn_runner_add(struct txn_runner *runner,
+                   struct shard *shard,
+                   struct shares *shares,
+                   void (*answer)(void *cookie,
+                                  int rc,
+                                  const Gabion__OpResult *result),
+                   struct txn_shard **ret_shard)
+{
+    struct txn_shard *added = calloc(1, sizeof *added);
+    int rc = -ENOMEM;
+
+    if (added != NULL) {
+        added->runner = runner;
+        added->shard = shard;
+        added->shares = shares;
+        added->answer = answer;
+        rc = txn_coordinator_new(shard_number(shard), &host, added,
+                                 &added->coordinator);
+    }
+    if (rc != 0) {
+        free(added);
+        return rc;
+    }
+    push(runner, &(struct event){ .kind = EVENT_ADD, .shard = added });
+    *ret_shard = added;
+    return 0;
+}
+
+void txn_runner_remove(struct txn_shard *shard)
+{
+    struct txn_runner *runner = shard->runner;
+
+    push(runner, &(struct event){ .kind = EVENT_REMOVE, .shard = shard });
+    (void)pthread_mutex_lock(&runner->lock);
+    while (!shard->is_removed || shard->n_calls > 0) {
+        (void)pthread_cond_wait(&runner->idle, &runner->lock);
+    }
+    (void)pthread_mutex_unlock(&runner->lock);
+    /* Answers to its last calls may still be in the inbox. */
+    push(runner, &(struct event){ .kind = EVENT_GONE, .shard = shard });
+    (void)pthread_mutex_lock(&runner->lock);
+    while (!shard->is_gone) {
+        (void)pthread_cond_wait(&runner->idle, &runner->lock);
+    }
+    (void)pthread_mutex_unlock(&runner->lock);
+    txn_coordinator_free(shard->coordinator);
+    free(shard);
+}
+
+bool txn_shard_wants(const struct txn_shard *shard, const Gabion__Op *op)
+{
+    return txn_coordinator_wants(shard->coordinator, op);
+}

@@ -1,0 +1,363 @@
+#include "storaged/replicas/leader_balance.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/keeper.h"
+#include "storaged/meta/service/meta_room.h"
+#include "storaged/meta/service/meta_router.h"
+
+/* A preferred leader that lags by more entries is left to catch up first:
+ * nothing can be submitted while leadership is handed over. */
+#define LAG_MAX 256u
+
+/* Between looks at wishes: somebody waits. */
+#define REST_MS 100
+
+/* That a shard which is led here be led elsewhere. */
+struct wish {
+    uint64_t bytes;           /* that are to be added; 0: no wish */
+    int64_t since_ms;         /* when it came up */
+    int64_t refused_until_ms; /* too few have room, it is believed */
+};
+
+struct leader_balance {
+    struct leader_balance_config config;
+    struct keeper *keeper; /* owned */
+    pthread_mutex_t lock;  /* guards what follows */
+    struct wish wishes[META_SHARDS_MAX];
+};
+
+/* A shard that is to be led elsewhere: by the first of `nodes` that can. */
+struct move {
+    uint32_t shard;
+    bool is_wished;     /* for want of room here */
+    uint64_t room;      /* bytes that the new leader must have */
+    size_t n_with_room; /* so many of the nodes must have it */
+    uint32_t nodes[RAFT_MEMBERS_MAX];
+    size_t n_nodes;
+};
+
+/* What nodes say of their room. */
+struct rooms {
+    uint32_t nodes[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
+    uint64_t bytes[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
+    size_t n;
+};
+
+/* ------------------------------------------------------------------- wishes */
+
+static bool is_overdue(const struct wish *wish, int64_t now_ms)
+{
+    return now_ms - wish->since_ms >= LEADER_BALANCE_RESIGN_MS;
+}
+
+/* Whether the replica votes alone. One that has failed is no matter: the others
+ * elect a leader. */
+static bool is_alone(struct leader_balance *balance, uint32_t shard)
+{
+    struct raft_view view;
+
+    return raft_node_view(balance->config.raft, shard, &view) == 0 &&
+           view.n_voters == 0;
+}
+
+bool leader_balance_resign(struct leader_balance *balance,
+                           uint32_t shard,
+                           uint64_t bytes)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct wish *wish;
+    bool has_hope;
+
+    assert(shard < META_SHARDS_MAX && bytes > 0);
+    if (is_alone(balance, shard)) {
+        return false;
+    }
+    wish = &balance->wishes[shard];
+    (void)pthread_mutex_lock(&balance->lock);
+    if (wish->bytes == 0) {
+        wish->since_ms = now_ms;
+    }
+    has_hope = now_ms >= wish->refused_until_ms && !is_overdue(wish, now_ms);
+    if (has_hope && bytes > wish->bytes) {
+        wish->bytes = bytes;
+    }
+    (void)pthread_mutex_unlock(&balance->lock);
+    if (has_hope) {
+        keeper_wake(balance->keeper);
+    }
+    return has_hope;
+}
+
+/* Bytes for which the shard should be led elsewhere; 0: none. */
+static uint64_t wished(struct leader_balance *balance, uint32_t shard)
+{
+    uint64_t bytes;
+
+    (void)pthread_mutex_lock(&balance->lock);
+    bytes = balance->wishes[shard].bytes;
+    (void)pthread_mutex_unlock(&balance->lock);
+    return bytes;
+}
+
+/* It has come true: another one leads. */
+static void wish_fulfilled(struct leader_balance *balance, uint32_t shard)
+{
+    (void)pthread_mutex_lock(&balance->lock);
+    balance->wishes[shard].bytes = 0;
+    (void)pthread_mutex_unlock(&balance->lock);
+}
+
+/* Nobody has taken over yet: give the wish up when nobody can, or when it is
+ * too old. */
+static void wish_failed(struct leader_balance *balance,
+                        uint32_t shard,
+                        bool nobody_can)
+{
+    struct wish *wish = &balance->wishes[shard];
+    int64_t now_ms = clock_mono_ms();
+
+    (void)pthread_mutex_lock(&balance->lock);
+    if (nobody_can || is_overdue(wish, now_ms)) {
+        wish->bytes = 0;
+        wish->refused_until_ms = now_ms + LEADER_BALANCE_REFUSE_MS;
+    }
+    (void)pthread_mutex_unlock(&balance->lock);
+}
+
+/* -------------------------------------------------------------------- moves */
+
+/* Whether the shard is to be led elsewhere. */
+static bool find_move(struct leader_balance *balance,
+                      const struct cluster_map *map,
+                      uint32_t shard,
+                      struct move *ret_move)
+{
+    struct raft_view view;
+    uint64_t bytes = wished(balance, shard);
+
+    *ret_move = (struct move){ .shard = shard,
+                               .is_wished = bytes > 0,
+                               .n_with_room = 1 };
+    if (raft_node_view(balance->config.raft, shard, &view) != 0 ||
+        !view.is_leader) {
+        wish_fulfilled(balance, shard);
+        return false;
+    }
+    if (bytes == 0) {
+        ret_move->room = LEADER_BALANCE_ROOM_BACK;
+        ret_move->nodes[ret_move->n_nodes++] = map->shards[shard].replicas[0];
+        return ret_move->nodes[0] != balance->config.node;
+    }
+    ret_move->n_with_room = view.n_needed + 1; /* a majority without us */
+    ret_move->room = bytes > LEADER_BALANCE_ROOM ? bytes : LEADER_BALANCE_ROOM;
+    for (size_t i = 0; i < view.n_voters; i++) {
+        /* Each shard begins with another one, to spread them. */
+        ret_move->nodes[ret_move->n_nodes++] =
+            view.voters[(shard + i) % view.n_voters].node;
+    }
+    return true;
+}
+
+static size_t find_room(const struct rooms *rooms, uint32_t node)
+{
+    size_t i = 0;
+
+    while (i < rooms->n && rooms->nodes[i] != node) {
+        i++;
+    }
+    return i;
+}
+
+/* Of those that are up. */
+static void ask_rooms(struct leader_balance *balance,
+                      const struct move *moves,
+                      size_t n,
+                      struct rooms *rooms)
+{
+    const struct leader_balance_config *config = &balance->config;
+
+    rooms->n = 0;
+    for (size_t i = 0; i < n; i++) {
+        for (size_t j = 0; j < moves[i].n_nodes; j++) {
+            uint32_t node = moves[i].nodes[j];
+
+            if (find_room(rooms, node) == rooms->n &&
+                config->is_up(config->context, node)) {
+                rooms->nodes[rooms->n++] = node;
+            }
+        }
+    }
+    if (rooms->n > 0) {
+        config->ask_room(config->context, rooms->nodes, rooms->n, rooms->bytes);
+    }
+}
+
+static uint64_t room_of(const struct rooms *rooms, uint32_t node)
+{
+    size_t i = find_room(rooms, node);
+
+    return i < rooms->n ? rooms->bytes[i] : META_ROOM_UNKNOWN;
+}
+
+struct hand_over {
+    uint32_t node; /* to this one's replica */
+    bool is_begun; /* or was already */
+};
+
+/* Hand over to the replica on a node, if this one leads and that one keeps up.
+ */
+static int hand_over(struct raft_group *group, uint64_t now_ms, void *context)
+{
+    struct hand_over *to = context;
+    struct raft_group_status status;
+    uint64_t match;
+    int rc = -ENOENT;
+
+    raft_group_get_status(group, &status);
+    if (status.role != GROUP_LEADER) {
+        return 0;
+    }
+    for (size_t i = 0; i < status.members.n; i++) {
+        const struct raft_member *member = &status.members.member[i];
+
+        if (member->node == to->node && member->role == MEMBER_VOTER) {
+            rc = raft_group_get_match(group, member->id, &match);
+            if (rc == 0 && match + LAG_MAX >= status.last) {
+                rc = raft_group_transfer(group, now_ms, member->id);
+                to->is_begun = rc == 0 || rc == -EAGAIN;
+            }
+        }
+    }
+    return rc == -ENOENT || rc == -EAGAIN ? 0 : rc;
+}
+
+static bool has_room(const struct rooms *rooms,
+                     const struct move *move,
+                     uint32_t node)
+{
+    uint64_t room = room_of(rooms, node);
+
+    return room != META_ROOM_UNKNOWN && room >= move->room;
+}
+
+/* How many of the nodes have room, and of how many it is not known. */
+static size_t count_rooms(const struct rooms *rooms,
+                          const struct move *move,
+                          size_t *ret_n_unknown)
+{
+    size_t n = 0;
+
+    *ret_n_unknown = 0;
+    for (size_t i = 0; i < move->n_nodes; i++) {
+        n += has_room(rooms, move, move->nodes[i]);
+        *ret_n_unknown += room_of(rooms, move->nodes[i]) == META_ROOM_UNKNOWN;
+    }
+    return n;
+}
+
+/* Hand over to the first node that has room and keeps up, if there is one. */
+static void try_nodes(struct leader_balance *balance,
+                      const struct move *move,
+                      const struct rooms *rooms)
+{
+    struct hand_over to = { .is_begun = false };
+
+    for (size_t i = 0; i < move->n_nodes && !to.is_begun; i++) {
+        to.node = move->nodes[i];
+        if (has_room(rooms, move, to.node)) {
+            int rc = raft_node_call(balance->config.raft, move->shard,
+                                    hand_over, &to);
+
+            (void)rc; /* a replica that has failed says so itself */
+        }
+    }
+    if (to.is_begun && move->is_wished) {
+        log_info("leadership goes to a node with room shard=%" PRIu32
+                 " node=%" PRIu32,
+                 move->shard, to.node);
+    }
+}
+
+static void make_move(struct leader_balance *balance,
+                      const struct move *move,
+                      const struct rooms *rooms)
+{
+    size_t n_unknown;
+    size_t n = count_rooms(rooms, move, &n_unknown);
+
+    if (n >= move->n_with_room) {
+        try_nodes(balance, move, rooms);
+    }
+    if (move->is_wished) {
+        wish_failed(balance, move->shard, n + n_unknown < move->n_with_room);
+    }
+}
+
+static int64_t balance_step(void *context)
+{
+    struct leader_balance *balance = context;
+    struct cluster_map *map = balance->config.map(balance->config.context);
+    struct move moves[META_SHARDS_MAX];
+    struct rooms rooms;
+    bool is_wished = false; /* then look soon what has come of it */
+    size_t n = 0;
+
+    for (uint32_t i = 0; i < map->n_shards && i < META_SHARDS_MAX; i++) {
+        n += find_move(balance, map, i, &moves[n]);
+    }
+    cluster_map_unref(map);
+    ask_rooms(balance, moves, n, &rooms);
+    for (size_t i = 0; i < n; i++) {
+        make_move(balance, &moves[i], &rooms);
+        is_wished |= moves[i].is_wished;
+    }
+    return is_wished ? REST_MS : LEADER_BALANCE_PERIOD_MS;
+}
+
+/* --------------------------------------------------------------------- life */
+
+int leader_balance_new(const struct leader_balance_config *config,
+                       struct leader_balance **ret_balance)
+{
+    struct leader_balance *balance = calloc(1, sizeof *balance);
+    int rc;
+
+    if (balance == NULL) {
+        return -ENOMEM;
+    }
+    balance->config = *config;
+    rc = keeper_new(balance_step, balance, REST_MS, &balance->keeper);
+    if (rc != 0) {
+        free(balance);
+        return rc;
+    }
+    (void)pthread_mutex_init(&balance->lock, NULL);
+    *ret_balance = balance;
+    return 0;
+}
+
+int leader_balance_start(struct leader_balance *balance)
+{
+    return keeper_start(balance->keeper);
+}
+
+void leader_balance_stop(struct leader_balance *balance)
+{
+    keeper_stop(balance->keeper);
+}
+
+void leader_balance_free(struct leader_balance *balance)
+{
+    if (balance != NULL) {
+        keeper_free(balance->keeper);
+        (void)pthread_mutex_destroy(&balance->lock);
+        free(balance);
+    }
+}

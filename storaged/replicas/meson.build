@@ -1,0 +1,8 @@
+storaged_sources += files(
+  'leader_balance.c',
+  'metadata.c',
+  'metadata_found.c',
+  'metadata_metrics.c',
+  'metadata_replicas.c',
+  'recover.c',
+)

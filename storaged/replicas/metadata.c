@@ -1,0 +1,507 @@
+#include "storaged/replicas/metadata.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/metadata_internal.h"
+
+#define APPLIERS   2u
+#define INSTALLERS 1u
+#define KEEPERS    1u
+
+/* How long a stop waits for others to take the lead. */
+#define RESIGN_MS 500
+
+/* ------------------------------------------------------------------ wiring */
+
+static struct raft_node *raft_get(struct metadata *metadata)
+{
+    return __atomic_load_n(&metadata->raft, __ATOMIC_ACQUIRE);
+}
+
+/* raft_peers_config.receive */
+static void receive(void *context, Gabion__RaftFrame *frame)
+{
+    struct raft_node *raft = raft_get(context);
+
+    if (raft != NULL) {
+        raft_node_receive(raft, frame);
+    } else {
+        gabion__raft_frame__free_unpacked(frame, NULL);
+    }
+}
+
+/* raft_node_config.send */
+static void send_messages(void *context,
+                          uint32_t node,
+                          Gabion__RaftMessage *const *messages,
+                          size_t n)
+{
+    struct metadata *metadata = context;
+
+    raft_peers_send(metadata->peers, node, messages, n);
+}
+
+/* read_check_config.view */
+static int view(void *context, uint32_t group, struct raft_view *ret_view)
+{
+    struct raft_node *raft = raft_get(context);
+
+    return raft == NULL ? -ENOENT : raft_node_view(raft, group, ret_view);
+}
+
+struct cluster_map *metadata_get_map(struct metadata *metadata)
+{
+    struct cluster_map *map;
+
+    (void)pthread_mutex_lock(&metadata->lock);
+    map = cluster_map_ref(metadata->map);
+    (void)pthread_mutex_unlock(&metadata->lock);
+    return map;
+}
+
+static struct cluster_map *current_map(void *context)
+{
+    return metadata_get_map(context);
+}
+
+static bool is_up(void *context, uint32_t node)
+{
+    struct metadata *metadata = context;
+
+    return raft_peers_is_up(metadata->peers, node);
+}
+
+struct rpc_peer *metadata_find_peer(void *context, uint32_t node)
+{
+    struct metadata *metadata = context;
+    struct cluster_map *map = metadata_get_map(metadata);
+    const struct cluster_node *found = cluster_map_node(map, node);
+    struct rpc_peer *peer = NULL;
+
+    if (found == NULL ||
+        rpc_client_peer(metadata->config.rpc, found->address, &peer) != 0) {
+        peer = NULL;
+    }
+    cluster_map_unref(map);
+    return peer;
+}
+
+static void add_methods(struct metadata *metadata,
+                        const struct rpc_method *methods,
+                        size_t n)
+{
+    assert(metadata->n_methods + n <= METADATA_METHODS_MAX);
+    memcpy(metadata->methods + metadata->n_methods, methods,
+           n * sizeof *methods);
+    metadata->n_methods += n;
+}
+
+/* -------------------------------------------------------------------- parts */
+
+static int connections_new(struct metadata *metadata)
+{
+    const struct metadata_config *config = &metadata->config;
+    struct raft_peers_config peers = { .cluster = config->map->id,
+                                       .node = config->node,
+                                       .client = config->rpc,
+                                       .receive = receive,
+                                       .context = metadata };
+    struct read_check_config reads = { .cluster = config->map->id,
+                                       .node = config->node,
+                                       .rpc = config->rpc,
+                                       .view = view,
+                                       .view_context = metadata,
+                                       .peer = metadata_find_peer,
+                                       .peer_context = metadata };
+    int rc = raft_peers_new(&peers, &metadata->peers);
+
+    if (rc == 0) {
+        rc = raft_peers_set_map(metadata->peers, config->map);
+    }
+    if (rc == 0) {
+        rc = read_check_new(&reads, &metadata->reads);
+    }
+    return rc;
+}
+
+static int copies_new(struct metadata *metadata, struct errmsg *msg)
+{
+    struct copy_source_config config = { .cluster = metadata->config.map->id,
+                                         .reserve = metadata->config.reserve };
+    char *dir;
+    int rc;
+
+    if (asprintf(&dir, "%s/copies", metadata->config.dir) < 0) {
+        return -ENOMEM;
+    }
+    config.dir = dir;
+    rc = copy_source_new(&config, &metadata->copies, msg);
+    free(dir);
+    return rc;
+}
+
+static int txns_new(struct metadata *metadata)
+{
+    struct txn_runner_config config = { .map = metadata->config.map,
+                                        .rpc = metadata->config.rpc,
+                                        .peer = metadata_find_peer,
+                                        .context = metadata };
+
+    return txn_runner_new(&config, &metadata->txns);
+}
+
+static int room_new(struct metadata *metadata)
+{
+    struct meta_room_config config = { .dir = metadata->config.dir,
+                                       .cluster = metadata->config.map->id,
+                                       .reserve = metadata->config.reserve,
+                                       .rpc = metadata->config.rpc,
+                                       .peer = metadata_find_peer,
+                                       .context = metadata };
+
+    return meta_room_new(&config, &metadata->room);
+}
+
+static int parts_new(struct metadata *metadata, struct errmsg *msg)
+{
+    const struct metadata_config *config = &metadata->config;
+    int rc = meta_router_new(config->map->id, &metadata->router);
+
+    if (rc == 0) {
+        rc = connections_new(metadata);
+    }
+    if (rc == 0) {
+        rc = copies_new(metadata, msg);
+    }
+    if (rc == 0) {
+        rc = txns_new(metadata);
+    }
+    if (rc == 0) {
+        rc = room_new(metadata);
+    }
+    if (rc == 0) {
+        rc = task_pool_new(APPLIERS, &metadata->appliers);
+    }
+    if (rc == 0) {
+        rc = task_pool_new(KEEPERS, &metadata->keepers);
+    }
+    if (rc == 0) {
+        rc = task_pool_new(INSTALLERS, &metadata->installers);
+    }
+    return rc;
+}
+
+static int copy_strings(struct metadata *metadata,
+                        const struct metadata_config *config)
+{
+    metadata->dir = strdup(config->dir);
+    metadata->address =
+        config->address != NULL ? strdup(config->address) : NULL;
+    metadata->config.dir = metadata->dir;
+    metadata->config.address = metadata->address;
+    return metadata->dir == NULL ||
+                   (config->address != NULL && metadata->address == NULL)
+               ? -ENOMEM
+               : 0;
+}
+
+int metadata_new(const struct metadata_config *config,
+                 struct metadata **ret_metadata,
+                 struct errmsg *msg)
+{
+    struct metadata *metadata = calloc(1, sizeof *metadata);
+    const struct rpc_method *methods;
+    struct rpc_method method;
+    size_t n;
+    int rc;
+
+    if (metadata == NULL) {
+        return -ENOMEM;
+    }
+    metadata->config = *config;
+    metadata->config.map = cluster_map_ref(config->map);
+    metadata->map = cluster_map_ref(config->map);
+    metadata->view = (struct cluster_view){ current_map, is_up, metadata };
+    (void)pthread_mutex_init(&metadata->lock, NULL);
+    rc = copy_strings(metadata, config);
+    if (rc == 0) {
+        rc = parts_new(metadata, msg);
+    }
+    if (rc != 0) {
+        metadata_free(metadata);
+        return rc;
+    }
+    methods = meta_router_methods(metadata->router, &n);
+    add_methods(metadata, methods, n);
+    add_methods(metadata, read_check_method(metadata->reads), 1);
+    method = copy_source_method(metadata->copies);
+    add_methods(metadata, &method, 1);
+    method = meta_room_method(metadata->room);
+    add_methods(metadata, &method, 1);
+    *ret_metadata = metadata;
+    return 0;
+}
+
+void metadata_free(struct metadata *metadata)
+{
+    if (metadata == NULL) {
+        return;
+    }
+    assert(metadata->raft == NULL);
+    task_pool_free(metadata->installers);
+    task_pool_free(metadata->keepers);
+    task_pool_free(metadata->appliers);
+    meta_room_free(metadata->room);
+    txn_runner_free(metadata->txns);
+    copy_source_free(metadata->copies);
+    read_check_free(metadata->reads);
+    raft_peers_free(metadata->peers);
+    meta_router_free(metadata->router);
+    (void)pthread_mutex_destroy(&metadata->lock);
+    cluster_map_unref(metadata->map);
+    cluster_map_unref(metadata->config.map);
+    free(metadata->address);
+    free(metadata->dir);
+    free(metadata);
+}
+
+const struct rpc_method *metadata_methods(struct metadata *metadata,
+                                          size_t *ret_n)
+{
+    *ret_n = metadata->n_methods;
+    return metadata->methods;
+}
+
+int metadata_start(struct metadata *metadata, struct rpc_server *server)
+{
+    int rc = raft_peers_serve(metadata->peers, server);
+
+    if (rc == 0) {
+        rc = read_check_start(metadata->reads, server);
+    }
+    if (rc == 0) {
+        metadata->is_started = true;
+        rc = copy_source_start(metadata->copies);
+    }
+    if (rc == 0) {
+        rc = txn_runner_start(metadata->txns, server);
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------------------- life
+ */
+
+static int raft_open(struct metadata *metadata, struct errmsg *msg)
+{
+    struct raft_node_config config = { .cluster = metadata->config.map->id,
+                                       .node = metadata->config.node,
+                                       .trailing = metadata->config.trailing,
+                                       .send = send_messages,
+                                       .context = metadata };
+    struct raft_node *raft = NULL;
+    char *path = metadata_log_path(metadata->config.dir);
+    int rc = -ENOMEM;
+
+    if (path != NULL) {
+        config.path = path;
+        rc = raft_node_new(&config, &raft, msg);
+        free(path);
+    }
+    if (rc == 0) {
+        __atomic_store_n(&metadata->raft, raft, __ATOMIC_RELEASE);
+        metadata->host = (struct shard_host){ raft,
+                                              metadata->reads,
+                                              metadata->appliers,
+                                              metadata->keepers,
+                                              metadata->installers,
+                                              metadata->copies };
+    }
+    return rc;
+}
+
+static void ask_room(void *context,
+                     const uint32_t *nodes,
+                     size_t n,
+                     uint64_t *ret_bytes)
+{
+    struct metadata *metadata = context;
+
+    meta_room_ask(metadata->room, nodes, n, ret_bytes);
+}
+
+static int balance_new(struct metadata *metadata)
+{
+    struct leader_balance_config config = { .raft = metadata->raft,
+                                            .node = metadata->config.node,
+                                            .map = current_map,
+                                            .is_up = is_up,
+                                            .ask_room = ask_room,
+                                            .context = metadata };
+
+    return leader_balance_new(&config, &metadata->balance);
+}
+
+static int members_new(struct metadata *metadata,
+                       struct reconciler **ret_reconciler)
+{
+    struct reconciler_config config = { .raft = metadata->raft,
+                                        .node = metadata->config.node,
+                                        .map = current_map,
+                                        .is_up = is_up,
+                                        .recovered = metadata_replica_recovered,
+                                        .context = metadata };
+
+    return reconciler_new(&config, ret_reconciler);
+}
+
+static int replicas_new(struct metadata *metadata,
+                        struct replica_keeper **ret_keeper)
+{
+    struct replica_keeper_config config = {
+        .announce = { .node = metadata->config.node,
+                      .incarnation = metadata->config.incarnation,
+                      .address = metadata->address,
+                      .joins = metadata->founding.joins,
+                      .rpc = metadata->config.rpc },
+        .raft = metadata->raft,
+        .map = current_map,
+        .has = metadata_replica_has,
+        .make = metadata_replica_make,
+        .forget = metadata_replica_forget,
+        .migrate = metadata_replica_migrate,
+        .recovered = metadata_replica_recovered,
+        .reclaimed = metadata_replica_reclaimed,
+        .context = metadata
+    };
+
+    return replica_keeper_new(&config, ret_keeper);
+}
+
+/* The threads that act on the map. */
+static int followers_new(struct metadata *metadata)
+{
+    struct reconciler *reconciler = NULL;
+    struct replica_keeper *keeper = NULL;
+    int rc = members_new(metadata, &reconciler);
+
+    if (rc == 0 && metadata->config.incarnation != 0) {
+        rc = replicas_new(metadata, &keeper);
+    }
+    (void)pthread_mutex_lock(&metadata->lock);
+    metadata->reconciler = reconciler;
+    metadata->replica_keeper = keeper;
+    (void)pthread_mutex_unlock(&metadata->lock);
+    return rc;
+}
+
+static void followers_free(struct metadata *metadata)
+{
+    struct reconciler *reconciler = metadata->reconciler;
+    struct replica_keeper *keeper = metadata->replica_keeper;
+
+    (void)pthread_mutex_lock(&metadata->lock);
+    metadata->reconciler = NULL;
+    metadata->replica_keeper = NULL;
+    (void)pthread_mutex_unlock(&metadata->lock);
+    replica_keeper_free(keeper);
+    reconciler_free(reconciler);
+}
+
+void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
+{
+    struct cluster_map *old;
+    int rc;
+
+    (void)pthread_mutex_lock(&metadata->lock);
+    old = metadata->map;
+    metadata->map = cluster_map_ref(map);
+    (void)pthread_mutex_unlock(&metadata->lock);
+    cluster_map_unref(old);
+    txn_runner_set_map(metadata->txns, map);
+    rc = raft_peers_set_map(metadata->peers, map);
+    if (rc != 0) {
+        log_error("some nodes are not connected error=\"%s\"", err_text(rc));
+    }
+    (void)pthread_mutex_lock(&metadata->lock);
+    if (metadata->reconciler != NULL) {
+        reconciler_wake(metadata->reconciler);
+    }
+    if (metadata->replica_keeper != NULL) {
+        replica_keeper_wake(metadata->replica_keeper);
+    }
+    (void)pthread_mutex_unlock(&metadata->lock);
+}
+
+int metadata_open(struct metadata *metadata,
+                  const struct metadata_founding *founding,
+                  struct errmsg *msg)
+{
+    int rc = metadata_found(metadata->config.dir, metadata->config.node,
+                            founding, msg);
+
+    if (rc == 0) {
+        metadata->founding = *founding;
+        (void)cluster_map_ref(founding->map);
+        rc = raft_open(metadata, msg);
+    }
+    if (rc == 0) {
+        rc = balance_new(metadata); /* the replicas use it */
+    }
+    if (rc == 0) {
+        rc = metadata_replicas_open(metadata, msg);
+    }
+    if (rc == 0) {
+        rc = raft_node_start(metadata->raft);
+    }
+    if (rc == 0) {
+        rc = leader_balance_start(metadata->balance);
+    }
+    if (rc == 0) {
+        rc = followers_new(metadata);
+    }
+    if (rc != 0 && msg->text[0] == '\0') {
+        errmsg_set(msg, "metadata: %s", err_text(rc));
+    }
+    return rc;
+}
+
+void metadata_close(struct metadata *metadata)
+{
+    struct raft_node *raft = raft_get(metadata);
+
+    followers_free(metadata);
+    if (metadata->balance != NULL) {
+        leader_balance_stop(metadata->balance);
+    }
+    if (raft != NULL) {
+        raft_node_resign(raft, clock_mono_ms() + RESIGN_MS);
+    }
+    if (metadata->is_started) {
+        metadata->is_started = false;
+        read_check_stop(metadata->reads);
+        raft_peers_stop(metadata->peers);
+    }
+    metadata_replicas_close(metadata);
+    leader_balance_free(metadata->balance);
+    metadata->balance = NULL;
+    txn_runner_stop(metadata->txns);
+    copy_source_stop(metadata->copies);
+    if (raft != NULL) {
+        raft_node_stop(raft);
+        __atomic_store_n(&metadata->raft, NULL, __ATOMIC_RELEASE);
+        raft_node_free(raft);
+    }
+    cluster_map_unref(metadata->founding.map);
+    metadata->founding.map = NULL;
+}

@@ -1,0 +1,138 @@
+/* What a node's metadata tells Prometheus: of each replica, how it takes part
+ * in its group; of the shards that are led here, what is in them. Summed over
+ * all nodes that counts everything once. */
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/metrics.h"
+#include "storaged/replicas/metadata_internal.h"
+
+/* A replica, for one page. */
+struct figures {
+    char shard[12]; /* its number, as text */
+    uint64_t leads;
+    uint64_t term;
+    uint64_t committed;
+    uint64_t applied;
+    Gabion__ShardStatsReply *stats; /* owned; NULL: it does not lead, or its
+                                       database cannot be read now */
+};
+
+struct page_figures {
+    struct figures replicas[META_SHARDS_MAX];
+    size_t n;
+};
+
+/* A uint64_t somewhere in a struct. */
+struct column {
+    const char *name;
+    const char *help;
+    size_t offset;
+};
+
+#define OF_REPLICA(member) offsetof(struct figures, member)
+
+static const struct column replica_columns[] = {
+    { "gabion_raft_leader", "1 if the replica leads its shard",
+      OF_REPLICA(leads) },
+    { "gabion_raft_term", "Term of the group: grows with each election",
+      OF_REPLICA(term) },
+    { "gabion_raft_committed_index",
+      "Last log entry that the replica knows to be committed",
+      OF_REPLICA(committed) },
+    { "gabion_raft_applied_index", "Last log entry that is in its database",
+      OF_REPLICA(applied) },
+};
+
+#define OF_SHARD(member) offsetof(Gabion__ShardStatsReply, member)
+
+static const struct column shard_columns[] = {
+    { "gabion_shard_inodes", "Files, directories and others in the shard",
+      OF_SHARD(n_inodes) },
+    { "gabion_shard_objects", "Objects that its files consist of",
+      OF_SHARD(n_objects) },
+    { "gabion_shard_garbage_objects", "Objects that wait to be deleted",
+      OF_SHARD(n_garbage) },
+    { "gabion_shard_sessions", "Mounts that the shard knows",
+      OF_SHARD(n_sessions) },
+    { "gabion_shard_leases", "Directories that mounts have to themselves",
+      OF_SHARD(n_leases) },
+    { "gabion_shard_repair_objects",
+      "Objects whose blocks may not all be where they belong",
+      OF_SHARD(n_repair) },
+    { "gabion_shard_endangered_objects",
+      "Objects of these that may lose no more block", OF_SHARD(n_endangered) },
+};
+
+/* For meta_router_visit(). */
+static void look_at(void *context, struct meta_service *service)
+{
+    struct page_figures *all = context;
+    struct figures *figures = &all->replicas[all->n];
+    struct shard *shard = meta_service_shard(service);
+    struct raft_view view;
+
+    if (shard_view(shard, &view) != 0) {
+        return; /* it is being started again */
+    }
+    *figures = (struct figures){ .leads = view.is_leader,
+                                 .term = view.term,
+                                 .committed = view.committed,
+                                 .applied = shard_applied(shard) };
+    (void)snprintf(figures->shard, sizeof figures->shard, "%" PRIu32,
+                   shard_number(shard));
+    if (view.is_leader &&
+        meta_service_get_stats(service, &figures->stats) != 0) {
+        figures->stats = NULL;
+    }
+    all->n++;
+}
+
+static void write_column(FILE *page,
+                         const struct page_figures *all,
+                         const struct column *column,
+                         bool of_shard)
+{
+    metric_begin(page, column->name, METRIC_GAUGE, column->help);
+    for (size_t i = 0; i < all->n; i++) {
+        const struct figures *figures = &all->replicas[i];
+        const struct metric_label label = { "shard", figures->shard };
+        const void *row =
+            of_shard ? (const void *)figures->stats : (const void *)figures;
+
+        if (row != NULL) {
+            uint64_t value;
+
+            memcpy(&value, (const char *)row + column->offset, sizeof value);
+            metric_sample(page, column->name, &label, 1, (double)value);
+        }
+    }
+}
+
+void metadata_write_metrics(struct metadata *metadata, FILE *page)
+{
+    struct raft_node *raft = __atomic_load_n(&metadata->raft, __ATOMIC_ACQUIRE);
+    struct page_figures all = { .n = 0 };
+
+    meta_router_visit(metadata->router, look_at, &all);
+    for (size_t i = 0; i < sizeof replica_columns / sizeof *replica_columns;
+         i++) {
+        write_column(page, &all, &replica_columns[i], false);
+    }
+    for (size_t i = 0; i < sizeof shard_columns / sizeof *shard_columns; i++) {
+        write_column(page, &all, &shard_columns[i], true);
+    }
+    for (size_t i = 0; i < all.n; i++) {
+        if (all.replicas[i].stats != NULL) {
+            gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats,
+                                                     NULL);
+        }
+    }
+    if (raft != NULL) {
+        metric_write_calls(page, "gabion_raft_log_sync_seconds",
+                           "Writes of all groups to the log, with their sync",
+                           raft_node_syncs(raft));
+    }
+}

@@ -1,0 +1,311 @@
+/* The replicas of shards that a node has. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/log.h"
+#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/shard/copy_taker.h"
+#include "storaged/replicas/metadata_internal.h"
+#include "storaged/replicas/recover.h"
+#include "storaged/sql/meta_create.h"
+
+/* Between attempts to fetch a copy. */
+#define FETCH_PAUSE_MS 500
+
+/* ------------------------------------------------------------------- copies */
+
+/* The nodes that may have a copy: the leader, then the other replicas'. */
+static size_t list_sources(struct metadata *metadata,
+                           uint32_t shard,
+                           uint32_t leader,
+                           struct rpc_peer *ret_peers[RAFT_MEMBERS_MAX + 1])
+{
+    struct cluster_map *map = metadata_get_map(metadata);
+    const struct cluster_shard *place = &map->shards[shard];
+    size_t n = 0;
+
+    ret_peers[n] = metadata_find_peer(metadata, leader);
+    n += ret_peers[n] != NULL;
+    for (size_t i = 0; i < place->n_replicas; i++) {
+        uint32_t node = place->replicas[i];
+
+        if (node != leader && node != metadata->config.node) {
+            ret_peers[n] = metadata_find_peer(metadata, node);
+            n += ret_peers[n] != NULL;
+        }
+    }
+    cluster_map_unref(map);
+    return n;
+}
+
+static bool is_own_trouble(int rc)
+{
+    return rc == -EIO || rc == -ENOSPC || rc == -ENOMEM || rc == -ECANCELED;
+}
+
+int metadata_fetch(void *context,
+                   const struct shard_fetch *fetch,
+                   struct errmsg *msg)
+{
+    static const struct timespec pause = { .tv_nsec =
+                                               FETCH_PAUSE_MS * 1000000L };
+    struct metadata *metadata = context;
+    struct rpc_peer *peers[RAFT_MEMBERS_MAX + 1];
+    struct copy_fetch copy = {
+        .path = fetch->path,
+        .cluster = metadata->config.map->id,
+        .id = *fetch->id,
+        .applied_min = fetch->applied_min,
+        .reserve = metadata->config.reserve,
+        .rpc = metadata->config.rpc,
+        .peers = peers,
+        .cancel = fetch->cancel,
+    };
+    uint64_t applied;
+    int rc;
+
+    for (;;) {
+        copy.n_peers =
+            list_sources(metadata, fetch->id->shard, fetch->node, peers);
+        rc = copy_fetch_run(&copy, &applied, msg);
+        if (rc == 0 || is_own_trouble(rc) || fetch->is_single_attempt) {
+            return rc;
+        }
+        log_warn("no copy of the shard's database yet shard=%" PRIu32
+                 " error=\"%s\"",
+                 fetch->id->shard, msg->text);
+        (void)nanosleep(&pause, NULL);
+    }
+}
+
+/* ---------------------------------------------------------------- services */
+
+/* meta_service_config.resign */
+static bool resign(void *context, uint32_t shard, uint64_t bytes)
+{
+    struct metadata *metadata = context;
+
+    return leader_balance_resign(metadata->balance, shard, bytes);
+}
+
+static char *database_path(const struct metadata *metadata, uint32_t shard)
+{
+    char *path;
+
+    return asprintf(&path, "%s/shard-%" PRIu32 ".db", metadata->config.dir,
+                    shard) < 0
+               ? NULL
+               : path;
+}
+
+/* Without the database's path. */
+static struct meta_service_config service_config(struct metadata *metadata,
+                                                 uint32_t shard)
+{
+    const struct metadata_founding *founding = &metadata->founding;
+    const struct cluster_shard *place = &founding->map->shards[shard];
+
+    return (struct meta_service_config){
+        .shard = { .host = &metadata->host,
+                   .cluster = founding->map->id,
+                   .id = { shard, place->first_slot, place->last_slot },
+                   .created_ns = founding->created_ns,
+                   .map = founding->map,
+                   .wal_pages_max = metadata->config.wal_pages_max,
+                   .snapshot_entries = metadata->config.snapshot_entries,
+                   .fetch = metadata_fetch,
+                   .fetch_context = metadata },
+        .expiry_ms = metadata->config.expiry_ms,
+        .reserve = metadata->config.reserve,
+        .txns = metadata->txns,
+        .rpc = metadata->config.rpc,
+        .map = metadata->config.map,
+        .copier = metadata->config.copier,
+        .keys = metadata->config.keys,
+        .node = metadata->config.node,
+        .view = &metadata->view,
+        .map_news = metadata->config.map_news,
+        .news_context = metadata->config.news_context,
+        .resign = resign,
+        .resign_context = metadata,
+        .mono_ms = metadata->config.mono_ms,
+        .real_ns = metadata->config.real_ns,
+    };
+}
+
+/* Start the replica that the log has of the shard or, when it has none, one
+ * that is nothing but its id. */
+static int replica_open(struct metadata *metadata,
+                        uint32_t shard,
+                        const struct raft_saved *first,
+                        struct errmsg *msg)
+{
+    struct meta_service_config config = service_config(metadata, shard);
+    struct meta_service *service = NULL;
+    char *path = database_path(metadata, shard);
+    int rc;
+
+    if (path == NULL) {
+        return -ENOMEM;
+    }
+    if (first != NULL) {
+        meta_create_remove(path); /* that of a replica that was forgotten */
+    }
+    config.shard.path = path;
+    rc = meta_service_new(&config, &service, msg);
+    free(path);
+    if (rc == 0) {
+        metadata->replicas[shard].service = service;
+        rc = meta_service_start(service, first, msg);
+    }
+    if (rc == 0) {
+        meta_router_set(metadata->router, shard, service);
+    }
+    return rc;
+}
+
+int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
+{
+    uint32_t *groups = NULL;
+    size_t n = 0;
+    int rc = raft_node_groups(metadata->raft, &groups, &n);
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        if (groups[i] >= metadata->founding.map->n_shards) {
+            errmsg_set(msg, "%s: replica of a shard that the cluster has not",
+                       metadata->config.dir);
+            rc = -EBADMSG;
+        } else {
+            metadata->replicas[groups[i]].recovered =
+                recover_get(metadata->config.dir, groups[i]);
+            rc = replica_open(metadata, groups[i], NULL, msg);
+        }
+    }
+    free(groups);
+    return rc;
+}
+
+void metadata_replicas_close(struct metadata *metadata)
+{
+    for (uint32_t i = 0; i < META_SHARDS_MAX; i++) {
+        struct metadata_replica *replica = &metadata->replicas[i];
+
+        if (replica->service != NULL) {
+            meta_router_set(metadata->router, i, NULL);
+            meta_service_stop(replica->service);
+            meta_service_free(replica->service);
+            replica->service = NULL;
+        }
+        replica->is_stuck = false;
+    }
+}
+
+/* -------------------------------------------------------------- membership */
+
+bool metadata_replica_has(void *context, uint32_t shard)
+{
+    const struct metadata *metadata = context;
+
+    return metadata->replicas[shard].service != NULL;
+}
+
+void metadata_replica_make(void *context, uint32_t shard, uint64_t id)
+{
+    struct metadata *metadata = context;
+    struct metadata_replica *replica = &metadata->replicas[shard];
+    const struct raft_saved first = { .replica = id };
+    struct errmsg msg = { "" };
+    int rc;
+
+    if (replica->is_stuck) {
+        return;
+    }
+    rc = replica_open(metadata, shard, &first, &msg);
+    if (rc != 0) {
+        log_error("replica not made, trying again shard=%" PRIu32
+                  " error=\"%s\"",
+                  shard, msg.text[0] != '\0' ? msg.text : err_text(rc));
+        if (replica->service != NULL) {
+            metadata_replica_forget(metadata, shard);
+        }
+    }
+}
+
+void metadata_replica_forget(void *context, uint32_t shard)
+{
+    struct metadata *metadata = context;
+    struct metadata_replica *replica = &metadata->replicas[shard];
+    char *path = database_path(metadata, shard);
+    int rc;
+
+    meta_router_set(metadata->router, shard, NULL);
+    rc = meta_service_leave(replica->service);
+    meta_service_free(replica->service);
+    replica->service = NULL;
+    if (rc == 0 && path != NULL) {
+        meta_create_remove(path);
+    } else if (rc != -ECANCELED) {
+        replica->is_stuck = true;
+        log_error("replica not forgotten: start the node again shard=%" PRIu32
+                  " error=\"%s\"",
+                  shard, err_text(rc));
+    }
+    free(path);
+}
+
+static bool needs_migration(struct shard *shard, uint32_t feature_level)
+{
+    struct meta_db *db = shard_hold(shard);
+    bool is_behind = db != NULL && meta_db_feature_level(db) < feature_level;
+
+    if (db != NULL) {
+        shard_let_go(shard);
+    }
+    return is_behind;
+}
+
+void metadata_replica_migrate(void *context,
+                              uint32_t shard,
+                              uint32_t feature_level)
+{
+    const struct metadata *metadata = context;
+    struct shard *replica =
+        meta_service_shard(metadata->replicas[shard].service);
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int error = 0;
+
+    if (feature_level > FEATURE_LEVEL_MAX ||
+        !needs_migration(replica, feature_level)) {
+        return;
+    }
+    migrate.feature_level = feature_level;
+    op.body_case = GABION__OP__BODY_MIGRATE;
+    op.migrate = &migrate;
+    if (shard_run(replica, &op, &error) == 0 && error == 0) {
+        log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
+                 shard, feature_level);
+    }
+}
+
+uint64_t metadata_replica_recovered(void *context, uint32_t shard)
+{
+    struct metadata *metadata = context;
+
+    return __atomic_load_n(&metadata->replicas[shard].recovered,
+                           __ATOMIC_ACQUIRE);
+}
+
+void metadata_replica_reclaimed(void *context, uint32_t shard)
+{
+    struct metadata *metadata = context;
+
+    if (metadata_replica_recovered(metadata, shard) != 0) {
+        recover_done(metadata->config.dir, shard);
+        __atomic_store_n(&metadata->replicas[shard].recovered, 0,
+                         __ATOMIC_RELEASE);
+    }
+}

@@ -1,0 +1,326 @@
+#include "storaged/replicas/recover.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "storaged/membership/map_edit.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/raft/raft_log.h"
+#include "storaged/raft/raft_members.h"
+#include "storaged/replicas/metadata_found.h"
+
+/* The terms of those that are lost, or void, do not come near. */
+#define TERM_LEAP ((uint64_t)1 << 20)
+
+/* Below feature level 1 all counters advance by one amount, which the 41 bits
+ * of inode numbers limit: a gap that exceeds what the lost end of a log has
+ * used, and a random distance that sets this recovery apart from others. */
+#define LEAP_GAP    ((uint64_t)1 << 32)
+#define LEAP_RANDOM ((uint64_t)1 << 36)
+
+/* ------------------------------------------------------------------- marks */
+
+static char *mark_path(const char *dir, uint32_t shard)
+{
+    char *path;
+
+    return asprintf(&path, "%s/recovered-%" PRIu32, dir, shard) < 0 ? NULL
+                                                                    : path;
+}
+
+uint64_t recover_get(const char *dir, uint32_t shard)
+{
+    char *path = mark_path(dir, shard);
+    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    uint64_t id = 0;
+
+    if (file != NULL) {
+        char text[17] = "";
+
+        if (fread(text, 1, 16, file) == 16) {
+            id = strtoull(text, NULL, 16);
+        }
+        (void)fclose(file);
+    }
+    free(path);
+    return id;
+}
+
+void recover_done(const char *dir, uint32_t shard)
+{
+    char *path = mark_path(dir, shard);
+
+    if (path != NULL) {
+        (void)unlink(path);
+    }
+    free(path);
+}
+
+static int sync_dir(const char *dir)
+{
+    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -EIO;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return rc;
+}
+
+/* Durable before the replica is renumbered; until then it means nothing. */
+static int mark(const char *dir, uint32_t shard, uint64_t id)
+{
+    char *path = mark_path(dir, shard);
+    FILE *file = path != NULL ? fopen(path, "we") : NULL;
+    int rc = path == NULL ? -ENOMEM : file == NULL ? -EIO : 0;
+
+    if (file != NULL) {
+        bool is_good = fprintf(file, "%016" PRIx64 "\n", id) == 17 &&
+                       fflush(file) == 0 && fsync(fileno(file)) == 0;
+
+        is_good = fclose(file) == 0 && is_good;
+        rc = is_good ? sync_dir(dir) : -EIO;
+    }
+    free(path);
+    return rc;
+}
+
+/* ------------------------------------------------------------- one replica */
+
+static uint64_t last_index(const struct raft_saved *saved)
+{
+    return saved->n_entries > 0 ? saved->entries[saved->n_entries - 1].index
+                                : saved->snapshot.index;
+}
+
+static uint64_t last_term(const struct raft_saved *saved)
+{
+    return saved->n_entries > 0 ? saved->entries[saved->n_entries - 1].term
+                                : saved->snapshot.term;
+}
+
+/* The entry that makes `id` the only member. */
+static int make_change(const struct recover *recover,
+                       const struct raft_saved *saved,
+                       uint64_t id,
+                       struct log_entry *ret_entry)
+{
+    struct raft_members members = { .n = 1 };
+
+    members.member[0] = (struct raft_member){ id, recover->node, MEMBER_VOTER };
+    *ret_entry = (struct log_entry){ .index = last_index(saved) + 1,
+                                     .term = saved->term + TERM_LEAP,
+                                     .kind = ENTRY_CHANGE };
+    return raft_members_encode(&members, &ret_entry->data);
+}
+
+/* The entry behind it: what is lost may have given numbers. */
+static int make_leap(const struct log_entry *change,
+                     struct log_entry *ret_entry)
+{
+    Gabion__Leap leap = GABION__LEAP__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *ops = &op;
+    Gabion__Batch batch = GABION__BATCH__INIT;
+    int rc = map_edit_new_id(&leap.seed);
+
+    if (rc != 0) {
+        return rc;
+    }
+    leap.by = LEAP_GAP + leap.seed % LEAP_RANDOM;
+    op.body_case = GABION__OP__BODY_LEAP;
+    op.leap = &leap;
+    batch.version = apply_version(&op);
+    batch.n_op = 1;
+    batch.op = &ops;
+    *ret_entry = (struct log_entry){
+        .index = change->index + 1,
+        .term = change->term,
+        .kind = ENTRY_OPS,
+        .data = buf_new(gabion__batch__get_packed_size(&batch)),
+    };
+    if (ret_entry->data == NULL) {
+        return -ENOMEM;
+    }
+    (void)gabion__batch__pack(&batch, ret_entry->data->data);
+    return 0;
+}
+
+static int write_entries(struct raft_log *log,
+                         uint32_t shard,
+                         uint64_t id,
+                         const struct log_entry entries[2])
+{
+    struct raft_write write = { .serial = 1,
+                                .entries = entries,
+                                .n_entries = 2 };
+    int rc = raft_log_begin(log);
+
+    if (rc == 0) {
+        rc = raft_log_renumber(log, shard, id, entries[0].term);
+    }
+    if (rc == 0) {
+        rc = raft_log_write(log, shard, &write);
+    }
+    return rc == 0 ? raft_log_commit(log) : rc;
+}
+
+static int force(const struct recover *recover,
+                 struct raft_log *log,
+                 uint32_t shard,
+                 const struct raft_saved *saved)
+{
+    struct log_entry entries[2] = { { .data = NULL } };
+    uint64_t id = 0;
+    int rc = map_edit_new_id(&id);
+
+    if (rc == 0) {
+        rc = make_change(recover, saved, id, &entries[0]);
+    }
+    if (rc == 0) {
+        rc = make_leap(&entries[0], &entries[1]);
+    }
+    if (rc == 0) {
+        rc = mark(recover->dir, shard, id);
+    }
+    if (rc == 0) {
+        rc = write_entries(log, shard, id, entries);
+    }
+    buf_unref(entries[0].data);
+    buf_unref(entries[1].data);
+    return rc;
+}
+
+/* The number that the list begins with; `*list` moves to the next one, or to
+ * its end. Errors: -EINVAL it begins with none */
+static int take_number(const char **list, uint32_t *ret_number)
+{
+    size_t length = strspn(*list, "0123456789");
+
+    if (length == 0 || length > 9 ||
+        ((*list)[length] != ',' && (*list)[length] != '\0')) {
+        return -EINVAL;
+    }
+    *ret_number = (uint32_t)strtoul(*list, NULL, 10);
+    *list += length + ((*list)[length] == ',');
+    return 0;
+}
+
+/* Whether the list, which is one, names the shard. */
+static bool is_named(const char *list, uint32_t shard)
+{
+    uint32_t number;
+
+    if (list == NULL || strcmp(list, "all") == 0) {
+        return list != NULL;
+    }
+    while (take_number(&list, &number) == 0) {
+        if (number == shard) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int recover_shard(const struct recover *recover,
+                         struct raft_log *log,
+                         uint32_t shard,
+                         struct errmsg *msg)
+{
+    struct raft_saved saved = { 0 };
+    bool forces = is_named(recover->shards, shard);
+    int rc = raft_log_load(log, shard, &saved, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    (void)fprintf(recover->file,
+                  "shard %-3" PRIu32 " replica %016" PRIx64
+                  "  last term %" PRIu64 " index %" PRIu64,
+                  shard, saved.replica, last_term(&saved), last_index(&saved));
+    if (forces && last_index(&saved) == 0) {
+        (void)fprintf(recover->file, ": empty, left alone");
+    } else if (forces) {
+        rc = force(recover, log, shard, &saved);
+        (void)fprintf(recover->file,
+                      rc == 0 ? ": now the only one" : ": failed");
+    }
+    (void)fprintf(recover->file, "\n");
+    raft_saved_close(&saved);
+    return rc;
+}
+
+/* --------------------------------------------------------------- the whole */
+
+static bool is_here(const uint32_t *groups, size_t n, uint32_t shard)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (groups[i] == shard) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Errors: -EINVAL neither "all" nor numbers with commas between them; -ENOENT
+ * one of them has no replica here */
+static int check_list(const char *list,
+                      const uint32_t *groups,
+                      size_t n,
+                      struct errmsg *msg)
+{
+    const char *rest = list;
+
+    if (list == NULL || strcmp(list, "all") == 0) {
+        return 0;
+    }
+    do {
+        uint32_t shard;
+
+        if (take_number(&rest, &shard) != 0) {
+            errmsg_set(msg, "'%s' is neither 'all' nor a list like 0,3,7",
+                       list);
+            return -EINVAL;
+        }
+        if (!is_here(groups, n, shard)) {
+            errmsg_set(msg,
+                       "this node has no replica of shard %" PRIu32
+                       ": nothing has been changed",
+                       shard);
+            return -ENOENT;
+        }
+    } while (*rest != '\0');
+    return 0;
+}
+
+int recover_run(const struct recover *recover, struct errmsg *msg)
+{
+    struct raft_log *log = NULL;
+    uint32_t *groups = NULL;
+    char *path = metadata_log_path(recover->dir);
+    size_t n = 0;
+    int rc = path == NULL ? -ENOMEM
+                          : raft_log_open(path, recover->cluster, &log, msg);
+
+    if (rc == 0) {
+        rc = raft_log_groups(log, &groups, &n);
+    }
+    if (rc == 0) {
+        rc = check_list(recover->shards, groups, n, msg);
+    }
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = recover_shard(recover, log, groups[i], msg);
+    }
+    free(groups);
+    raft_log_close(log);
+    free(path);
+    if (rc != 0 && msg->text[0] == '\0') {
+        errmsg_set(msg, "%s: %s", recover->dir, err_text(rc));
+    }
+    return rc;
+}

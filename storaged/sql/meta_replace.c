@@ -1,0 +1,171 @@
+/* The write-ahead log must not outlive the main file that it belongs to: SQLite
+ * would take its pages for those of the new one. Nor may it go before its
+ * content is in the old main file: that may be what the Raft log has dropped
+ * long ago, and until the new database is in its place the old one is all there
+ * is. Hence the order:
+ *
+ *   0  a checkpoint brings everything to the old main file (durable), empties
+ *      the log, and SQLite removes it with its index when it closes
+ *   1  what is left of both is removed, and so is the seal
+ *   2  the removal is made durable, before
+ *   3  the new database takes the name of the old one, and
+ *   4  that is made durable
+ *
+ * An old database that SQLite finds damaged has nothing to be kept: step 0 is
+ * passed over. */
+#include "storaged/sql/meta_replace.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "storaged/meta/db/meta_db.h"
+#include "storaged/sql/meta_sql.h"
+#include "storaged/sql/page_seal.h"
+
+#define CACHE_KIB 256u
+
+struct replace {
+    const char *path;
+    const char *copy;
+    void (*before)(unsigned step); /* or NULL */
+    char *wal;                     /* owned: names beside `path` */
+    char *shm;
+    int dir_fd; /* owned: that of both */
+};
+
+static void step(const struct replace *replace, unsigned number)
+{
+    if (replace->before != NULL) {
+        replace->before(number);
+    }
+}
+
+/* Size of the file; -ENOENT, -EIO */
+static int64_t size_of(const char *path)
+{
+    struct stat st;
+
+    if (stat(path, &st) != 0) {
+        return errno == ENOENT ? -ENOENT : -EIO;
+    }
+    return st.st_size;
+}
+
+/* Errors: -EBUSY, -EBADMSG nothing to be kept; others of SQLite */
+static int checkpoint_old(const struct replace *replace)
+{
+    struct meta_sql sql = { 0 };
+    int rc = meta_sql_open(replace->path, NULL, CACHE_KIB, &sql, NULL);
+    int code = SQLITE_OK;
+
+    if (rc == 0) {
+        (void)sqlite3_busy_timeout(sql.handle, 0);
+        code = sqlite3_wal_checkpoint_v2(
+            sql.handle, NULL, SQLITE_CHECKPOINT_TRUNCATE, NULL, NULL);
+        rc = (code & 0xff) == SQLITE_BUSY ? -EBUSY : meta_sql_errno(code);
+    }
+    meta_sql_close(&sql);
+    /* The last one that closes it removes the log. */
+    return rc == 0 && size_of(replace->wal) != -ENOENT ? -EBUSY : rc;
+}
+
+static int save_old(const struct replace *replace)
+{
+    int64_t size = size_of(replace->path);
+    int rc;
+
+    if (size == -ENOENT || size == 0) {
+        return 0; /* what is left of its log belongs to nothing */
+    }
+    if (size < 0) {
+        return (int)size;
+    }
+    rc = checkpoint_old(replace);
+    if (rc == -EBADMSG) {
+        log_warn("replacing a damaged metadata database file=%s",
+                 replace->path);
+        return 0;
+    }
+    return rc;
+}
+
+static int remove_file(const char *path)
+{
+    return unlink(path) == 0 || errno == ENOENT ? 0 : -EIO;
+}
+
+static int sync_directory(const struct replace *replace)
+{
+    return fsync(replace->dir_fd) == 0 ? 0 : -EIO;
+}
+
+static int run(const struct replace *replace)
+{
+    int64_t size = size_of(replace->copy);
+    int rc;
+
+    if (size <= 0) {
+        return size == 0 ? -ENOENT : (int)size;
+    }
+    step(replace, 0);
+    rc = save_old(replace);
+    if (rc != 0) {
+        return rc;
+    }
+    step(replace, 1);
+    rc = remove_file(replace->wal);
+    if (rc == 0) {
+        rc = remove_file(replace->shm);
+    }
+    if (rc == 0 && page_seal_remove(replace->path) != 0) {
+        rc = -EIO;
+    }
+    step(replace, 2);
+    if (rc == 0) {
+        rc = sync_directory(replace);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    step(replace, 3);
+    if (rename(replace->copy, replace->path) != 0) {
+        return errno == ENOSPC ? -ENOSPC : -EIO;
+    }
+    step(replace, 4);
+    return sync_directory(replace);
+}
+
+int meta_replace(const char *path,
+                 const char *copy,
+                 void (*before)(unsigned step),
+                 struct errmsg *msg)
+{
+    struct replace replace = {
+        .path = path,
+        .copy = copy,
+        .before = before,
+        .wal = sqlite3_mprintf("%s-wal", path),
+        .shm = sqlite3_mprintf("%s-shm", path),
+        .dir_fd = meta_db_open_directory(path),
+    };
+    int rc = -ENOMEM;
+
+    if (replace.wal != NULL && replace.shm != NULL) {
+        rc = replace.dir_fd >= 0 ? run(&replace) : -EIO;
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot put %s in the place of %s: %s", copy, path,
+                   err_text(rc));
+    }
+    if (replace.dir_fd >= 0) {
+        (void)close(replace.dir_fd);
+    }
+    sqlite3_free(replace.wal);
+    sqlite3_free(replace.shm);
+    return rc;
+}

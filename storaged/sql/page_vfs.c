@@ -1,0 +1,580 @@
+#include "storaged/sql/page_vfs.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include <sqlite3.h>
+
+#include "common/checksum.h"
+#include "storaged/sql/page_file.h"
+#include "storaged/sql/wal_vfs.h"
+
+/* SQLite reads less than this only to get at the database header. */
+#define PAGE_BYTES_MIN 512
+
+/* Where the header has the page size, as two big-endian bytes. */
+#define PAGE_SIZE_AT 16
+
+/* A main file or a log, as one connection has it open. */
+struct handle {
+    sqlite3_file base;      /* what SQLite sees */
+    sqlite3_file *disk;     /* of the underlying VFS; stored behind this */
+    struct page_file *file; /* counted by the main file's handle */
+    enum page_vfs_kind kind;
+    struct page_shm_user user; /* only of the main file */
+};
+
+static const char *const names[PAGE_VFS_KINDS] = { "gabion-pages",
+                                                   "gabion-pages-batched",
+                                                   "gabion-pages-durable" };
+
+static sqlite3_vfs own[PAGE_VFS_KINDS];
+static sqlite3_vfs *below[PAGE_VFS_KINDS]; /* borrowed */
+
+static struct handle *handle_of(sqlite3_file *base)
+{
+    return (struct handle *)base;
+}
+
+static sqlite3_file *disk_of(sqlite3_file *base)
+{
+    return handle_of(base)->disk;
+}
+
+static int code_of(int rc)
+{
+    switch (-rc) {
+    case 0:
+        return SQLITE_OK;
+    case EBADMSG:
+        return SQLITE_CORRUPT;
+    case ENOSPC:
+        return SQLITE_FULL;
+    case ENOMEM:
+        return SQLITE_NOMEM;
+    case EIO:
+        return SQLITE_IOERR;
+    default:
+        return SQLITE_CANTOPEN;
+    }
+}
+
+/* --------------------------------------------------------------- passed on */
+
+static int pass_file_size(sqlite3_file *base, sqlite3_int64 *ret_size)
+{
+    return disk_of(base)->pMethods->xFileSize(disk_of(base), ret_size);
+}
+
+static int pass_lock(sqlite3_file *base, int level)
+{
+    return disk_of(base)->pMethods->xLock(disk_of(base), level);
+}
+
+static int pass_unlock(sqlite3_file *base, int level)
+{
+    return disk_of(base)->pMethods->xUnlock(disk_of(base), level);
+}
+
+static int pass_check_reserved_lock(sqlite3_file *base, int *ret_is_held)
+{
+    return disk_of(base)->pMethods->xCheckReservedLock(disk_of(base),
+                                                       ret_is_held);
+}
+
+static int pass_file_control(sqlite3_file *base, int op, void *argument)
+{
+    return disk_of(base)->pMethods->xFileControl(disk_of(base), op, argument);
+}
+
+static int pass_sector_size(sqlite3_file *base)
+{
+    return disk_of(base)->pMethods->xSectorSize(disk_of(base));
+}
+
+static int pass_characteristics(sqlite3_file *base)
+{
+    return disk_of(base)->pMethods->xDeviceCharacteristics(disk_of(base));
+}
+
+/* The files of a damaged database are neither read nor changed any more. */
+static int pass_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
+{
+    return atomic_load(&handle_of(base)->file->is_damaged)
+               ? SQLITE_CORRUPT
+               : disk_of(base)->pMethods->xRead(disk_of(base), to, n, offset);
+}
+
+static int pass_write(sqlite3_file *base,
+                      const void *bytes,
+                      int n,
+                      sqlite3_int64 offset)
+{
+    return atomic_load(&handle_of(base)->file->is_damaged)
+               ? SQLITE_CORRUPT
+               : disk_of(base)->pMethods->xWrite(disk_of(base), bytes, n,
+                                                 offset);
+}
+
+static int pass_truncate(sqlite3_file *base, sqlite3_int64 size)
+{
+    return atomic_load(&handle_of(base)->file->is_damaged)
+               ? SQLITE_CORRUPT
+               : disk_of(base)->pMethods->xTruncate(disk_of(base), size);
+}
+
+/* ----------------------------------------------------------- the main file */
+
+static int main_close(sqlite3_file *base)
+{
+    int code = disk_of(base)->pMethods->xClose(disk_of(base));
+
+    page_shm_unmap(&handle_of(base)->file->shm, &handle_of(base)->user);
+    page_file_close(handle_of(base)->file);
+    return code;
+}
+
+static int main_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
+{
+    struct page_file *file = handle_of(base)->file;
+    uint32_t number = (uint32_t)(offset / PAGE_BYTES + 1);
+    int code = pass_read(base, to, n, offset);
+
+    if (!atomic_load(&file->has_trailers) ||
+        (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)) {
+        return code;
+    }
+    if (n < PAGE_BYTES_MIN) {
+        /* SQLite uses the page size before the first page can be verified. */
+        if (offset == 0 && n >= PAGE_SIZE_AT + 2) {
+            ((uint8_t *)to)[PAGE_SIZE_AT] = PAGE_BYTES >> 8;
+            ((uint8_t *)to)[PAGE_SIZE_AT + 1] = 0;
+        }
+        return code;
+    }
+    if (n != PAGE_BYTES || !page_file_accepts_page(file, number, to)) {
+        return code_of(page_file_damage(file, "page %" PRIu32 " %s", number,
+                                        code == SQLITE_OK ? "fails its checksum"
+                                                          : "is missing"));
+    }
+    return code;
+}
+
+static int write_page_locked(sqlite3_file *base, uint8_t *page, uint32_t number)
+{
+    struct page_file *file = handle_of(base)->file;
+    uint64_t generation = file->generation + 1;
+    /* After a failed write the page may have either content. */
+    int code = code_of(page_file_remember(file, &file->pages, number, 0));
+
+    page_stamp(page, number, generation);
+    if (code == SQLITE_OK) {
+        code = pass_write(base, page, PAGE_BYTES, page_offset(number));
+    }
+    if (code != SQLITE_OK) {
+        return code;
+    }
+    file->generation = generation;
+    file->last_page = number;
+    return code_of(
+        page_file_remember(file, &file->pages, number, page_checksum(page)));
+}
+
+static int main_write(sqlite3_file *base,
+                      const void *bytes,
+                      int n,
+                      sqlite3_int64 offset)
+{
+    struct page_file *file = handle_of(base)->file;
+    uint8_t page[PAGE_BYTES];
+    int code;
+
+    /* A first page with room for a trailer is never written without one. */
+    if (offset == 0 && n == PAGE_BYTES && page_has_trailers(bytes)) {
+        atomic_store(&file->has_trailers, true);
+    }
+    if (!atomic_load(&file->has_trailers)) {
+        return pass_write(base, bytes, n, offset);
+    }
+    if (n != PAGE_BYTES || offset % PAGE_BYTES != 0) {
+        return SQLITE_IOERR_WRITE;
+    }
+    memcpy(page, bytes, sizeof page);
+    (void)pthread_mutex_lock(&file->io_lock);
+    code = write_page_locked(base, page, (uint32_t)(offset / PAGE_BYTES + 1));
+    (void)pthread_mutex_unlock(&file->io_lock);
+    return code;
+}
+
+static int main_sync(sqlite3_file *base, int flags)
+{
+    int code = disk_of(base)->pMethods->xSync(disk_of(base), flags);
+
+    if (code == SQLITE_OK) {
+        page_file_seal_pages(handle_of(base)->file);
+    }
+    return code;
+}
+
+/* A checkpoint into a file that an older copy has overwritten would make that
+ * copy look current. If this check finds damage, the checkpoint's writes fail.
+ */
+static void check_before_checkpoint(struct page_file *file)
+{
+    uint8_t page[PAGE_BYTES];
+    uint32_t number;
+
+    (void)pthread_mutex_lock(&file->io_lock);
+    number = file->last_page != 0 ? file->last_page : file->seal.page;
+    if (number != 0) {
+        int rc = page_file_read_locked(file, number, page);
+
+        (void)rc;
+    }
+    (void)pthread_mutex_unlock(&file->io_lock);
+}
+
+static int main_file_control(sqlite3_file *base, int op, void *argument)
+{
+    const struct handle *handle = handle_of(base);
+
+    if (op == SQLITE_FCNTL_CKPT_START) {
+        check_before_checkpoint(handle->file);
+    } else if (op == SQLITE_FCNTL_COMMIT_PHASETWO) {
+        page_file_end_transaction(handle->file, true);
+        if (handle->kind == PAGE_VFS_DURABLE) {
+            struct page_wal wal = page_file_get_wal(handle->file);
+
+            page_file_seal_wal(handle->file, &wal);
+        }
+    }
+    return pass_file_control(base, op, argument);
+}
+
+static int main_shm_map(sqlite3_file *base,
+                        int region,
+                        int size,
+                        int extends,
+                        void volatile **ret_memory)
+{
+    struct handle *handle = handle_of(base);
+
+    (void)extends; /* a region of zeros is as good as a missing one */
+    return page_shm_map(&handle->file->shm, &handle->user, (size_t)region,
+                        (size_t)size, ret_memory);
+}
+
+static int main_shm_lock(sqlite3_file *base, int first, int n, int flags)
+{
+    struct handle *handle = handle_of(base);
+
+    return page_shm_lock(&handle->file->shm, &handle->user, handle->file->fd,
+                         first, n, flags);
+}
+
+static void main_shm_barrier(sqlite3_file *base)
+{
+    (void)base;
+    atomic_thread_fence(memory_order_seq_cst);
+}
+
+static int main_shm_unmap(sqlite3_file *base, int deletes)
+{
+    (void)deletes;
+    page_shm_unmap(&handle_of(base)->file->shm, &handle_of(base)->user);
+    return SQLITE_OK;
+}
+
+/* Version 2 has no memory-mapped I/O, which would bypass the checks. */
+static const sqlite3_io_methods main_methods = {
+    .iVersion = 2,
+    .xClose = main_close,
+    .xRead = main_read,
+    .xWrite = main_write,
+    .xTruncate = pass_truncate,
+    .xSync = main_sync,
+    .xFileSize = pass_file_size,
+    .xLock = pass_lock,
+    .xUnlock = pass_unlock,
+    .xCheckReservedLock = pass_check_reserved_lock,
+    .xFileControl = main_file_control,
+    .xSectorSize = pass_sector_size,
+    .xDeviceCharacteristics = pass_characteristics,
+    .xShmMap = main_shm_map,
+    .xShmLock = main_shm_lock,
+    .xShmBarrier = main_shm_barrier,
+    .xShmUnmap = main_shm_unmap,
+};
+
+/* ----------------------------------------------------- the write-ahead log */
+
+/* The frame that contains `offset`; 0 for the log header. */
+static uint32_t frame_at(sqlite3_int64 offset)
+{
+    return offset < WAL_HEADER_SIZE
+               ? 0
+               : (uint32_t)((offset - WAL_HEADER_SIZE) / WAL_FRAME_SIZE + 1);
+}
+
+static bool is_frame_page(int n, sqlite3_int64 offset)
+{
+    return n == PAGE_BYTES && frame_at(offset) != 0 &&
+           offset ==
+               page_frame_offset(frame_at(offset)) + WAL_FRAME_HEADER_SIZE;
+}
+
+static int log_close(sqlite3_file *base)
+{
+    return disk_of(base)->pMethods->xClose(disk_of(base));
+}
+
+static int log_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
+{
+    struct page_file *file = handle_of(base)->file;
+    int code = pass_read(base, to, n, offset);
+
+    if (is_frame_page(n, offset) &&
+        (code == SQLITE_OK || code == SQLITE_IOERR_SHORT_READ) &&
+        !page_file_accepts_frame(file, frame_at(offset), to)) {
+        return code_of(page_file_damage(
+            file, "frame %" PRIu32 " of its write-ahead log fails its checksum",
+            frame_at(offset)));
+    }
+    return code;
+}
+
+static int note_write(struct page_file *file,
+                      const uint8_t *bytes,
+                      int n,
+                      sqlite3_int64 offset)
+{
+    uint32_t frame = frame_at(offset);
+
+    if (frame == 0) {
+        return page_file_retire_wal(file, page_wal_salt(bytes));
+    }
+    if (n == WAL_FRAME_HEADER_SIZE && offset == page_frame_offset(frame)) {
+        return page_file_add_frame(file, frame, bytes);
+    }
+    return page_file_remember(
+        file, &file->frames, frame,
+        is_frame_page(n, offset) ? checksum_crc32c(bytes, PAGE_BYTES) : 0);
+}
+
+static int log_write(sqlite3_file *base,
+                     const void *bytes,
+                     int n,
+                     sqlite3_int64 offset)
+{
+    struct page_file *file = handle_of(base)->file;
+    int code = SQLITE_OK;
+
+    if (atomic_load(&file->has_trailers)) {
+        code = code_of(note_write(file, bytes, n, offset));
+    }
+    if (code == SQLITE_OK) {
+        code = pass_write(base, bytes, n, offset);
+    }
+    if (code != SQLITE_OK) {
+        page_file_end_transaction(file, false);
+    }
+    return code;
+}
+
+static int log_truncate(sqlite3_file *base, sqlite3_int64 size)
+{
+    int rc = size == 0 ? page_file_retire_wal(handle_of(base)->file, 0) : 0;
+
+    return rc == 0 ? pass_truncate(base, size) : code_of(rc);
+}
+
+/* A sync by PAGE_VFS_BATCHED only writes the transaction. */
+static int log_sync(sqlite3_file *base, int flags)
+{
+    const struct handle *handle = handle_of(base);
+    struct page_wal wal = page_file_get_wal(handle->file);
+    int code = handle->disk->pMethods->xSync(handle->disk, flags);
+
+    if (code != SQLITE_OK) {
+        page_file_end_transaction(handle->file, false);
+    } else if (handle->kind == PAGE_VFS_PLAIN) {
+        page_file_seal_wal(handle->file, &wal);
+    }
+    return code;
+}
+
+static const sqlite3_io_methods log_methods = {
+    .iVersion = 1,
+    .xClose = log_close,
+    .xRead = log_read,
+    .xWrite = log_write,
+    .xTruncate = log_truncate,
+    .xSync = log_sync,
+    .xFileSize = pass_file_size,
+    .xLock = pass_lock,
+    .xUnlock = pass_unlock,
+    .xCheckReservedLock = pass_check_reserved_lock,
+    .xFileControl = pass_file_control,
+    .xSectorSize = pass_sector_size,
+    .xDeviceCharacteristics = pass_characteristics,
+};
+
+/* --------------------------------------------------------------------- VFS */
+
+static int open_file(sqlite3_vfs *vfs,
+                     const char *path,
+                     sqlite3_file *base,
+                     int flags,
+                     int *ret_flags)
+{
+    enum page_vfs_kind kind = (enum page_vfs_kind)(vfs - own);
+    bool is_log = (flags & SQLITE_OPEN_WAL) != 0;
+    struct handle *handle = handle_of(base);
+    sqlite3_file *disk = (sqlite3_file *)(handle + 1);
+    int code;
+
+    if (path == NULL || (!is_log && (flags & SQLITE_OPEN_MAIN_DB) == 0)) {
+        return below[kind]->xOpen(below[kind], path, base, flags, ret_flags);
+    }
+    *handle = (struct handle){ .disk = disk, .kind = kind };
+    disk->pMethods = NULL;
+    code = below[kind]->xOpen(below[kind], path, disk, flags, ret_flags);
+    if (code == SQLITE_OK && is_log) {
+        handle->file = handle_of(sqlite3_database_file_object(path))->file;
+    } else if (code == SQLITE_OK) {
+        code = code_of(page_file_open(
+            path, (flags & SQLITE_OPEN_READWRITE) != 0, &handle->file));
+    }
+    if (code == SQLITE_OK) {
+        base->pMethods = is_log ? &log_methods : &main_methods;
+    } else if (disk->pMethods != NULL) {
+        (void)disk->pMethods->xClose(disk);
+    }
+    return code;
+}
+
+/* The last connection deletes the log while its main file is still open. */
+static int retire_if_log(const char *path)
+{
+    static const char suffix[] = "-wal";
+    size_t length = strlen(path) - (sizeof suffix - 1);
+    char main_path[PATH_MAX];
+    struct page_file *file;
+    int rc;
+
+    if (length >= sizeof main_path || strcmp(path + length, suffix) != 0) {
+        return 0;
+    }
+    memcpy(main_path, path, length);
+    main_path[length] = '\0';
+    file = page_file_find_and_lock(main_path);
+    if (file == NULL) {
+        return 0;
+    }
+    rc = atomic_load(&file->is_damaged) ? -EBADMSG
+                                        : page_file_retire_wal(file, 0);
+    (void)pthread_mutex_unlock(&file->io_lock);
+    return rc;
+}
+
+static int delete_file(sqlite3_vfs *vfs, const char *path, int syncs_directory)
+{
+    sqlite3_vfs *next = below[vfs - own];
+    int rc = retire_if_log(path);
+
+    return rc == 0 ? next->xDelete(next, path, syncs_directory) : code_of(rc);
+}
+
+/* wal_vfs registers first, so that it wraps SQLite's VFS and not this one. */
+static void register_all(void)
+{
+    if (wal_vfs_name() == NULL) {
+        return;
+    }
+    below[PAGE_VFS_PLAIN] = sqlite3_vfs_find(NULL);
+    below[PAGE_VFS_BATCHED] = sqlite3_vfs_find(wal_vfs_name());
+    below[PAGE_VFS_DURABLE] = sqlite3_vfs_find(wal_vfs_durable_name());
+    for (int i = 0; i < PAGE_VFS_KINDS; i++) {
+        own[i] = *below[i];
+        own[i].pNext = NULL;
+        own[i].zName = names[i];
+        own[i].szOsFile += (int)sizeof(struct handle);
+        own[i].xOpen = open_file;
+        own[i].xDelete = delete_file;
+        (void)sqlite3_vfs_register(&own[i], i == PAGE_VFS_PLAIN);
+    }
+}
+
+/* The underlying VFS; NULL if SQLite cannot be initialised. */
+static sqlite3_vfs *initialize(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, register_all);
+    return below[PAGE_VFS_PLAIN];
+}
+
+const char *page_vfs_name(enum page_vfs_kind kind)
+{
+    (void)initialize();
+    return names[kind];
+}
+
+const char *page_vfs_unchecked_name(void)
+{
+    const sqlite3_vfs *vfs = initialize();
+
+    return vfs != NULL ? vfs->zName : NULL;
+}
+
+/* The main file of a connection; NULL if it does not use this VFS. */
+static sqlite3_file *main_file_of(sqlite3 *handle)
+{
+    sqlite3_file *base = NULL;
+    int code =
+        sqlite3_file_control(handle, "main", SQLITE_FCNTL_FILE_POINTER, &base);
+
+    return code == SQLITE_OK && base->pMethods == &main_methods ? base : NULL;
+}
+
+bool page_vfs_is_damaged(sqlite3 *handle)
+{
+    sqlite3_file *base = main_file_of(handle);
+
+    return base != NULL && atomic_load(&handle_of(base)->file->is_damaged);
+}
+
+int page_vfs_format(sqlite3 *handle)
+{
+    sqlite3_file *base = main_file_of(handle);
+    int reserved = PAGE_TRAILER_SIZE;
+    sqlite3_int64 size = 0;
+    int code;
+
+    if (base == NULL) {
+        return SQLITE_MISUSE;
+    }
+    code = pass_file_size(base, &size);
+    if (code != SQLITE_OK || size > 0) {
+        return code;
+    }
+    atomic_store(&handle_of(base)->file->has_trailers, true);
+    code = sqlite3_exec(handle, "PRAGMA page_size=4096", NULL, NULL, NULL);
+    return code != SQLITE_OK
+               ? code
+               : sqlite3_file_control(handle, "main",
+                                      SQLITE_FCNTL_RESERVE_BYTES, &reserved);
+}
+
+int page_vfs_full_path(const char *path, char ret_full[PATH_MAX])
+{
+    sqlite3_vfs *vfs = initialize();
+    int code;
+
+    if (vfs == NULL) {
+        return -ENOMEM;
+    }
+    code = vfs->xFullPathname(vfs, path, PATH_MAX, ret_full);
+    return (code & 0xff) == SQLITE_OK ? 0 : -ENAMETOOLONG;
+}

@@ -1,0 +1,309 @@
+#include "storaged/state/data_keys.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/crypto/key_file.h"
+#include "common/log.h"
+
+#define LOG_PERIOD_MS 60000
+
+struct data_keys {
+    uint64_t cluster;        /* id */
+    uint32_t node;           /* this one */
+    char *path;              /* owned, or NULL */
+    struct key_ring *ring;   /* owned */
+    pthread_mutex_t lock;    /* guards map */
+    struct cluster_map *map; /* counted: the newest */
+};
+
+static int read_file(const struct data_keys *keys,
+                     struct key_file *ret_file,
+                     struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+
+    if (keys->path == NULL) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " has no keys: its storaged.conf must say "
+                   "keys = FILE",
+                   keys->node);
+        return -ENOKEY;
+    }
+    if (key_file_read(keys->path, ret_file, &why) != 0) {
+        errmsg_set(msg, "node %" PRIu32 ": %s", keys->node, why.text);
+        return -ENOKEY;
+    }
+    return 0;
+}
+
+/* Whether the file's key is the one that the cluster means. */
+static int check_key(const struct data_keys *keys,
+                     const struct key_file *file,
+                     uint32_t number,
+                     uint64_t expected,
+                     struct errmsg *msg)
+{
+    uint64_t check;
+    int rc;
+
+    if ((file->present & 1u << number) == 0) {
+        errmsg_set(msg, "node %" PRIu32 ": key %" PRIu32 " is not in %s",
+                   keys->node, number, keys->path);
+        return -ENOKEY;
+    }
+    rc = cipher_check(&file->keys[number], &check);
+    if (rc == 0 && check != expected) {
+        errmsg_set(
+            msg,
+            "node %" PRIu32 ": key %" PRIu32 " in %s is not the one that "
+            "data has been encrypted with: copy the file of another node",
+            keys->node, number, keys->path);
+        return -ENOKEY;
+    }
+    return rc;
+}
+
+/* What the newest map has for a check of the key; 0: nothing. */
+static uint64_t expected_check(struct data_keys *keys, uint32_t number)
+{
+    uint64_t check = 0;
+
+    (void)pthread_mutex_lock(&keys->lock);
+    for (size_t i = 0; i < keys->map->n_keys; i++) {
+        if (keys->map->keys[i].number == number) {
+            check = keys->map->keys[i].check;
+        }
+    }
+    (void)pthread_mutex_unlock(&keys->lock);
+    return check;
+}
+
+int data_keys_find(struct data_keys *keys,
+                   uint32_t realm,
+                   uint32_t number,
+                   struct cipher_key *ret_key,
+                   struct errmsg *msg)
+{
+    uint64_t expected = expected_check(keys, number);
+    struct key_file file;
+    int rc;
+
+    if (expected == 0) {
+        errmsg_set(msg, "node %" PRIu32 " has not heard of key %" PRIu32,
+                   keys->node, number);
+        return -EAGAIN;
+    }
+    rc = read_file(keys, &file, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = check_key(keys, &file, number, expected, msg);
+    if (rc == 0) {
+        rc =
+            cipher_realm_key(&file.keys[number], keys->cluster, realm, ret_key);
+    }
+    key_file_clear(&file);
+    return rc;
+}
+
+int data_keys_confirm(const struct data_keys *keys,
+                      uint32_t number,
+                      uint64_t check,
+                      struct errmsg *msg)
+{
+    struct key_file file;
+    int rc = read_file(keys, &file, msg);
+
+    if (rc == 0) {
+        rc = check_key(keys, &file, number, check, msg);
+        key_file_clear(&file);
+    }
+    return rc;
+}
+
+/* Tell of the map's keys that this node does not have: it cannot serve who
+ * needs them, nor make files anew. */
+static void log_missing(const struct data_keys *keys,
+                        const struct cluster_map *map)
+{
+    for (size_t i = 0; i < map->n_keys; i++) {
+        const struct cluster_key *key = &map->keys[i];
+        struct errmsg msg = { "" };
+
+        if (data_keys_confirm(keys, key->number, key->check, &msg) != 0) {
+            log_error("a key of encrypted data is missing key=%" PRIu32
+                      " error=\"%s\"",
+                      key->number, msg.text);
+        }
+    }
+}
+
+static int add(Gabion__ClusterMap *map, uint32_t number, uint64_t check)
+{
+    Gabion__DataKey **all =
+        realloc(map->key, (map->n_key + 1) * sizeof(Gabion__DataKey *));
+    Gabion__DataKey *key = all != NULL ? malloc(sizeof *key) : NULL;
+
+    map->key = all != NULL ? all : map->key;
+    if (key == NULL) {
+        return -ENOMEM;
+    }
+    gabion__data_key__init(key);
+    key->number = number;
+    key->check = check;
+    map->key[map->n_key++] = key;
+    return 0;
+}
+
+/* Whether the file's newest key is to follow the one that is used. Errors:
+ * -EALREADY it is that one; -ENOKEY it is an older one, or the node does not
+ * have what is used */
+static int check_newer(const struct data_keys *keys,
+                       const struct key_file *file,
+                       const Gabion__ClusterMap *map,
+                       const Gabion__DataKey *used,
+                       struct errmsg *msg)
+{
+    int rc = check_key(keys, file, used->number, used->check, msg);
+
+    if (rc != 0 || used->number == file->newest) {
+        return rc != 0 ? rc : -EALREADY;
+    }
+    for (size_t i = 0; i < map->n_key; i++) {
+        if (map->key[i]->number == file->newest) {
+            errmsg_set(msg,
+                       "node %" PRIu32 ": the last key in %s is %" PRIu32
+                       ", but the cluster uses %" PRIu32
+                       ", which is to be the last one",
+                       keys->node, keys->path, file->newest, used->number);
+            return -ENOKEY;
+        }
+    }
+    return 0;
+}
+
+/* Have the file's newest key be the map's. */
+static int admit(const struct data_keys *keys,
+                 const struct key_file *file,
+                 Gabion__ClusterMap *map,
+                 struct errmsg *msg)
+{
+    uint64_t check;
+    int rc = map->n_key > 0
+                 ? check_newer(keys, file, map, map->key[map->n_key - 1], msg)
+                 : 0;
+
+    if (rc == 0) {
+        rc = cipher_check(&file->keys[file->newest], &check);
+    }
+    return rc == 0 ? add(map, file->newest, check) : rc;
+}
+
+int data_keys_admit(struct data_keys *keys,
+                    Gabion__ClusterMap *map,
+                    uint32_t *ret_number,
+                    struct errmsg *msg)
+{
+    struct key_file file;
+    int rc = keys != NULL ? read_file(keys, &file, msg) : -ENOKEY;
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (file.newest == 0) {
+        errmsg_set(msg, "node %" PRIu32 ": there is no key in %s", keys->node,
+                   keys->path);
+        rc = -ENOKEY;
+    } else {
+        *ret_number = file.newest;
+        rc = admit(keys, &file, map, msg);
+    }
+    key_file_clear(&file);
+    return rc;
+}
+
+/* -------------------------------------------------------------------- life */
+
+/* key_source.find */
+static int find(void *context,
+                uint32_t realm,
+                uint32_t number,
+                struct cipher_key *ret_key)
+{
+    static struct log_limit limit;
+    struct errmsg msg = { "" };
+    uint64_t n_more;
+    int rc = data_keys_find(context, realm, number, ret_key, &msg);
+
+    if (rc != 0 && log_limit_pass(&limit, LOG_PERIOD_MS, &n_more)) {
+        log_error("encrypted data cannot be used error=\"%s\"", msg.text);
+    }
+    return rc == -EAGAIN ? -ENOKEY : rc;
+}
+
+int data_keys_new(uint32_t node,
+                  const char *path,
+                  struct cluster_map *map,
+                  struct data_keys **ret_keys)
+{
+    struct data_keys *keys = calloc(1, sizeof *keys);
+    const struct key_source source = { .find = find, .context = keys };
+    int rc;
+
+    if (keys == NULL) {
+        return -ENOMEM;
+    }
+    keys->cluster = map->id;
+    keys->node = node;
+    keys->map = cluster_map_ref(map);
+    (void)pthread_mutex_init(&keys->lock, NULL);
+    rc = key_ring_new(&source, &keys->ring);
+    if (rc == 0 && path != NULL) {
+        keys->path = strdup(path);
+        rc = keys->path != NULL ? 0 : -ENOMEM;
+    }
+    if (rc != 0) {
+        data_keys_free(keys);
+        return rc;
+    }
+    key_ring_set_newest(keys->ring, cluster_map_newest_key(map));
+    log_missing(keys, map);
+    *ret_keys = keys;
+    return 0;
+}
+
+void data_keys_free(struct data_keys *keys)
+{
+    if (keys == NULL) {
+        return;
+    }
+    key_ring_free(keys->ring);
+    cluster_map_unref(keys->map);
+    (void)pthread_mutex_destroy(&keys->lock);
+    free(keys->path);
+    free(keys);
+}
+
+void data_keys_set_map(struct data_keys *keys, struct cluster_map *map)
+{
+    struct cluster_map *old;
+
+    (void)pthread_mutex_lock(&keys->lock);
+    old = keys->map;
+    keys->map = cluster_map_ref(map);
+    (void)pthread_mutex_unlock(&keys->lock);
+    if (map->n_keys > old->n_keys) {
+        log_missing(keys, map);
+    }
+    cluster_map_unref(old);
+    key_ring_set_newest(keys->ring, cluster_map_newest_key(map));
+}
+
+struct key_ring *data_keys_ring(struct data_keys *keys)
+{
+    return keys->ring;
+}

@@ -1,0 +1,94 @@
+#include "storaged/state/disk_probe.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+
+#define PAGE_BYTES 4096
+#define ATTEMPTS   3
+
+/* The pages that are tried in turn: so many, so far apart. */
+#define PLACES       16u
+#define PLACE_STRIDE 65536
+
+void disk_probe_init(struct disk_probe *probe)
+{
+    *probe = (struct disk_probe){ .fd = -1 };
+}
+
+void disk_probe_close(struct disk_probe *probe)
+{
+    if (probe->fd >= 0) {
+        (void)close(probe->fd);
+        probe->fd = -1;
+    }
+}
+
+static int create_file(struct disk_probe *probe, const char *dir)
+{
+    int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc;
+
+    if (dir_fd < 0) {
+        return -errno;
+    }
+    probe->fd =
+        openat(dir_fd, DISK_PROBE_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    rc = probe->fd >= 0 ? 0 : -errno;
+    (void)unlinkat(dir_fd, DISK_PROBE_NAME, 0);
+    (void)close(dir_fd);
+    return rc;
+}
+
+static int write_and_read(const struct disk_probe *probe)
+{
+    off_t offset = (off_t)probe->place * PLACE_STRIDE;
+    int64_t now_ns = clock_mono_ns();
+    uint8_t written[PAGE_BYTES] = { 0 };
+    uint8_t found[PAGE_BYTES];
+    ssize_t n;
+
+    memcpy(written, &now_ns, sizeof now_ns);
+    n = pwrite(probe->fd, written, sizeof written, offset);
+    if (n != PAGE_BYTES) {
+        return n < 0 ? -errno : -ENOSPC;
+    }
+    if (fdatasync(probe->fd) != 0) {
+        return -errno;
+    }
+    (void)posix_fadvise(probe->fd, 0, 0, POSIX_FADV_DONTNEED);
+    n = pread(probe->fd, found, sizeof found, offset);
+    if (n < 0) {
+        return -errno;
+    }
+    return n == PAGE_BYTES && memcmp(found, written, sizeof found) == 0 ? 0
+                                                                        : -EIO;
+}
+
+static bool is_shortage(int rc)
+{
+    return rc == -ENOSPC || rc == -EDQUOT || rc == -ENOMEM || rc == -EMFILE ||
+           rc == -ENFILE;
+}
+
+int disk_probe_run(struct disk_probe *probe, const char *dir)
+{
+    int rc = 0;
+
+    for (int i = 0; i < ATTEMPTS; i++) {
+        rc = probe->fd < 0 ? create_file(probe, dir) : 0;
+        if (rc == 0) {
+            rc = write_and_read(probe);
+        }
+        if (rc == 0 || is_shortage(rc)) {
+            return 0;
+        }
+        probe->place = (probe->place + 1) % PLACES;
+    }
+    return rc;
+}

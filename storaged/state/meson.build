@@ -1,0 +1,8 @@
+storaged_sources += files(
+  'data_keys.c',
+  'disk_probe.c',
+  'map_keeper.c',
+  'space.c',
+  'state_file.c',
+  'superblock.c',
+)

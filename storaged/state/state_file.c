@@ -1,0 +1,221 @@
+/* A file with a message:
+ *
+ *   8 bytes   magic, the last of them the format: 1
+ *   4 bytes   size of the message, little endian
+ *   4 bytes   its CRC32C, little endian
+ *   the message, to the end of the file
+ */
+#include "storaged/state/state_file.h"
+
+#include <assert.h>
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/checksum.h"
+
+#define FORMAT     1u
+#define MAGIC_SIZE 7u
+
+struct header {
+    char magic[MAGIC_SIZE];
+    uint8_t format;
+    uint32_t size;     /* little endian */
+    uint32_t checksum; /* little endian */
+};
+_Static_assert(sizeof(struct header) == 16, "as in the file");
+
+static const char magic[MAGIC_SIZE + 1] = "GabionS";
+
+/* ------------------------------------------------------------------- write */
+
+static int write_all(int fd, const char *data, size_t size)
+{
+    while (size > 0) {
+        ssize_t n = write(fd, data, size);
+
+        if (n < 0 && errno != EINTR) {
+            return -errno;
+        }
+        if (n > 0) {
+            data += n;
+            size -= (size_t)n;
+        }
+    }
+    return 0;
+}
+
+/* A new file with these bytes, on the disk. */
+static int write_temp(int dir, const char *temp, const void *data, size_t size)
+{
+    int fd = openat(dir, temp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    int rc;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    rc = write_all(fd, data, size);
+    if (rc == 0 && fsync(fd) != 0) {
+        rc = -errno;
+    }
+    if (close(fd) != 0 && rc == 0) {
+        rc = -errno;
+    }
+    return rc;
+}
+
+int state_file_put(int dir, const char *name, const void *data, size_t size)
+{
+    char temp[STATE_FILE_NAME_MAX + 8];
+    int rc;
+
+    assert(strlen(name) <= STATE_FILE_NAME_MAX);
+    (void)snprintf(temp, sizeof temp, "%s.tmp", name);
+    rc = write_temp(dir, temp, data, size);
+    if (rc == 0 && renameat(dir, temp, dir, name) != 0) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        (void)unlinkat(dir, temp, 0); /* it may take the last of the room */
+        return rc;
+    }
+    return fsync(dir) == 0 ? 0 : -errno;
+}
+
+int state_file_save(int dir, const char *name, const ProtobufCMessage *message)
+{
+    size_t size = protobuf_c_message_get_packed_size(message);
+    struct header header = { .format = FORMAT,
+                             .size = htole32((uint32_t)size) };
+    char *file;
+    int rc;
+
+    assert(size <= STATE_FILE_SIZE_MAX);
+    file = malloc(sizeof header + size);
+    if (file == NULL) {
+        return -ENOMEM;
+    }
+    (void)protobuf_c_message_pack(message, (uint8_t *)file + sizeof header);
+    memcpy(header.magic, magic, MAGIC_SIZE);
+    header.checksum = htole32(checksum_crc32c(file + sizeof header, size));
+    memcpy(file, &header, sizeof header);
+    rc = state_file_put(dir, name, file, sizeof header + size);
+    free(file);
+    return rc;
+}
+
+/* -------------------------------------------------------------------- read */
+
+static int read_all(int fd, char *data, size_t size)
+{
+    while (size > 0) {
+        ssize_t n = read(fd, data, size);
+
+        if (n < 0 && errno != EINTR) {
+            return -errno;
+        }
+        if (n == 0) {
+            return -EBADMSG;
+        }
+        if (n > 0) {
+            data += n;
+            size -= (size_t)n;
+        }
+    }
+    return 0;
+}
+
+/* All of a file, for free(3). Errors: -EBADMSG not of a possible size */
+static int read_file(int dir,
+                     const char *name,
+                     char **ret_data,
+                     size_t *ret_size)
+{
+    int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
+    struct stat stat;
+    char *data = NULL;
+    int rc;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    rc = fstat(fd, &stat) == 0 ? 0 : -errno;
+    if (rc == 0 &&
+        ((size_t)stat.st_size < sizeof(struct header) ||
+         (size_t)stat.st_size > sizeof(struct header) + STATE_FILE_SIZE_MAX)) {
+        rc = -EBADMSG;
+    }
+    if (rc == 0) {
+        data = malloc((size_t)stat.st_size);
+        rc = data != NULL ? read_all(fd, data, (size_t)stat.st_size) : -ENOMEM;
+    }
+    (void)close(fd);
+    if (rc != 0) {
+        free(data);
+        return rc;
+    }
+    *ret_data = data;
+    *ret_size = (size_t)stat.st_size;
+    return 0;
+}
+
+/* Errors: -EBADMSG; -EINVAL a newer format; -ENOMEM */
+static int unpack(const char *file,
+                  size_t size,
+                  const ProtobufCMessageDescriptor *type,
+                  ProtobufCMessage **ret_message,
+                  struct errmsg *msg)
+{
+    struct header header;
+
+    memcpy(&header, file, sizeof header);
+    if (memcmp(header.magic, magic, MAGIC_SIZE) != 0) {
+        return -EBADMSG;
+    }
+    if (header.format > FORMAT) {
+        errmsg_set(msg, "written by a newer Gabion: upgrade this node");
+        return -EINVAL;
+    }
+    file += sizeof header;
+    size -= sizeof header;
+    if (le32toh(header.size) != size ||
+        le32toh(header.checksum) != checksum_crc32c(file, size)) {
+        return -EBADMSG;
+    }
+    *ret_message =
+        protobuf_c_message_unpack(type, NULL, size, (const uint8_t *)file);
+    return *ret_message != NULL ? 0 : -EBADMSG;
+}
+
+int state_file_load(int dir,
+                    const char *name,
+                    const ProtobufCMessageDescriptor *type,
+                    ProtobufCMessage **ret_message,
+                    struct errmsg *msg)
+{
+    char *file = NULL;
+    size_t size = 0;
+    int rc = read_file(dir, name, &file, &size);
+
+    if (file != NULL) {
+        rc = unpack(file, size, type, ret_message, msg);
+        free(file);
+    }
+    if (rc == -EBADMSG) {
+        errmsg_set(msg, "damaged");
+    } else if (rc != 0 && rc != -EINVAL) {
+        errmsg_set(msg, "%s", err_text(rc));
+    }
+    return rc;
+}
+
+bool state_file_is_damage(int rc)
+{
+    return rc == -EBADMSG || rc == -EINVAL || rc == -EIO;
+}

@@ -1,0 +1,32 @@
+/* A small object on nodes in memory, for what looks after blocks. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/object/objio.h"
+#include "tests/lib/block_fake.h"
+
+#define K      4u
+#define M      2u
+#define N      (K + M)
+#define UNIT   8192u
+#define NODES  8u
+#define STRIPE (K * UNIT)
+
+/* Two full stripes and one of 100 bytes, whose last blocks are zeros. */
+#define SIZE (2 * STRIPE + 100u)
+
+extern struct block_fake *fake;
+extern struct placement *placement;
+extern struct objio *objio;
+extern const struct objio_policy policy;
+extern struct object_info object;
+
+/* The nodes, without the object. */
+void open_nodes(void);
+void close_nodes(void);
+
+/* Store it on all its homes, durably. */
+void put_object(void);
+/* The node for the block of this index. */
+uint32_t home(uint32_t index);

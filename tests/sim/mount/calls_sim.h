@@ -1,0 +1,15 @@
+/* Faults of the network between one simulated mount and shards_sim.h. */
+#pragma once
+
+#include "client/meta/meta_client.h"
+
+enum calls_sim_fault {
+    CALLS_SIM_NONE,
+    CALLS_SIM_LOSE_COMMITS, /* no CommitWrites arrives */
+    CALLS_SIM_LOSE_RESULTS, /* ops are applied, but their replies are lost */
+    CALLS_SIM_PARTITION,    /* nothing arrives; the session will expire */
+};
+
+/* Replaces the previous fault, of whichever client. */
+void calls_sim_set_fault(const struct meta_client *client,
+                         enum calls_sim_fault fault);

@@ -1,0 +1,784 @@
+#include "tests/sim/mount/shards_sim.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/err.h"
+#include "proto/ino.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/query/meta_check.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/shard/meta_reply.h"
+#include "tests/sim/mount/shares_sim.h"
+#include "tests/sim/mount/thread_sim.h"
+
+#include "client/meta/meta_call.h"
+
+#define CLUSTER      77u
+#define SESSIONS_MAX 64u
+#define HELD_MAX     64u
+#define WANTED_MAX   256u
+#define LATE_MAX     16u
+#define NS_PER_MS    INT64_C(1000000)
+
+/* As the product's: see sessions.h, recall.h and meta_reads.c. */
+#define EXPIRY_MS    15000
+#define REST_MS      3000
+#define LOCK_WAIT_MS 2000
+
+/* The result of an op, for when it is sent again. */
+struct kept {
+    struct kept *next;
+    uint64_t sequence;
+    size_t size;
+    uint8_t packed[]; /* an OpResult */
+};
+
+/* A session at one shard. */
+struct place {
+    bool is_known;
+    int64_t heard_ns;
+    uint64_t acked;
+    struct kept *kept; /* owned */
+    uint64_t orphans_seen;
+    uint64_t held[HELD_MAX];
+    size_t n_held;
+};
+
+struct known_session {
+    uint64_t number;
+    bool is_gone;
+    uint64_t sequence; /* of its last op in the database */
+    struct place places[SHARDS_SIM_MAX];
+};
+
+/* A lease that others have met. */
+struct wanted {
+    uint64_t ino;
+    uint64_t holder;
+    int64_t met_ns;
+    bool is_told;
+};
+
+/* A Submit that its mount does not wait for any longer. */
+struct late {
+    uint32_t shard;
+    Gabion__SubmitRequest *request; /* owned */
+};
+
+static struct {
+    char path[128];
+    struct meta_db *db;         /* owned */
+    struct meta_reader *reader; /* owned */
+    uint64_t index;             /* of the last entry */
+    uint32_t n_shards;
+    int64_t down_until_ns[SHARDS_SIM_MAX];
+    uint64_t terms[SHARDS_SIM_MAX]; /* go up when a leader dies */
+    struct known_session sessions[SESSIONS_MAX];
+    size_t n_sessions;
+    struct wanted wanted[WANTED_MAX];
+    size_t n_wanted;
+    struct late late[LATE_MAX];
+    size_t n_late;
+    unsigned lost; /* of 1024 answers */
+} service;
+
+static uint32_t shard_of(uint64_t ino)
+{
+    return ino_slot(ino) % service.n_shards;
+}
+
+/* ---------------------------------------------------------------- sessions */
+
+/* NULL: not known there, or not any more. */
+static struct place *find_place(uint64_t session,
+                                uint32_t shard,
+                                struct known_session **ret_known)
+{
+    for (size_t i = 0; i < service.n_sessions; i++) {
+        struct known_session *known = &service.sessions[i];
+
+        if (known->number == session && !known->is_gone &&
+            (known->places[shard].is_known || ret_known != NULL)) {
+            if (ret_known != NULL) {
+                *ret_known = known;
+            }
+            return &known->places[shard];
+        }
+    }
+    return NULL;
+}
+
+static struct kept *find_kept(struct place *place, uint64_t sequence)
+{
+    struct kept *kept = place->kept;
+
+    while (kept != NULL && kept->sequence != sequence) {
+        kept = kept->next;
+    }
+    return kept;
+}
+
+static void keep(struct place *place,
+                 uint64_t sequence,
+                 const Gabion__OpResult *result)
+{
+    size_t size = gabion__op_result__get_packed_size(result);
+    struct kept *kept = malloc(sizeof *kept + size);
+
+    assert(kept != NULL);
+    *kept = (struct kept){ .next = place->kept,
+                           .sequence = sequence,
+                           .size = size };
+    (void)gabion__op_result__pack(result, kept->packed);
+    place->kept = kept;
+}
+
+static void forget_acked(struct place *place, uint64_t acked)
+{
+    struct kept **link = &place->kept;
+
+    place->acked = acked > place->acked ? acked : place->acked;
+    while (*link != NULL) {
+        struct kept *kept = *link;
+
+        if (kept->sequence <= place->acked) {
+            *link = kept->next;
+            free(kept);
+        } else {
+            link = &kept->next;
+        }
+    }
+}
+
+/* --------------------------------------------------------------------- ops */
+
+/* It is told again: nothing is granted by that. */
+static Gabion__OpResult *repeat(const struct kept *kept)
+{
+    Gabion__OpResult *result =
+        gabion__op_result__unpack(NULL, kept->size, kept->packed);
+
+    for (size_t i = 0; i < result->n_attr; i++) {
+        result->attr[i]->is_shared = false;
+    }
+    return result;
+}
+
+static Gabion__OpResult *new_result(int error)
+{
+    Gabion__OpResult result = GABION__OP_RESULT__INIT;
+
+    result.error = error;
+    return meta_reply_copy(&result.base);
+}
+
+/* An entry of its own. */
+static Gabion__OpResult *apply(Gabion__Op *op)
+{
+    Gabion__Batch batch = GABION__BATCH__INIT;
+    struct apply_results results = { NULL, 0 };
+    Gabion__OpResult *result;
+    int rc = meta_db_begin(service.db);
+
+    batch.version = 1;
+    batch.n_op = 1;
+    batch.op = &op;
+    rc = rc != 0 ? rc
+                 : apply_entry(service.db, ++service.index, &batch, &results);
+    rc = rc != 0 ? rc : meta_db_commit(service.db);
+    assert(rc == 0);
+    shares_sim_commit();
+    result = meta_reply_copy(&results.results[0]->base);
+    apply_results_free(&results);
+    return result;
+}
+
+static Gabion__OpResult *open_session(uint32_t shard, const Gabion__Op *op)
+{
+    struct known_session *known = NULL;
+    struct place *place = find_place(op->session, shard, &known);
+    Gabion__OpResult *result;
+    Gabion__Op copy = *op;
+
+    if (op->session != 0 && place == NULL) {
+        return new_result(ESTALE);
+    }
+    if (op->session == 0) {
+        assert(service.n_sessions < SESSIONS_MAX);
+        result = apply(&copy);
+        assert(result->error == 0);
+        known = &service.sessions[service.n_sessions++];
+        *known = (struct known_session){ .number = result->ino, .sequence = 1 };
+        place = &known->places[shard];
+    } else {
+        result = new_result(place->is_known ? EEXIST : 0);
+        result->ino = known->number;
+    }
+    shares_open(shares_sim_of(shard), known->number);
+    place->is_known = true;
+    place->heard_ns = thread_sim_now_ns();
+    return result;
+}
+
+/* A directory of another shard is not in the answer, now and then: others may
+ * be changing it. */
+static void hide_far(uint32_t shard, Gabion__OpResult *result)
+{
+    for (size_t i = 0; i < result->n_attr; i++) {
+        Gabion__Attr *attr = result->attr[i];
+
+        if (attr->ino != 0 && shard_of(attr->ino) != shard &&
+            (attr->mode & 0170000) == 0040000 && thread_sim_random(2) == 0) {
+            gabion__attr__init(attr);
+        }
+    }
+}
+
+static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
+{
+    struct known_session *known = NULL;
+    struct place *place = find_place(op->session, shard, &known);
+    Gabion__OpResult *result;
+    struct kept *kept;
+    Gabion__Op copy = *op;
+
+    if (place == NULL || !place->is_known) {
+        return new_result(ESTALE);
+    }
+    forget_acked(place, op->acked);
+    for (size_t i = 0; i < op->n_given_up; i++) {
+        if (find_kept(place, op->given_up[i]) == NULL) {
+            result = new_result(ESTALE);
+            keep(place, op->given_up[i], result);
+            gabion__op_result__free_unpacked(result, NULL);
+        }
+    }
+    kept = find_kept(place, op->sequence);
+    if (kept != NULL || op->sequence <= place->acked) {
+        return kept != NULL ? repeat(kept) : new_result(ESTALE);
+    }
+    copy.sequence = known->sequence + 1;
+    copy.acked = known->sequence;
+    copy.n_given_up = 0;
+    result = apply(&copy);
+    if (result->error == EINPROGRESS) {
+        return result;
+    }
+    known->sequence++;
+    hide_far(shard, result);
+    keep(place, op->sequence, result);
+    known->is_gone = op->body_case == GABION__OP__BODY_CLOSE_SESSION;
+    return result;
+}
+
+static Gabion__OpResult *submit_one(uint32_t shard, const Gabion__Op *op)
+{
+    Gabion__OpResult *result;
+
+    thread_sim_stay(true);
+    result = op->body_case == GABION__OP__BODY_OPEN_SESSION
+                 ? open_session(shard, op)
+                 : submit_now(shard, op);
+    thread_sim_stay(false);
+    return result;
+}
+
+/* ----------------------------------------------------------------- recalls */
+
+static struct wanted *find_wanted(uint64_t ino)
+{
+    for (size_t i = 0; i < service.n_wanted; i++) {
+        if (service.wanted[i].ino == ino) {
+            return &service.wanted[i];
+        }
+    }
+    return NULL;
+}
+
+static void meet(uint64_t ino, uint64_t holder)
+{
+    struct wanted *wanted = find_wanted(ino);
+
+    if (wanted == NULL) {
+        wanted = service.n_wanted < WANTED_MAX
+                     ? &service.wanted[service.n_wanted++]
+                     : &service.wanted[thread_sim_random(WANTED_MAX)];
+    }
+    *wanted = (struct wanted){ .ino = ino,
+                               .holder = holder,
+                               .met_ns = thread_sim_now_ns() };
+}
+
+static bool is_wanted(uint64_t ino)
+{
+    const struct wanted *wanted = find_wanted(ino);
+
+    return wanted != NULL &&
+           thread_sim_now_ns() - wanted->met_ns < REST_MS * NS_PER_MS;
+}
+
+/* ----------------------------------------------------------------- serving */
+
+/* A leader at work: it is gone when another term has come. */
+struct leader {
+    uint32_t shard;
+    uint64_t term;
+    int64_t until_ns; /* when it sends away who still waits for a lease */
+};
+
+static bool leads(const struct leader *leader)
+{
+    return service.terms[leader->shard] == leader->term &&
+           thread_sim_now_ns() >= service.down_until_ns[leader->shard];
+}
+
+/* Errors: -EREMCHG */
+static int wait_for_lease(const struct leader *leader,
+                          uint64_t ino,
+                          uint64_t holder)
+{
+    if (ino != 0) {
+        meet(ino, holder);
+    }
+    thread_sim_sleep_ms(2 + (int64_t)thread_sim_random(30));
+    return leads(leader) && thread_sim_now_ns() < leader->until_ns ? 0
+                                                                   : -EREMCHG;
+}
+
+static int submit(const struct leader *leader,
+                  const Gabion__SubmitRequest *request,
+                  ProtobufCMessage **ret_reply)
+{
+    Gabion__SubmitReply *reply = calloc(1, sizeof *reply);
+    int rc = 0;
+
+    assert(reply != NULL);
+    gabion__submit_reply__init(reply);
+    reply->result = calloc(request->n_op + 1, sizeof *reply->result);
+    while (rc == 0 && reply->n_result < request->n_op) {
+        Gabion__Op *op = request->op[reply->n_result];
+        Gabion__OpResult *result;
+
+        if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
+            op->take_lease->is_wanted = is_wanted(op->take_lease->ino);
+        }
+        result = submit_one(leader->shard, op);
+        if (result->error == EINPROGRESS) {
+            rc = wait_for_lease(leader, result->leased, result->holder);
+            gabion__op_result__free_unpacked(result, NULL);
+        } else {
+            reply->result[reply->n_result++] = result;
+        }
+        if (thread_sim_random(4096) < service.lost) {
+            rc = -EREMCHG; /* killed in the middle */
+        }
+    }
+    for (uint32_t i = 0; rc == 0 && i < service.n_shards; i++) {
+        rc = shares_sim_await(i, request->op[0]->session);
+    }
+    if (rc != 0) {
+        gabion__submit_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = &reply->base;
+    return 0;
+}
+
+static int beat(uint32_t shard,
+                const Gabion__HeartbeatRequest *request,
+                ProtobufCMessage **ret_reply)
+{
+    struct place *place = find_place(request->session, shard, NULL);
+    Gabion__HeartbeatReply *reply;
+    struct meta_orphan orphans[HELD_MAX];
+    size_t n;
+
+    if (place == NULL) {
+        return -ESTALE;
+    }
+    reply = calloc(1, sizeof *reply);
+    assert(reply != NULL && request->n_held <= HELD_MAX);
+    place->heard_ns = thread_sim_now_ns();
+    place->orphans_seen = request->orphans_seen;
+    place->n_held = request->n_held;
+    for (size_t i = 0; i < request->n_held; i++) {
+        place->held[i] = request->held[i];
+    }
+    gabion__heartbeat_reply__init(reply);
+    reply->expiry_ms = EXPIRY_MS;
+    reply->orphan = calloc(HELD_MAX, sizeof *reply->orphan);
+    thread_sim_stay(true);
+    (void)!meta_read_orphans(service.reader, request->orphans_seen, HELD_MAX,
+                             orphans, &n);
+    thread_sim_stay(false);
+    for (size_t i = 0; i < n; i++) {
+        if (shard_of(orphans[i].ino) == shard) {
+            Gabion__Orphan *orphan = calloc(1, sizeof *orphan);
+
+            assert(orphan != NULL);
+            gabion__orphan__init(orphan);
+            orphan->number = orphans[i].number;
+            orphan->ino = orphans[i].ino;
+            reply->orphan[reply->n_orphan++] = orphan;
+        }
+    }
+    *ret_reply = &reply->base;
+    return 0;
+}
+
+static int await_recall(const struct leader *leader,
+                        const Gabion__AwaitRecallRequest *request,
+                        ProtobufCMessage **ret_reply)
+{
+    int64_t until_ns = thread_sim_now_ns() + request->wait_ms * NS_PER_MS;
+    Gabion__AwaitRecallReply *reply = calloc(1, sizeof *reply);
+
+    assert(reply != NULL);
+    gabion__await_recall_reply__init(reply);
+    reply->ino = calloc(WANTED_MAX, sizeof *reply->ino);
+    while (leads(leader)) {
+        for (size_t i = 0; i < service.n_wanted; i++) {
+            struct wanted *wanted = &service.wanted[i];
+
+            if (!wanted->is_told && wanted->holder == request->session &&
+                shard_of(wanted->ino) == leader->shard) {
+                reply->ino[reply->n_ino++] = wanted->ino;
+                wanted->is_told = true;
+            }
+        }
+        if (reply->n_ino > 0 || thread_sim_now_ns() >= until_ns) {
+            *ret_reply = &reply->base;
+            return 0;
+        }
+        thread_sim_sleep_ms(5);
+    }
+    gabion__await_recall_reply__free_unpacked(reply, NULL);
+    return -EREMCHG;
+}
+
+/* Errors: -ENOSYS it is none of them; those of the reads */
+static int read_once(const char *method,
+                     const ProtobufCMessage *request,
+                     ProtobufCMessage **ret_reply)
+{
+#define READ(name, function, type)                             \
+    if (strcmp(method, "/gabion.Meta/" name) == 0) {           \
+        return function(service.reader, (const void *)request, \
+                        (type **)(void *)ret_reply);           \
+    }
+    READ("Lookup", meta_read_lookup, Gabion__AttrReply)
+    READ("GetAttr", meta_read_attr, Gabion__AttrReply)
+    READ("ReadDir", meta_read_dir, Gabion__ReadDirReply)
+    READ("ReadLink", meta_read_link, Gabion__ReadLinkReply)
+    READ("GetXattr", meta_read_xattr, Gabion__GetXattrReply)
+    READ("GetLayout", meta_read_layout, Gabion__GetLayoutReply)
+    READ("FindLock", meta_read_file_lock, Gabion__FindLockReply)
+#undef READ
+    return -ENOSYS;
+}
+
+/* All replies begin so. */
+static int error_of(const ProtobufCMessage *reply)
+{
+    return ((const Gabion__AttrReply *)reply)->error;
+}
+
+static int read_it(const struct leader *leader,
+                   const struct meta_call *call,
+                   ProtobufCMessage **ret_reply)
+{
+    for (;;) {
+        struct meta_leased leased;
+        uint64_t session;
+        int rc;
+
+        thread_sim_stay(true);
+        rc = read_once(call->method, call->request, ret_reply);
+        assert(rc == 0);
+        session = share_rules_read(shares_sim_of(leader->shard), SHARES_NOW,
+                                   call->request, *ret_reply);
+        leased = meta_reader_leased(service.reader);
+        thread_sim_stay(false);
+        rc = shares_sim_await(leader->shard, session);
+        rc = rc != 0 ? rc : -error_of(*ret_reply);
+        if (rc != 0) {
+            protobuf_c_message_free_unpacked(*ret_reply, NULL);
+        }
+        if (rc != -EINPROGRESS) {
+            return rc;
+        }
+        rc = wait_for_lease(leader, leased.ino, leased.holder);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
+{
+    struct leader leader = { .shard = call->shard,
+                             .term = service.terms[call->shard],
+                             .until_ns = thread_sim_now_ns() +
+                                         LOCK_WAIT_MS * NS_PER_MS };
+    const void *request = call->request;
+
+    if (!leads(&leader)) {
+        return -EREMCHG;
+    }
+    if (strcmp(call->method, "/gabion.Meta/Submit") == 0) {
+        return submit(&leader, request, ret_reply);
+    }
+    if (strcmp(call->method, "/gabion.Meta/Heartbeat") == 0) {
+        return beat(call->shard, request, ret_reply);
+    }
+    if (strcmp(call->method, "/gabion.Meta/AwaitRecall") == 0) {
+        return await_recall(&leader, request, ret_reply);
+    }
+    if (strcmp(call->method, "/gabion.Meta/RenewShares") == 0) {
+        return shares_sim_renew(request, ret_reply);
+    }
+    return read_it(&leader, call, ret_reply);
+}
+
+/* The request may be on its way for a long time. */
+static void copy_late(const struct meta_call *call)
+{
+    const Gabion__SubmitRequest *request = (const void *)call->request;
+    size_t size = protobuf_c_message_get_packed_size(call->request);
+    uint8_t *packed;
+
+    if (strcmp(call->method, "/gabion.Meta/Submit") != 0 ||
+        service.n_late == LATE_MAX || request->n_op == 0 ||
+        request->op[0]->body_case == GABION__OP__BODY_OPEN_SESSION) {
+        return;
+    }
+    packed = malloc(size + 1);
+    assert(packed != NULL);
+    (void)protobuf_c_message_pack(call->request, packed);
+    service.late[service.n_late++] = (struct late){
+        .shard = call->shard,
+        .request = gabion__submit_request__unpack(NULL, size, packed),
+    };
+    free(packed);
+}
+
+bool shards_sim_loses(const struct meta_call *call)
+{
+    bool is_lost = thread_sim_random(1024) < service.lost;
+
+    if (is_lost) {
+        copy_late(call);
+    }
+    return is_lost;
+}
+
+uint32_t shards_sim_count(void)
+{
+    return service.n_shards;
+}
+
+/* ----------------------------------------------------------------- keepers */
+
+static void expire(void)
+{
+    for (size_t i = 0; i < service.n_sessions; i++) {
+        struct known_session *known = &service.sessions[i];
+        Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+        Gabion__Op op = GABION__OP__INIT;
+        bool is_silent = false;
+
+        for (uint32_t j = 0; j < service.n_shards; j++) {
+            const struct place *place = &known->places[j];
+            int64_t since_ns = place->heard_ns > service.down_until_ns[j]
+                                   ? place->heard_ns
+                                   : service.down_until_ns[j];
+
+            is_silent = is_silent ||
+                        (place->is_known && thread_sim_now_ns() - since_ns >
+                                                EXPIRY_MS * NS_PER_MS);
+        }
+        if (is_silent && !known->is_gone) {
+            body.expired = true;
+            op.session = known->number;
+            op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+            op.close_session = &body;
+            op.sequence = known->sequence + 1;
+            gabion__op_result__free_unpacked(apply(&op), NULL);
+            known->is_gone = true;
+        }
+    }
+}
+
+/* Whether all sessions that the orphan's shard knows have been told of it, and
+ * none has it open. */
+static bool is_nobodys(const struct meta_orphan *orphan)
+{
+    for (size_t i = 0; i < service.n_sessions; i++) {
+        const struct known_session *known = &service.sessions[i];
+        const struct place *place = &known->places[shard_of(orphan->ino)];
+
+        if (known->is_gone || !place->is_known) {
+            continue;
+        }
+        if (place->orphans_seen < orphan->number) {
+            return false;
+        }
+        for (size_t j = 0; j < place->n_held; j++) {
+            if (place->held[j] == orphan->ino) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static void reap(void)
+{
+    struct meta_orphan orphans[HELD_MAX];
+    Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    uint64_t inos[HELD_MAX];
+    size_t n;
+    int rc = meta_read_orphans(service.reader, 0, HELD_MAX, orphans, &n);
+
+    assert(rc == 0);
+    body.ino = inos;
+    for (size_t i = 0; i < n; i++) {
+        if (is_nobodys(&orphans[i])) {
+            inos[body.n_ino++] = orphans[i].ino;
+        }
+    }
+    if (body.n_ino > 0) {
+        op.body_case = GABION__OP__BODY_REAP_ORPHANS;
+        op.reap_orphans = &body;
+        gabion__op_result__free_unpacked(apply(&op), NULL);
+    }
+}
+
+static void deliver_late(void)
+{
+    while (service.n_late > 0 && thread_sim_random(4) > 0) {
+        struct late late = service.late[--service.n_late];
+
+        for (size_t i = 0; i < late.request->n_op; i++) {
+            Gabion__OpResult *result =
+                submit_one(late.shard, late.request->op[i]);
+            bool is_stuck = result->error == EINPROGRESS;
+
+            gabion__op_result__free_unpacked(result, NULL);
+            if (is_stuck) {
+                break;
+            }
+        }
+        gabion__submit_request__free_unpacked(late.request, NULL);
+    }
+}
+
+void shards_sim_keep(void)
+{
+    thread_sim_stay(true);
+    expire();
+    reap();
+    thread_sim_stay(false);
+    deliver_late();
+}
+
+/* At once: ops of other shards may go on to change its inodes. */
+static void hand_shares_over(uint32_t shard)
+{
+    uint64_t sessions[SESSIONS_MAX];
+    size_t n = 0;
+    int rc;
+
+    for (size_t i = 0; i < service.n_sessions; i++) {
+        sessions[n] = service.sessions[i].number;
+        n += find_place(sessions[n], shard, NULL) != NULL;
+    }
+    thread_sim_stay(true);
+    rc = shares_lead(shares_sim_of(shard), service.terms[shard] + 1, sessions,
+                     n);
+    thread_sim_stay(false);
+    assert(rc == 0);
+}
+
+void shards_sim_kill(uint32_t shard, int64_t ms)
+{
+    service.terms[shard]++;
+    service.down_until_ns[shard] = thread_sim_now_ns() + ms * NS_PER_MS;
+    hand_shares_over(shard);
+    for (size_t i = 0; i < service.n_wanted;) {
+        if (shard_of(service.wanted[i].ino) == shard) {
+            service.wanted[i] = service.wanted[--service.n_wanted];
+        } else {
+            i++;
+        }
+    }
+}
+
+void shards_sim_lose(unsigned of_1024)
+{
+    service.lost = of_1024;
+}
+
+/* -------------------------------------------------------------------- life */
+
+void shards_sim_open(const char *folder, uint32_t n_shards)
+{
+    const struct meta_shard_id id = { 0, 0, 1023 };
+    struct errmsg msg = { "" };
+    int rc;
+
+    memset(&service, 0, sizeof service);
+    service.n_shards = n_shards;
+    (void)snprintf(service.path, sizeof service.path, "%s/shard.db", folder);
+    rc = meta_db_create(service.path, CLUSTER, &id, 1, &msg);
+    if (rc == 0) {
+        rc = meta_db_open(service.path, CLUSTER, &id, &service.db, &msg);
+    }
+    if (rc == 0) {
+        rc = meta_reader_open(service.db, &service.reader);
+    }
+    if (rc != 0) {
+        (void)fprintf(stderr, "%s\n", msg.text);
+        abort();
+    }
+    shares_sim_open(service.db, n_shards);
+}
+
+void shards_sim_close(void)
+{
+    static const char *const suffixes[] = { "", "-wal", "-shm", "-journal" };
+    struct meta_findings findings;
+    int rc = meta_check(service.db, NULL, NULL, &findings);
+
+    if (rc != 0 || findings.n > 0) {
+        (void)fprintf(stderr, "contradiction: %s\n", findings.texts[0]);
+        abort();
+    }
+    meta_findings_clear(&findings);
+    while (service.n_late > 0) {
+        gabion__submit_request__free_unpacked(
+            service.late[--service.n_late].request, NULL);
+    }
+    for (size_t i = 0; i < service.n_sessions; i++) {
+        for (uint32_t j = 0; j < service.n_shards; j++) {
+            forget_acked(&service.sessions[i].places[j], UINT64_MAX);
+        }
+    }
+    meta_reader_close(service.reader);
+    meta_db_close(service.db);
+    shares_sim_close();
+    for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
+        char name[160];
+
+        (void)snprintf(name, sizeof name, "%s%s", service.path, suffixes[i]);
+        (void)unlink(name);
+    }
+}

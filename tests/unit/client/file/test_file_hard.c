@@ -1,0 +1,72 @@
+/* Block I/O of a hard mount outlasts outages of many timeouts. */
+#include <pthread.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "tests/lib/file_fixture.h"
+#include "tests/run_suite.h"
+
+static void *end_outage(void *context)
+{
+    (void)usleep(4 * HARD_TIMEOUT_MS * 1000);
+    file_fake_set_all(fake, FAKE_OK);
+    return context;
+}
+
+static pthread_t begin_outage(enum file_fake_mode mode)
+{
+    pthread_t thread;
+
+    file_fake_set_all(fake, mode);
+    ck_assert_int_eq(pthread_create(&thread, NULL, end_outage, NULL), 0);
+    return thread;
+}
+
+static const struct {
+    enum file_fake_mode mode;
+    size_t size;
+    bool is_committed; /* before the outage */
+} outages[] = {
+    { FAKE_GONE, 2 * MIB, false },
+    { FAKE_NOSYNC, 2 * MIB, false },
+    { FAKE_NOSYNC, 30000, false },
+    { FAKE_NOSYNC, 2 * MIB, true },
+};
+
+START_TEST(fsync_waits_until_the_data_is_durable)
+{
+    struct file *file = open_file(INO);
+    struct file *other;
+    pthread_t thread;
+
+    if (outages[_i].is_committed) {
+        ck_assert_int_eq(write_at(file, 0, outages[_i].size), 0);
+        ck_assert_int_eq(file_flush(file), 0);
+    }
+    thread = begin_outage(outages[_i].mode);
+    if (!outages[_i].is_committed) {
+        ck_assert_int_eq(write_at(file, 0, outages[_i].size), 0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+
+    file_fake_restart_all(fake, true);
+    other = open_in(file_fake_second_store(fake), INO);
+    thread = begin_outage(FAKE_GONE);
+    ck_assert(reads_back(other, 0, outages[_i].size));
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    file_put(other);
+    file_put(file);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("file_hard");
+    TCase *tcase = new_case(suite, "hard", setup_hard);
+
+    tcase_add_loop_test(tcase, fsync_waits_until_the_data_is_durable, 0,
+                        (int)(sizeof outages / sizeof *outages));
+    return run_suite(suite);
+}

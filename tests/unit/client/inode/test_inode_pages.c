@@ -1,0 +1,293 @@
+/* When the kernel's pages are invalidated, and who waits for that. */
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <sys/stat.h>
+
+#include <check.h>
+
+#include "proto/ino.h"
+#include "tests/run_suite.h"
+
+#include "client/inode/inode_pages.h"
+
+#define INO       7u
+#define FILE_SIZE 10000u
+
+static struct inode_table *table;
+static struct inode *inode;
+
+/* The shard and the kernel. */
+static _Atomic uint64_t shard_version;
+static _Atomic uint64_t blocked_ino; /* its hooks wait for `unblocked` */
+static _Atomic uint64_t invalidated_offset;
+static sem_t invalidated;
+static sem_t blocked;
+static sem_t unblocked;
+static sem_t replied;
+
+static Gabion__Attr attr_of(const struct inode *of, uint64_t version)
+{
+    Gabion__Attr attr = GABION__ATTR__INIT;
+
+    attr.ino = inode_number(of);
+    attr.mode = S_IFREG | 0644;
+    attr.nlink = 1;
+    attr.size = FILE_SIZE;
+    attr.is_shared = true;
+    attr.data_version = version;
+    return attr;
+}
+
+static void learn(struct inode *of, uint64_t version)
+{
+    Gabion__Attr attr = attr_of(of, version);
+
+    (void)inode_attr_answer(of, inode_table_now(table), &attr);
+}
+
+static void wait_for(sem_t *event)
+{
+    ck_assert_int_eq(sem_wait(event), 0);
+}
+
+static void block_if_wanted(uint64_t ino)
+{
+    if (ino == blocked_ino) {
+        blocked_ino = 0;
+        (void)sem_post(&blocked);
+        (void)sem_wait(&unblocked);
+    }
+}
+
+static void invalidate(void *context, uint64_t ino, uint64_t offset)
+{
+    (void)context;
+    block_if_wanted(ino);
+    invalidated_offset = offset;
+    (void)sem_post(&invalidated);
+}
+
+static int revalidate(void *context, struct inode *of)
+{
+    (void)context;
+    block_if_wanted(inode_number(of));
+    learn(of, shard_version);
+    return 0;
+}
+
+static void reply(const void *argument)
+{
+    (void)argument;
+    (void)sem_post(&replied);
+}
+
+static void sync_pages(struct inode *of)
+{
+    int request = 0;
+
+    inode_pages_sync(of, reply, &request, sizeof request);
+}
+
+static void read_pages(struct inode *of)
+{
+    inode_pages_fill(of, shard_version);
+}
+
+static struct inode *open_and_read(uint64_t ino)
+{
+    struct inode *opened;
+    struct file *file;
+
+    ck_assert_int_eq(inode_get(table, ino, &opened), 0);
+    ck_assert_int_eq(inode_open(opened, false, &file), 0);
+    learn(opened, shard_version);
+    inode_pages_open(opened, false);
+    read_pages(opened);
+    return opened;
+}
+
+static void set_up(void)
+{
+    const struct inode_pages_hooks hooks = { invalidate, revalidate, NULL };
+    sem_t *events[] = { &invalidated, &blocked, &unblocked, &replied };
+
+    for (size_t i = 0; i < sizeof events / sizeof(sem_t *); i++) {
+        ck_assert_int_eq(sem_init(events[i], 0, 0), 0);
+    }
+    shard_version = 5;
+    ck_assert_int_eq(inode_table_new(1000, 4, &table), 0);
+    inode_table_set_shard(table, 1, 1);
+    inode_table_renew(table, 0, INT64_MAX);
+    inode_table_renew(table, 1, INT64_MAX);
+    ck_assert_int_eq(inode_pages_start(table, &hooks), 0);
+    inode = open_and_read(INO);
+}
+
+static void tear_down(void)
+{
+    inode_pages_join(table);
+    inode_table_free(table);
+}
+
+static void change_here(uint64_t version, bool has_extents)
+{
+    Gabion__Attr attr = attr_of(inode, version);
+    struct inode_change change;
+
+    inode_change_begin(table, INO, &change);
+    change.has_extents = has_extents;
+    inode_change_end(&change, &attr);
+}
+
+START_TEST(own_commit_keeps_the_pages)
+{
+    change_here(6, true);
+    ck_assert(inode_pages_check(inode, 6));
+    sync_pages(inode);
+    ck_assert_int_eq(sem_trywait(&replied), 0);
+    ck_assert_int_ne(sem_trywait(&invalidated), 0);
+}
+END_TEST
+
+/* A commit after that of another mount, and a chmod after it. */
+START_TEST(own_change_does_not_hide_that_of_another_mount)
+{
+    change_here(_i == 0 ? 7 : 6, _i == 0);
+    sync_pages(inode);
+    wait_for(&replied);
+    ck_assert_int_eq(sem_trywait(&invalidated), 0);
+    ck_assert_uint_eq(invalidated_offset, 0);
+}
+END_TEST
+
+START_TEST(mapped_pages_go_each_time_that_the_lease_ends)
+{
+    for (unsigned round = 0; round < 3; round++) {
+        shard_version++;
+        if (_i == 0) {
+            inode_recall(table, INO);
+        } else if (_i == 1) {
+            inode_recall_all(table, 0);
+        } else {
+            inode_table_renew(table, 0, 0);
+        }
+        wait_for(&invalidated);
+        inode_table_renew(table, 0, INT64_MAX);
+        read_pages(inode);
+    }
+}
+END_TEST
+
+START_TEST(replies_wait_for_an_invalidation_and_recalls_do_not)
+{
+    Gabion__Attr attr = attr_of(inode, 6);
+
+    blocked_ino = INO;
+    learn(inode, ++shard_version);
+    sync_pages(inode);
+    wait_for(&blocked);
+    sync_pages(inode);
+    ck_assert_int_eq(inode_tell_attr(inode, &attr), 0);
+    inode_recall(table, INO);
+    ck_assert_int_ne(sem_trywait(&replied), 0);
+    (void)sem_post(&unblocked);
+    wait_for(&replied);
+    wait_for(&replied);
+    learn(inode, shard_version);
+    ck_assert_int_gt(inode_tell_attr(inode, &attr), 0);
+}
+END_TEST
+
+/* An invalidation that waits for a page, and a shard that does not reply. */
+START_TEST(one_blocked_file_delays_no_other)
+{
+    struct inode *other = open_and_read(ino_make(1, INO));
+
+    blocked_ino = INO;
+    if (_i == 0) {
+        learn(inode, 6);
+    } else {
+        inode_recall(table, INO);
+    }
+    wait_for(&blocked);
+    shard_version++;
+    inode_recall(table, inode_number(other));
+    wait_for(&invalidated);
+    (void)sem_post(&unblocked);
+}
+END_TEST
+
+START_TEST(direct_write_costs_only_the_pages_behind_it)
+{
+    inode_pages_mark_stale(inode, 8192);
+    sync_pages(inode);
+    wait_for(&replied);
+    ck_assert_uint_eq(invalidated_offset, 8192);
+
+    learn(inode, ++shard_version); /* the first pages are still cached */
+    sync_pages(inode);
+    wait_for(&replied);
+    ck_assert_uint_eq(invalidated_offset, 0);
+}
+END_TEST
+
+START_TEST(only_a_read_write_handle_has_dirty_mappings)
+{
+    ck_assert(!inode_pages_mark_mapped(inode));
+    ck_assert(inode_pages_check(inode, 5));
+    inode_pages_open(inode, true);
+    ck_assert(inode_pages_mark_mapped(inode));
+    sync_pages(inode);
+    wait_for(&replied);
+    ck_assert_int_eq(sem_trywait(&invalidated), 0);
+}
+END_TEST
+
+START_TEST(a_new_size_covers_only_its_own_version)
+{
+    Gabion__Attr attr = attr_of(inode, 6);
+
+    inode_pages_stop(table);
+    inode_recall(table, INO);
+    attr.size++;
+    ck_assert(inode_pages_are_resized(inode, &attr));
+    (void)inode_tell_attr(inode, &attr);
+    ck_assert(inode_pages_are_resized(inode, &attr));
+    attr.data_version++;
+    ck_assert(!inode_pages_are_resized(inode, &attr));
+    inode_pages_emptied(inode);
+    ck_assert(inode_pages_are_resized(inode, &attr));
+}
+END_TEST
+
+START_TEST(nothing_waits_after_the_stop)
+{
+    inode_pages_stop(table);
+    learn(inode, 6);
+    sync_pages(inode);
+    ck_assert_int_eq(sem_trywait(&replied), 0);
+    ck_assert_int_ne(sem_trywait(&invalidated), 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("inode_pages");
+    TCase *tcase = tcase_create("inode_pages");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 30);
+    tcase_add_test(tcase, own_commit_keeps_the_pages);
+    tcase_add_loop_test(tcase, own_change_does_not_hide_that_of_another_mount,
+                        0, 2);
+    tcase_add_loop_test(tcase, mapped_pages_go_each_time_that_the_lease_ends, 0,
+                        3);
+    tcase_add_test(tcase, replies_wait_for_an_invalidation_and_recalls_do_not);
+    tcase_add_loop_test(tcase, one_blocked_file_delays_no_other, 0, 2);
+    tcase_add_test(tcase, direct_write_costs_only_the_pages_behind_it);
+    tcase_add_test(tcase, only_a_read_write_handle_has_dirty_mappings);
+    tcase_add_test(tcase, a_new_size_covers_only_its_own_version);
+    tcase_add_test(tcase, nothing_waits_after_the_stop);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

@@ -1,0 +1,114 @@
+/* How policies are written. */
+#include <errno.h>
+#include <string.h>
+
+#include <check.h>
+
+#include "common/object/policy.h"
+#include "tests/run_suite.h"
+
+static const struct {
+    const char *text;
+    uint32_t k, m;
+} good[] = {
+    { "ec:4+2", 4, 2 },   { "ec:16+8", 16, 8 }, { "ec:2+0", 2, 0 },
+    { "copies:1", 1, 0 }, { "copies:3", 1, 2 }, { "copies:9", 1, 8 },
+};
+
+START_TEST(a_policy_is_read_as_it_is_written)
+{
+    char text[POLICY_TEXT_SIZE];
+    struct errmsg msg = { "" };
+    uint32_t k = 0;
+    uint32_t m = 0;
+    uint32_t policy;
+
+    ck_assert_int_eq(policy_parse(good[_i].text, &k, &m, &msg), 0);
+    ck_assert_uint_eq(k, good[_i].k);
+    ck_assert_uint_eq(m, good[_i].m);
+    policy_print(k, m, text);
+    ck_assert_str_eq(text, good[_i].text);
+    policy = policy_pack(k, m);
+    ck_assert_uint_ne(policy, 0);
+    ck_assert(policy_is_valid(policy));
+    ck_assert_uint_eq(policy_k(policy), k);
+    ck_assert_uint_eq(policy_m(policy), m);
+}
+END_TEST
+
+static const char *const bad[] = {
+    "",         "ec:",     "ec:4",     "ec:4+",           "ec:+2",
+    "ec:0+2",   "ec:17+2", "ec:4+9",   "ec:4+2 ",         "ec:4+-1",
+    "EC:4+2",   "4+2",     "copies:",  "copies:0",        "copies:10",
+    "copies:x", "default", "ec:4+2+1", "ec:4294967297+1",
+};
+
+START_TEST(other_words_are_no_policy)
+{
+    struct errmsg msg = { "" };
+    uint32_t k;
+    uint32_t m;
+
+    ck_assert_int_eq(policy_parse(bad[_i], &k, &m, &msg), -EINVAL);
+    ck_assert_ptr_nonnull(strstr(msg.text, "is neither ec:K+M"));
+}
+END_TEST
+
+START_TEST(a_choice_may_be_encrypted)
+{
+    static const char *const wrong[] = { "ec:4+2,", "ec:4+2,plain",
+                                         ",encrypted", "encrypted",
+                                         "default,encrypted,encrypted" };
+    char text[POLICY_TEXT_SIZE];
+    struct errmsg msg = { "" };
+    bool is_encrypted;
+    uint32_t policy;
+    uint32_t k;
+    uint32_t m;
+
+    ck_assert_int_eq(
+        policy_parse_choice("ec:16+8,encrypted", &k, &m, &is_encrypted, &msg),
+        0);
+    ck_assert(is_encrypted);
+    policy = policy_encrypt(policy_pack(k, m));
+    ck_assert(policy_is_valid(policy));
+    ck_assert_uint_eq(policy_k(policy), 16);
+    ck_assert_uint_eq(policy_m(policy), 8);
+    policy_print_choice(policy, text);
+    ck_assert_str_eq(text, "ec:16+8,encrypted");
+    ck_assert_int_eq(
+        policy_parse_choice("default", &k, &m, &is_encrypted, &msg), 0);
+    ck_assert(!is_encrypted && k == 0);
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        ck_assert_int_eq(
+            policy_parse_choice(wrong[i], &k, &m, &is_encrypted, &msg),
+            -EINVAL);
+    }
+}
+END_TEST
+
+START_TEST(other_numbers_are_no_policy)
+{
+    ck_assert(policy_is_valid(0));
+    ck_assert(!policy_is_valid(1));
+    ck_assert(!policy_is_valid(policy_pack(17, 0)));
+    ck_assert(!policy_is_valid(policy_pack(1, 9)));
+    ck_assert(!policy_is_valid(UINT32_MAX));
+    ck_assert(!policy_is_valid(policy_encrypt(0)));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("policy");
+    TCase *tcase = tcase_create("policy");
+
+    tcase_add_loop_test(tcase, a_policy_is_read_as_it_is_written, 0,
+                        sizeof good / sizeof good[0]);
+    tcase_add_loop_test(tcase, other_words_are_no_policy, 0,
+                        sizeof bad / sizeof bad[0]);
+    tcase_add_test(tcase, a_choice_may_be_encrypted);
+    tcase_add_test(tcase, other_numbers_are_no_policy);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

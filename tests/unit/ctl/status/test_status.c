@@ -1,0 +1,675 @@
+/* `gabion status` and `gabion top` against servers that answer as a node would.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/object/policy.h"
+#include "common/rpc/rpc_server.h"
+#include "ctl/status/status.h"
+#include "ctl/status/top.h"
+#include "proto/block.pb-c.h"
+#include "proto/metadata.pb-c.h"
+#include "tests/run_suite.h"
+
+#define CLUSTER 0x0123456789abcdefu
+
+/* A node as the test wants it. */
+struct fake {
+    struct rpc_server *server;
+    uint32_t id;        /* as told in NodeStats */
+    int error;          /* of all answers */
+    const char *detail; /* likewise */
+    bool no_shard;      /* its replica is not at work */
+    bool leads;
+    bool is_catching_up;
+    unsigned n_unelected; /* answers before it says that it does */
+    uint64_t term;
+    uint64_t applied;
+    bool is_looking;   /* for blocks: what it knows is of an older map */
+    uint64_t n_repair; /* objects */
+    uint64_t n_lost;   /* of these */
+    int margin;        /* of these */
+    uint64_t instance; /* of its life, as the next one */
+    uint64_t put_bytes;
+    uint64_t verified[5]; /* instances */
+    size_t n_verified;    /* 0: an older version, which does not verify */
+    uint64_t n_held_orphans;
+    uint32_t policy; /* of some object; 0: of none */
+    int64_t ahead_s; /* its clock */
+    int64_t certificate_left_s;
+};
+
+#define N_NODES 5u
+
+static struct fake fakes[N_NODES];
+static struct rpc_client *rpc;
+static struct cluster_map *map;
+
+static void answer_node(struct rpc_request *request, void *context)
+{
+    const Gabion__NodeStatsRequest *question =
+        (const Gabion__NodeStatsRequest *)rpc_request_message(request);
+    struct fake *fake = context;
+    Gabion__NodeStatsReply reply;
+
+    gabion__node_stats_reply__init(&reply);
+    reply.error = question->cluster == CLUSTER ? fake->error : ESTALE;
+    reply.detail = (char *)(uintptr_t)fake->detail;
+    reply.node = fake->id;
+    reply.total = 1000000;
+    reply.available = (uint64_t)3 << 29;
+    reply.used = 2048 * fake->id;
+    reply.n_blocks = 10 + fake->id;
+    reply.block_bytes = 77;
+    reply.n_held_orphans = fake->n_held_orphans;
+    reply.instance = fake->instance;
+    reply.put_bytes = fake->put_bytes;
+    reply.now_ns = clock_real_ns() + fake->ahead_s * 1000000000;
+    reply.certificate_ends_s =
+        clock_real_ns() / 1000000000 + fake->certificate_left_s;
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+static void answer_shard(struct rpc_request *request, void *context)
+{
+    struct fake *fake = context;
+    Gabion__ShardStatsReply reply;
+
+    gabion__shard_stats_reply__init(&reply);
+    reply.error = fake->no_shard ? EREMCHG : fake->error;
+    reply.detail = (char *)(uintptr_t)fake->detail;
+    reply.n_inodes = 10 + fake->id;
+    reply.n_objects = 22;
+    reply.n_garbage = 33;
+    reply.n_sessions = 44;
+    reply.n_leases = 55;
+    reply.applied = fake->applied;
+    reply.term = fake->term;
+    reply.catching_up = fake->is_catching_up;
+    reply.leads = fake->leads && fake->n_unelected == 0;
+    fake->n_unelected -= fake->n_unelected > 0;
+    reply.committed = fake->leads ? 5000 : 0;
+    reply.layout = fake->is_looking ? 1 : cluster_map_layout(map);
+    reply.n_repair = fake->n_repair;
+    reply.n_endangered = fake->n_repair / 2;
+    reply.n_lost = fake->n_lost;
+    reply.margin = fake->margin;
+    reply.policy = &fake->policy;
+    reply.n_policy = fake->policy != 0;
+    reply.verifies = fake->n_verified > 0;
+    reply.verified = fake->verified;
+    reply.n_verified = fake->n_verified;
+    reply.repair_bytes_per_s = 5 << 20;
+    reply.repair_objects_per_hour = 100;
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+static void start_fake(struct fake *fake, uint32_t id)
+{
+    const struct rpc_method methods[] = {
+        { "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
+          answer_node, fake },
+        { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
+          answer_shard, fake },
+    };
+    struct errmsg msg = { "" };
+
+    *fake = (struct fake){ .id = id,
+                           .detail = "",
+                           .leads = id == 2,
+                           .term = 7,
+                           .applied = 4999,
+                           .certificate_left_s = 100 * 86400 };
+    ck_assert_msg(
+        rpc_server_new("127.0.0.1:0", methods, 2, 1, &fake->server, &msg) == 0,
+        "%s", msg.text);
+    ck_assert_int_eq(rpc_server_start(fake->server), 0);
+}
+
+static void stop_fake(struct fake *fake)
+{
+    if (fake->server != NULL) {
+        rpc_server_stop(fake->server, 0);
+        rpc_server_free(fake->server);
+        fake->server = NULL;
+    }
+}
+
+static void load_map(void)
+{
+    char path[] = "/tmp/gabion-test-status-XXXXXX";
+    int fd = mkstemp(path);
+    FILE *file = fdopen(fd, "w");
+    struct errmsg msg = { "" };
+
+    ck_assert_ptr_nonnull(file);
+    (void)fprintf(file, "[cluster]\nid=0123456789abcdef\npolicy=ec:3+2\n"
+                        "shards=1\n");
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        (void)fprintf(file, "[node %u]\naddress=127.0.0.1:%d\nweight=%u\n",
+                      i + 1, rpc_server_port(fakes[i].server),
+                      i == 1 ? 200 : 100); /* the shard prefers node 2 */
+    }
+    ck_assert_int_eq(fclose(file), 0);
+    ck_assert_msg(cluster_map_load(path, &map, &msg) == 0, "%s", msg.text);
+    (void)unlink(path);
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        map->nodes[i].incarnation = i + 1;
+    }
+}
+
+static void start_all(void)
+{
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        start_fake(&fakes[i], i + 1);
+    }
+    load_map();
+    ck_assert_int_eq(rpc_client_new(true, &rpc), 0);
+}
+
+static void stop_all(void)
+{
+    rpc_client_free(rpc);
+    cluster_map_unref(map);
+    for (uint32_t i = 0; i < N_NODES; i++) {
+        stop_fake(&fakes[i]);
+    }
+}
+
+static void collect(struct cluster_status *status)
+{
+    ck_assert_int_eq(status_collect(rpc, map, clock_mono_ms() + 5000, status),
+                     0);
+}
+
+/* What a printer says; free(3) it. */
+static char *printed(const struct cluster_status *status,
+                     void (*print)(const struct cluster_status *, FILE *))
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *file = open_memstream(&text, &size);
+
+    ck_assert_ptr_nonnull(file);
+    print(status, file);
+    ck_assert_int_eq(fclose(file), 0);
+    return text;
+}
+
+static void check_prints(const struct cluster_status *status,
+                         void (*print)(const struct cluster_status *, FILE *),
+                         const char *expected)
+{
+    char *text = printed(status, print);
+
+    ck_assert_msg(strstr(text, expected) != NULL, "%s", text);
+    free(text);
+}
+
+START_TEST(an_election_is_no_alarm_unless_it_lasts)
+{
+    struct cluster_status status;
+
+    fakes[1].n_unelected = 2;
+    ck_assert_int_eq(status_collect_settled(rpc, map, 5000, 60000, &status), 0);
+    ck_assert_int_eq(status.health, HEALTH_GOOD);
+    status_clear(&status);
+
+    fakes[1].leads = false;
+    ck_assert_int_eq(status_collect_settled(rpc, map, 5000, 200, &status), 0);
+    ck_assert_int_eq(status.health, HEALTH_AT_RISK);
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(a_healthy_cluster_is_told_in_full)
+{
+    struct cluster_status status;
+
+    collect(&status);
+    ck_assert(status_is_healthy(&status));
+    ck_assert_uint_eq(status.n_shards, 1);
+    check_prints(&status, status_print,
+                 "cluster 0123456789abcdef, policy 3+2, 5 of 5 nodes up, "
+                 "healthy\n");
+    check_prints(&status, status_print,
+                 " up         6.00 KiB   1.50 GiB        13\n");
+    check_prints(&status, status_print,
+                 "shard leader   replicas     inodes    objects  to delete   "
+                 "sessions\n"
+                 "0     2         5 of 5          12         22         33     "
+                 "    44\n");
+    check_prints(&status, status_print_json,
+                 "\"healthy\":true,\"health\":\"healthy\"");
+    check_prints(&status, status_print_json,
+                 "\"up\":true,\"total\":1000000,\"available\":1610612736,"
+                 "\"used\":6144,\"blocks\":13,\"block_bytes\":77}");
+    check_prints(&status, status_print_json,
+                 "\"shards\":[{\"id\":0,\"health\":\"healthy\",\"leader\":2,"
+                 "\"term\":7,\"inodes\":12,\"objects\":22,\"garbage\":33,"
+                 "\"sessions\":44,\"applied\":4999,\"replicas\":[{\"node\":2,"
+                 "\"up\":true,\"leads\":true,\"term\":7,\"applied\":4999,"
+                 "\"lag\":1},{");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(a_dead_node_is_told_and_the_others_answer)
+{
+    struct cluster_status status;
+
+    stop_fake(&fakes[2]);
+    collect(&status);
+    ck_assert(!status_is_healthy(&status));
+    ck_assert_int_eq(status.health, HEALTH_DEGRADED);
+    ck_assert(status.nodes[0].up);
+    ck_assert(status.nodes[1].up);
+    ck_assert(!status.nodes[2].up);
+    ck_assert_uint_eq(status.shards[0].n_up, 4);
+    check_prints(&status, status_print, "4 of 5 nodes up, degraded\n");
+    check_prints(&status, status_print, " down     ");
+    check_prints(&status, status_print_json, "\"state\":\"down\"");
+    check_prints(&status, status_print, "\n0     2         4 of 5 ");
+    check_prints(&status, status_print_json, "\"healthy\":false");
+    check_prints(&status, status_print_json,
+                 "{\"node\":3,\"up\":false,\"error\":\"");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(a_mass_deletion_alarm_is_reported)
+{
+    struct cluster_status status;
+
+    fakes[3].n_held_orphans = 5000;
+    collect(&status);
+    ck_assert_int_eq(status.health, HEALTH_DEGRADED);
+    check_prints(&status, status_print, "node 4: mass-deletion alarm");
+    check_prints(&status, status_print_json, "no record of 5000 of its blocks");
+    status_clear(&status);
+}
+END_TEST
+
+/* By the number of nodes that have restarted. */
+static const char *const verdicts[] = {
+    "blocks: all at home\n2 more nodes may be lost",
+    "unverified since the start of node 1\n1 more node may be lost",
+    "of nodes 1, 2\nredundancy is unverified",
+    "of nodes 1, 2, 3\nredundancy is unverified",
+};
+
+START_TEST(unverified_nodes_are_no_redundancy)
+{
+    struct cluster_status status;
+
+    for (size_t i = 0; i < N_NODES; i++) {
+        fakes[1].verified[fakes[1].n_verified++] = 100 + i;
+        fakes[i].instance = i < (size_t)_i ? 200 + i : 100 + i;
+    }
+    collect(&status);
+    ck_assert_int_eq(status.health, _i == 0 ? HEALTH_GOOD : HEALTH_DEGRADED);
+    ck_assert_int_eq(status.repair.n_losable, _i < 2 ? 2 - _i : 0);
+    check_prints(&status, status_print, verdicts[_i]);
+    status_clear(&status);
+}
+END_TEST
+
+/* What has happened to nodes, and how bad it is. */
+static const struct {
+    const char *what; /* of nodes 1..5: + up, - down, r replica not at work,
+                         c replica catches up */
+    uint32_t leader;  /* 0: nobody leads */
+    enum status_health shard, all;
+} troubles[] = {
+    { "+++++", 2, HEALTH_GOOD, HEALTH_GOOD },
+    { "+++++", 0, HEALTH_AT_RISK, HEALTH_AT_RISK },
+    { "++++r", 2, HEALTH_DEGRADED, HEALTH_DEGRADED },
+    { "++++c", 2, HEALTH_DEGRADED, HEALTH_DEGRADED },
+    { "+++rr", 2, HEALTH_AT_RISK, HEALTH_AT_RISK },
+    { "++++-", 2, HEALTH_DEGRADED, HEALTH_DEGRADED },
+    { "+++--", 2, HEALTH_AT_RISK, HEALTH_AT_RISK },
+    { "++---", 2, HEALTH_AT_RISK, HEALTH_AT_RISK },
+    { "-++++", 0, HEALTH_AT_RISK, HEALTH_AT_RISK },
+};
+
+START_TEST(health_is_what_may_still_be_lost)
+{
+    struct cluster_status status;
+
+    for (size_t i = 0; i < N_NODES; i++) {
+        fakes[i].leads = i + 1 == troubles[_i].leader;
+        fakes[i].no_shard = troubles[_i].what[i] == 'r';
+        fakes[i].is_catching_up = troubles[_i].what[i] == 'c';
+        if (troubles[_i].what[i] == '-') {
+            stop_fake(&fakes[i]);
+        }
+    }
+    collect(&status);
+    ck_assert_int_eq(status.shards[0].health, troubles[_i].shard);
+    ck_assert_int_eq(status.health, troubles[_i].all);
+    if (troubles[_i].leader == 0) {
+        check_prints(&status, status_print, "0     nobody ");
+        check_prints(&status, status_print_json,
+                     "\"health\":\"at risk\",\"replicas\":[");
+    }
+    status_clear(&status);
+}
+END_TEST
+
+/* The blocks of a healthy cluster's nodes. */
+static const struct {
+    bool is_looking;
+    uint64_t n_repair;
+    int margin;
+    bool node_5_is_down;
+    enum status_health health;
+    const char *text;
+} repairs[] = {
+    { false, 0, 0, false, HEALTH_GOOD,
+      "blocks: all at home\n"
+      "2 more nodes may be lost now without losing data\n" },
+    { true, 0, 0, false, HEALTH_DEGRADED,
+      "blocks: 1 of 1 shards do not know yet where theirs are\n"
+      "redundancy is unverified: no node may be lost until" },
+    { false, 300, 2, false, HEALTH_GOOD, /* they are only elsewhere */
+      "blocks: 300 objects in repair, 150 endangered, 5.00 MiB/s, about 3 "
+      "hours left\n2 more nodes may" },
+    { false, 50, 1, false, HEALTH_DEGRADED,
+      "about 30 minutes left\n1 more node may" },
+    { false, 3, 0, false, HEALTH_AT_RISK,
+      "about 109 seconds left\nno more node may be lost now\n" },
+    { false, 3, 1, true, HEALTH_AT_RISK, "no more node may be lost now\n" },
+    { false, 3, 0, true, HEALTH_AT_RISK, "some data cannot be read now" },
+};
+
+START_TEST(what_is_in_repair_is_told)
+{
+    struct cluster_status status;
+
+    fakes[1].is_looking = repairs[_i].is_looking;
+    fakes[1].n_repair = repairs[_i].n_repair;
+    fakes[1].margin = repairs[_i].margin;
+    if (repairs[_i].node_5_is_down) {
+        stop_fake(&fakes[4]);
+    }
+    collect(&status);
+    check_prints(&status, status_print, repairs[_i].text);
+    ck_assert_int_eq(status.health, repairs[_i].health);
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(repair_that_lacks_nodes_says_so)
+{
+    struct cluster_status status;
+
+    fakes[1].n_repair = 300;
+    fakes[1].margin = 1;
+    map->nodes[4].is_dead = true;
+    collect(&status);
+    check_prints(&status, status_print, "5.00 MiB/s, waits for 1 more node\n");
+    check_prints(&status, status_print_json, "\"wanting_nodes\":1,");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(lost_objects_are_in_no_repair)
+{
+    struct cluster_status status;
+
+    fakes[1].n_repair = 40;
+    fakes[1].n_lost = 20;
+    fakes[1].margin = -1;
+    collect(&status);
+    check_prints(&status, status_print,
+                 "blocks: 20 objects have lost too many: gabion fsck names the "
+                 "files\nblocks: 20 objects in repair, 0 endangered, ");
+    status_clear(&status);
+    fakes[1].n_lost = 40;
+    collect(&status);
+    check_prints(&status, status_print, "names the files\nsome data cannot");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(blocks_on_dead_nodes_are_not_at_home)
+{
+    struct cluster_status status;
+
+    fakes[1].policy = policy_pack(1, 1); /* it bears no more all the same */
+    map->nodes[4].is_dead = true;
+    stop_fake(&fakes[4]);
+    collect(&status);
+    ck_assert_int_ne(status.health, HEALTH_GOOD);
+    check_prints(&status, status_print,
+                 "blocks: up to 1 of each stripe on nodes that do not answer, "
+                 "waits for 1 more node\n");
+    status_clear(&status);
+}
+END_TEST
+
+/* The default policy of these nodes is 3+2. */
+static const struct {
+    uint32_t k, m;
+    bool node_5_is_down;
+    enum status_health health;
+    const char *text;
+} mixtures[] = {
+    { 1, 4, false, HEALTH_GOOD, "2 more nodes may" },
+    { 1, 1, false, HEALTH_GOOD, "1 more node may" },
+    { 1, 0, false, HEALTH_GOOD, "no more node may be lost now" },
+    { 4, 1, true, HEALTH_AT_RISK, "no more node may be lost now" },
+    { 5, 0, true, HEALTH_AT_RISK, "some data cannot be read now" },
+};
+
+START_TEST(files_that_bear_less_are_what_counts)
+{
+    struct cluster_status status;
+
+    fakes[1].policy = policy_pack(mixtures[_i].k, mixtures[_i].m);
+    if (mixtures[_i].node_5_is_down) {
+        stop_fake(&fakes[4]);
+    }
+    collect(&status);
+    check_prints(&status, status_print, mixtures[_i].text);
+    ck_assert_int_eq(status.health, mixtures[_i].health);
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(who_leads_in_the_highest_term_is_believed)
+{
+    struct cluster_status status;
+
+    fakes[4].leads = true; /* node 2 has not heard of it */
+    fakes[4].term = 8;
+    collect(&status);
+    check_prints(&status, status_print,
+                 "\n0     5         5 of 5          15 ");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(a_replica_far_behind_is_told)
+{
+    struct cluster_status status;
+
+    fakes[3].applied = 5;
+    collect(&status);
+    check_prints(&status, status_print,
+                 "\n  replica on node 4: 4995 batches behind\n");
+    check_prints(&status, status_print_json, "\"applied\":5,\"lag\":4995}");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(replica_not_at_work_is_told)
+{
+    struct cluster_status status;
+
+    fakes[3].no_shard = true;
+    collect(&status);
+    check_prints(&status, status_print,
+                 "\n  replica on node 4: down, not at work\n");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(wrong_clocks_and_old_certificates_are_told)
+{
+    struct cluster_status status;
+
+    collect(&status);
+    check_prints(&status, status_print_json, "\"warnings\":[]");
+    status_clear(&status);
+    fakes[1].ahead_s = 3600;
+    fakes[2].certificate_left_s = 86400;
+    fakes[3].certificate_left_s = -86400;
+    collect(&status);
+    check_prints(&status, status_print,
+                 "node 2: its clock is 3600 s ahead of those of the others");
+    check_prints(&status, status_print, "node 3: its certificate expires on ");
+    check_prints(&status, status_print,
+                 "node 4: its certificate has expired on ");
+    check_prints(&status, status_print_json, "\"warnings\":[\"node 2: ");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(another_node_in_its_place_is_not_up)
+{
+    struct cluster_status status;
+
+    fakes[0].id = 9;
+    collect(&status);
+    ck_assert(!status.nodes[0].up);
+    ck_assert_str_eq(status.nodes[0].trouble.text, "node 9 answers there");
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(foreign_words_cannot_forge_lines_or_json)
+{
+    struct cluster_status status;
+
+    fakes[0].error = EIO;
+    fakes[0].detail = "disk \"x\"\nnode 7\x1b[0m";
+    collect(&status);
+    ck_assert(!status.nodes[0].up);
+    check_prints(&status, status_print, "down     disk \"x\"?node 7?[0m\n");
+    check_prints(&status, status_print_json, "disk \\\"x\\\"?node 7?[0m");
+    status_clear(&status);
+}
+END_TEST
+
+/* What a line of the text after the other says, blanks aside. */
+static void check_words(const char *text, const char *const *lines)
+{
+    for (; *lines != NULL; lines++) {
+        const char *word = *lines;
+
+        for (; *word != '\0'; text++) {
+            ck_assert_msg(*text == *word || *text == ' ', "%s, not %s", text,
+                          word);
+            word += *text == *word;
+        }
+        text += strcspn(text, "\n") + 1;
+    }
+}
+
+START_TEST(top_tells_rates)
+{
+    static const char *const wanted[] = { "node",
+                                          "1 5.00 MiB/s 0 B/s 0 0 1.50 GiB",
+                                          "2 0 B/s 0 B/s 1 20 1.50 GiB",
+                                          "3 0 B/s 0 B/s 0 0 1.50 GiB",
+                                          "4 0 B/s 0 B/s 0 0 1.50 GiB",
+                                          "5 0 B/s 0 B/s 0 0 1.50 GiB",
+                                          "mounts 44, leased directories 55",
+                                          NULL };
+    struct cluster_status before;
+    struct cluster_status now;
+    char *text = NULL;
+    size_t size = 0;
+    FILE *file = open_memstream(&text, &size);
+
+    ck_assert_ptr_nonnull(file);
+    collect(&before);
+    fakes[0].put_bytes += 10 << 20;
+    fakes[1].applied += 40; /* it leads */
+    fakes[2].put_bytes += 10 << 20;
+    fakes[2].instance++; /* it has begun anew */
+    collect(&now);
+    top_print(&before, &now, 2, file);
+    ck_assert_int_eq(fclose(file), 0);
+    check_words(text, wanted);
+    free(text);
+    status_clear(&before);
+    status_clear(&now);
+}
+END_TEST
+
+START_TEST(sizes_have_three_digits)
+{
+    static const struct {
+        uint64_t bytes;
+        const char *text;
+    } sizes[] = {
+        { 0, " 0 B " },
+        { 999, " 999 B " },
+        { 1000, " 0.98 KiB " },
+        { 10240, " 10.0 KiB " },
+        { 1023 * 1024, " 1.00 MiB " },
+        { (uint64_t)150 << 30, " 150 GiB " },
+        { UINT64_MAX, " 16.0 EiB " },
+    };
+    struct cluster_status status;
+
+    collect(&status);
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        status.nodes[0].used = sizes[i].bytes;
+        check_prints(&status, status_print, sizes[i].text);
+    }
+    status_clear(&status);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("status");
+    TCase *tcase = tcase_create("status");
+
+    tcase_set_timeout(tcase, 30);
+    tcase_add_checked_fixture(tcase, start_all, stop_all);
+    tcase_add_test(tcase, a_healthy_cluster_is_told_in_full);
+    tcase_add_test(tcase, an_election_is_no_alarm_unless_it_lasts);
+    tcase_add_test(tcase, a_dead_node_is_told_and_the_others_answer);
+    tcase_add_test(tcase, a_mass_deletion_alarm_is_reported);
+    tcase_add_loop_test(tcase, health_is_what_may_still_be_lost, 0,
+                        (int)(sizeof troubles / sizeof *troubles));
+    tcase_add_loop_test(tcase, what_is_in_repair_is_told, 0,
+                        (int)(sizeof repairs / sizeof *repairs));
+    tcase_add_loop_test(tcase, unverified_nodes_are_no_redundancy, 0,
+                        sizeof verdicts / sizeof *verdicts);
+    tcase_add_test(tcase, repair_that_lacks_nodes_says_so);
+    tcase_add_test(tcase, lost_objects_are_in_no_repair);
+    tcase_add_test(tcase, blocks_on_dead_nodes_are_not_at_home);
+    tcase_add_loop_test(tcase, files_that_bear_less_are_what_counts, 0,
+                        sizeof mixtures / sizeof mixtures[0]);
+    tcase_add_test(tcase, who_leads_in_the_highest_term_is_believed);
+    tcase_add_test(tcase, a_replica_far_behind_is_told);
+    tcase_add_test(tcase, replica_not_at_work_is_told);
+    tcase_add_test(tcase, wrong_clocks_and_old_certificates_are_told);
+    tcase_add_test(tcase, another_node_in_its_place_is_not_up);
+    tcase_add_test(tcase, foreign_words_cannot_forge_lines_or_json);
+    tcase_add_test(tcase, sizes_have_three_digits);
+    tcase_add_test(tcase, top_tells_rates);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

@@ -1,0 +1,260 @@
+/* Backups that come back, one of them more than once. */
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <check.h>
+#include <sqlite3.h>
+
+#include "storaged/backup/backup_list.h"
+#include "storaged/backup/restore.h"
+#include "storaged/extract/file_copy.h"
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_restore.h"
+#include "storaged/raft/raft_log.h"
+#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/recover.h"
+#include "storaged/state/state_file.h"
+#include "tests/lib/host_dirs.h"
+#include "tests/lib/meta_fixture.h"
+#include "tests/run_suite.h"
+
+static struct meta_fixture f;
+static char backup[96];
+
+/* Numbers that must never be given twice. */
+struct numbers {
+    int64_t sequence;
+    int64_t session;
+    int64_t object;
+    int64_t version; /* of the cluster map */
+};
+
+/* The fixture's database, with a first map, is the only shard of the backup. */
+static void setup(void)
+{
+    Gabion__BackupShard shard = GABION__BACKUP_SHARD__INIT;
+    Gabion__BackupShard *shards = &shard;
+    Gabion__Backup list = GABION__BACKUP__INIT;
+    struct cluster_map *map;
+    char *path;
+
+    make_hosts(1);
+    map = make_map(FIXTURE_CLUSTER, 1, "copies:1");
+    for (size_t i = 0; i < map->n_shards; i++) {
+        map->shards[i].replica_ids[0] = i + 1;
+    }
+    meta_fixture_open(&f);
+    meta_fixture_remake(&f, map);
+    cluster_map_unref(map);
+    meta_fixture_reopen(&f);
+    (void)snprintf(backup, sizeof backup, "%s/backup", dir);
+    run("mkdir -p %s/meta", backup);
+    path = backup_list_path(backup, 0);
+    ck_assert_int_eq(file_copy_database(f.path, path), 0);
+    ck_assert_int_eq(backup_list_sum(path, &shard.size, &shard.checksum), 0);
+    free(path);
+    shard.first_slot = meta_fixture_id.first_slot;
+    shard.last_slot = meta_fixture_id.last_slot;
+    list.cluster = FIXTURE_CLUSTER;
+    list.n_shard = 1;
+    list.shard = &shards;
+    ck_assert_int_eq(backup_list_save(backup, &list), 0);
+}
+
+static void teardown(void)
+{
+    meta_fixture_close(&f);
+    remove_hosts();
+}
+
+/* What the restored node does with the map when it runs. */
+static void save_map(sqlite3_stmt *row)
+{
+    Gabion__ClusterMap *map =
+        gabion__cluster_map__unpack(NULL, (size_t)sqlite3_column_bytes(row, 3),
+                                    sqlite3_column_blob(row, 3));
+    int fd = open(data_dir(0), O_RDONLY | O_DIRECTORY);
+
+    ck_assert_ptr_nonnull(map);
+    ck_assert_int_eq(state_file_save(fd, "map", &map->base), 0);
+    ck_assert_int_eq(close(fd), 0);
+    gabion__cluster_map__free_unpacked(map, NULL);
+}
+
+/* Restore, run for a moment, and lose the metadata again. */
+static struct numbers restore(bool saves_map)
+{
+    const struct restore what = { .backup = backup,
+                                  .data = data_dir(0),
+                                  .cluster = FIXTURE_CLUSTER,
+                                  .node = 1,
+                                  .incarnation = 5 };
+    char *path = backup_list_path(data_dir(0), 0);
+    struct errmsg msg = { "" };
+    struct numbers numbers;
+    int64_t taken_ns;
+    sqlite3_stmt *row;
+    sqlite3 *db;
+
+    ck_assert_msg(restore_run(&what, &taken_ns, &msg) == 0, "%s", msg.text);
+    ck_assert_int_eq(sqlite3_open(path, &db), SQLITE_OK);
+    ck_assert_int_eq(
+        sqlite3_prepare_v2(db,
+                           "SELECT next_sequence, next_session, next_object,"
+                           " map, version FROM counter, cluster_map",
+                           -1, &row, NULL),
+        SQLITE_OK);
+    ck_assert_int_eq(sqlite3_step(row), SQLITE_ROW);
+    numbers = (struct numbers){ sqlite3_column_int64(row, 0),
+                                sqlite3_column_int64(row, 1),
+                                sqlite3_column_int64(row, 2), 0 };
+    numbers.version = sqlite3_column_int64(row, 4);
+    if (saves_map) {
+        save_map(row);
+    }
+    ck_assert_int_eq(sqlite3_finalize(row), SQLITE_OK);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+    free(path);
+    run("rm -r %s/meta", data_dir(0));
+    return numbers;
+}
+
+/* With the saved map, and without it. */
+START_TEST(a_backup_goes_on_with_other_numbers_each_time)
+{
+    struct numbers before = { 0 };
+
+    for (int i = 0; i < 3; i++) {
+        struct numbers numbers = restore(_i == 0);
+
+        ck_assert_int_gt(numbers.sequence, before.sequence + 1000000000);
+        ck_assert_int_gt(numbers.session, before.session + 1000000000);
+        ck_assert_int_gt(numbers.object, before.object + 1000000000);
+        ck_assert_int_gt(numbers.version, before.version);
+        before = numbers;
+    }
+}
+END_TEST
+
+/* Two sets of counters are well apart. The chance that any two in these tests
+ * are not is below 10^-6. */
+static void expect_apart(const struct numbers *a, const struct numbers *b)
+{
+    ck_assert_int_gt(llabs(a->sequence - b->sequence), 100);
+    ck_assert_int_gt(llabs(a->session - b->session), 10000);
+    ck_assert_int_gt(llabs(a->object - b->object), 1000000);
+}
+
+/* From an empty data directory each time, and with all files kept. */
+START_TEST(a_backup_can_be_restored_again_and_again)
+{
+    struct numbers all[36];
+
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
+        all[i] = restore(true);
+        for (size_t j = 0; j < i; j++) {
+            expect_apart(&all[i], &all[j]);
+        }
+        if (_i == 0) {
+            run("find %s -mindepth 1 -delete", data_dir(0));
+        }
+    }
+}
+END_TEST
+
+/* The op that `gabion recover` appends to a log of one entry. */
+static Gabion__Batch *recover_once(void)
+{
+    struct recover what = { .dir = data_dir(0),
+                            .cluster = FIXTURE_CLUSTER,
+                            .node = 1,
+                            .shards = "0",
+                            .file = tmpfile() };
+    struct raft_saved saved = { .replica = 7, .term = 1 };
+    struct raft_pointer snapshot = { .index = 1,
+                                     .term = 1,
+                                     .members_index = 1 };
+    struct raft_write write = { .serial = 1, .snapshot = &snapshot };
+    char *path = metadata_log_path(what.dir);
+    struct errmsg msg = { "" };
+    struct raft_log *log;
+    Gabion__Batch *batch;
+
+    snapshot.members.n = 1;
+    snapshot.members.member[0] = (struct raft_member){ 7, 1, MEMBER_VOTER };
+    ck_assert_int_eq(raft_log_create(path, FIXTURE_CLUSTER, &msg), 0);
+    ck_assert_int_eq(raft_log_open(path, FIXTURE_CLUSTER, &log, &msg), 0);
+    ck_assert_int_eq(raft_log_begin(log), 0);
+    ck_assert_int_eq(raft_log_add(log, 0, &saved), 0);
+    ck_assert_int_eq(raft_log_write(log, 0, &write), 0);
+    ck_assert_int_eq(raft_log_commit(log), 0);
+    raft_log_close(log);
+    ck_assert_msg(recover_run(&what, &msg) == 0, "%s", msg.text);
+    ck_assert_int_eq(raft_log_open(path, FIXTURE_CLUSTER, &log, &msg), 0);
+    ck_assert_int_eq(raft_log_load(log, 0, &saved, &msg), 0);
+    ck_assert_uint_eq(saved.n_entries, 2);
+    batch = gabion__batch__unpack(NULL, saved.entries[1].data->size,
+                                  saved.entries[1].data->data);
+    ck_assert_ptr_nonnull(batch);
+    raft_saved_close(&saved);
+    raft_log_close(log);
+    ck_assert_int_eq(fclose(what.file), 0);
+    free(path);
+    run("find %s -mindepth 1 -delete", data_dir(0));
+    return batch;
+}
+
+/* The counters after the op, applied to the fixture's database and undone. */
+static struct numbers try_leap(const Gabion__Leap *leap, uint32_t level)
+{
+    const struct meta_counters *counters = &f.db->counters;
+    struct numbers numbers;
+
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    ck_assert_int_eq(meta_migrate(f.db, level), 0);
+    ck_assert_int_eq(meta_leap(f.db, leap->by, leap->seed), 0);
+    numbers = (struct numbers){ (int64_t)counters->next_sequence,
+                                (int64_t)counters->next_session,
+                                (int64_t)counters->next_object, 0 };
+    meta_db_rollback(f.db);
+    return numbers;
+}
+
+START_TEST(recoveries_of_equal_replicas_continue_with_different_numbers)
+{
+    Gabion__Batch *first = recover_once();
+    Gabion__Batch *second = recover_once();
+    const Gabion__Leap *leap = first->op[0]->leap;
+    struct numbers a = try_leap(leap, FEATURE_LEVEL_INTEGRITY);
+    struct numbers b = try_leap(second->op[0]->leap, FEATURE_LEVEL_INTEGRITY);
+
+    expect_apart(&a, &b);
+    /* At the base level the op means what it means to older releases. */
+    a = try_leap(leap, FEATURE_LEVEL_BASE);
+    ck_assert_uint_eq(a.sequence, f.db->counters.next_sequence + leap->by);
+    ck_assert_uint_eq(a.session, f.db->counters.next_session + leap->by);
+    ck_assert_uint_eq(a.object, f.db->counters.next_object + leap->by);
+    ck_assert_uint_ne(leap->by, second->op[0]->leap->by);
+    gabion__batch__free_unpacked(first, NULL);
+    gabion__batch__free_unpacked(second, NULL);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("restore");
+    TCase *tcase = tcase_create("restore");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_loop_test(tcase, a_backup_goes_on_with_other_numbers_each_time, 0,
+                        2);
+    tcase_add_loop_test(tcase, a_backup_can_be_restored_again_and_again, 0, 2);
+    tcase_add_test(
+        tcase, recoveries_of_equal_replicas_continue_with_different_numbers);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

@@ -1,0 +1,183 @@
+/* A node recovers from damage to the small files of its data directory. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "tests/lib/node_world.h"
+#include "tests/run_suite.h"
+
+#define VICTIM 2u
+
+static struct node_world world;
+
+/* Run a shell command in the victim's data directory. */
+static void shell(const char *command)
+{
+    char line[512];
+
+    (void)snprintf(line, sizeof line, "cd %s/node%u && %s", world.dir, VICTIM,
+                   command);
+    ck_assert_int_eq(system(line), 0); /* NOLINT: a fixed command */
+}
+
+static uint64_t get_incarnation(void)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    uint64_t incarnation = cluster_map_node(map, VICTIM)->incarnation;
+
+    cluster_map_unref(map);
+    return incarnation;
+}
+
+static void await_new_incarnation(uint64_t old)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    while (get_incarnation() == old) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+}
+
+static void setup(void)
+{
+    node_world_init(&world, 3, 1, "replicas=3");
+    node_world_settle(&world);
+    ck_assert_int_eq(node_world_create(&world, "file"), 0);
+}
+
+static void teardown(void)
+{
+    node_world_close(&world);
+}
+
+/* The running victim notices the damage, and its next start repairs it. */
+static void damage_and_restart(const char *command)
+{
+    struct errmsg msg = { "" };
+
+    ck_assert_msg(node_check(world.nodes[VICTIM], &msg) == DATA_FAULT_NONE,
+                  "%s", msg.text);
+    shell(command);
+    ck_assert_msg(node_check(world.nodes[VICTIM], &msg) == DATA_FAULT_DAMAGE,
+                  "not noticed: %s", command);
+    node_world_stop(&world, VICTIM);
+    node_world_start(&world, VICTIM);
+}
+
+/* The victim's replica is needed for a majority. */
+static void check_victim_votes(void)
+{
+    node_world_settle(&world);
+    node_world_stop(&world, 1);
+    ck_assert_int_eq(node_world_create(&world, "file"), -EEXIST);
+    ck_assert_int_eq(node_world_create(&world, "other"), 0);
+}
+
+#define OVERWRITE(file, offset, byte)                       \
+    "printf '" byte "' | dd of=" file " bs=1 seek=" #offset \
+    " conv=notrunc status=none"
+
+static const char *const damages[] = {
+    "rm superblock",
+    "truncate -s 20 superblock",
+    "sed -i 's/^format = 2/format = 6/; s/^format = 3/format = 7/' superblock",
+    "rm formation",
+    OVERWRITE("formation", 7, "\\005"),
+    OVERWRITE("map", 0, "x"),
+    "truncate -s 0 founded",
+    "rm map founded lock",
+};
+
+START_TEST(an_initial_member_keeps_its_identity)
+{
+    uint64_t incarnation = get_incarnation();
+
+    damage_and_restart(damages[_i]);
+    check_victim_votes();
+    ck_assert_uint_eq(get_incarnation(), incarnation);
+}
+END_TEST
+
+START_TEST(the_formation_is_fetched_although_the_configuration_has_changed)
+{
+    node_world_add_conf(&world, 4);
+    world.confs[VICTIM] = cluster_map_ref(world.confs[4]);
+    damage_and_restart("rm formation");
+    check_victim_votes();
+}
+END_TEST
+
+/* Each may have lost the record of a vote, or cannot prove who it is. */
+static const char *const unproven[] = {
+    "rm -r superblock founded meta",
+    "rm superblock formation",
+};
+
+START_TEST(an_unproven_identity_is_not_reused)
+{
+    uint64_t incarnation = get_incarnation();
+
+    node_world_stop(&world, VICTIM);
+    shell(unproven[_i]);
+    node_world_start(&world, VICTIM);
+    await_new_incarnation(incarnation);
+    check_victim_votes();
+}
+END_TEST
+
+static const struct {
+    const char *command;
+    bool renews;
+} later_damages[] = {
+    { "cp ../old/superblock .", true },
+    { "rm superblock", true },
+    { "cp ../old/formation .", false },
+};
+
+START_TEST(a_later_member_does_not_become_an_initial_one_again)
+{
+    uint64_t first = get_incarnation();
+    uint64_t second;
+
+    node_world_stop(&world, VICTIM);
+    shell("mkdir ../old && cp superblock formation ../old && rm -r meta");
+    node_world_start(&world, VICTIM);
+    await_new_incarnation(first);
+    node_world_settle(&world);
+    second = get_incarnation();
+
+    node_world_stop(&world, VICTIM);
+    shell(later_damages[_i].command);
+    node_world_start(&world, VICTIM);
+    if (later_damages[_i].renews) {
+        await_new_incarnation(second);
+    }
+    check_victim_votes();
+    ck_assert_uint_ne(get_incarnation(), first);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("data_repair");
+    TCase *tcase = tcase_create("data_repair");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_loop_test(tcase, an_initial_member_keeps_its_identity, 0,
+                        sizeof damages / sizeof *damages);
+    tcase_add_test(
+        tcase, the_formation_is_fetched_although_the_configuration_has_changed);
+    tcase_add_loop_test(tcase, an_unproven_identity_is_not_reused, 0,
+                        sizeof unproven / sizeof *unproven);
+    tcase_add_loop_test(tcase,
+                        a_later_member_does_not_become_an_initial_one_again, 0,
+                        sizeof later_damages / sizeof *later_damages);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

@@ -1,0 +1,509 @@
+/* Nodes come, go and lose their disks: the replicas of the metadata follow. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/crypto/key_file.h"
+#include "common/object/policy.h"
+#include "proto/leader_call.h"
+#include "proto/metadata.pb-c.h"
+#include "storaged/replicas/recover.h"
+#include "tests/lib/node_world.h"
+#include "tests/run_suite.h"
+
+static struct node_world world;
+
+static void teardown(void)
+{
+    node_world_close(&world);
+}
+
+static void create_files(const char *prefix, unsigned n)
+{
+    char name[32];
+
+    for (unsigned i = 0; i < n; i++) {
+        (void)snprintf(name, sizeof name, "%s%u", prefix, i);
+        ck_assert_int_eq(node_world_create(&world, name), 0);
+    }
+}
+
+static void check_files(const char *prefix, unsigned n)
+{
+    char name[32];
+
+    for (unsigned i = 0; i < n; i++) {
+        (void)snprintf(name, sizeof name, "%s%u", prefix, i);
+        ck_assert_int_eq(node_world_create(&world, name), -EEXIST);
+    }
+}
+
+/* Wait until the newest map has the node's incarnation for another one than
+ * `old`. */
+static void await_incarnation(uint32_t node, uint64_t old)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    uint64_t incarnation = old;
+
+    while (incarnation == old) {
+        struct cluster_map *map = node_world_get_map(&world);
+
+        incarnation = cluster_map_node(map, node)->incarnation;
+        cluster_map_unref(map);
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+}
+
+static uint64_t incarnation_of(uint32_t node)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    uint64_t incarnation = cluster_map_node(map, node)->incarnation;
+
+    cluster_map_unref(map);
+    return incarnation;
+}
+
+START_TEST(a_wiped_node_rebuilds_its_replicas)
+{
+    node_world_init(&world, 3, 2, "replicas=3");
+    node_world_settle(&world);
+    create_files("before", 50);
+    for (uint32_t node = 1; node <= 3; node++) {
+        uint64_t old = incarnation_of(node);
+        char prefix[16];
+
+        node_world_stop(&world, node);
+        node_world_wipe(&world, node);
+        node_world_start(&world, node);
+        (void)snprintf(prefix, sizeof prefix, "n%u-", node);
+        create_files(prefix, 50);
+        await_incarnation(node, old);
+        node_world_settle(&world);
+    }
+    /* None of the first replicas is left. */
+    check_files("before", 50);
+    check_files("n1-", 50);
+    check_files("n3-", 50);
+}
+END_TEST
+
+/* The answer of shard 0's leader: its error; `*ret_reply` is to be freed. */
+static int ask_leader(const char *method,
+                      const ProtobufCMessage *request,
+                      const ProtobufCMessageDescriptor *reply_type,
+                      ProtobufCMessage **ret_reply)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    struct leader_call call = { .rpc = world.rpc,
+                                .map = map,
+                                .method = method,
+                                .request = request,
+                                .reply_type = reply_type,
+                                .deadline_ms = clock_mono_ms() + 20000 };
+
+    ck_assert_int_eq(leader_call_run(&call, ret_reply), 0);
+    cluster_map_unref(map);
+    return leader_call_error(*ret_reply, NULL);
+}
+
+/* It gets the id that is expected. */
+static void add_node(uint32_t node)
+{
+    Gabion__AddNodeRequest request;
+    ProtobufCMessage *reply = NULL;
+
+    gabion__add_node_request__init(&request);
+    request.cluster = NODE_WORLD_CLUSTER;
+    request.address = world.addresses[node];
+    request.weight = 100;
+    ck_assert_int_eq(ask_leader("/gabion.Cluster/AddNode", &request.base,
+                                &gabion__add_node_reply__descriptor, &reply),
+                     0);
+    ck_assert_uint_eq(((const Gabion__AddNodeReply *)reply)->node, node);
+    protobuf_c_message_free_unpacked(reply, NULL);
+}
+
+static int declare_dead(uint32_t node)
+{
+    Gabion__DeclareDeadRequest request = GABION__DECLARE_DEAD_REQUEST__INIT;
+    ProtobufCMessage *reply = NULL;
+    int error;
+
+    request.cluster = NODE_WORLD_CLUSTER;
+    request.node = node;
+    error = ask_leader("/gabion.Cluster/DeclareDead", &request.base,
+                       &gabion__declare_dead_reply__descriptor, &reply);
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return error;
+}
+
+/* A node that has just stopped is up, to the others, for a moment. */
+static void declare_dead_soon(uint32_t node)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    int error;
+
+    while ((error = declare_dead(node)) == EBUSY) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+    ck_assert_int_eq(error, 0);
+}
+
+/* Wait until each shard has `n` replicas in the map, none on `without`. */
+static void await_replicas(size_t n, uint32_t without)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    bool is_done = false;
+
+    while (!is_done) {
+        struct cluster_map *map = node_world_get_map(&world);
+
+        is_done = true;
+        for (size_t i = 0; i < map->n_shards; i++) {
+            is_done = is_done && map->shards[i].n_replicas == n &&
+                      cluster_shard_replica_on(&map->shards[i], without) == 0;
+        }
+        cluster_map_unref(map);
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+}
+
+/* Wait until the node has no database of the shard. */
+static void await_forgotten(uint32_t node, uint32_t shard)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    while (
+        access(node_world_path(&world, "node%u/meta/shard-%u.db", node, shard),
+               F_OK) == 0) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+}
+
+START_TEST(shards_get_replicas_on_nodes_that_are_added)
+{
+    node_world_init(&world, 3, 2, "replicas=3");
+    node_world_settle(&world);
+    create_files("before", 10);
+    add_node(4);
+    node_world_add_conf(&world, 4);
+    node_world_start(&world, 4);
+    await_incarnation(4, 0);
+    node_world_settle(&world); /* a spare: three are enough */
+    await_replicas(3, 4);
+    node_world_stop(&world, 2);
+    declare_dead_soon(2);
+    await_replicas(3, 2);
+    create_files("after", 10);
+    node_world_settle(&world);
+    check_files("before", 10);
+}
+END_TEST
+
+START_TEST(shards_of_a_cluster_that_grows_get_more_replicas)
+{
+    node_world_init(&world, 3, 2, "");
+    node_world_settle(&world);
+    await_replicas(3, 0);
+    create_files("before", 10);
+    for (uint32_t node = 4; node <= 5; node++) {
+        add_node(node);
+        node_world_add_conf(&world, node);
+        node_world_start(&world, node);
+    }
+    await_replicas(5, 0);
+    create_files("after", 10);
+    node_world_settle(&world);
+    node_world_stop(&world, 1);
+    node_world_stop(&world, 2);
+    check_files("before", 10);
+    check_files("after", 10);
+}
+END_TEST
+
+START_TEST(a_dead_node_comes_back_and_forgets)
+{
+    node_world_init(&world, 4, 2, "replicas=3");
+    node_world_settle(&world);
+    create_files("before", 10);
+    ck_assert_int_eq(declare_dead(1), EBUSY);
+    node_world_stop(&world, 1);
+    declare_dead_soon(1);
+    await_replicas(3, 1);
+    node_world_settle(&world);
+    create_files("after", 10);
+    node_world_start(&world, 1);
+    await_forgotten(1, 0);
+    await_forgotten(1, 1);
+    create_files("more", 10);
+    node_world_settle(&world);
+    check_files("before", 10);
+}
+END_TEST
+
+static int change_node(uint32_t node, Gabion__NodeChange change)
+{
+    Gabion__ChangeNodeRequest request = GABION__CHANGE_NODE_REQUEST__INIT;
+    ProtobufCMessage *reply = NULL;
+    int error;
+
+    request.cluster = NODE_WORLD_CLUSTER;
+    request.node = node;
+    request.change = change;
+    error = ask_leader("/gabion.Cluster/ChangeNode", &request.base,
+                       &gabion__change_node_reply__descriptor, &reply);
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return error;
+}
+
+/* It may lead shards, and does all the while. */
+START_TEST(a_drained_node_hands_everything_over_and_goes)
+{
+    int64_t end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    struct cluster_map *map;
+    int error;
+
+    node_world_init(&world, 4, 2, "replicas=3");
+    node_world_settle(&world);
+    create_files("before", 10);
+    ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_REMOVE), EBUSY);
+    ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_DRAIN), 0);
+    ck_assert_int_eq(change_node(2, GABION__NODE_CHANGE__NODE_DRAIN), ENOSPC);
+    await_replicas(3, 1);
+    create_files("after", 10);
+    /* Blocks that are needed, then replicas that the map has given away. */
+    while ((error = change_node(1, GABION__NODE_CHANGE__NODE_REMOVE)) ==
+               EBUSY ||
+           error == EAGAIN) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(10000);
+    }
+    ck_assert_int_eq(error, 0);
+    node_world_stop(&world, 1);
+    map = node_world_get_map(&world);
+    ck_assert_ptr_null(cluster_map_node(map, 1));
+    cluster_map_unref(map);
+    node_world_settle(&world);
+    check_files("before", 10);
+    check_files("after", 10);
+}
+END_TEST
+
+static int admit_policy(uint32_t policy, struct errmsg *ret_detail)
+{
+    Gabion__AdmitPolicyRequest request = GABION__ADMIT_POLICY_REQUEST__INIT;
+    ProtobufCMessage *reply = NULL;
+    int error;
+
+    request.cluster = NODE_WORLD_CLUSTER;
+    request.policy = policy;
+    error = ask_leader("/gabion.Cluster/AdmitPolicy", &request.base,
+                       &gabion__admit_policy_reply__descriptor, &reply);
+    errmsg_set(ret_detail, "%s",
+               ((const Gabion__AdmitPolicyReply *)reply)->detail);
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return error;
+}
+
+START_TEST(a_wider_policy_gets_its_places_or_a_reason)
+{
+    struct errmsg detail;
+    struct cluster_map *map;
+
+    node_world_init(&world, 4, 2, "replicas=3");
+    node_world_settle(&world);
+    ck_assert_int_eq(admit_policy(policy_pack(1, 1), &detail), 0);
+    ck_assert_int_eq(admit_policy(policy_pack(8, 3), &detail), ENOSPC);
+    ck_assert_str_eq(detail.text, "ec:8+3 needs 11 nodes, there are 4");
+    ck_assert_int_eq(admit_policy(policy_pack(3, 1), &detail), 0);
+    map = node_world_get_map(&world);
+    ck_assert_uint_eq(map->n_homes, 4);
+    cluster_map_unref(map);
+    ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_DRAIN), ENOSPC);
+}
+END_TEST
+
+static void give_key(uint32_t node)
+{
+    struct errmsg msg = { "" };
+
+    ck_assert_int_eq(key_file_save(node_world_path(&world, "keys%u", node, 0),
+                                   "1 00112233445566778899aabbccddeeff"
+                                   "00112233445566778899aabbccddeeff\n",
+                                   &msg),
+                     0);
+}
+
+START_TEST(a_key_is_used_once_most_nodes_have_it)
+{
+    const uint32_t policy = policy_encrypt(policy_pack(1, 1));
+    struct errmsg detail = { "" };
+
+    node_world_init(&world, 3, 2, "replicas=3");
+    node_world_settle(&world);
+    /* Until it is the leader that alone has the key. */
+    for (uint32_t node = 1;
+         strstr(detail.text, "of 3 nodes only 1 have") == NULL;
+         node = node % 3 + 1) {
+        give_key(node);
+        ck_assert_int_eq(admit_policy(policy, &detail), ENOKEY);
+        (void)unlink(node_world_path(&world, "keys%u", node, 0));
+    }
+    for (uint32_t node = 1; node <= 3; node++) {
+        give_key(node);
+    }
+    ck_assert_int_eq(admit_policy(policy, &detail), 0);
+}
+END_TEST
+
+START_TEST(a_silent_node_is_given_up)
+{
+    node_world_init(&world, 4, 2, "replicas=3\ndead_after=2");
+    node_world_settle(&world);
+    create_files("before", 10);
+    node_world_stop(&world, 2);
+    await_replicas(3, 2);
+    node_world_settle(&world);
+    create_files("after", 10);
+    check_files("before", 10);
+}
+END_TEST
+
+START_TEST(what_is_interrupted_is_finished)
+{
+    node_world_init(&world, 3, 2, "replicas=3");
+    node_world_settle(&world);
+    for (unsigned round = 0; round < 6; round++) {
+        uint64_t old = incarnation_of(3);
+
+        node_world_stop(&world, 3);
+        node_world_wipe(&world, 3);
+        node_world_start(&world, 3);
+        await_incarnation(3, old);
+        (void)usleep(40000 * round);
+        for (uint32_t node = 1; node <= 3; node++) {
+            node_world_stop(&world, node);
+        }
+        for (uint32_t node = 1; node <= 3; node++) {
+            node_world_start(&world, node);
+        }
+        node_world_settle(&world);
+    }
+}
+END_TEST
+
+/* What --recover says of a node's shards; `shards` NULL: changes nothing. */
+static int try_recover(uint32_t node, const char *shards, char text[1024])
+{
+    char dir[160];
+    FILE *file = fmemopen(text, 1024, "w");
+    struct recover recover = { .dir = dir,
+                               .cluster = NODE_WORLD_CLUSTER,
+                               .node = node,
+                               .shards = shards,
+                               .file = file };
+    struct errmsg msg = { "" };
+    int rc;
+
+    (void)snprintf(dir, sizeof dir, "%s",
+                   node_world_path(&world, "node%u/meta", node, 0));
+    rc = recover_run(&recover, &msg);
+    ck_assert_int_eq(fclose(file), 0);
+    return rc;
+}
+
+static void recover(uint32_t node, const char *shards, char text[1024])
+{
+    ck_assert_int_eq(try_recover(node, shards, text), 0);
+}
+
+/* The index that the text tells of the shard. */
+static unsigned long told_index(const char *text, unsigned shard)
+{
+    char head[32];
+    const char *line;
+
+    (void)snprintf(head, sizeof head, "shard %u ", shard);
+    line = strstr(text, head);
+    ck_assert_ptr_nonnull(line);
+    line = strstr(line, " index ");
+    ck_assert_ptr_nonnull(line);
+    return strtoul(line + 7, NULL, 10);
+}
+
+START_TEST(two_of_five_replicas_recover_a_cluster)
+{
+    char texts[3][1024];
+    uint64_t session;
+    uint64_t ino;
+
+    node_world_init(&world, 5, 2, "replicas=5");
+    node_world_settle(&world);
+    create_files("before", 30);
+    session = world.session;
+    ino = world.next_ino;
+    node_world_settle(&world);
+    for (uint32_t node = 1; node <= 5; node++) {
+        node_world_stop(&world, node);
+    }
+    for (uint32_t node = 1; node <= 3; node++) {
+        node_world_wipe(&world, node);
+    }
+    recover(4, NULL, texts[0]);
+    recover(5, NULL, texts[1]);
+    ck_assert_ptr_null(strstr(texts[0], "only one"));
+    ck_assert_int_eq(try_recover(4, "0,7", texts[2]), -ENOENT);
+    ck_assert_int_eq(try_recover(4, "0;1", texts[2]), -EINVAL);
+    ck_assert_ptr_null(strstr(texts[2], "only one"));
+    for (unsigned shard = 0; shard < 2; shard++) {
+        bool is_longer =
+            told_index(texts[0], shard) >= told_index(texts[1], shard);
+        char list[8];
+        char text[1024];
+
+        (void)snprintf(list, sizeof list, "%u", shard);
+        recover(is_longer ? 4 : 5, list, text);
+        ck_assert_ptr_nonnull(strstr(text, "only one"));
+    }
+    for (uint32_t node = 1; node <= 5; node++) {
+        node_world_start(&world, node);
+    }
+    node_world_settle(&world);
+    world.session = 0; /* begin another one */
+    check_files("before", 30);
+    create_files("after", 10);
+    ck_assert_uint_gt(world.session, session + 1000000000);
+    ck_assert_uint_gt(world.next_ino, ino + 1000000000);
+    node_world_settle(&world);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("membership");
+    TCase *tcase = tcase_create("membership");
+
+    tcase_set_timeout(tcase, 300);
+    tcase_add_checked_fixture(tcase, NULL, teardown);
+    tcase_add_test(tcase, a_wiped_node_rebuilds_its_replicas);
+    tcase_add_test(tcase, shards_get_replicas_on_nodes_that_are_added);
+    tcase_add_test(tcase, shards_of_a_cluster_that_grows_get_more_replicas);
+    tcase_add_test(tcase, a_dead_node_comes_back_and_forgets);
+    tcase_add_test(tcase, a_drained_node_hands_everything_over_and_goes);
+    tcase_add_test(tcase, a_wider_policy_gets_its_places_or_a_reason);
+    tcase_add_test(tcase, a_key_is_used_once_most_nodes_have_it);
+    tcase_add_test(tcase, a_silent_node_is_given_up);
+    tcase_add_test(tcase, what_is_interrupted_is_finished);
+    tcase_add_test(tcase, two_of_five_replicas_recover_a_cluster);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

@@ -1,0 +1,409 @@
+/* The healer of a shard against nodes that only say which blocks they have. */
+#include <errno.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "proto/block.pb-c.h"
+#include "tests/lib/service_fixture.h"
+#include "tests/run_suite.h"
+
+#define SOON_MS     30000
+#define OBJECTS_MAX 16u
+#define K           2u
+#define N           3u /* K + m */
+
+/* What a node is like. */
+static struct healing {
+    uint32_t held[OBJECTS_MAX]; /* by serial: bit i: it has block i */
+    unsigned n_busy;            /* so many restores are refused yet */
+    unsigned n_behind;          /* so many checks come before its map */
+    bool lies;                  /* it answers for more than it was asked */
+    bool fails;                 /* it cannot restore anything */
+    unsigned n_restored;
+    uint32_t source;   /* that it was told last */
+    uint64_t instance; /* 0: it does not report one */
+    uint64_t previous;
+    bool hides; /* it fails all checks */
+} healings[FIXTURE_NODES];
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards healings */
+static struct mount mount;
+
+static uint64_t serial_of(const Gabion__StoredObject *object)
+{
+    struct object_id id;
+
+    ck_assert_uint_eq(object->id.len, OBJECT_ID_SIZE);
+    object_id_decode(object->id.data, &id);
+    ck_assert_uint_eq(object->size, 65536);
+    ck_assert_uint_eq(object->k, K);
+    ck_assert_uint_lt(id.serial, OBJECTS_MAX);
+    return id.serial;
+}
+
+static void check_objects(struct rpc_request *rpc, void *context)
+{
+    const Gabion__CheckObjectsRequest *request =
+        (const Gabion__CheckObjectsRequest *)rpc_request_message(rpc);
+    struct healing *healing = context;
+    Gabion__CheckObjectsReply reply;
+    uint32_t held[OBJECTS_MAX + 1] = { 0 };
+
+    gabion__check_objects_reply__init(&reply);
+    (void)pthread_mutex_lock(&lock);
+    if (request->layout != cluster_map_layout(fixture.map) ||
+        healing->n_behind > 0) {
+        reply.error = EAGAIN;
+        healing->n_behind -= healing->n_behind > 0;
+    } else if (healing->hides) {
+        reply.error = EIO;
+    } else {
+        for (size_t i = 0; i < request->n_object; i++) {
+            held[i] = healing->held[serial_of(request->object[i])];
+        }
+        reply.held = held;
+        reply.n_held = request->n_object + healing->lies;
+    }
+    (void)pthread_mutex_unlock(&lock);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+static void restore_blocks(struct rpc_request *rpc, void *context)
+{
+    const Gabion__RestoreBlocksRequest *request =
+        (const Gabion__RestoreBlocksRequest *)rpc_request_message(rpc);
+    struct healing *healing = context;
+    Gabion__RestoreBlocksReply reply;
+    int32_t results[OBJECTS_MAX + 1] = { 0 };
+
+    gabion__restore_blocks_reply__init(&reply);
+    (void)pthread_mutex_lock(&lock);
+    ck_assert_uint_eq(request->layout, cluster_map_layout(fixture.map));
+    if (healing->n_busy > 0) {
+        reply.error = EBUSY;
+        healing->n_busy--;
+    } else {
+        for (size_t i = 0; i < request->n_block; i++) {
+            const Gabion__RestoredBlock *block = request->block[i];
+
+            results[i] = healing->fails ? EIO : 0;
+            healing->source = block->source;
+            healing->n_restored++;
+            if (!healing->fails) {
+                healing->held[serial_of(block->object)] |= 1u << block->index;
+            }
+        }
+        reply.result = results;
+        reply.n_result = request->n_block;
+        reply.bytes = 32768 * request->n_block;
+    }
+    (void)pthread_mutex_unlock(&lock);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+static void node_stats(struct rpc_request *rpc, void *context)
+{
+    const struct healing *healing = context;
+    Gabion__NodeStatsReply reply;
+
+    gabion__node_stats_reply__init(&reply);
+    (void)pthread_mutex_lock(&lock);
+    reply.node = (uint32_t)(healing - healings) + 1;
+    reply.instance = healing->instance;
+    reply.previous_instance = healing->previous;
+    (void)pthread_mutex_unlock(&lock);
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+static void setup(void)
+{
+    memset(healings, 0, sizeof healings);
+    fixture_setup();
+    for (size_t i = 0; i < FIXTURE_NODES; i++) {
+        struct fake_node *fake = &fixture.fakes[i];
+
+        fake_stop(fake);
+        fake->methods[fake->n_methods++] =
+            (struct rpc_method){ "/gabion.Block/CheckObjects",
+                                 &gabion__check_objects_request__descriptor,
+                                 check_objects, &healings[i] };
+        fake->methods[fake->n_methods++] =
+            (struct rpc_method){ "/gabion.Block/RestoreBlocks",
+                                 &gabion__restore_blocks_request__descriptor,
+                                 restore_blocks, &healings[i] };
+        fake->methods[fake->n_methods++] =
+            (struct rpc_method){ "/gabion.Block/NodeStats",
+                                 &gabion__node_stats_request__descriptor,
+                                 node_stats, &healings[i] };
+        fake_start(fake);
+    }
+    mount = mount_open();
+}
+
+static uint32_t home(uint64_t serial, unsigned index)
+{
+    struct object_id id = { mount.session, serial };
+
+    return placement_nodes(fixture.map->placement, &id)[index];
+}
+
+static struct healing *healing_of(uint64_t serial, unsigned index)
+{
+    return &healings[home(serial, index) - 1];
+}
+
+/* The homes have the blocks of this mask. */
+static void give(uint64_t serial, uint32_t blocks)
+{
+    (void)pthread_mutex_lock(&lock);
+    for (unsigned i = 0; i < N; i++) {
+        healing_of(serial, i)->held[serial] |= blocks & 1u << i;
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+static void write_object(uint64_t serial, uint32_t blocks)
+{
+    struct object_id id = { mount.session, serial };
+    char name[8] = { (char)('a' + serial) };
+
+    give(serial, blocks);
+    mount_write(&mount, mount_create(&mount, name), &id);
+}
+
+static unsigned n_restored(void)
+{
+    unsigned n = 0;
+
+    (void)pthread_mutex_lock(&lock);
+    for (size_t i = 0; i < FIXTURE_NODES; i++) {
+        n += healings[i].n_restored;
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return n;
+}
+
+/* Wait until so many objects are in repair. */
+static void wait_for(uint64_t n)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    while (fixture_stats().n_repair != n) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+
+START_TEST(what_is_complete_is_settled)
+{
+    write_object(1, 7);
+    write_object(2, 7);
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 0);
+    ck_assert_uint_eq(fixture_stats().layout, cluster_map_layout(fixture.map));
+}
+END_TEST
+
+START_TEST(what_is_missing_is_restored_at_its_home)
+{
+    for (uint64_t i = 1; i <= 6; i++) {
+        write_object(i, 7 & ~(1u << i % N));
+    }
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 6);
+    for (uint64_t i = 1; i <= 6; i++) {
+        ck_assert_uint_eq(healing_of(i, (unsigned)(i % N))->held[i],
+                          1u << i % N);
+    }
+}
+END_TEST
+
+START_TEST(whoever_has_the_block_is_its_source)
+{
+    healing_of(1, 0)->held[1] = 4; /* a home of another block */
+    write_object(1, 3);
+    wait_for(0);
+    ck_assert_uint_eq(healing_of(1, 2)->source, home(1, 0));
+}
+END_TEST
+
+START_TEST(busy_nodes_and_old_maps_are_waited_for)
+{
+    healing_of(1, 1)->n_busy = 2;
+    healing_of(1, 0)->n_behind = 2;
+    write_object(1, 5);
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 1);
+}
+END_TEST
+
+START_TEST(a_node_that_is_down_holds_up_only_its_own_objects)
+{
+    struct fake_node *down = &fixture.fakes[home(1, 2) - 1];
+    uint64_t other = 2;
+
+    while (home(other, 0) == home(1, 2) || home(other, 1) == home(1, 2) ||
+           home(other, 2) == home(1, 2)) {
+        other++;
+    }
+    fake_stop(down);
+    write_object(1, 3);
+    write_object(other, 3);
+    wait_for(1);
+    ck_assert_uint_eq(healing_of(other, 2)->held[other], 4);
+    fake_start(down);
+    wait_for(0);
+    ck_assert_uint_eq(healing_of(1, 2)->held[1], 4);
+}
+END_TEST
+
+START_TEST(what_cannot_be_restored_is_told)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    write_object(1, 1);
+    while (fixture_stats().margin != -1) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert_uint_eq(fixture_stats().n_endangered, 1);
+    ck_assert_uint_eq(n_restored(), 0);
+    give(1, 2); /* a node has found it again */
+    wait_for(0);
+}
+END_TEST
+
+/* For some rounds of the healer. */
+static void check_in_repair(void)
+{
+    int64_t until_ms = clock_mono_ms() + 3000;
+
+    while (look_again(until_ms)) {
+        ck_assert_uint_eq(fixture_stats().n_repair, 1);
+    }
+}
+
+START_TEST(a_node_that_cannot_restore_is_asked_again)
+{
+    healing_of(1, 2)->fails = true;
+    write_object(1, 3);
+    check_in_repair();
+    (void)pthread_mutex_lock(&lock);
+    healing_of(1, 2)->fails = false;
+    (void)pthread_mutex_unlock(&lock);
+    wait_for(0);
+}
+END_TEST
+
+START_TEST(an_answer_of_a_wrong_length_counts_for_nothing)
+{
+    healing_of(1, 0)->lies = true;
+    write_object(1, 7);
+    check_in_repair();
+    (void)pthread_mutex_lock(&lock);
+    healing_of(1, 0)->lies = false;
+    (void)pthread_mutex_unlock(&lock);
+    wait_for(0);
+}
+END_TEST
+
+/* Whether the shard reports the instance as verified, and with it how many
+ * objects it has in repair. */
+static bool is_verified(uint64_t instance, uint64_t *ret_n_repair)
+{
+    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
+    Gabion__ShardStatsReply *reply;
+    bool is_listed = false;
+
+    request.cluster = FIXTURE_CLUSTER;
+    reply = fixture_call("/gabion.Meta/ShardStats", &request.base,
+                         &gabion__shard_stats_reply__descriptor);
+    for (size_t i = 0; i < reply->n_verified; i++) {
+        is_listed = is_listed || reply->verified[i] == instance;
+    }
+    *ret_n_repair = reply->n_repair;
+    free_reply(reply);
+    return is_listed;
+}
+
+/* Returns how many objects are in repair at that moment. */
+static uint64_t await_verified(uint64_t instance)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    uint64_t n_repair;
+
+    while (!is_verified(instance, &n_repair)) {
+        ck_assert(look_again(deadline_ms));
+    }
+    return n_repair;
+}
+
+/* The home of block 0 of object 1, a verified node, restarts as `next`. */
+static void restart_home(struct healing next)
+{
+    healing_of(1, 0)->instance = 11;
+    write_object(1, 7);
+    wait_for(0);
+    (void)await_verified(11);
+    (void)pthread_mutex_lock(&lock);
+    *healing_of(1, 0) = next;
+    (void)pthread_mutex_unlock(&lock);
+}
+
+START_TEST(a_restarted_node_is_verified_only_with_its_losses_marked)
+{
+    restart_home((struct healing){ .instance = 12, .fails = true });
+    ck_assert_uint_eq(await_verified(12), 1);
+}
+END_TEST
+
+START_TEST(a_clean_restart_needs_no_complete_pass)
+{
+    restart_home(
+        (struct healing){ .instance = 12, .previous = 11, .hides = true });
+    ck_assert_uint_eq(await_verified(12), 0);
+}
+END_TEST
+
+START_TEST(a_rolled_back_node_stays_unverified_until_it_reports_its_blocks)
+{
+    int64_t until_ms;
+    uint64_t n_repair;
+
+    restart_home(
+        (struct healing){ .instance = 12, .previous = 10, .hides = true });
+    until_ms = clock_mono_ms() + 5000;
+    while (look_again(until_ms)) {
+        ck_assert(!is_verified(12, &n_repair));
+    }
+    (void)pthread_mutex_lock(&lock);
+    healing_of(1, 0)->hides = false;
+    (void)pthread_mutex_unlock(&lock);
+    (void)await_verified(12);
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 1);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("meta_healer");
+    TCase *tcase = tcase_create("meta_healer");
+
+    tcase_add_checked_fixture(tcase, setup, fixture_teardown);
+    tcase_set_timeout(tcase, 90);
+    tcase_add_test(tcase, what_is_complete_is_settled);
+    tcase_add_test(tcase, what_is_missing_is_restored_at_its_home);
+    tcase_add_test(tcase, whoever_has_the_block_is_its_source);
+    tcase_add_test(tcase, busy_nodes_and_old_maps_are_waited_for);
+    tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_objects);
+    tcase_add_test(tcase, what_cannot_be_restored_is_told);
+    tcase_add_test(tcase, a_node_that_cannot_restore_is_asked_again);
+    tcase_add_test(tcase, an_answer_of_a_wrong_length_counts_for_nothing);
+    tcase_add_test(tcase,
+                   a_restarted_node_is_verified_only_with_its_losses_marked);
+    tcase_add_test(tcase, a_clean_restart_needs_no_complete_pass);
+    tcase_add_test(
+        tcase, a_rolled_back_node_stays_unverified_until_it_reports_its_blocks);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

@@ -1,0 +1,404 @@
+/* The rewriter of a shard, with blocks of nodes in memory. */
+#include <errno.h>
+#include <string.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/object/objio.h"
+#include "common/object/policy.h"
+#include "storaged/meta/jobs/object_copier.h"
+#include "tests/lib/block_fake.h"
+#include "tests/lib/service_fixture.h"
+#include "tests/run_suite.h"
+
+#define SOON_MS   60000
+#define FILE_SIZE 400000u
+
+static struct block_fake *fake;
+static struct objio *objio;
+static struct mount mount;
+static uint64_t file;
+static uint64_t serial;                /* of the last object */
+static uint8_t content[2 * FILE_SIZE]; /* that the file has */
+static void (*while_copying)(void);    /* runs once */
+
+/* object_copier_config.load: on the rewriter's thread, around each stripe. */
+static uint64_t get_load(void *context)
+{
+    void (*run)(void) = while_copying;
+
+    (void)context;
+    while_copying = NULL;
+    if (run != NULL) {
+        run();
+    }
+    return 0;
+}
+
+static void setup(void)
+{
+    struct objio_config config = { .timeout_ms = 300 };
+    struct object_copier_config copier = { .load = get_load };
+
+    serial = 0;
+    while_copying = NULL;
+    fixture_setup();
+    mount = mount_open();
+    file = mount_create(&mount, "file");
+    fake = block_fake_new(FIXTURE_NODES, 1);
+    config.io = block_fake_io(fake);
+    config.placement = fixture.map->placement;
+    ck_assert_int_eq(objio_new(&config, &objio), 0);
+    copier.objio = objio;
+    ck_assert_int_eq(object_copier_new(&copier, &fixture.copier), 0);
+}
+
+static void teardown(void)
+{
+    fixture_teardown();
+    object_copier_free(fixture.copier);
+    objio_free(objio);
+    block_fake_free(fake);
+}
+
+static void begin_after(uint32_t rewrite_after_s)
+{
+    fixture_stop();
+    fixture.map->rewrite_after_s = rewrite_after_s;
+    fixture_start();
+}
+
+/* From now on files are rewritten, and only the rewriter touches blocks. */
+static void begin(void)
+{
+    begin_after(1);
+}
+
+/* Store the bytes as an object. */
+static struct object_id put_object(const uint8_t *bytes, size_t size)
+{
+    struct objio_policy policy = fixture.map->policy;
+    struct object_id id = { mount.session, ++serial };
+    size_t stripe_size = (size_t)policy.k * policy.unit;
+    struct object_writer *writer;
+
+    ck_assert_int_eq(object_writer_new(objio, &policy, &id, &writer), 0);
+    for (uint32_t i = 0; i * stripe_size < size; i++) {
+        struct buf *buf = buf_new(objio_stripe_buf_size(&policy));
+        size_t left = size - i * stripe_size;
+        size_t length = left < stripe_size ? left : stripe_size;
+
+        memcpy(buf->data, bytes + i * stripe_size, length);
+        ck_assert_int_eq(object_writer_put(writer, i, buf, length), 0);
+        buf_unref(buf);
+    }
+    object_writer_free(writer);
+    return id;
+}
+
+/* Have the file refer to the object at this offset. */
+static void commit(const struct object_id *id, uint64_t offset, size_t size)
+{
+    struct op_box box;
+
+    op_commit(&box, mount.session, ++mount.sequence, file, id);
+    box.object.size = box.extent.length = size;
+    box.extent.offset = offset;
+    box.file.end = offset + size;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+}
+
+static struct object_id write_file(uint64_t offset, size_t size)
+{
+    struct object_id id;
+
+    for (size_t i = 0; i < size; i++) {
+        content[offset + i] = (uint8_t)(serial * 31 + i * 7 + i / 255);
+    }
+    id = put_object(content + offset, size);
+    commit(&id, offset, size);
+    return id;
+}
+
+static Gabion__GetLayoutReply *get_layout(void)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    Gabion__GetLayoutReply *reply;
+
+    request.cluster = FIXTURE_CLUSTER;
+    request.ino = file;
+    request.limit = 100;
+    reply = fixture_call("/gabion.Meta/GetLayout", &request.base,
+                         &gabion__get_layout_reply__descriptor);
+    ck_assert_int_eq(reply->error, 0);
+    return reply;
+}
+
+/* Whether the file refers to the object. */
+static bool refers_to(const struct object_id *id)
+{
+    Gabion__GetLayoutReply *reply = get_layout();
+    uint8_t bytes[OBJECT_ID_SIZE];
+    bool does = false;
+
+    object_id_encode(id, bytes);
+    for (size_t i = 0; i < reply->n_object; i++) {
+        does =
+            does || memcmp(reply->object[i]->id.data, bytes, sizeof bytes) == 0;
+    }
+    free_reply(reply);
+    return does;
+}
+
+static void wait_until_left(const struct object_id *id)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    while (refers_to(id)) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+
+/* Compare the bytes of the file to what was written. The rewriter is stopped
+ * meanwhile. */
+static void check_content(void)
+{
+    Gabion__GetLayoutReply *reply = get_layout();
+    static uint8_t bytes[FILE_SIZE];
+
+    fixture_stop();
+    memset(bytes, 0, sizeof bytes);
+    for (size_t i = 0; i < reply->n_extent; i++) {
+        const Gabion__Extent *extent = reply->extent[i];
+        const Gabion__ObjectInfo *object = reply->object[extent->object - 1];
+        struct object_info info = { .size = object->size,
+                                    .k = object->k,
+                                    .m = object->m,
+                                    .unit = object->unit };
+
+        object_id_decode(object->id.data, &info.id);
+        ck_assert_int_eq(objio_read(objio, &info, extent->object_offset,
+                                    extent->length, bytes + extent->offset),
+                         0);
+    }
+    free_reply(reply);
+    ck_assert_mem_eq(bytes, content, sizeof bytes);
+    fixture_start();
+}
+
+static void wait_until_deleted(const struct object_id *id)
+{
+    uint32_t home = placement_nodes(fixture.map->placement, id)[0];
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    while (fake_times_deleted(&fixture.fakes[home - 1], id) == 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+
+START_TEST(the_rest_of_a_sparse_object_moves)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    (void)write_file(0, 150000);
+    (void)write_file(200000, 100000);
+    begin();
+    wait_until_left(&old);
+    while (fixture_stats().rewrite_bytes_per_s == 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert_uint_le(fixture_stats().rewrite_bytes_per_s, FILE_SIZE);
+    check_content();
+    wait_until_deleted(&old);
+    ck_assert_uint_eq(fixture_stats().n_rewrite, 0);
+}
+END_TEST
+
+START_TEST(an_object_that_is_mostly_live_stays)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    (void)write_file(0, 150000);
+    ck_assert_uint_eq(fixture_stats().n_rewrite, 1); /* the file is noted */
+    begin();
+    while (fixture_stats().n_rewrite > 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert(refers_to(&old));
+}
+END_TEST
+
+START_TEST(fragments_are_joined)
+{
+    struct object_id first = write_file(0, 40000);
+    Gabion__GetLayoutReply *reply;
+
+    for (uint64_t at = 40000; at < FILE_SIZE; at += 40000) {
+        (void)write_file(at, 40000);
+    }
+    begin();
+    wait_until_left(&first);
+    reply = get_layout();
+    ck_assert_uint_eq(reply->n_extent, 1);
+    free_reply(reply);
+    check_content();
+}
+END_TEST
+
+/* Also when others are not rewritten at all. */
+START_TEST(a_file_is_stored_anew_by_its_new_policy)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+    Gabion__SetAttr set = GABION__SET_ATTR__INIT;
+    Gabion__GetLayoutReply *reply;
+    struct op_box box;
+
+    op_init(&box, mount.session, ++mount.sequence);
+    box.op.body_case = GABION__OP__BODY_SET_ATTR;
+    set.ino = file;
+    set.valid = 64;
+    set.policy = policy_pack(1, 1);
+    box.op.set_attr = &set;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+    begin_after((uint32_t)_i);
+    wait_until_left(&old);
+    reply = get_layout();
+    for (size_t i = 0; i < reply->n_object; i++) {
+        ck_assert_uint_eq(reply->object[i]->k, 1);
+        ck_assert_uint_eq(reply->object[i]->m, 1);
+    }
+    free_reply(reply);
+    check_content();
+}
+END_TEST
+
+static void overwrite_some(void)
+{
+    (void)write_file(310000, 1000);
+}
+
+START_TEST(what_is_written_meanwhile_is_kept)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+
+    (void)write_file(0, 300000);
+    while_copying = overwrite_some;
+    begin();
+    wait_until_left(&old);
+    ck_assert(while_copying == NULL);
+    check_content();
+}
+END_TEST
+
+/* An object of which no node has a block. */
+START_TEST(what_cannot_be_read_holds_up_nothing_else)
+{
+    struct object_id lost = { mount.session, ++serial };
+    struct object_id old;
+
+    commit(&lost, 0, 200000);
+    old = write_file(200000, 200000);
+    (void)write_file(0, 150000);
+    (void)write_file(200000, 150000);
+    begin();
+    wait_until_left(&old);
+    ck_assert(refers_to(&lost));
+}
+END_TEST
+
+/* Choose the serial of the next object so that its list has both the nodes, or
+ * not. */
+static void choose_serial(uint32_t first, uint32_t second, bool both)
+{
+    bool has[2];
+
+    do {
+        struct object_id id = { mount.session, ++serial };
+        const uint32_t *nodes = placement_nodes(fixture.map->placement, &id);
+
+        has[0] = has[1] = false;
+        for (uint32_t i = 0; i < FIXTURE_WIDTH; i++) {
+            has[0] = has[0] || nodes[i] == first;
+            has[1] = has[1] || nodes[i] == second;
+        }
+    } while ((has[0] && has[1]) != both);
+    serial--;
+}
+
+/* Two nodes are away, so that one of the objects cannot be read. */
+START_TEST(what_cannot_be_reached_holds_up_nothing_else)
+{
+    struct object_id away;
+    struct object_id old;
+
+    choose_serial(1, 2, true);
+    away = write_file(0, 200000);
+    choose_serial(1, 2, false);
+    old = write_file(200000, 200000);
+    (void)write_file(0, 150000);
+    (void)write_file(200000, 150000);
+    block_fake_set_mode(fake, 1, FAKE_DOWN);
+    block_fake_set_mode(fake, 2, FAKE_DOWN);
+    begin();
+    wait_until_left(&old);
+    ck_assert(refers_to(&away));
+}
+END_TEST
+
+START_TEST(objects_are_emptied_when_nodes_are_full)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+
+    (void)write_file(0, 300000);
+    for (uint32_t node = 1; node <= FIXTURE_NODES; node++) {
+        block_fake_set_mode(fake, node, FAKE_FULL);
+    }
+    begin();
+    wait_until_left(&old);
+}
+END_TEST
+
+/* An object whose last stripes no node has: the copy is given up half-way. */
+START_TEST(what_cannot_be_read_takes_no_space_and_not_all_the_time)
+{
+    struct object_id first = { OBJECT_SESSION_SHARD, 1 };
+    struct object_id second = { OBJECT_SESSION_SHARD, 2 };
+    struct object_id torn = put_object(content, 131072);
+    struct object_id old;
+
+    commit(&torn, 0, FILE_SIZE);
+    (void)write_file(100000, 250000);
+    begin();
+    wait_until_deleted(&first);
+    ck_assert(refers_to(&torn));
+
+    old = write_file(FILE_SIZE, 200000);
+    (void)write_file(FILE_SIZE, 150000);
+    wait_until_left(&old);
+    ck_assert(refers_to(&second));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("meta_rewriter");
+    TCase *tcase = tcase_create("meta_rewriter");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 150);
+    tcase_add_test(tcase, the_rest_of_a_sparse_object_moves);
+    tcase_add_test(tcase, an_object_that_is_mostly_live_stays);
+    tcase_add_test(tcase, fragments_are_joined);
+    tcase_add_loop_test(tcase, a_file_is_stored_anew_by_its_new_policy, 0, 2);
+    tcase_add_test(tcase, what_is_written_meanwhile_is_kept);
+    tcase_add_test(tcase, what_cannot_be_read_holds_up_nothing_else);
+    tcase_add_test(tcase, what_cannot_be_reached_holds_up_nothing_else);
+    tcase_add_test(tcase, objects_are_emptied_when_nodes_are_full);
+    tcase_add_test(tcase,
+                   what_cannot_be_read_takes_no_space_and_not_all_the_time);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}

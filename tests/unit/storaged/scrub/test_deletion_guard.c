@@ -1,0 +1,355 @@
+/* The inventory deletes only what a majority of the replicas confirms, and
+ * stops at an implausible number of orphans. The replicas are fakes. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/rpc/rpc_server.h"
+#include "storaged/scrub/deletion_guard.h"
+#include "storaged/scrub/inventory.h"
+#include "tests/lib/block_fixture.h"
+#include "tests/run_suite.h"
+
+#define REPLICAS       3u
+#define SIZE           100u
+#define ORPHAN_AFTER_S 1u
+
+/* How a fake replica replies about the object with serial 1. All of them call
+ * other objects orphans. */
+enum behavior {
+    AGREES,
+    DISAGREES,
+    OTHER_LAYOUT,
+    FAILS,
+    OLD_RELEASE
+};
+
+static struct fake {
+    struct rpc_server *server;
+    struct rpc_method methods[2];
+    enum behavior behavior;
+} fakes[REPLICAS];
+
+static enum object_verdict claimed; /* by the leader, for serial 1 */
+static unsigned n_judged;           /* atomic: JudgeObjects calls */
+static struct cluster_map *map;
+static struct rpc_client *rpc;
+static struct block_store *store;
+static struct inventory *inventory;
+
+static void reply_as(struct rpc_request *request, enum behavior behavior)
+{
+    const Gabion__JudgeObjectsRequest *message =
+        (const Gabion__JudgeObjectsRequest *)rpc_request_message(request);
+    Gabion__JudgeObjectsReply reply;
+    uint32_t verdicts[JUDGED_OBJECTS_MAX];
+
+    for (size_t i = 0; i < message->n_object; i++) {
+        struct object_id id;
+
+        object_id_decode(message->object[i]->id.data, &id);
+        verdicts[i] = id.serial != 1          ? OBJECT_REFUSED
+                      : behavior == DISAGREES ? OBJECT_ASTRAY
+                                              : claimed;
+    }
+    gabion__judge_objects_reply__init(&reply);
+    reply.error = behavior == FAILS ? EIO : 0;
+    reply.n_verdict = message->n_object;
+    reply.verdict = verdicts;
+    reply.layout = map->layout + (behavior == OTHER_LAYOUT);
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+static void serve_judge(struct rpc_request *request, void *context)
+{
+    (void)context;
+    (void)__atomic_add_fetch(&n_judged, 1, __ATOMIC_SEQ_CST);
+    reply_as(request, AGREES);
+}
+
+static void serve_verdicts(struct rpc_request *request, void *context)
+{
+    const struct fake *fake = context;
+
+    reply_as(request, fake->behavior);
+}
+
+static void start_fake(struct fake *fake, enum behavior behavior)
+{
+    const ProtobufCMessageDescriptor *type =
+        &gabion__judge_objects_request__descriptor;
+    struct errmsg msg = { "" };
+
+    fake->behavior = behavior;
+    fake->methods[0] = (struct rpc_method){ "/gabion.Meta/JudgeObjects", type,
+                                            serve_judge, fake };
+    fake->methods[1] = (struct rpc_method){ "/gabion.Meta/ReadVerdicts", type,
+                                            serve_verdicts, fake };
+    ck_assert_int_eq(rpc_server_new("127.0.0.1:0", fake->methods,
+                                    behavior == OLD_RELEASE ? 1 : 2, 1,
+                                    &fake->server, &msg),
+                     0);
+    ck_assert_int_eq(rpc_server_start(fake->server), 0);
+}
+
+static void start_replicas(const enum behavior behaviors[REPLICAS])
+{
+    struct errmsg msg = { "" };
+    char path[96];
+    FILE *file;
+
+    (void)snprintf(path, sizeof path, "%s/cluster.conf", fixture_dir);
+    file = fopen(path, "w");
+    ck_assert_ptr_nonnull(file);
+    (void)fprintf(file,
+                  "[cluster]\nid = 0123456789abcdef\npolicy = copies:2\n"
+                  "shards = 1\nreplicas = %u\norphan_after = %u\n",
+                  REPLICAS, ORPHAN_AFTER_S);
+    for (unsigned i = 0; i < REPLICAS; i++) {
+        start_fake(&fakes[i], behaviors[i]);
+        (void)fprintf(file, "[node %u]\naddress = 127.0.0.1:%d\n", i + 1,
+                      rpc_server_port(fakes[i].server));
+    }
+    (void)fclose(file);
+    ck_assert_msg(cluster_map_load(path, &map, &msg) == 0, "%s", msg.text);
+}
+
+static struct cluster_map *newest_map(void *context)
+{
+    (void)context;
+    return cluster_map_ref(map);
+}
+
+static void start_inventory(void)
+{
+    static const struct cluster_view view = { .map = newest_map };
+    const struct inventory_config config = {
+        .store = store, .rpc = rpc, .node = 1, .view = &view
+    };
+
+    ck_assert_int_eq(inventory_new(&config, &inventory), 0);
+    ck_assert_int_eq(inventory_start(inventory), 0);
+}
+
+static void setup(void)
+{
+    fixture_setup();
+    ck_assert_int_eq(rpc_client_new(false, &rpc), 0);
+    store = fixture_open();
+    inventory = NULL;
+    n_judged = 0;
+}
+
+static void teardown(void)
+{
+    if (inventory != NULL) {
+        inventory_stop(inventory);
+        inventory_free(inventory);
+    }
+    block_store_close(store);
+    rpc_client_free(rpc);
+    for (unsigned i = 0; i < REPLICAS; i++) {
+        rpc_server_stop(fakes[i].server, 0);
+        rpc_server_free(fakes[i].server);
+    }
+    cluster_map_unref(map);
+    fixture_teardown();
+}
+
+#define WAIT_UNTIL(condition)                                       \
+    for (int64_t end_ms = clock_mono_ms() + 60000; !(condition);) { \
+        ck_assert_msg(clock_mono_ms() < end_ms, #condition);        \
+        (void)usleep(10000);                                        \
+    }
+
+static uint64_t stored_blocks(void)
+{
+    struct block_store_stats stats;
+
+    ck_assert_int_eq(block_store_stats(store, &stats), 0);
+    return stats.n_blocks;
+}
+
+static uint64_t held_blocks(void)
+{
+    struct inventory_stats stats;
+
+    inventory_get_stats(inventory, &stats);
+    return stats.n_held_orphans;
+}
+
+static const struct {
+    enum object_verdict verdict;
+    enum behavior behaviors[REPLICAS];
+    bool is_deleted;
+} ballots[] = {
+    { OBJECT_REFUSED, { AGREES, DISAGREES, DISAGREES }, false },
+    { OBJECT_REFUSED, { AGREES, FAILS, FAILS }, false },
+    { OBJECT_REFUSED, { AGREES, DISAGREES, OLD_RELEASE }, false },
+    { OBJECT_REFUSED, { AGREES, FAILS, AGREES }, true },
+    { OBJECT_REFUSED, { AGREES, OLD_RELEASE, OLD_RELEASE }, true },
+    { OBJECT_SETTLED, { AGREES, DISAGREES, DISAGREES }, false },
+    { OBJECT_SETTLED, { AGREES, OTHER_LAYOUT, OTHER_LAYOUT }, false },
+    { OBJECT_SETTLED, { DISAGREES, AGREES, AGREES }, true },
+};
+
+START_TEST(a_block_is_deleted_only_with_a_majority)
+{
+    struct block_key key = fixture_key(1, 0, 0);
+
+    claimed = ballots[_i].verdict;
+    start_replicas(ballots[_i].behaviors);
+    key.index = placement_nodes(map->placement, &key.object)[0] == 1;
+    ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    start_inventory();
+    /* A second query follows only a pass that has kept the block. */
+    WAIT_UNTIL(fixture_check(store, &key, 0, SIZE) != 0 ||
+               __atomic_load_n(&n_judged, __ATOMIC_SEQ_CST) >= 2);
+    ck_assert_int_eq(fixture_check(store, &key, 0, SIZE) != 0,
+                     ballots[_i].is_deleted);
+}
+END_TEST
+
+static const enum behavior unanimous[REPLICAS] = { AGREES, AGREES, AGREES };
+
+START_TEST(the_alarm_keeps_orphans_until_the_administrator_allows)
+{
+    const unsigned n_blocks = DELETION_ALLOWANCE + 100;
+
+    start_replicas(unanimous);
+    for (unsigned i = 0; i < n_blocks; i++) {
+        struct block_key key = fixture_key(2 + i, 0, 0);
+
+        ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    }
+    start_inventory();
+    WAIT_UNTIL(held_blocks() > 0 || stored_blocks() == 0);
+    ck_assert_uint_eq(held_blocks(), 100);
+    ck_assert_uint_eq(stored_blocks(), 100);
+    inventory_allow_deletion(inventory);
+    WAIT_UNTIL(stored_blocks() == 0);
+    ck_assert_uint_eq(held_blocks(), 0);
+}
+END_TEST
+
+/* ------------------------------------------------------- the guard by itself
+ */
+
+#define NODE_BLOCKS 100000u
+#define HOLD_MS     ((int64_t)DELETION_HOLD_FACTOR * ORPHAN_AFTER_S * 1000)
+#define WINDOW_MS   ((int64_t)DELETION_WINDOW_FACTOR * ORPHAN_AFTER_S * 1000)
+
+static bool never(void *context)
+{
+    (void)context;
+    return false;
+}
+
+/* Run a pass over `n` blocks with that verdict. Returns how many may go. */
+static unsigned run_pass(struct deletion_guard *guard,
+                         unsigned n,
+                         enum object_verdict verdict,
+                         int64_t now_ms)
+{
+    const struct judge judge = { .rpc = rpc, .map = map, .is_over = never };
+    unsigned n_admitted = 0;
+
+    map->shards[0].n_replicas = 1;
+    deletion_guard_begin_pass(guard);
+    for (unsigned i = 0; i < n; i++) {
+        struct block_info block = { .key = fixture_key(2 + i, 0, 0) };
+        struct judged object = { .id = block.key.object, .verdict = verdict };
+
+        if (deletion_guard_filter(guard, &judge, &block, 1, &object, 1) != 0) {
+            ck_abort();
+        }
+        n_admitted += object.verdict != 0;
+    }
+    deletion_guard_end_pass(guard, NODE_BLOCKS, ORPHAN_AFTER_S, now_ms);
+    return n_admitted;
+}
+
+START_TEST(a_plausible_share_is_deleted_by_the_next_pass)
+{
+    struct deletion_guard guard = { .node = 1 };
+
+    start_replicas(unanimous);
+    ck_assert_uint_eq(run_pass(&guard, 4024, OBJECT_REFUSED, 1), 1024);
+    ck_assert_uint_eq(guard.n_held, 0);
+    ck_assert_uint_eq(run_pass(&guard, 3000, OBJECT_REFUSED, 2), 3000);
+
+    /* The share adds up within a window, and starts again in the next one. */
+    if (_i == 1) {
+        (void)run_pass(&guard, 0, OBJECT_REFUSED, WINDOW_MS);
+    }
+    ck_assert_uint_eq(run_pass(&guard, 1000, OBJECT_REFUSED, WINDOW_MS),
+                      _i == 1 ? 1000 : 0);
+    ck_assert_uint_eq(guard.n_held, _i == 1 ? 0 : 1000);
+}
+END_TEST
+
+START_TEST(the_alarm_ends_after_the_hold_period)
+{
+    struct deletion_guard guard = { .node = 1 };
+
+    start_replicas(unanimous);
+    deletion_guard_allow(&guard); /* has no effect ahead of an alarm */
+    ck_assert_uint_eq(run_pass(&guard, 7024, OBJECT_REFUSED, 1), 1024);
+    ck_assert_uint_eq(run_pass(&guard, 6000, OBJECT_REFUSED, HOLD_MS), 0);
+    ck_assert_uint_eq(guard.n_held, 6000);
+    ck_assert_uint_eq(run_pass(&guard, 6000, OBJECT_REFUSED, HOLD_MS + 1), 0);
+    ck_assert_uint_eq(guard.n_held, 0);
+    ck_assert_uint_eq(run_pass(&guard, 6000, OBJECT_REFUSED, HOLD_MS + 2),
+                      6000);
+}
+END_TEST
+
+START_TEST(the_alarm_ends_when_the_shards_know_the_objects_again)
+{
+    struct deletion_guard guard = { .node = 1 };
+
+    start_replicas(unanimous);
+    (void)run_pass(&guard, 7024, OBJECT_REFUSED, 1);
+    (void)run_pass(&guard, 6000, 0, 2); /* the shards do not reply */
+    ck_assert_uint_eq(guard.n_held, 6000);
+    (void)run_pass(&guard, 6000, OBJECT_ASTRAY, 3);
+    ck_assert_uint_eq(guard.n_held, 0);
+}
+END_TEST
+
+/* As after a drain: the node is the assigned one for none of its blocks. */
+START_TEST(surplus_copies_do_not_raise_the_alarm)
+{
+    struct deletion_guard guard = { .node = REPLICAS + 1 };
+
+    start_replicas(unanimous);
+    map->layout = 0;
+    ck_assert_uint_eq(run_pass(&guard, 7000, OBJECT_SETTLED, 1), 7000);
+    ck_assert_uint_eq(guard.n_held, 0);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("deletion_guard");
+    TCase *tcase = tcase_create("deletion_guard");
+
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 150);
+    tcase_add_loop_test(tcase, a_block_is_deleted_only_with_a_majority, 0,
+                        sizeof ballots / sizeof *ballots);
+    tcase_add_test(tcase,
+                   the_alarm_keeps_orphans_until_the_administrator_allows);
+    tcase_add_loop_test(tcase, a_plausible_share_is_deleted_by_the_next_pass, 0,
+                        2);
+    tcase_add_test(tcase, the_alarm_ends_after_the_hold_period);
+    tcase_add_test(tcase,
+                   the_alarm_ends_when_the_shards_know_the_objects_again);
+    tcase_add_test(tcase, surplus_copies_do_not_raise_the_alarm);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
