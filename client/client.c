@@ -119,15 +119,15 @@ static void arrived(void *context, const uint64_t *inos, size_t n)
 
 static int find_cluster(struct client *client, struct errmsg *msg)
 {
-    const struct options *options = client->options;
+    const struct client_config *settings = &client->config;
     int64_t wait_ms =
-        options->timeout_ms < CONNECT_MS ? options->timeout_ms : CONNECT_MS;
+        settings->timeout_ms < CONNECT_MS ? settings->timeout_ms : CONNECT_MS;
     struct cluster_query query = {
-        .seeds = (const char *const *)options->seeds,
-        .n_seeds = options->n_seeds,
-        .deadline_ms = options->hard ? INT64_MAX : clock_mono_ms() + wait_ms,
+        .seeds = (const char *const *)settings->seeds,
+        .n_seeds = settings->n_seeds,
+        .deadline_ms = settings->hard ? INT64_MAX : clock_mono_ms() + wait_ms,
     };
-    int rc = cluster_client_new(options->identity, &client->rpc, msg);
+    int rc = cluster_client_new(settings->identity, &client->rpc, msg);
 
     return rc != 0
                ? rc
@@ -145,12 +145,12 @@ static void find_newest(void *context)
 
 static int open_metadata(struct client *client, bool (*is_interrupted)(void))
 {
-    const struct options *options = client->options;
+    const struct client_config *settings = &client->config;
     struct meta_client_config config = {
         .rpc = client->rpc,
         .map = client->map,
-        .timeout_ms = options->timeout_ms,
-        .hard = options->hard,
+        .timeout_ms = settings->timeout_ms,
+        .hard = settings->hard,
         .is_interrupted = is_interrupted,
     };
     int rc = meta_client_new(&config, &client->meta);
@@ -175,7 +175,7 @@ static int open_metadata(struct client *client, bool (*is_interrupted)(void))
             &(struct policies_config){ .rpc = client->rpc,
                                        .map = client->map,
                                        .keys = mount_keys_ring(client->keys),
-                                       .timeout_ms = options->timeout_ms,
+                                       .timeout_ms = settings->timeout_ms,
                                        .is_interrupted = is_interrupted },
             &client->policies);
     }
@@ -187,8 +187,8 @@ static int open_data(struct client *client)
     struct objio_config objio = {
         .placement = client->map->placement,
         .layout = cluster_map_layout(client->map),
-        .timeout_ms = client->options->timeout_ms,
-        .is_hard = client->options->hard,
+        .timeout_ms = client->config.timeout_ms,
+        .is_hard = client->config.hard,
         .hedge_ms = HEDGE_MS,
         .find_newest = find_newest,
         .context = client,
@@ -205,7 +205,7 @@ static int open_data(struct client *client)
 
 static void heed_limits(struct client *client, const struct cluster_map *map)
 {
-    struct cluster_limits limits = confines_limits(client->options, map);
+    struct cluster_limits limits = confines_limits(&client->config, map);
 
     __atomic_store_n(&client->ops_max, limits.ops, __ATOMIC_RELAXED);
     objio_set_patient(client->objio, limits.ops != 0 || limits.bytes != 0);
@@ -275,8 +275,8 @@ static int open_files(struct client *client, bool (*is_interrupted)(void))
         .objio = client->objio,
         .meta = &client->file_meta.base,
         .policy = client->map->policy,
-        .cache_size = client->options->cache_size,
-        .writeback_ms = client->options->writeback_ms,
+        .cache_size = client->config.cache_size,
+        .writeback_ms = client->config.writeback_ms,
         .is_interrupted = is_interrupted,
     };
     int rc;
@@ -295,11 +295,11 @@ static int open_files(struct client *client, bool (*is_interrupted)(void))
  * session, whose keeper asks it. */
 static int make_tables(struct client *client)
 {
-    size_t cache_size = (size_t)client->options->cache_size;
+    size_t cache_size = (size_t)client->config.cache_size;
     int rc = name_hints_new(&client->hints);
 
     if (rc == 0) {
-        rc = inode_table_new(client->options->attr_ms,
+        rc = inode_table_new(client->config.attr_ms,
                              cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
     }
     if (rc == 0) {
@@ -315,7 +315,7 @@ static int make_tables(struct client *client)
 static int find_root(struct client *client, struct errmsg *msg)
 {
     struct confines confines;
-    int rc = confines_find(client->options, client->map, &confines, msg);
+    int rc = confines_find(&client->config, client->map, &confines, msg);
     char *path = rc == 0 ? strdup(confines.rest) : NULL;
     char *rest = path;
     uint64_t ino = confines.ino;
@@ -339,7 +339,7 @@ static int find_root(struct client *client, struct errmsg *msg)
     }
     if (rc != 0) {
         errmsg_set(msg, "cannot mount directory '/%s' of the filesystem: %s",
-                   client->options->subdir, err_text(rc));
+                   client->config.subdir, err_text(rc));
     }
     client->root = ino;
     free(path);
@@ -374,28 +374,28 @@ static int open_leases(struct client *client)
                                           .listings = client->ahead,
                                           .root = client->root,
                                           .writeback_ms =
-                                              client->options->writeback_ms,
+                                              client->config.writeback_ms,
                                           .recalled = recalled,
                                           .context = client };
 
-    return client->options->leases && !client->options->sync_data
+    return client->config.leases && !client->config.sync_data
                ? leases_new(&config, &client->leases)
                : 0;
 }
 
 static int open_read_times(struct client *client)
 {
-    const struct options *options = client->options;
+    const struct client_config *settings = &client->config;
     const struct read_times_config config = {
         .meta = client->meta,
         .session = client->session,
         .inodes = client->inodes,
-        .is_strict = options->atime == ATIME_STRICT,
-        .no_directories = options->nodiratime,
+        .is_strict = settings->atime == ATIME_STRICT,
+        .no_directories = settings->nodiratime,
     };
 
-    return !options->read_only && !client->is_read_only &&
-                   options->atime != ATIME_NONE
+    return !settings->read_only && !client->is_read_only &&
+                   settings->atime != ATIME_NONE
                ? read_times_new(&config, &client->reads)
                : 0;
 }
@@ -414,7 +414,7 @@ static int connect_all(struct client *client,
     }
     if (rc == 0) {
         heed_limits(client, client->map);
-        rc = map_watch_new(client->rpc, client->map, client->options->identity,
+        rc = map_watch_new(client->rpc, client->map, client->config.identity,
                            follow_map, client, &client->watch);
     }
     if (rc == 0) {
@@ -441,7 +441,7 @@ static int connect_all(struct client *client,
     return rc;
 }
 
-int client_new(const struct options *options,
+int client_new(const struct client_config *settings,
                bool (*is_interrupted)(void),
                struct client **ret_client,
                struct errmsg *msg)
@@ -452,7 +452,7 @@ int client_new(const struct options *options,
     if (client == NULL) {
         return -ENOMEM;
     }
-    client->options = options;
+    client->config = *settings;
     rc = make_tables(client);
     if (rc == 0) {
         rc = connect_all(client, is_interrupted, msg);

@@ -9,10 +9,10 @@
 #include "common/err.h"
 #include "common/object/objio.h"
 #include "common/rpc/rpc_client.h"
-#include "fusefs/options.h"
 #include "proto/block_client.h"
 #include "proto/cluster_map.h"
 
+#include "client/cluster/client_config.h"
 #include "client/cluster/map_watch.h"
 #include "client/cluster/mount_keys.h"
 #include "client/cluster/policies.h"
@@ -30,9 +30,9 @@
 #include "client/meta/session.h"
 #include "client/meta/session_mark.h"
 
-/* Everything owned but `options`. All set while the mount lives. */
+/* Everything is owned. All set while the mount lives. */
 struct client {
-    const struct options *options; /* borrowed */
+    struct client_config config; /* its strings are borrowed */
     struct rpc_client *rpc;
     struct cluster_map *map; /* counted: as found at first */
     struct meta_client *meta;
@@ -67,7 +67,7 @@ struct client {
 /* Find the cluster, register the mount, look up the directory. gRPC and threads
  * start here: daemonize before. `is_interrupted`: see meta_client.h.
  * Errors: told in `msg` */
-MUST_CHECK int client_new(const struct options *options,
+MUST_CHECK int client_new(const struct client_config *settings,
                           bool (*is_interrupted)(void),
                           struct client **ret_client,
                           struct errmsg *msg);

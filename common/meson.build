@@ -5,6 +5,7 @@ common_sources = files(
   'clock.c',
   'config.c',
   'err.c',
+  'fd_io.c',
   'log.c',
   'metrics.c',
   'metrics_http.c',

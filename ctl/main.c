@@ -19,6 +19,7 @@
 #include "ctl/scrub.h"
 #include "ctl/status/df.h"
 #include "ctl/status/healing.h"
+#include "ctl/status/node_list.h"
 #include "ctl/status/status.h"
 #include "ctl/status/top.h"
 #include "proto/cluster_client.h"

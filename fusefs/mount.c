@@ -499,14 +499,14 @@ static int serve(struct mount *mount)
 /* Connect to the cluster, then mount. */
 static int begin(struct mount *mount, struct errmsg *msg)
 {
+    const struct client_config config = options_client_config(mount->options);
     int rc = clock_skip_pauses();
 
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         return rc;
     }
-    rc =
-        client_new(mount->options, ops_is_interrupted, &mount->ops.client, msg);
+    rc = client_new(&config, ops_is_interrupted, &mount->ops.client, msg);
     return rc == 0 ? attach(mount, msg) : rc;
 }
 

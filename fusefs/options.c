@@ -343,3 +343,26 @@ void options_clear(struct options *options)
     free(options->mount_flags);
     memset(options, 0, sizeof *options);
 }
+
+struct client_config options_client_config(const struct options *options)
+{
+    return (struct client_config){
+        .seeds = options->seeds,
+        .n_seeds = options->n_seeds,
+        .subdir = options->subdir,
+        .identity = options->identity,
+        .timeout_ms = options->timeout_ms,
+        .hard = options->hard,
+        .leases = options->leases,
+        .writeback_ms = options->writeback_ms,
+        .cache_size = options->cache_size,
+        .attr_ms = options->attr_ms,
+        .entry_ms = options->entry_ms,
+        .negative_ms = options->negative_ms,
+        .legacy_inode_numbers = options->legacy_inode_numbers,
+        .atime = options->atime,
+        .nodiratime = options->nodiratime,
+        .read_only = options->read_only,
+        .sync_data = options->sync_data,
+    };
+}

@@ -15,14 +15,9 @@
 #include "common/err.h"
 #include "common/log.h"
 
-#define OPTIONS_DEFAULT_CONF "/etc/gabion/client.conf"
+#include "client/cluster/client_config.h"
 
-/* When the time of a read becomes the inode's access time: see mount(8). */
-enum option_atime {
-    ATIME_RELATIVE, /* relatime */
-    ATIME_STRICT,   /* strictatime */
-    ATIME_NONE,     /* noatime */
-};
+#define OPTIONS_DEFAULT_CONF "/etc/gabion/client.conf"
 
 struct options {
     char *source; /* owned: as given, shown by findmnt(8) */
@@ -77,6 +72,9 @@ MUST_CHECK int options_parse(struct options *options,
                              char *const *argv,
                              struct errmsg *msg);
 void options_clear(struct options *options);
+
+/* The settings of the client library. They borrow the strings of `options`. */
+struct client_config options_client_config(const struct options *options);
 
 /* The text of --help. Static. */
 const char *options_usage(void);

@@ -1,10 +1,18 @@
 #!/bin/bash
-# Dependencies run one way, and each foreign API has one home.
-#
-#   tests -> fusefs, storaged, ctl -> proto -> common
+# Check that includes follow the order of the folders, that no product folder
+# has more than 20 C files, and that each foreign library has one home.
 set -eu
 cd "$(dirname "$0")/.."
 bad=0
+
+# A file may include headers of its own folder and of folders listed before it.
+# Each program builds on the shared folders and on no other program.
+shared=(common common/{thread,tls,crypto,object,rpc} proto)
+mount=(client/{meta,cluster,data,file,inode,lease,lock} client fusefs/ops fusefs)
+node=(storaged/{sql,state,access,block/segment,block,block/service,raft,membership,scrub}
+    storaged/meta/{db,apply,query,shard,session,txn,jobs,planner,service}
+    storaged/{join,replicas,health,extract,backup} storaged)
+tool=(ctl/{util,status,fsck} ctl)
 
 sources() {
     git ls-files -co --exclude-standard '*.c' '*.h'
@@ -17,34 +25,46 @@ complain() {
     bad=1
 }
 
+# layers FOLDER...: from the lowest to the highest
+layers() {
+    local folder allowed=''
+    for folder in "$@"; do
+        allowed+="${allowed:+|}$folder"
+        complain "$(grep -HnE '^ *# *include *"' "$folder"/*.[ch] | grep -vE "\"($allowed)/[^/]+\"" || true)" \
+            "$folder may include only the folders before it in $0"
+    done
+}
+
 # forbid FILES-REGEX INCLUDE-REGEX WHY
 forbid() {
-    complain "$(sources | grep -E "$1" | xargs -r grep -nE "^ *# *include *[<\"]$2" || true)" "$3"
+    complain "$(sources | grep -E "$1" | xargs -r grep -HnE "^ *# *include *[<\"]$2" || true)" "$3"
 }
 
 # home INCLUDE-REGEX FILES-REGEX: the only files that may include it.
 home() {
-    complain "$(sources | grep -vE "$2" | xargs -r grep -nE "^ *# *include *<$1" || true)" \
+    complain "$(sources | grep -vE "$2" | xargs -r grep -HnE "^ *# *include *<$1" || true)" \
         "only $2 may use this library"
 }
 
-forbid '^common/' '(proto|fusefs|storaged|ctl|tests)/' 'common depends on nothing of ours'
-forbid '^proto/' '(fusefs|storaged|ctl|tests)/' 'proto depends on common only'
-forbid '^fusefs/' '(storaged|ctl|tests)/' 'fusefs depends on proto and common'
-forbid '^storaged/' '(fusefs|ctl|tests)/' 'storaged depends on proto and common'
-forbid '^ctl/' '(fusefs|storaged|tests)/' 'ctl depends on proto and common'
-forbid '^fusefs/(file(_[^m][a-z]*)?|extent_map|stripe_log|read_cache|readahead|io_pool)\.' 'proto/' \
-    'the file layer knows no messages'
+layers "${shared[@]}" "${mount[@]}"
+layers "${shared[@]}" "${node[@]}"
+layers "${shared[@]}" "${tool[@]}"
+complain "$(sources | grep -v '^tests/' | xargs dirname | sort -u |
+    grep -vxF "$(printf '%s\n' "${shared[@]}" "${mount[@]}" "${node[@]}" "${tool[@]}")" || true)" \
+    "add this folder to the order in $0"
+complain "$(sources | grep -v '^tests/' | grep '\.c$' | xargs dirname | sort | uniq -c | awk '$1 > 20')" \
+    'more than 20 C files: split the folder by duty'
+forbid '^client/(data|file)/' 'proto/' 'the file layer knows no messages'
 
-home 'grpc' '^(common/rpc_|tests/)'
-home '(jerasure|gf_complete|reed_sol|galois)' '^common/ec\.c'
-home 'openssl' '^(common/(pem_file|identity|authority|key_request|first_contact|cipher|key_file)|tests/)'
+home 'grpc' '^(common/rpc/|tests/)'
+home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
+home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^common/checksum\.c'
 home 'ini\.h' '^common/config\.c'
 home 'microhttpd' '^common/metrics_http\.c'
 home 'systemd' '^storaged/journal\.c'
-home 'fuse' '^fusefs/(ops|mount|main)'
-home 'sqlite3' '^(storaged/block/block_index|storaged/meta/|storaged/raft/raft_log|tests/)'
+home 'fuse' '^fusefs/'
+home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/raft_log|tests/)'
 home 'raft\.h' '^storaged/raft/'
 home 'check\.h' '^tests/'
 

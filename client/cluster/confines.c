@@ -27,12 +27,12 @@ static int find_own(const char *identity_path,
     return rc;
 }
 
-struct cluster_limits confines_limits(const struct options *options,
+struct cluster_limits confines_limits(const struct client_config *settings,
                                       const struct cluster_map *map)
 {
     const struct cluster_mounter *client = NULL;
     int rc =
-        map->has_limited ? find_own(options->identity, map, &client, NULL) : 0;
+        map->has_limited ? find_own(settings->identity, map, &client, NULL) : 0;
 
     return rc == 0 && client != NULL ? client->limits
                                      : (struct cluster_limits){ .ops = 0 };
@@ -61,17 +61,17 @@ static unsigned count_names(const char *path)
     return n;
 }
 
-int confines_find(const struct options *options,
+int confines_find(const struct client_config *settings,
                   const struct cluster_map *map,
                   struct confines *ret_confines,
                   struct errmsg *msg)
 {
     const struct cluster_mounter *client;
     const struct cluster_confines *own;
-    int rc = find_own(options->identity, map, &client, msg);
+    int rc = find_own(settings->identity, map, &client, msg);
 
     *ret_confines =
-        (struct confines){ .ino = ROOT_INO, .rest = options->subdir };
+        (struct confines){ .ino = ROOT_INO, .rest = settings->subdir };
     if (rc != 0 || client == NULL || client->confines.number == 0) {
         return rc;
     }
@@ -83,12 +83,12 @@ int confines_find(const struct options *options,
     }
     ret_confines->ino = own->root;
     ret_confines->depth = count_names(own->path);
-    ret_confines->rest = strip(options->subdir, own->path + 1);
+    ret_confines->rest = strip(settings->subdir, own->path + 1);
     if (ret_confines->rest == NULL) {
         errmsg_set(msg,
                    "this client may mount %s, and what is below it, but not "
                    "/%s",
-                   own->path, options->subdir);
+                   own->path, settings->subdir);
         return -EACCES;
     }
     if (own->root == 0) {

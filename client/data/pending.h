@@ -14,8 +14,8 @@
 #include "common/buf.h"
 
 #include "client/data/extent_map.h"
+#include "client/data/file_types.h"
 #include "client/data/stripe_log.h"
-#include "client/file/file.h"
 
 /* Zero-initialise; release with pending_clear(). May be moved by assignment. */
 struct pending {

@@ -8,7 +8,7 @@
 
 #include "common/clock.h"
 
-#include "client/file/file.h"
+#include "client/data/file_types.h"
 
 /* Sizes in which the first stripe's buffer grows: many files are small. */
 #define BUF_SMALL  (64u << 10)

@@ -10,8 +10,8 @@
 
 #include "common/err.h"
 
+#include "client/data/file_types.h"
 #include "client/data/stripe_log.h"
-#include "client/file/file.h"
 
 struct unsynced;
 

@@ -1,8 +1,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "ctl/node.h"
 #include "ctl/status/host_tolerance.h"
+#include "ctl/status/node_list.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"

@@ -96,7 +96,7 @@ fuse_ino_t ops_node(const struct client *client, uint64_t ino)
 
 ino_t ops_st_ino(const struct client *client, uint64_t ino)
 {
-    return client->options->legacy_inode_numbers ? ino : ino_to_st_ino(ino);
+    return client->config.legacy_inode_numbers ? ino : ino_to_st_ino(ino);
 }
 
 int ops_invalidate(void *context, uint64_t ino)
@@ -292,7 +292,7 @@ void ops_fill_entry(const struct client *client,
                     int64_t name_ms,
                     struct fuse_entry_param *ret_entry)
 {
-    int64_t anyway_ms = client->options->entry_ms;
+    int64_t anyway_ms = client->config.entry_ms;
 
     memset(ret_entry, 0, sizeof *ret_entry);
     ret_entry->ino = ops_node(client, attr->ino);

@@ -321,7 +321,7 @@ static bool add_plus(struct listing *listing,
     Gabion__Attr attr;
     size_t n;
 
-    if (name_ms == 0 && client->options->entry_ms == 0) {
+    if (name_ms == 0 && client->config.entry_ms == 0) {
         return add_plain(listing, name, entry->ino, entry->mode, offset);
     }
     ops_learn(inode, asked, entry->attr, &attr);

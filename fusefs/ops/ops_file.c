@@ -403,7 +403,7 @@ static bool is_append(const struct fuse_file_info *fi)
 static bool is_synchronous(const struct client *client,
                            const struct fuse_file_info *fi)
 {
-    return client->options->sync_data || (fi->flags & (O_SYNC | O_DSYNC)) != 0;
+    return client->config.sync_data || (fi->flags & (O_SYNC | O_DSYNC)) != 0;
 }
 
 static int write_data(fuse_req_t req,

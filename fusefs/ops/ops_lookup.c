@@ -23,11 +23,11 @@ static void reply_negative(fuse_req_t req)
     struct client *client = ops_context(req)->client;
     struct fuse_entry_param entry = { .ino = 0 };
 
-    if (client->options->negative_ms == 0) {
+    if (client->config.negative_ms == 0) {
         ops_reply_error(req, -ENOENT);
         return;
     }
-    entry.entry_timeout = (double)client->options->negative_ms / 1000;
+    entry.entry_timeout = (double)client->config.negative_ms / 1000;
     (void)fuse_reply_entry(ops_end(req), &entry);
 }
 

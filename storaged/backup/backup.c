@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "common/progress.h"
 #include "storaged/backup/backup_list.h"
 #include "storaged/backup/backup_point.h"
@@ -332,7 +333,7 @@ static int make_partial(struct taking *taking)
 /* The name is durable when the directory that it is in has been synced. */
 static int sync_parent(const struct taking *taking)
 {
-    int fd = meta_db_open_directory(taking->dir);
+    int fd = fd_open_parent(taking->dir);
     int rc = fd < 0 ? fd : fsync(fd) == 0 ? 0 : -errno;
 
     if (fd >= 0) {

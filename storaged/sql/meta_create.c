@@ -7,7 +7,7 @@
 
 #include <sqlite3.h>
 
-#include "storaged/meta/db/meta_db.h"
+#include "common/fd_io.h"
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
@@ -31,7 +31,7 @@ void meta_create_remove(const char *path)
 
 static int sync_directory(const char *path)
 {
-    int fd = meta_db_open_directory(path);
+    int fd = fd_open_parent(path);
     int rc;
 
     if (fd < 0) {

@@ -22,8 +22,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "common/log.h"
-#include "storaged/meta/db/meta_db.h"
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 
@@ -151,7 +151,7 @@ int meta_replace(const char *path,
         .before = before,
         .wal = sqlite3_mprintf("%s-wal", path),
         .shm = sqlite3_mprintf("%s-shm", path),
-        .dir_fd = meta_db_open_directory(path),
+        .dir_fd = fd_open_parent(path),
     };
     int rc = -ENOMEM;
 

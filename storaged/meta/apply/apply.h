@@ -14,8 +14,6 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 
-#define META_ROOT_INO 1u /* slot 0, sequence 1 */
-
 /* Of batches, the newest that this program applies. It raises with any change
  * that would have a program that does not know it apply something else. */
 #define APPLY_VERSION (2u + FEATURE_LEVEL_MAX)

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/meta_create.h"
@@ -46,7 +47,7 @@ uint32_t meta_copy_total(const uint32_t *checksums, size_t n)
 int meta_copy_check_room(const char *path, uint64_t size, uint64_t reserve)
 {
     struct statvfs space;
-    int fd = meta_db_open_directory(path);
+    int fd = fd_open_parent(path);
     uint64_t n_free;
     int rc;
 

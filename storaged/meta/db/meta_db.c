@@ -435,24 +435,6 @@ void meta_db_close(struct meta_db *db)
     free(db);
 }
 
-int meta_db_open_directory(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char *directory =
-        slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-    int fd;
-
-    if (directory == NULL) {
-        return -ENOMEM;
-    }
-    fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        fd = -errno;
-    }
-    free(directory);
-    return fd;
-}
-
 void meta_db_observe(struct meta_db *db, const struct meta_observer *observer)
 {
     db->observer = *observer;

@@ -21,6 +21,7 @@ struct meta_reader;
 
 /* Inode numbers: see proto/ino.h. */
 #define META_SLOT_SHIFT 53
+#define META_ROOT_INO   1u /* slot 0, sequence 1 */
 
 /* Which part of the cluster's metadata a database holds. */
 struct meta_shard_id {
@@ -68,10 +69,6 @@ MUST_CHECK int meta_db_identify(const char *path,
                                 uint64_t *ret_cluster,
                                 struct meta_shard_id *ret_id,
                                 struct errmsg *msg);
-
-/* Open the directory that the database `path` lies in. Returns the descriptor,
- * which the caller closes, or the -errno of open(2); -ENOMEM. */
-MUST_CHECK int meta_db_open_directory(const char *path);
 
 /* Who is told what ops do, on the writer's thread, before it is committed. It
  * has no say in that: replicas stay equal whether they are observed or not. */

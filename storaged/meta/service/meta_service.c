@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "proto/validate.h"
 #include "storaged/meta/jobs/garbage.h"
@@ -487,7 +488,7 @@ static int keepers_new(struct meta_service *service,
 static int space_new(struct meta_service *service,
                      const struct meta_service_config *config)
 {
-    service->dir = meta_db_open_directory(config->shard.path);
+    service->dir = fd_open_parent(config->shard.path);
     if (service->dir < 0) {
         return service->dir;
     }

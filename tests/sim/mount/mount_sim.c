@@ -24,7 +24,7 @@
 
 struct mount_sim {
     struct ops_context context;
-    struct options options;
+    struct client_config options;
     pthread_mutex_t renaming; /* between directories: one at a time */
     pthread_mutex_t locks[LOCKS];
     fuse_ino_t held[HELD]; /* each looked up once */
@@ -742,7 +742,7 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards)
     if (n_mounts++ == 0) {
         nodes = file_nodes_new(false);
     }
-    mount->options = (struct options){
+    mount->options = (struct client_config){
         .subdir = (char[]){ "" },
         .timeout_ms = 30000,
         .leases = leases,

@@ -1,0 +1,34 @@
+/* The settings of a client. A front end fills them in, for example from mount
+ * options. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* When the time of a read becomes the inode's access time: see mount(8). */
+enum option_atime {
+    ATIME_RELATIVE, /* relatime */
+    ATIME_STRICT,   /* strictatime */
+    ATIME_NONE,     /* noatime */
+};
+
+struct client_config {
+    char *const *seeds; /* borrowed: addresses, "host:port" */
+    size_t n_seeds;
+    const char *subdir;   /* borrowed: "" or a relative path */
+    const char *identity; /* borrowed: absolute path, or NULL */
+    int64_t timeout_ms;   /* after which a call fails */
+    bool hard;            /* calls wait until interrupted instead */
+    bool leases;          /* take exclusive leases of directories */
+    int64_t writeback_ms; /* maximum age of dirty data */
+    uint64_t cache_size;  /* bytes of memory for file data */
+    int64_t attr_ms;      /* how long the kernel may cache attributes */
+    int64_t entry_ms;     /* how long it may cache a name without a lease */
+    int64_t negative_ms;  /* how long it may cache a failed lookup */
+    bool legacy_inode_numbers; /* st_ino is the stored number */
+    enum option_atime atime;
+    bool nodiratime; /* no access times for directories */
+    bool read_only;
+    bool sync_data; /* every write is durable on return */
+};
