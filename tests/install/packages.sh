@@ -1,6 +1,6 @@
 #!/bin/bash
-# The packages on a bare Debian 12 that boots: the README's lines install them and
-# lead to a cluster of six nodes and a mount, and both survive a shutdown.
+# The packages on a bare Debian 12 that boots: the commands of docs/install.md install them
+# and lead to a cluster of six nodes and a mount, and both survive a shutdown.
 #
 # Needs the network, for Debian's packages.
 set -eu -o pipefail
@@ -10,9 +10,9 @@ root=$work/root
 # shellcheck source=tests/install/machine.sh
 . "$top/tests/install/machine.sh"
 
-# The lines of a paragraph of code in the README that begins so.
-readme() {
-    awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top/README.md" | sed 's/  *#.*//'
+# commands PREFIX: the code block of docs/install.md, from the first line that starts with PREFIX.
+commands() {
+    awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top/docs/install.md" | sed 's/  *#.*//'
 }
 
 purge() {
@@ -37,18 +37,18 @@ mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=clea
 }
 for id in 1 2 3 4 5 6; do echo "127.0.0.$id host$id"; done >>"$root/etc/hosts"
 
-echo "the README's lines"
+echo "the commands of docs/install.md"
 boot
-readme "apt install ./gabion-common_*.deb ./gabion-server" >"$root/srv/create"
+commands "apt install ./gabion-common_*.deb ./gabion-server" >"$root/srv/create"
 inside sh -euc 'cd /srv; . ./create' >"$work/said" 2>&1 || fail "making a cluster"
 mapfile -t tokens < <(sed -n 's/.*gabion node join \([^ ]*\) .*/\1/p' "$work/said")
 for id in 2 3 4 5 6; do
-    readme "gabion node join" | sed "s/TOKEN/${tokens[id - 2]}/; s/storaged@2/storaged@$id/" >"$root/srv/node"
+    commands "gabion node join" | sed "s/TOKEN/${tokens[id - 2]}/; s/storaged@2/storaged@$id/" >"$root/srv/node"
     inside sh -euc 'cd /srv; . ./node' >"$work/said" 2>&1 || fail "node $id"
 done
 {
-    readme "export GABION_IDENTITY"
-    readme "apt install ./gabion-common_*.deb ./gabion-client"
+    commands "export GABION_IDENTITY"
+    commands "apt install ./gabion-common_*.deb ./gabion-client"
 } >"$root/srv/client"
 inside sh -euc 'cd /srv; . ./client' >"$work/said" 2>&1 || fail "mounting"
 [ "$(inside findmnt -no FSTYPE /mnt/gabion)" = fuse.gabion ] || fail "nothing is mounted"
