@@ -2,7 +2,7 @@
 Name:           gabion
 Version:        0.1.0
 Release:        1%{?dist}
-Summary:        Distributed filesystem that bears the loss of machines
+Summary:        Fault-tolerant distributed filesystem
 License:        Apache-2.0
 Source0:        %{name}-%{version}.tar.xz
 
@@ -20,8 +20,8 @@ erasure-coded, on a cluster of plain machines.
 Summary:        Administrator's tool of the Gabion filesystem
 
 %description common
-The tool gabion, which tells how a cluster is, checks it, and lets it grow and
-shrink; and the pages about configuration files.
+The manual and the administration tool gabion, which monitors, checks and
+resizes a cluster.
 
 %package client
 Summary:        Mounts of the Gabion filesystem
@@ -63,10 +63,12 @@ getent passwd gabion >/dev/null ||
 
 %files common
 %license LICENSE
-%doc README.md ARCHITECTURE.md
 %dir %{_sysconfdir}/gabion
 %dir %{_docdir}/gabion
+%dir %{_docdir}/gabion/docs
 %dir %{_docdir}/gabion/examples
+%{_docdir}/gabion/*.md
+%{_docdir}/gabion/docs/*
 %{_bindir}/gabion
 %{_datadir}/bash-completion/completions/gabion
 %{_datadir}/zsh/site-functions/_gabion

@@ -15,6 +15,10 @@ install_data('examples/cluster.conf', 'examples/storaged-1.conf', 'examples/clie
   'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
   install_dir: get_option('datadir') / 'doc/gabion/examples')
 
+# The manual, laid out as in the source tree so that its links work.
+install_data('../README.md', '../ARCHITECTURE.md', install_dir: get_option('datadir') / 'doc/gabion')
+install_subdir(meson.project_source_root() / 'docs', install_dir: get_option('datadir') / 'doc/gabion')
+
 # Pages that repeat what the programs say of themselves.
 if meson.can_run_host_binaries()
   foreach page : ['gabion.1', 'gabion-storaged.8', 'mount.gabion.8']

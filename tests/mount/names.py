@@ -158,7 +158,7 @@ class Model:
             return
         if node.is_dir() and to_directory is not directory:
             # Within such a rename Linux cannot follow a move that it has not seen:
-            # README, "What a local disk can do, and a mount cannot".
+            # See "Different behaviour" in docs/posix.md.
             if node.movers - {self.base}:
                 self.call(0, os.lstat, self.base + path)
             node.movers.add(self.base)
