@@ -183,8 +183,8 @@ static const char scrub_page[] =
     "        the end\n"
     "  --allow-deletion\n"
     "        end a mass-deletion alarm. A node that finds more than 5 % of its blocks\n"
-    "        to be orphans keeps them for a week, in case metadata was lost. Check\n"
-    "        that no files are missing before you allow the deletion\n" JSON_OPTION
+    "        to be orphans keeps them, in case metadata was lost. Check that no\n"
+    "        files are missing before you allow the deletion\n" JSON_OPTION
     "\n"
     "How far --now is shows on standard error: a bar on a terminal, else a line every\n"
     "ten seconds.\n"

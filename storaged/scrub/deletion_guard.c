@@ -87,10 +87,6 @@ static bool admit_orphans(struct deletion_guard *guard, uint64_t n)
         guard->n_granted -= n;
         return true;
     }
-    if (guard->n_held == 0 && guard->n_deleted + n <= DELETION_ALLOWANCE) {
-        guard->n_deleted += n;
-        return true;
-    }
     guard->n_counted += n;
     return false;
 }
@@ -103,20 +99,9 @@ static void end_alarm(struct deletion_guard *guard, const char *reason)
     }
 }
 
-/* Only the blocks that the alarm has reported are released. */
-static void release(struct deletion_guard *guard, const char *reason)
-{
-    guard->n_granted = guard->n_held;
-    guard->n_deleted = 0;
-    end_alarm(guard, reason);
-}
-
-static void raise_alarm(struct deletion_guard *guard,
-                        uint64_t n_blocks,
-                        int64_t now_ms)
+static void raise_alarm(struct deletion_guard *guard, uint64_t n_blocks)
 {
     if (guard->n_held == 0) {
-        guard->alarm_ms = now_ms;
         log_error("mass-deletion alarm: the metadata has no record of an "
                   "implausible share of this node's blocks; they are kept. If "
                   "no files are missing, run gabion scrub --allow-deletion "
@@ -131,7 +116,10 @@ void deletion_guard_begin_pass(struct deletion_guard *guard)
     guard->n_counted = 0;
     guard->is_incomplete = false;
     if (atomic_exchange(&guard->is_allowed, false) && guard->n_held > 0) {
-        release(guard, "an administrator allowed the deletion");
+        /* Only the blocks that the alarm has reported are released. */
+        guard->n_granted = guard->n_held;
+        guard->n_deleted = 0;
+        end_alarm(guard, "an administrator allowed the deletion");
     }
 }
 
@@ -177,21 +165,19 @@ void deletion_guard_end_pass(struct deletion_guard *guard,
 {
     int64_t unit_ms = (int64_t)orphan_after_s * 1000;
     uint64_t n_total = guard->n_deleted + guard->n_counted;
-    bool is_plausible = guard->n_counted == 0 ||
+    bool is_few = n_total <= DELETION_ALLOWANCE;
+    bool is_plausible = guard->n_counted == 0 || is_few ||
                         n_total * 100 <= n_blocks * DELETION_PERCENT_MAX;
 
     if (!guard->is_incomplete) {
         guard->n_granted = 0;
     }
-    if (guard->n_held > 0 &&
-        now_ms - guard->alarm_ms >= DELETION_HOLD_FACTOR * unit_ms) {
-        release(guard, "the hold period is over");
-    } else if (!is_plausible) {
+    if (!is_plausible) {
         if (!guard->is_incomplete || guard->n_counted > guard->n_held) {
-            raise_alarm(guard, n_blocks, now_ms);
+            raise_alarm(guard, n_blocks);
         }
-    } else if (!guard->is_incomplete) {
-        guard->n_granted = guard->n_counted;
+    } else if (!guard->is_incomplete || (is_few && guard->n_held == 0)) {
+        guard->n_granted += guard->n_counted;
         guard->n_deleted = n_total;
         end_alarm(guard, "the number of orphans is plausible again");
     }

@@ -5,15 +5,11 @@
  *
  * Orphans are also subject to the mass-deletion alarm, because an orphan is
  * recognized by the absence of a row, which is also what lost metadata looks
- * like. Within a window of DELETION_WINDOW_FACTOR times `orphan_after`, a node
- * deletes DELETION_ALLOWANCE orphans at once. It only counts further ones, to
- * the end of the inventory's pass. If the total is at most DELETION_PERCENT_MAX
- * of its blocks, the next pass deletes them. Otherwise the node raises the
- * alarm and deletes no orphan until
- *
- *   - an administrator allows it,
- *   - a complete pass finds a plausible number, or
- *   - DELETION_HOLD_FACTOR times `orphan_after` has passed.
+ * like. One pass of the inventory counts the orphans, and the next one deletes
+ * them if their number is plausible: within a window of DELETION_WINDOW_FACTOR
+ * times `orphan_after`, at most DELETION_ALLOWANCE or DELETION_PERCENT_MAX of
+ * the node's blocks. Otherwise the node raises the alarm and deletes no orphan
+ * until an administrator allows it or a complete pass finds a plausible number.
  *
  * The state is in memory: a node that restarts counts again. All functions are
  * for the inventory's thread unless they state otherwise. */
@@ -30,8 +26,7 @@
 
 #define DELETION_ALLOWANCE     1024u /* blocks */
 #define DELETION_PERCENT_MAX   5u
-#define DELETION_WINDOW_FACTOR 24  /* a day by default */
-#define DELETION_HOLD_FACTOR   168 /* a week by default */
+#define DELETION_WINDOW_FACTOR 24 /* a day by default */
 
 /* Zero-initialize it and set `node`. Any thread may read `n_held`; the other
  * members are private. */
@@ -43,7 +38,6 @@ struct deletion_guard {
     uint64_t n_granted; /* counted by the last pass, may be deleted now */
     uint64_t n_counted; /* kept by this pass */
     bool is_incomplete; /* this pass has an object without a verdict */
-    int64_t alarm_ms;   /* when the alarm was raised */
     _Atomic uint64_t n_held; /* by the alarm; 0: there is no alarm */
     atomic_bool is_allowed;  /* an administrator has ended the alarm */
 };

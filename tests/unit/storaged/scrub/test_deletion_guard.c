@@ -206,9 +206,9 @@ START_TEST(a_block_is_deleted_only_with_a_majority)
     key.index = placement_nodes(map->placement, &key.object)[0] == 1;
     ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
     start_inventory();
-    /* A second query follows only a pass that has kept the block. */
+    /* The first pass counts. A third one asks only about a kept block. */
     WAIT_UNTIL(fixture_check(store, &key, 0, SIZE) != 0 ||
-               __atomic_load_n(&n_judged, __ATOMIC_SEQ_CST) >= 2);
+               __atomic_load_n(&n_judged, __ATOMIC_SEQ_CST) >= 3);
     ck_assert_int_eq(fixture_check(store, &key, 0, SIZE) != 0,
                      ballots[_i].is_deleted);
 }
@@ -228,8 +228,8 @@ START_TEST(the_alarm_keeps_orphans_until_the_administrator_allows)
     }
     start_inventory();
     WAIT_UNTIL(held_blocks() > 0 || stored_blocks() == 0);
-    ck_assert_uint_eq(held_blocks(), 100);
-    ck_assert_uint_eq(stored_blocks(), 100);
+    ck_assert_uint_eq(held_blocks(), n_blocks);
+    ck_assert_uint_eq(stored_blocks(), n_blocks);
     inventory_allow_deletion(inventory);
     WAIT_UNTIL(stored_blocks() == 0);
     ck_assert_uint_eq(held_blocks(), 0);
@@ -240,7 +240,6 @@ END_TEST
  */
 
 #define NODE_BLOCKS 100000u
-#define HOLD_MS     ((int64_t)DELETION_HOLD_FACTOR * ORPHAN_AFTER_S * 1000)
 #define WINDOW_MS   ((int64_t)DELETION_WINDOW_FACTOR * ORPHAN_AFTER_S * 1000)
 
 static bool never(void *context)
@@ -278,33 +277,45 @@ START_TEST(a_plausible_share_is_deleted_by_the_next_pass)
     struct deletion_guard guard = { .node = 1 };
 
     start_replicas(unanimous);
-    ck_assert_uint_eq(run_pass(&guard, 4024, OBJECT_REFUSED, 1), 1024);
+    ck_assert_uint_eq(run_pass(&guard, 4024, OBJECT_REFUSED, 1), 0);
     ck_assert_uint_eq(guard.n_held, 0);
-    ck_assert_uint_eq(run_pass(&guard, 3000, OBJECT_REFUSED, 2), 3000);
+    ck_assert_uint_eq(run_pass(&guard, 4024, OBJECT_REFUSED, 2), 4024);
 
     /* The share adds up within a window, and starts again in the next one. */
     if (_i == 1) {
         (void)run_pass(&guard, 0, OBJECT_REFUSED, WINDOW_MS);
     }
-    ck_assert_uint_eq(run_pass(&guard, 1000, OBJECT_REFUSED, WINDOW_MS),
+    (void)run_pass(&guard, 1000, OBJECT_REFUSED, WINDOW_MS);
+    ck_assert_uint_eq(run_pass(&guard, 1000, OBJECT_REFUSED, WINDOW_MS + 1),
                       _i == 1 ? 1000 : 0);
     ck_assert_uint_eq(guard.n_held, _i == 1 ? 0 : 1000);
 }
 END_TEST
 
-START_TEST(the_alarm_ends_after_the_hold_period)
+START_TEST(the_alarm_does_not_expire)
 {
     struct deletion_guard guard = { .node = 1 };
 
     start_replicas(unanimous);
     deletion_guard_allow(&guard); /* has no effect ahead of an alarm */
-    ck_assert_uint_eq(run_pass(&guard, 7024, OBJECT_REFUSED, 1), 1024);
-    ck_assert_uint_eq(run_pass(&guard, 6000, OBJECT_REFUSED, HOLD_MS), 0);
-    ck_assert_uint_eq(guard.n_held, 6000);
-    ck_assert_uint_eq(run_pass(&guard, 6000, OBJECT_REFUSED, HOLD_MS + 1), 0);
-    ck_assert_uint_eq(guard.n_held, 0);
-    ck_assert_uint_eq(run_pass(&guard, 6000, OBJECT_REFUSED, HOLD_MS + 2),
-                      6000);
+    for (int64_t i = 0; i < 4; i++) {
+        ck_assert_uint_eq(
+            run_pass(&guard, 6000, OBJECT_REFUSED, i * 365 * WINDOW_MS), 0);
+        ck_assert_uint_eq(guard.n_held, 6000);
+    }
+}
+END_TEST
+
+START_TEST(few_orphans_are_deleted_while_a_shard_is_down)
+{
+    struct deletion_guard guard = { .node = 1 };
+
+    guard.n_counted = _i == 0 ? DELETION_ALLOWANCE : DELETION_ALLOWANCE + 1;
+    guard.is_incomplete = true;
+    deletion_guard_end_pass(&guard, NODE_BLOCKS, ORPHAN_AFTER_S, 1);
+    start_replicas(unanimous);
+    ck_assert_uint_eq(run_pass(&guard, 2000, OBJECT_REFUSED, 2),
+                      _i == 0 ? DELETION_ALLOWANCE : 0);
 }
 END_TEST
 
@@ -313,7 +324,7 @@ START_TEST(the_alarm_ends_when_the_shards_know_the_objects_again)
     struct deletion_guard guard = { .node = 1 };
 
     start_replicas(unanimous);
-    (void)run_pass(&guard, 7024, OBJECT_REFUSED, 1);
+    (void)run_pass(&guard, 6000, OBJECT_REFUSED, 1);
     (void)run_pass(&guard, 6000, 0, 2); /* the shards do not reply */
     ck_assert_uint_eq(guard.n_held, 6000);
     (void)run_pass(&guard, 6000, OBJECT_ASTRAY, 3);
@@ -346,7 +357,9 @@ int main(void)
                    the_alarm_keeps_orphans_until_the_administrator_allows);
     tcase_add_loop_test(tcase, a_plausible_share_is_deleted_by_the_next_pass, 0,
                         2);
-    tcase_add_test(tcase, the_alarm_ends_after_the_hold_period);
+    tcase_add_test(tcase, the_alarm_does_not_expire);
+    tcase_add_loop_test(tcase, few_orphans_are_deleted_while_a_shard_is_down, 0,
+                        2);
     tcase_add_test(tcase,
                    the_alarm_ends_when_the_shards_know_the_objects_again);
     tcase_add_test(tcase, surplus_copies_do_not_raise_the_alarm);
