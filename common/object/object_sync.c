@@ -309,6 +309,44 @@ static int check_restarted(struct sync *sync)
     return 0;
 }
 
+/* Whether the placement assigns any of the first `n_blocks` blocks to the node.
+ * It assigns none to a node that is dead, removed or being drained. */
+static bool is_in_service(const struct placement *placement,
+                          uint32_t n_blocks,
+                          uint32_t node)
+{
+    const uint32_t *table = placement_table(placement);
+    uint32_t width = placement_width(placement);
+
+    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+        if (table[i] == node && i % width < n_blocks) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Count the unsynced blocks of nodes that have left service as lost. Otherwise
+ * callers would retry for ever for nodes that never return. */
+static void give_up_retired_nodes(struct object_writer *writer)
+{
+    struct objio_place place = objio_take_place(writer->objio);
+    uint32_t retired = 0;
+
+    for (uint32_t node = 0; node < writer->n_nodes; node++) {
+        if (!is_in_service(place.placement, writer->n_blocks,
+                           writer->nodes[node])) {
+            retired |= 1u << node;
+        }
+    }
+    placement_unref(place.placement);
+    for (size_t i = 0; i < n_placed(writer); i++) {
+        if (is_waiting(writer, i) && (retired & 1u << writer->placed[i].node)) {
+            writer->placed[i].state = PLACED_LOST;
+        }
+    }
+}
+
 static int run(struct sync *sync)
 {
     struct object_writer *writer = sync->writer;
@@ -332,9 +370,14 @@ static int run(struct sync *sync)
                 earlier(clock_mono_ms() + pause_ms, sync->deadline_ms));
         }
         pause_ms = objio_longer_pause(pause_ms);
-        if (clock_mono_ms() >= sync->deadline_ms) {
-            return is_enough(writer) ? 0 : object_writer_error(sync->rc);
+        if (clock_mono_ms() < sync->deadline_ms) {
+            continue;
         }
+        if (is_enough(writer)) {
+            return 0;
+        }
+        give_up_retired_nodes(writer);
+        return is_hopeless(writer) ? -EIO : object_writer_error(sync->rc);
     }
 }
 

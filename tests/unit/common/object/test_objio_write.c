@@ -330,6 +330,33 @@ START_TEST(sync_does_without_one_node_but_not_two)
 }
 END_TEST
 
+START_TEST(sync_stops_waiting_for_nodes_that_are_declared_dead)
+{
+    struct cluster *c = new_cluster_with(8, &ec42, SHORT_MS, 0);
+    struct placement_node nodes[8];
+    struct placement *without;
+
+    begin_object(c, 2 * STRIPE);
+    put_all(c);
+    for (uint32_t i = 0; i < 8; i++) {
+        nodes[i] = (struct placement_node){
+            .id = i + 1,
+            .weight = i + 1 != c->nodes[1] && i + 1 != c->nodes[2],
+        };
+    }
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
+    block_fake_set_mode(c->fake, c->nodes[2], FAKE_DOWN);
+    ck_assert_int_eq(object_writer_sync(c->writer), -EHOSTUNREACH);
+
+    ck_assert_int_eq(placement_edit(c->placement, 6, nodes, 8, &without), 0);
+    objio_set_placement(c->objio, without, LAYOUT + 1);
+    ck_assert_int_eq(object_writer_sync(c->writer), -EIO);
+    expect_readable(c);
+    placement_unref(without);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(a_hung_node_does_not_keep_sync_from_trying_others_again)
 {
     struct cluster *c = new_cluster(6, &ec42);
@@ -411,6 +438,7 @@ int main(void)
     tcase_add_test(writes, sync_finds_the_blocks_that_outlived_a_restart);
     tcase_add_test(writes, sync_refuses_when_too_many_blocks_are_lost);
     tcase_add_test(writes, sync_does_without_one_node_but_not_two);
+    tcase_add_test(writes, sync_stops_waiting_for_nodes_that_are_declared_dead);
     tcase_add_loop_test(
         writes, a_hung_node_does_not_keep_sync_from_trying_others_again, 0, 2);
     tcase_add_test(writes, what_sync_promised_outlives_a_power_cut);
