@@ -51,6 +51,9 @@ void file_locks_free(struct file_locks *locks); /* NULL is allowed */
 struct file_lock_holder {
     bool has_locks; /* private; atomic, as the next */
     bool is_lost;
+    /* Atomic. While it is set, the loss of the holder's locks does not fence
+     * the file. The owner clears it, then tests is_lost. */
+    bool is_idle;
 };
 
 /* What a file was like when a lock on it was taken. */

@@ -36,10 +36,15 @@ void lost_locks_add_locked(struct file_locks *locks,
                            const Gabion__LockFile *lock,
                            struct file_lock_holder *holder)
 {
-    struct lost_lock *lost = malloc(sizeof *lost);
-    struct file *file = file_locks_find_file(locks, lock->ino);
+    struct lost_lock *lost;
+    struct file *file;
 
-    __atomic_store_n(&holder->is_lost, true, __ATOMIC_RELEASE);
+    __atomic_store_n(&holder->is_lost, true, __ATOMIC_SEQ_CST);
+    if (__atomic_load_n(&holder->is_idle, __ATOMIC_SEQ_CST)) {
+        return;
+    }
+    lost = malloc(sizeof *lost);
+    file = file_locks_find_file(locks, lock->ino);
     log_warn("a program has lost its lock ino=%#llx",
              (unsigned long long)lock->ino);
     if (lost != NULL) {

@@ -129,6 +129,7 @@ static int new_turn(struct inode *inode, struct append_turn **ret_turn)
         return rc;
     }
     turn->inode = inode;
+    turn->holder.is_idle = true;
     gabion__lock_file__init(&turn->lock);
     turn->lock.ino = inode_number(inode);
     turn->lock.owner = (uintptr_t)turn; /* nobody else's while this lasts */
@@ -316,6 +317,54 @@ bool ops_append_may_continue(uint64_t offset, size_t size, bool is_cached)
     return (offset + size) % page_size == 0 && (is_full || size < page_size);
 }
 
+static bool is_lost(const struct append_turn *turn)
+{
+    return __atomic_load_n(&turn->holder.is_lost, __ATOMIC_SEQ_CST);
+}
+
+/* Continue the file's parked turn `*turn`, or begin one if that is NULL. A turn
+ * that has expired with the session is replaced: no program relies on it. The
+ * caller ends `*turn`, unless it is NULL, also after an error. */
+static int take_turn(fuse_req_t req,
+                     struct inode *inode,
+                     struct append_turn **turn)
+{
+    struct client *client = ops_context(req)->client;
+
+    for (;;) {
+        int rc = 0;
+
+        if (*turn == NULL) {
+            rc = new_turn(inode, turn);
+            rc = rc != 0 ? rc : begin_turn(req, *turn);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+        rc = file_locks_check(client->locks, (*turn)->lock.ino,
+                              &(*turn)->holder);
+        if (!is_lost(*turn)) {
+            return rc;
+        }
+        (void)end_turn(client, *turn, file_show);
+        *turn = NULL;
+    }
+}
+
+/* Only a turn that expires during the write fences the file. Earlier appends
+ * are late data like any other: see file_store_lose(). */
+static int write_in_turn(struct append_turn *turn,
+                         const uint8_t *data,
+                         size_t size)
+{
+    int rc;
+
+    __atomic_store_n(&turn->holder.is_idle, false, __ATOMIC_SEQ_CST);
+    rc = is_lost(turn) ? -EIO : file_write(turn->file, 0, size, data, true);
+    __atomic_store_n(&turn->holder.is_idle, true, __ATOMIC_SEQ_CST);
+    return rc;
+}
+
 int ops_append(fuse_req_t req,
                struct handle *handle,
                const uint8_t *data,
@@ -325,27 +374,18 @@ int ops_append(fuse_req_t req,
     struct ops_context *context = ops_context(req);
     struct append_turn *turn = unpark(context, handle->inode, NULL);
     int end_rc;
-    int rc = 0;
+    int rc;
 
     if (turn == NULL && !may_continue && inode_is_own(handle->inode)) {
         return file_write(handle->file, 0, size, data, true);
     }
-    if (turn == NULL) {
-        rc = new_turn(handle->inode, &turn);
-        if (rc != 0) {
-            return rc;
-        }
-        rc = begin_turn(req, turn);
-    }
-    if (rc == 0) { /* the session may be lost, and the turn with it */
-        rc = file_locks_check(context->client->locks, turn->lock.ino,
-                              &turn->holder);
-    }
+    rc = take_turn(req, handle->inode, &turn);
     if (rc == 0) {
-        rc = file_write(handle->file, 0, size, data, true);
+        rc = write_in_turn(turn, data, size);
     }
-    if (rc == 0 && may_continue && park(context, turn, handle)) {
-        return 0;
+    if (turn == NULL ||
+        (rc == 0 && may_continue && park(context, turn, handle))) {
+        return rc;
     }
     end_rc = end_turn(context->client, turn, file_flush);
     return rc != 0 ? rc : end_rc;

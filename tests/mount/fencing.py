@@ -9,6 +9,7 @@ import sys
 
 OLD = b"o" * 40000
 NEW = b"n" * 50000
+RECORD = b"r" * 900000
 
 
 def create(path):
@@ -75,6 +76,10 @@ def expired(here, there, pid):
     files = {name: Locked(f"{here}/{name}", lock, source) for name, lock, _ in cases}
     unchanged = Locked(f"{here}/unchanged", fcntl.flock, source)
     os.pwrite(unchanged.fd, b"buffered", 20000)
+    # The mount keeps its internal lock after so large an append; the program has none.
+    os.close(create(f"{here}/log"))
+    log = os.open(f"{here}/log", os.O_WRONLY | os.O_APPEND)
+    os.write(log, RECORD)
     send(signal.SIGSTOP, [pid])
     try:
         for name, lock, _ in cases:
@@ -85,6 +90,9 @@ def expired(here, there, pid):
             os.close(fd)
     finally:
         send(signal.SIGCONT, [pid])
+    os.write(log, RECORD)
+    os.close(log)
+    assert content(f"{there}/log") == OLD + 2 * RECORD, "appends are lost"
     for name, lock, change in cases:
         try:
             change(files[name])
