@@ -24,6 +24,7 @@ struct inode_pages {
     struct pages_waiter *waiters; /* owned: for the next invalidation */
     uint64_t version;             /* of the data, if is_cached */
     uint64_t marked_from;         /* an offset, if is_marked */
+    uint64_t cached_end;          /* no page is cached from this offset on */
     uint64_t kernel_size;         /* the file size that it was last given */
     uint64_t resized_version;     /* of the attributes that changed that size */
     int64_t retry_ms;             /* no revalidation before; clock_mono_ms() */

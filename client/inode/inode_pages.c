@@ -74,7 +74,7 @@ void inode_pages_committed_locked(struct inode *inode)
 
 static void mark_locked(struct inode_pages *pages, uint64_t offset)
 {
-    if (pages->is_cached &&
+    if (offset < pages->cached_end &&
         (!pages->is_marked || offset < pages->marked_from)) {
         pages->is_marked = true;
         pages->marked_from = offset;
@@ -112,6 +112,7 @@ static void cache_locked(struct inode *inode, uint64_t data_version)
                                    ? data_version
                                    : inode->attr.data_version;
     }
+    inode->pages.cached_end = UINT64_MAX;
     watch_locked(inode);
 }
 
@@ -264,6 +265,7 @@ static void invalidate_locked(struct inode *inode)
     uint64_t offset = is_outdated_locked(inode) ? 0 : pages->marked_from;
 
     pages->is_cached = pages->is_cached && offset > 0;
+    pages->cached_end = offset;
     pages->is_marked = false;
     pages->is_invalidating = true;
     pages->n_scans_stale = 0;

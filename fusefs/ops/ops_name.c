@@ -358,7 +358,6 @@ int ops_remove(struct client *client,
     body.name = wire_text(name);
     body.directory = is_directory;
     op.held_open = true; /* by the kernel, which has just looked it up */
-    ;
     op.body_case = GABION__OP__BODY_UNLINK;
     op.unlink = &body;
     rc = session_submit(client->session, parent, &op, &result);

@@ -231,6 +231,22 @@ START_TEST(direct_write_costs_only_the_pages_behind_it)
 }
 END_TEST
 
+START_TEST(further_appends_need_no_invalidation_until_the_next_read)
+{
+    inode_pages_mark_stale(inode, 8192);
+    sync_pages(inode);
+    wait_for(&replied);
+    inode_pages_mark_stale(inode, 8200);
+    ck_assert(inode_pages_check(inode, 5));
+
+    read_pages(inode);
+    inode_pages_mark_stale(inode, 8300);
+    sync_pages(inode);
+    wait_for(&replied);
+    ck_assert_uint_eq(invalidated_offset, 8300);
+}
+END_TEST
+
 START_TEST(only_a_read_write_handle_has_dirty_mappings)
 {
     ck_assert(!inode_pages_mark_mapped(inode));
@@ -285,6 +301,8 @@ int main(void)
     tcase_add_test(tcase, replies_wait_for_an_invalidation_and_recalls_do_not);
     tcase_add_loop_test(tcase, one_blocked_file_delays_no_other, 0, 2);
     tcase_add_test(tcase, direct_write_costs_only_the_pages_behind_it);
+    tcase_add_test(tcase,
+                   further_appends_need_no_invalidation_until_the_next_read);
     tcase_add_test(tcase, only_a_read_write_handle_has_dirty_mappings);
     tcase_add_test(tcase, a_new_size_covers_only_its_own_version);
     tcase_add_test(tcase, nothing_waits_after_the_stop);
