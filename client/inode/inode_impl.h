@@ -27,6 +27,7 @@ struct inode_pages {
     uint64_t cached_end;          /* no page is cached from this offset on */
     uint64_t kernel_size;         /* the file size that it was last given */
     uint64_t resized_version;     /* of the attributes that changed that size */
+    uint64_t append_end;          /* see inode_pages_appended() */
     int64_t retry_ms;             /* no revalidation before; clock_mono_ms() */
     uint32_t n_read_write;        /* handles opened with O_RDWR */
     uint32_t n_reading;           /* see inode_pages_begin_read() */

@@ -206,6 +206,9 @@ bool inode_pages_mark_mapped(struct inode *inode)
 
 void inode_pages_tell_locked(struct inode *inode, const Gabion__Attr *attr)
 {
+    if (attr->size < inode->pages.kernel_size) {
+        inode->pages.append_end = attr->size;
+    }
     if (attr->size != inode->pages.kernel_size) {
         inode->pages.kernel_size = attr->size;
         inode->pages.resized_version = attr->data_version;
@@ -229,7 +232,25 @@ void inode_pages_emptied(struct inode *inode)
 {
     (void)pthread_mutex_lock(&inode->table->lock);
     inode->pages.kernel_size = 0;
+    inode->pages.append_end = 0;
     (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+void inode_pages_appended(struct inode *inode, uint64_t end)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode->pages.append_end = end;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+}
+
+uint64_t inode_pages_append_end(struct inode *inode)
+{
+    uint64_t end;
+
+    (void)pthread_mutex_lock(&inode->table->lock);
+    end = inode->pages.append_end;
+    (void)pthread_mutex_unlock(&inode->table->lock);
+    return end;
 }
 
 /* ------------------------------------------------------------ invalidation */

@@ -77,6 +77,12 @@ bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr);
 /* The kernel has truncated the file without being given attributes. */
 void inode_pages_emptied(struct inode *inode);
 
+/* The kernel has sent an append that it takes to end at `end`, which need not
+ * be where the file ends. The getter returns the latest such offset, or the
+ * size to which the kernel has seen the file shrink since. */
+void inode_pages_appended(struct inode *inode, uint64_t end);
+uint64_t inode_pages_append_end(struct inode *inode);
+
 /* Call `done` once the pages that are stale now have been invalidated: at once
  * with `argument` if there are none, otherwise from another thread with a copy
  * of its `size` bytes. The inode stays referenced until `done` returns. Out of

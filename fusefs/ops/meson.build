@@ -1,4 +1,5 @@
 fusefs_sources += files(
+  'append_order.c',
   'caller.c',
   'channel.c',
   'inflight.c',

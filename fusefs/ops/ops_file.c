@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "fusefs/ops/append_order.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/ops_append.h"
 
@@ -413,12 +414,17 @@ static int write_data(fuse_req_t req,
                       const uint8_t *data)
 {
     struct handle *handle = ops_handle(fi);
+    struct append_order order;
+    int rc;
 
     if (!is_append(fi)) {
         return file_write(handle->file, offset, size, data, false);
     }
-    return ops_append(req, handle, data, size,
-                      ops_append_may_continue(offset, size, is_cached_io(fi)));
+    append_order_begin(&order, handle, offset);
+    rc = ops_append(req, handle, data, size,
+                    ops_append_may_continue(offset, size, is_cached_io(fi)));
+    append_order_end(&order, size);
+    return rc;
 }
 
 struct write_reply {

@@ -1,5 +1,6 @@
 """atomic_append.py MOUNT MOUNT: programs on both append records, each by one call. Every record
 is in the file once, whole and in its writer's order."""
+import ctypes
 import fcntl
 import os
 import struct
@@ -12,6 +13,10 @@ from checks import run
 HEADER = struct.Struct("<III")  # writer, number, size
 SMALL = [5000, 100, 4096, 3092, 70001, 8192, 4095, 513]
 LARGE = [(1 << 20) + 1, 3 << 20, 5000]
+
+# System call numbers of io_setup, io_destroy, io_getevents and io_submit.
+AIO_CALLS = {"x86_64": (206, 207, 208, 209), "aarch64": (0, 1, 4, 2)}
+IOCB_CMD_PWRITE = 1
 
 
 def record(writer, number, size):
@@ -80,6 +85,35 @@ def several_buffers(*paths):
     append_on_both(paths, open_with(os.O_WRONLY), SMALL[:4] + LARGE[1:2], write)
 
 
+def write_async(fd, data):
+    """One write by Linux AIO, for which the kernel sends all requests at once."""
+    setup, destroy, getevents, submit = AIO_CALLS[os.uname().machine]
+    syscall = ctypes.CDLL(None).syscall
+    context = ctypes.c_ulong(0)
+    buffer = ctypes.create_string_buffer(data, len(data))
+    iocb = ctypes.create_string_buffer(
+        struct.pack("16xH2xIQQ24x", IOCB_CMD_PWRITE, fd, ctypes.addressof(buffer), len(data)))
+    event = ctypes.create_string_buffer(32)
+    one = ctypes.c_long(1)
+    assert syscall(setup, 1, ctypes.byref(context)) == 0
+    assert syscall(submit, context, one, ctypes.pointer(ctypes.pointer(iocb))) == 1
+    assert syscall(getevents, context, one, one, event, None) == 1
+    syscall(destroy, context)
+    return struct.unpack("16xq8x", event.raw)[0]
+
+
+def asynchronous_appends_keep_their_order(here, there):
+    if os.uname().machine not in AIO_CALLS:
+        return
+    chunks = [os.urandom(5 << 20) for _ in range(3)]
+    fd = os.open(here, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    for chunk in chunks:
+        assert write_async(fd, chunk) == len(chunk)
+    os.close(fd)
+    with open(there, "rb") as file:
+        assert file.read() == b"".join(chunks), "reordered"
+
+
 def reader_on_the_same_mount_sees_only_records(here, _):
     """Appends pass by the page cache, in which the last page is padded with zeros."""
     writer = os.open(here, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
@@ -106,4 +140,5 @@ def append_follows_a_truncation(here, there):
 
 
 run([write_only, read_write, flag_set_by_fcntl, several_buffers,
+     asynchronous_appends_keep_their_order,
      reader_on_the_same_mount_sees_only_records, append_follows_a_truncation], *sys.argv[1:])
