@@ -1,6 +1,8 @@
 #include "storaged/extract/shard_copies.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -134,15 +136,15 @@ static void copy_close(struct shard_copy *copy)
     *copy = (struct shard_copy){ .path = NULL };
 }
 
-/* The raft log of the data directory; NULL: none that can be read. */
+/* The Raft log in the directory `meta`; NULL: none that can be read. */
 static struct raft_log *open_log(const struct shard_copies *copies,
-                                 const char *dir,
+                                 const char *meta,
                                  const char *path)
 {
     struct raft_log *log = NULL;
     struct errmsg msg = { "" };
     char *original = NULL;
-    int rc = asprintf(&original, "%s/meta/raft.db", dir) < 0 ? -ENOMEM : 0;
+    int rc = asprintf(&original, "%s/raft.db", meta) < 0 ? -ENOMEM : 0;
 
     if (rc == 0) {
         rc = file_copy_database(original, path);
@@ -159,7 +161,7 @@ static struct raft_log *open_log(const struct shard_copies *copies,
     }
     if (rc != 0) {
         log_warn("no log, the last changes may be missing dir=%s error=\"%s\"",
-                 dir, msg.text[0] != '\0' ? msg.text : err_text(rc));
+                 meta, msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     return log;
 }
@@ -226,15 +228,14 @@ static bool is_better(const struct shard_copy *a, const struct shard_copy *b)
 }
 
 /* Where a shard's replica is, and its copy shall be. Errors: -ENOMEM */
-static int name_files(const char *dir,
+static int name_files(const char *meta,
                       const char *scratch,
                       uint32_t shard,
                       size_t number,
                       char **ret_original,
                       char **ret_copy)
 {
-    if (asprintf(ret_original, "%s/meta/shard-%" PRIu32 ".db", dir, shard) <
-        0) {
+    if (asprintf(ret_original, "%s/shard-%" PRIu32 ".db", meta, shard) < 0) {
         return -ENOMEM;
     }
     if (asprintf(ret_copy, "%s/shard-%" PRIu32 "-%zu.db", scratch, shard,
@@ -294,6 +295,7 @@ static int copy_replica(struct shard_copies *copies,
 /* Take the replica of one shard, if it has come farther than the one there is.
  * `*log` is opened once the cluster is known. */
 static int take_replica(struct shard_copies *copies,
+                        const char *meta,
                         const char *original,
                         const char *log_path,
                         struct raft_log **log,
@@ -303,7 +305,7 @@ static int take_replica(struct shard_copies *copies,
     int rc = identify(copies, original, copy, msg);
 
     if (rc == 0 && *log == NULL) {
-        *log = open_log(copies, copy->dir, log_path);
+        *log = open_log(copies, meta, log_path);
     }
     if (rc == 0) {
         rc = copy_replica(copies, original, *log, copy, msg);
@@ -321,6 +323,58 @@ static int take_replica(struct shard_copies *copies,
     return 0;
 }
 
+/* For scandir(3). */
+static int is_shard(const struct dirent *entry)
+{
+    return fnmatch("shard-*.db", entry->d_name, 0) == 0;
+}
+
+/* For scandir(3). */
+static int is_set_aside(const struct dirent *entry)
+{
+    return fnmatch("damaged-*", entry->d_name, 0) == 0;
+}
+
+static void free_entries(struct dirent **entries, int n)
+{
+    for (int i = 0; i < n; i++) {
+        free(entries[i]);
+    }
+    free(entries);
+}
+
+static bool has_shards(const char *meta)
+{
+    struct dirent **entries = NULL;
+    int n = scandir(meta, &entries, is_shard, NULL);
+
+    free_entries(entries, n);
+    return n > 0;
+}
+
+/* The directory with the replicas of the data directory `dir`, to be freed;
+ * NULL: out of memory. If `meta` has none, these are the ones that the node has
+ * moved aside last, with a damaged Raft log (storaged/scrub/db_files.h). */
+static char *find_meta(const char *dir)
+{
+    struct dirent **entries = NULL;
+    char *meta;
+    int n;
+
+    if (asprintf(&meta, "%s/meta", dir) < 0) {
+        return NULL;
+    }
+    n = scandir(meta, &entries, is_set_aside, alphasort);
+    for (int i = n - 1; i >= 0 && meta != NULL && !has_shards(meta); i--) {
+        free(meta);
+        if (asprintf(&meta, "%s/meta/%s", dir, entries[i]->d_name) < 0) {
+            meta = NULL;
+        }
+    }
+    free_entries(entries, n);
+    return meta;
+}
+
 int shard_copies_add(struct shard_copies *copies,
                      const char *dir,
                      const char *scratch,
@@ -328,25 +382,30 @@ int shard_copies_add(struct shard_copies *copies,
                      struct errmsg *msg)
 {
     struct raft_log *log = NULL;
+    char *meta = find_meta(dir);
     char *log_path;
     int rc = 0;
 
-    if (asprintf(&log_path, "%s/raft-%zu.db", scratch, number) < 0) {
+    if (meta == NULL ||
+        asprintf(&log_path, "%s/raft-%zu.db", scratch, number) < 0) {
+        free(meta);
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy copy = { .dir = dir };
         char *original = NULL;
 
-        rc = name_files(dir, scratch, i, number, &original, &copy.path);
+        rc = name_files(meta, scratch, i, number, &original, &copy.path);
         if (rc == 0) {
-            rc = take_replica(copies, original, log_path, &log, &copy, msg);
+            rc = take_replica(copies, meta, original, log_path, &log, &copy,
+                              msg);
             free(original);
         }
     }
     raft_log_close(log);
     file_copy_remove(log_path);
     free(log_path);
+    free(meta);
     return rc;
 }
 
