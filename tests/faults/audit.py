@@ -5,11 +5,14 @@ They block, so the test runs them in a thread.
 import errno
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import content
 from .history import Op
 from .workload import MOUNTS, WORKLOADS
+
+PARALLEL_READS = 32
 
 Snapshot = dict[str, list[content.Run]]
 
@@ -65,22 +68,39 @@ def _read_file(path: Path, unit: int) -> list[content.Run]:
     # Without the page cache an error affects only the bytes that are lost, not their whole page.
     fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
     try:
-        return _read_units(fd, 0, -(-os.fstat(fd).st_size // unit), unit)
+        return _read_units(fd, -(-os.fstat(fd).st_size // unit), unit)
     finally:
         os.close(fd)
 
 
-def _read_units(fd: int, first: int, length: int, unit: int) -> list[content.Run]:
-    """Read a range. Find its unreadable units by bisection."""
+def _read_units(fd: int, n_units: int, unit: int) -> list[content.Run]:
+    """Read a file. Find its unreadable units by bisection.
+
+    A read of lost blocks takes long to fail, so the ranges of one depth are read in parallel.
+    """
+    found: dict[int, list[content.Run]] = {}
+    ranges = [range(n_units)]
+    with ThreadPoolExecutor(PARALLEL_READS) as pool:
+        while ranges:
+            results = zip(ranges, pool.map(lambda units: _read_range(fd, units, unit), ranges))
+            ranges = []
+            for units, runs in results:
+                if runs is None:
+                    ranges += units[:len(units) // 2], units[len(units) // 2:]
+                else:
+                    found[units.start] = runs
+    return content.merge([run for first in sorted(found) for run in found[first]])
+
+
+def _read_range(fd: int, units: range, unit: int) -> list[content.Run] | None:
+    """Return None if only a part of the range may be readable."""
     try:
-        data = os.pread(fd, length * unit, first * unit)
-        if length <= 1 or len(data) == length * unit:
+        data = os.pread(fd, len(units) * unit, units.start * unit)
+        if len(units) <= 1 or len(data) == len(units) * unit:
             return content.decode(data, unit)
     except OSError as error:
         if error.errno != errno.EIO:
             raise
-        if length <= 1:
+        if len(units) <= 1:
             return [content.Run(content.UNREADABLE, 0, 1)]
-    half = length // 2
-    return content.merge(_read_units(fd, first, half, unit)
-                         + _read_units(fd, first + half, length - half, unit))
+    return None
