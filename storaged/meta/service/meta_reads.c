@@ -268,6 +268,10 @@ static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
         reply->catching_up = reply->applied < view.catch_up_index;
         reply->settled = view.are_settled;
         add_members(&view.members, reply);
+    } else {
+        /* The replica has failed, as on a full disk, and awaits its restart.
+         * Its database is readable, but it is no part of the quorum. */
+        reply->catching_up = true;
     }
 }
 

@@ -6,6 +6,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "storaged/meta/shard/shard_internal.h"
 #include "storaged/replicas/metadata_internal.h"
 #include "storaged/sql/page_format.h"
 #include "storaged/sql/page_scrub.h"
@@ -180,6 +181,32 @@ START_TEST(the_last_copy_is_kept_and_not_served)
 }
 END_TEST
 
+/* As when the disk is full: the database can still be read. */
+START_TEST(a_failed_replica_does_not_report_that_it_is_current)
+{
+    int64_t end_ms = clock_mono_ms() + WAIT_MS;
+    Gabion__ShardStatsReply *reply = NULL;
+    struct raft_view view;
+
+    start(1, false);
+    while (reply == NULL) { /* until a query falls before the restart */
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        shard_fail(shard_of(1), "the disk is full");
+        pause_ms(20);
+        if (shard_view(shard_of(1), &view) == 0 ||
+            meta_service_get_stats(world.nodes[1].metadata->replicas[0].service,
+                                   &reply) != 0) {
+            reply = NULL;
+        } else if (reply->term != 0) {
+            gabion__shard_stats_reply__free_unpacked(reply, NULL);
+            reply = NULL;
+        }
+    }
+    ck_assert(reply->catching_up);
+    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("shard_repair");
@@ -195,6 +222,7 @@ int main(void)
                    a_damaged_majority_is_fetched_from_the_intact_replica);
     tcase_add_test(tcase, the_only_replica_is_rebuilt_from_a_complete_log);
     tcase_add_test(tcase, the_last_copy_is_kept_and_not_served);
+    tcase_add_test(tcase, a_failed_replica_does_not_report_that_it_is_current);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
