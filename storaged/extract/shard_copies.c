@@ -292,23 +292,28 @@ static int copy_replica(struct shard_copies *copies,
     return rc;
 }
 
+/* The Raft log of one data directory. */
+struct log_copy {
+    char *meta;           /* owned: the directory of the original */
+    char *path;           /* owned: of the copy */
+    struct raft_log *log; /* owned; NULL until it is opened */
+};
+
 /* Take the replica of one shard, if it has come farther than the one there is.
- * `*log` is opened once the cluster is known. */
+ * The log is opened once the cluster is known. */
 static int take_replica(struct shard_copies *copies,
-                        const char *meta,
                         const char *original,
-                        const char *log_path,
-                        struct raft_log **log,
+                        struct log_copy *log,
                         struct shard_copy *copy,
                         struct errmsg *msg)
 {
     int rc = identify(copies, original, copy, msg);
 
-    if (rc == 0 && *log == NULL) {
-        *log = open_log(copies, meta, log_path);
+    if (rc == 0 && log->log == NULL) {
+        log->log = open_log(copies, log->meta, log->path);
     }
     if (rc == 0) {
-        rc = copy_replica(copies, original, *log, copy, msg);
+        rc = copy_replica(copies, original, log->log, copy, msg);
     }
     copy_close(copy);
     if (rc == 0 || rc == -ENOENT) {
@@ -381,31 +386,28 @@ int shard_copies_add(struct shard_copies *copies,
                      size_t number,
                      struct errmsg *msg)
 {
-    struct raft_log *log = NULL;
-    char *meta = find_meta(dir);
-    char *log_path;
+    struct log_copy log = { .meta = find_meta(dir) };
     int rc = 0;
 
-    if (meta == NULL ||
-        asprintf(&log_path, "%s/raft-%zu.db", scratch, number) < 0) {
-        free(meta);
+    if (log.meta == NULL ||
+        asprintf(&log.path, "%s/raft-%zu.db", scratch, number) < 0) {
+        free(log.meta);
         return -ENOMEM;
     }
     for (uint32_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy copy = { .dir = dir };
         char *original = NULL;
 
-        rc = name_files(meta, scratch, i, number, &original, &copy.path);
+        rc = name_files(log.meta, scratch, i, number, &original, &copy.path);
         if (rc == 0) {
-            rc = take_replica(copies, meta, original, log_path, &log, &copy,
-                              msg);
+            rc = take_replica(copies, original, &log, &copy, msg);
             free(original);
         }
     }
-    raft_log_close(log);
-    file_copy_remove(log_path);
-    free(log_path);
-    free(meta);
+    raft_log_close(log.log);
+    file_copy_remove(log.path);
+    free(log.path);
+    free(log.meta);
     return rc;
 }
 
