@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "client/file/flush_batch.h"
 
@@ -11,6 +12,10 @@
 
 /* Attempts of one flush: the file may have changed, and the session too. */
 #define ATTEMPTS_MAX 3u
+
+/* Pauses while a shard expires a lost session: twice as long as that takes. */
+#define PAUSE_NS   250000000L
+#define PAUSES_MAX 120u
 
 static bool is_gone(int rc)
 {
@@ -50,6 +55,8 @@ static void run(struct file_store *store,
 /* As file_flush_held(), with the shard's own errors. */
 static int flush_one(struct file *file, enum flush_how how)
 {
+    unsigned n_pauses = 0;
+
     for (unsigned i = 0; i < ATTEMPTS_MAX;) {
         struct flush_item item = { .file = file, .must_sync = i > 0 };
 
@@ -57,6 +64,13 @@ static int flush_one(struct file *file, enum flush_how how)
         if (item.is_clean) {
             /* Not the last one: the caller has its own. */
             file_put(file);
+        }
+        if (item.rc == -EBUSY) {
+            (void)nanosleep(&(struct timespec){ .tv_nsec = PAUSE_NS }, NULL);
+            if (++n_pauses < PAUSES_MAX) {
+                continue;
+            }
+            item.rc = -ETIMEDOUT;
         }
         if (item.rc == -ERESTART) {
             i++;
@@ -99,7 +113,7 @@ static int flush_batch(struct file_store *store,
         struct file *file = items[i].file;
         int rc = items[i].rc;
 
-        if (rc == -ERESTART || (n > 1 && is_gone(rc)) ||
+        if (rc == -ERESTART || rc == -EBUSY || (n > 1 && is_gone(rc)) ||
             objio_must_retry(store->config.objio, rc)) {
             /* Of whom the shard said so is not known: one by one. */
             rc = flush_one(file, how);

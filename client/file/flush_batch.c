@@ -579,6 +579,18 @@ static int call_commit(struct flush *flush,
     return rc;
 }
 
+/* A shard refuses the objects of a lost session with -EINVAL until it has
+ * expired that session too, which each shard does by itself. */
+static bool has_object_of_lost_session(const struct flush *flush)
+{
+    for (size_t i = 0; i < flush->n_infos; i++) {
+        if (object_id_session(&flush->infos[i].id) != flush->session) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
 {
     struct file_meta *meta = flush->store->config.meta;
@@ -586,6 +598,9 @@ static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
                           ? flush->n_items == 1 && item->basis.must_match
                           : meta->session(meta) != flush->session;
 
+    if (rc == -EINVAL && has_object_of_lost_session(flush)) {
+        rc = -EBUSY;
+    }
     item->rc = is_restart ? -ERESTART : rc;
     if (flush->ticket != NULL) {
         item->file->ticket = commit_ticket_ref(flush->ticket);

@@ -34,6 +34,8 @@ struct flush_item {
      *                   if the file was alone; else it is pending.
      * -ERESTART         The file or the session has changed. Flush again, with
      *                   must_sync.
+     * -EBUSY            The shard does not accept the data's objects yet. Flush
+     *                   again after a pause.
      * other errors      The data is pending or in doubt. */
     int rc;
 

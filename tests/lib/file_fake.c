@@ -698,6 +698,12 @@ void file_fake_restart_all(struct file_fake *fake, bool lose)
     file_nodes_restart(fake->nodes, lose);
 }
 
+void file_fake_replace_session(struct file_fake *fake)
+{
+    file_store_lose(file_fake_store(fake));
+    fake->mounts[0].session += 100;
+}
+
 void file_fake_fail_commits(struct file_fake *fake,
                             unsigned n,
                             int rc,

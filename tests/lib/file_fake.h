@@ -48,6 +48,9 @@ void file_fake_set_all(struct file_fake *fake, enum file_fake_mode mode);
  * synced, as after a loss of power. */
 void file_fake_restart_all(struct file_fake *fake, bool lose);
 
+/* The first mount loses its session and gets a new one. */
+void file_fake_replace_session(struct file_fake *fake);
+
 /* The next commits fail, `n` of them, with `rc`; `applied`: after they have
  * taken effect. */
 void file_fake_fail_commits(struct file_fake *fake,

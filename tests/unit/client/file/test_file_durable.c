@@ -263,6 +263,19 @@ START_TEST(late_data_is_not_refused_for_a_change_of_its_own_mount)
 }
 END_TEST
 
+START_TEST(late_data_waits_until_the_shard_has_expired_the_lost_session)
+{
+    struct file *file = open_file(INO);
+
+    ck_assert_int_eq(write_at(file, 0, 2 * STRIPE), 0);
+    file_fake_replace_session(fake);
+    file_fake_fail_commits(fake, 2, -EINVAL, false);
+    ck_assert_int_eq(file_fsync(file), 0);
+    check_stored(INO, 2 * STRIPE);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_durable");
@@ -287,6 +300,8 @@ int main(void)
                    late_data_does_not_replace_a_write_that_the_mount_has_seen);
     tcase_add_test(tcase,
                    late_data_is_not_refused_for_a_change_of_its_own_mount);
+    tcase_add_test(
+        tcase, late_data_waits_until_the_shard_has_expired_the_lost_session);
     tcase = new_case(suite, "outage", setup_slow);
     tcase_add_test(tcase, an_overwrite_waits_for_a_sync_that_fails_temporarily);
     return run_suite(suite);
