@@ -7,22 +7,26 @@
 
 struct block_client;
 
-/* `rpc` is borrowed for the life of the client, of the map a reference is
- * taken. Errors: -ENOMEM, -EINVAL an address of the map is not one. */
+/* Create a client. It borrows `rpc` for its lifetime and takes a reference to
+ * `map`.
+ *
+ * Errors: -EINVAL  The map contains an invalid address.
+ *         -ENOMEM  Out of memory. */
 MUST_CHECK int block_client_new(struct rpc_client *rpc,
                                 struct cluster_map *map,
                                 struct block_client **ret_client);
 
-/* Follow a newer map of the same cluster, while transfers run. Errors as above;
- * the old map then goes on to count. */
+/* Switch to a newer map of the same cluster. Transfers may be in flight.
+ * Errors: those of block_client_new(); the old map then stays in use. */
 MUST_CHECK int block_client_set_map(struct block_client *client,
                                     struct cluster_map *map);
 
-/* What it does is a node's own work: no program waits for it, and it is no
- * reason for others to give way. Before any transfer. */
+/* Mark the client's transfers as a node's background work ("keeper"). No
+ * application waits for them, and other work does not yield to them. Call this
+ * before the first transfer. */
 void block_client_set_keeper(struct block_client *client);
 
-/* No transfer may be under way. */
+/* Free the client. No transfer may be in flight. */
 void block_client_free(struct block_client *client);
 
 /* The vtable; borrowed. */

@@ -7,12 +7,14 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-/* The wire's major version, as spoken here. */
+/* The major version of the wire protocol that this program implements. */
 #define CLUSTER_PROTOCOL 1u
 
-/* A client of a cluster for a program without a server: with the identity in a
- * file or, if that is NULL, as nobody (rpc_client_identify()).
- * Errors, told in `msg`: those of identity_load(), -ENOMEM */
+/* Create an RPC client for a program that runs no server. The client uses the
+ * identity in the file `identity`, or none if that is NULL (see
+ * rpc_client_identify()).
+ *
+ * Errors, described in `msg`: those of identity_load(), -ENOMEM */
 MUST_CHECK int cluster_client_new(const char *identity,
                                   struct rpc_client **ret_rpc,
                                   struct errmsg *msg);
@@ -20,21 +22,22 @@ MUST_CHECK int cluster_client_new(const char *identity,
 struct cluster_query {
     const char *const *seeds; /* borrowed: addresses, "host:port" */
     size_t n_seeds;
-    uint64_t cluster;    /* id of the cluster that is expected; 0: any */
-    int64_t deadline_ms; /* when to give up, in clock_mono_ms() */
+    uint64_t cluster;    /* expected cluster id; 0: any */
+    int64_t deadline_ms; /* in clock_mono_ms() */
 };
 
-/* Ask the seeds for the map, one after the other and over again, until one of
- * them answers or the time is over. On success the caller owns a reference to
- * `*ret_map`; on failure `msg` says what was wrong with the last one asked.
+/* Request the map from each seed in turn, repeatedly, until one replies or the
+ * deadline passes. On success the caller owns a reference to `*ret_map`. On
+ * failure `msg` describes the error of the last seed tried.
  *
- * Errors: -EHOSTUNREACH, -ETIMEDOUT  nobody answers
- *         -ESTALE  a node of another cluster
- *         -EPROTONOSUPPORT  a node of another protocol version
- *         -EACCES  it refuses this identity
- *         -EPERM  it is on another machine, and there is no identity
- *         -EINVAL  an address is not one, or a map that makes no sense
- *         -ENOMEM */
+ * Errors: -EHOSTUNREACH     No seed replies (also -ETIMEDOUT).
+ *         -ESTALE           The node belongs to another cluster.
+ *         -EPROTONOSUPPORT  The node uses another protocol version.
+ *         -EACCES           The node rejects this identity.
+ *         -EPERM            The seed is on another machine, and the client has
+ *                           no identity.
+ *         -EINVAL           An address or the map is invalid.
+ *         -ENOMEM           Out of memory. */
 MUST_CHECK int cluster_client_get_map(struct rpc_client *rpc,
                                       const struct cluster_query *query,
                                       struct cluster_map **ret_map,

@@ -1,5 +1,7 @@
 /* The cluster map in memory: nodes, default policy, placement, shards.
- * Immutable and counted: readers keep a reference while they use it. */
+ *
+ * A map is immutable and reference-counted. Readers hold a reference while they
+ * use it. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,111 +19,117 @@ struct cluster_node {
     uint32_t zone;
     uint32_t weight;
     uint64_t incarnation; /* of its data directory; 0: not known yet */
-    bool is_dead;         /* given up until it announces itself */
-    bool is_draining;     /* serves what it has, gets nothing new */
-    uint64_t joined_ms;   /* join tokens made until then are void */
-    uint64_t join;        /* which attempt has used the last one; 0: none */
-    char *address;        /* owned, "host:port" */
+    bool is_dead;         /* declared dead, until it announces itself */
+    bool is_draining;     /* serves its data, receives no new data */
+    uint64_t joined_ms;   /* join tokens created up to this time are invalid */
+    /* id of the join attempt that used the last token; 0: none */
+    uint64_t join;
+    char *address; /* owned, "host:port" */
 };
 
 struct cluster_shard {
     uint32_t id;
-    uint32_t first_slot, last_slot; /* serves these and those between */
+    uint32_t first_slot, last_slot; /* range of slots served, inclusive */
     uint32_t replicas[15];          /* node ids, the preferred leader first */
-    uint64_t replica_ids[15]; /* of each of them, never used again once it is
-                                 given up; all 0: not known yet */
-    size_t n_replicas;        /* at least 1 */
+    /* The id of each replica. A retired id is never reused. All 0: not known
+     * yet. */
+    uint64_t replica_ids[15];
+    size_t n_replicas; /* at least 1 */
 };
 
-/* What a client must keep to, as the message of that name says. */
+/* The restrictions of a confined client; see Confines in cluster.proto. */
 struct cluster_confines {
-    uint32_t number; /* 0: to nothing */
+    uint32_t number; /* 0: not confined */
     char *path;      /* owned; "": all directories */
-    uint64_t root;   /* inode of that directory; 0: it is not there yet */
+    uint64_t root;   /* inode of that directory; 0: not created yet */
     uint32_t above;
     bool is_read_only;
     Gabion__Squash squash;
 };
 
-/* How much its mounts may do in a second, as the message of that name says; 0:
- * as much as they can. */
+/* Per-second rate limits of a client's mounts; see ClientLimits in
+ * cluster.proto. 0: unlimited. */
 struct cluster_limits {
     uint32_t ops;
     uint64_t bytes;
 };
 
-/* Who was given an identity to mount with. */
+/* A client that was issued an identity for mounting. */
 struct cluster_mounter {
-    uint64_t id; /* as that of the struct role */
+    uint64_t id; /* equals role.id */
     bool is_removed;
     char name[ROLE_NAME_SIZE];
     struct cluster_confines confines;
     struct cluster_limits limits;
 };
 
-/* A key that data has been encrypted with, as in common/crypto/key_file.h. */
+/* A data encryption key that has been used; see common/crypto/key_file.h. */
 struct cluster_key {
     uint32_t number;
     uint64_t check; /* see cipher_check() */
 };
 
-/* All set in the ids of clients that are confined, so that certificates say it:
- * a node whose map does not tell to what lets them do nothing. */
+/* These bits are all set in the id of a confined client, so that its
+ * certificate shows the confinement. A node whose map does not list the
+ * client's restrictions denies it everything. */
 #define CLUSTER_CONFINED_BITS (UINT64_C(0xffff) << 48)
 
 struct cluster_map {
     uint64_t id; /* of the cluster */
     uint64_t version;
     uint32_t feature_level;     /* common/feature.h */
-    struct objio_policy policy; /* of files that have no other one */
-    uint32_t n_homes; /* the first so many nodes of a partition's list are
-                         homes: as many as the widest policy in use has blocks
-                       */
+    struct objio_policy policy; /* default policy of files */
+    /* The first n_homes nodes of a partition's list are its assigned nodes
+     * ("homes"). This is the block count of the widest policy in use. */
+    uint32_t n_homes;
     struct cluster_node *nodes; /* owned, ascending ids */
     size_t n_nodes;
     struct cluster_mounter *clients; /* owned, ascending ids */
     size_t n_clients;
-    bool has_confined;                         /* any of them is */
-    bool has_limited;                          /* any of them has limits */
-    uint16_t realm_above[MAP_CLIENTS_MAX + 1]; /* by realm: the one around
-                                                       it */
-    struct cluster_shard *shards;              /* owned; shards[i].id == i */
+    bool has_confined; /* some client is confined */
+    bool has_limited;  /* some client has rate limits */
+    /* the enclosing realm, indexed by realm */
+    uint16_t realm_above[MAP_CLIENTS_MAX + 1];
+    struct cluster_shard *shards; /* owned; shards[i].id == i */
     size_t n_shards;
-    uint32_t n_replicas;     /* that a shard should have, if there are so many
-                                nodes; 0: as many as it has */
-    uint32_t dead_after_s;   /* when a silent node is declared dead; 0: never */
-    uint32_t scrub_period_s; /* in which a node checks all its blocks; 0: never
-                              */
-    uint32_t orphan_after_s; /* blocks that nobody has committed for so long are
-                                deleted; 0: never */
-    uint32_t rewrite_after_s; /* a fragmented file that has been quiet for so
-                                 long is rewritten; 0: nothing ever is */
-    uint32_t
-        last_node; /* no node above that id has been removed; 0: none has */
-    struct cluster_key keys[OBJECT_KEYS_MAX]; /* new data gets the last one */
+    /* Target number of replicas per shard, if there are enough nodes; 0: keep
+     * the current number. */
+    uint32_t n_replicas;
+    /* Time after which an unresponsive node is declared dead; 0: never. */
+    uint32_t dead_after_s;
+    /* Period in which a node verifies all its blocks; 0: never. */
+    uint32_t scrub_period_s;
+    /* Age at which uncommitted blocks are deleted; 0: never. */
+    uint32_t orphan_after_s;
+    /* Idle time after which a fragmented file is rewritten; 0 disables all
+     * rewriting. */
+    uint32_t rewrite_after_s;
+    uint32_t last_node; /* highest id of a removed node; 0: none */
+    struct cluster_key keys[OBJECT_KEYS_MAX]; /* new data uses the last one */
     size_t n_keys;
     uint16_t slot_shard[1024];   /* the shard of each metadata slot */
-    struct placement *placement; /* counted */
+    struct placement *placement; /* holds a reference */
     uint64_t layout;             /* see cluster_map_layout() */
     int refs;                    /* atomic */
 };
 
-/* From a message, validated. Errors: -EINVAL with the reason in `msg`, -ENOMEM
- */
+/* Validate `message` and build a map from it. Errors: -EINVAL with the reason
+ * in `msg`, -ENOMEM */
 MUST_CHECK int cluster_map_decode(const Gabion__ClusterMap *message,
                                   struct cluster_map **ret_map,
                                   struct errmsg *msg);
 
-/* As a message for the wire; free with
- * gabion__cluster_map__free_unpacked(message, NULL). NULL when out of memory.
- */
+/* Encode the map as a protobuf message. The caller frees it with
+ * gabion__cluster_map__free_unpacked(message, NULL). Returns NULL when out of
+ * memory. */
 Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map);
 
-/* From a cluster.conf file: [cluster] id= policy= unit= min_write=
+/* Load a map from a cluster.conf file: [cluster] id= policy= unit= min_write=
  * shards= replicas= dead_after= scrub_period= orphan_after= rewrite_after=,
- * [node N] address= zone= weight=; see cluster_map_load.c. The version is 1,
- * the placement is computed. Errors: those of config_read(), -EINVAL, -ENOMEM,
- * with the reason in `msg` */
+ * [node N] address= zone= weight=; see cluster_map_load.c. The map has version
+ * 1 and a newly computed placement.
+ *
+ * Errors, described in `msg`: those of config_read(), -EINVAL, -ENOMEM */
 MUST_CHECK int cluster_map_load(const char *path,
                                 struct cluster_map **ret_map,
                                 struct errmsg *msg);
@@ -129,19 +137,20 @@ MUST_CHECK int cluster_map_load(const char *path,
 struct cluster_map *cluster_map_ref(struct cluster_map *map);
 void cluster_map_unref(struct cluster_map *map); /* NULL is allowed */
 
-/* A fingerprint of what decides where the blocks of objects must be: the homes
- * of each partition, and which data directories these are. Equal on all
- * machines, and never 0. Spares do not count. */
+/* Return the layout: a fingerprint of everything that determines where blocks
+ * belong, namely the assigned nodes of each partition and the incarnations of
+ * their data directories. Spares are excluded. The value is equal on all
+ * machines and never 0. */
 uint64_t cluster_map_layout(const struct cluster_map *map);
 
-/* The `n_homes` of a map that is a message. */
+/* Return `n_homes` (see struct cluster_map) for an encoded map. */
 uint32_t cluster_map_count_homes(const Gabion__ClusterMap *message);
 
 /* Whether the ids of the shard's replicas are known. */
 bool cluster_shard_has_ids(const struct cluster_shard *shard);
 
-/* The id of the shard's replica on `node`; 0 when there shall be none, or it is
- * not known. */
+/* Return the id of the shard's replica on `node`, or 0 if the map assigns none
+ * to the node or the id is not known. */
 uint64_t cluster_shard_replica_on(const struct cluster_shard *shard,
                                   uint32_t node);
 
@@ -159,7 +168,7 @@ const struct cluster_mounter *cluster_map_client(const struct cluster_map *map,
 /* The number of the key for new data; 0: there is none. */
 uint32_t cluster_map_newest_key(const struct cluster_map *map);
 
-/* Whether `realm` (proto/ino.h) is `top` or lies somewhere below it. */
+/* Whether `realm` (proto/ino.h) is `top` or is nested in it at any depth. */
 bool cluster_map_is_within(const struct cluster_map *map,
                            uint32_t realm,
                            uint32_t top);

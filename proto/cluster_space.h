@@ -1,10 +1,10 @@
-/* The space of a cluster, as files can use it: net of parity.
+/* The capacity of a cluster that is usable for files, excluding parity.
  *
  * The k+m blocks of a stripe go to different nodes, so the smallest or fullest
- * nodes limit what fits when the others are too few to do without them. Nodes
- * on one filesystem share its space, which counts once. Nodes that have never
- * answered are taken for as large as the others on average, so that df does not
- * jump when one is away for a while. */
+ * nodes limit the capacity when the other nodes are too few to hold a stripe.
+ * Space that several nodes share on one filesystem counts once. A node that has
+ * never replied is assumed to have the average size of the others, so that df
+ * does not jump while a node is unreachable. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,13 +14,13 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-/* A node that new blocks go to. */
+/* The space of a node that receives new blocks. */
 struct node_space {
     uint32_t node;
-    bool is_known;       /* it has answered, now or earlier */
+    bool is_known;       /* the node has replied at least once */
     uint64_t filesystem; /* equal for nodes that share one */
-    uint64_t total;      /* bytes of that */
-    uint64_t available;  /* bytes that may still be used of that */
+    uint64_t total;      /* size of the filesystem, in bytes */
+    uint64_t available;  /* bytes still usable on the filesystem */
     uint64_t stored;     /* bytes of the node's blocks */
 };
 
@@ -32,22 +32,24 @@ struct cluster_space {
 
 void cluster_space_clear(struct cluster_space *space);
 
-/* Ask all nodes that are homes by the map, at once, for two seconds at most.
- * What is already known of one that does not answer stays. Errors: -ENOMEM;
- * -EHOSTUNREACH, -ETIMEDOUT and others: nothing is known of any node */
+/* Query all nodes to which the map assigns blocks, in parallel, for at most two
+ * seconds. A node that does not reply keeps its previous figures.
+ *
+ * Errors: -ENOMEM; -EHOSTUNREACH, -ETIMEDOUT and others if there are no figures
+ * for any node */
 MUST_CHECK int cluster_space_ask(struct rpc_client *rpc,
                                  const struct cluster_map *map,
                                  struct cluster_space *space);
 
-/* Bytes that files could have and those they still can, under a policy. Pure.
- */
+/* Compute the total and the available bytes for file data under `policy`. Pure
+ * function. */
 void cluster_space_sum(const struct cluster_space *space,
                        const struct objio_policy *policy,
                        uint64_t *ret_total,
                        uint64_t *ret_available);
 
-/* Whether all blocks that are stored would fit on the nodes but `node`. Pure.
- */
+/* Whether all stored blocks would fit on the nodes other than `node`. Pure
+ * function. */
 bool cluster_space_can_spare(const struct cluster_space *space,
                              const struct objio_policy *policy,
                              uint32_t node);

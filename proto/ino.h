@@ -1,12 +1,13 @@
 /* Inode numbers: 0 | 10 bits slot | 12 bits realm | 41 bits sequence.
  *
- * The slot says which shard serves the inode, by the cluster map. A shard
- * numbers its inodes by one sequence for all of its slots.
+ * The cluster map assigns each slot to the shard that serves its inodes. A
+ * shard uses one sequence for all of its slots.
  *
- * A *realm* is a directory that was made for a client, with all that is created
- * below it, up to the next realm; 0 is the rest. All names but those of the
- * directory itself lead from a realm to the same one, as between filesystems:
- * so a number tells whose an inode is, for good. Objects tell it, too
+ * A *realm* is a directory that was created for a client, with everything
+ * created below it, excluding nested realms. Realm 0 is the rest of the tree.
+ * As with separate filesystems, no directory entry crosses a realm boundary,
+ * except the entry of a realm's root. An inode number therefore permanently
+ * identifies the realm that owns the inode. Object ids contain the realm too
  * (common/object_id.h). */
 #pragma once
 
@@ -18,8 +19,8 @@
 #define INO_SLOT_SHIFT  53
 #define INO_REALM_SHIFT 41
 
-/* How many sequences a mount takes at a time; the next ones when half of them
- * are used up. */
+/* How many sequence numbers a mount reserves at a time. It reserves the next
+ * range when half of them are used. */
 #define INO_RANGE 16384u
 
 static inline unsigned ino_slot(uint64_t ino)
@@ -37,13 +38,13 @@ static inline uint64_t ino_sequence(uint64_t ino)
     return ino & ((UINT64_C(1) << INO_REALM_SHIFT) - 1);
 }
 
-/* Of no realm. */
+/* Build an inode number in realm 0. */
 static inline uint64_t ino_make(unsigned slot, uint64_t sequence)
 {
     return ((uint64_t)slot << INO_SLOT_SHIFT) | sequence;
 }
 
-/* The number, which has no realm yet, in the realm. */
+/* Add `realm` to an inode number whose realm bits are 0. */
 static inline uint64_t ino_in_realm(uint64_t ino, uint32_t realm)
 {
     return ino | (uint64_t)realm << INO_REALM_SHIFT;

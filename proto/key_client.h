@@ -1,4 +1,4 @@
-/* Getting keys of encrypted data from the nodes. */
+/* Fetching data encryption keys from the nodes. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,26 +9,27 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-/* Which key is wanted. */
+/* Identifies the key to fetch. */
 struct key_query {
     uint32_t realm;
-    uint32_t number;     /* of the cluster's key that it belongs to */
+    uint32_t number;     /* of the cluster key that it derives from */
     int64_t deadline_ms; /* clock_mono_ms() */
 };
 
-/* Ask the nodes of the map, one after the other; until the deadline if some are
- * silent or have not heard of the key yet.
+/* Request the key from each node of the map in turn. Retries until the deadline
+ * while some nodes do not reply or do not know of the key yet. On failure `msg`
+ * holds the message of the last node.
  *
- * Errors, with the words of the last node in `msg`: -ENOKEY none that answers
- * has it; -ETIMEDOUT, -EHOSTUNREACH none answers */
+ * Errors: -ENOKEY     No node that replied has the key.
+ *         -ETIMEDOUT  No node replied (also -EHOSTUNREACH). */
 MUST_CHECK int key_client_get(struct rpc_client *rpc,
                               const struct cluster_map *map,
                               const struct key_query *query,
                               struct cipher_key *ret_key,
                               struct errmsg *msg);
 
-/* Whether the node at the address answers that it has this key in its file,
- * though the cluster may not use it yet. */
+/* Whether the node at `address` confirms that `key` is in its key file. The
+ * cluster need not use the key yet. */
 bool key_client_confirm(struct rpc_client *rpc,
                         const char *address,
                         uint64_t cluster,

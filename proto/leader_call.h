@@ -1,6 +1,6 @@
-/* A call of a metadata shard's leader, for those who make few of them: it goes
- * to the replicas of the shard one after the other, or where one of them says
- * that the leader is, until the leader answers. */
+/* An RPC to the leader of a metadata shard, for callers that make few of them.
+ * The call tries the shard's replicas in turn, following their leader hints,
+ * until the leader replies. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,22 +16,26 @@ struct leader_call {
     uint32_t shard;
     const char *method;
     const ProtobufCMessage *request; /* borrowed, with cluster and shard */
-    const ProtobufCMessageDescriptor *reply_type; /* error, detail, leader */
-    int64_t deadline_ms;                          /* clock_mono_ms() */
+    /* Must have the fields `error`, `detail` and `leader`. */
+    const ProtobufCMessageDescriptor *reply_type;
+    int64_t deadline_ms; /* clock_mono_ms() */
 
-    /* Asked before each attempt, which takes a second at most: whether to give
-     * up. May be NULL. */
+    /* Called before each attempt; returns true to cancel the call. An attempt
+     * takes at most a second. May be NULL. */
     bool (*is_over)(void *context);
     void *context; /* borrowed, for is_over */
 };
 
-/* `*ret_reply`, after 0, is the leader's answer, whatever error it tells; to be
- * freed by protobuf_c_message_free_unpacked(). Errors: -EHOSTUNREACH no leader
- * has answered in time; -EACCES a node refuses the identity of `rpc`;
- * -ECANCELED it is over; -ENOMEM */
+/* Run the call. On success `*ret_reply` is the leader's reply, which may itself
+ * report an error. The caller frees it with protobuf_c_message_free_unpacked().
+ *
+ * Errors: -EHOSTUNREACH  No leader replied before the deadline.
+ *         -EACCES        A node rejected the identity of `rpc`.
+ *         -ECANCELED     `is_over` returned true.
+ *         -ENOMEM        Out of memory. */
 MUST_CHECK int leader_call_run(const struct leader_call *call,
                                ProtobufCMessage **ret_reply);
 
-/* The error of a reply, a positive errno or 0, and its words; "" if there are
- * none. Borrowed from the reply. */
+/* Return the error in `reply`: a positive errno or 0. `*ret_detail` is the
+ * error message, or "" if there is none, and is borrowed from the reply. */
 int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail);

@@ -1,9 +1,8 @@
-/* Keeping a cluster map fresh: asking, again and again, nodes that are the
- * first to know of a new one to answer when there is one.
+/* Keeping a cluster map up to date by long polling.
  *
- * The nodes asked are in turn those that replicate shard 0, which keeps the
- * map, and when they do not answer all others. A thread of the caller's runs
- * the steps. */
+ * The follower polls in turn the nodes that replicate shard 0, which stores the
+ * map, because they see a new version first. If they do not reply, it polls all
+ * other nodes. The caller runs the steps on a thread of its own. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,34 +12,36 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-/* How long a node is asked to hold a question, at most. Short, since it may
- * itself be waiting for a map that another one has. */
+/* The longest time for which a node holds a request. It is short because that
+ * node may itself be waiting for a map that another node already has. */
 #define MAP_FOLLOW_WAIT_MS 1000
 
-/* The caller's storage; zero it and fill in the first part. */
+/* Allocated by the caller, which zeroes it and sets the non-private fields. */
 struct map_follow {
     struct rpc_client *rpc; /* borrowed */
-    uint32_t self;          /* a node that is not asked; 0: none */
+    uint32_t self;          /* a node to skip; 0: none */
 
-    /* Asked several times a second: whether to give up what is under way. */
+    /* Called several times a second; returns true to cancel the request in
+     * flight. */
     bool (*is_over)(void *context);
     void *context; /* borrowed, for is_over */
 
-    size_t turn;         /* private: who is asked next */
-    unsigned n_failures; /* private: since the last answer */
+    size_t turn;         /* private: selects the next node to poll */
+    unsigned n_failures; /* private: since the last reply */
 };
 
-/* Ask one node for a map newer than `known`, and wait for its answer. On
- * success the caller owns a reference to `*ret_newer`. `*ret_rest_ms` is how
- * long to rest before the next step, whatever this one has come to.
+/* Request a map newer than `known` from one node and wait for the reply. On
+ * success the caller owns a reference to `*ret_newer`. Regardless of the
+ * result, `*ret_rest_ms` is the delay before the next step.
  *
- * Errors: -EAGAIN nothing newer
- *         -ENOENT there is no other node to ask
- *         -ECANCELED it is over
- *         -EHOSTUNREACH, -ETIMEDOUT and others of rpc_call_sync(), those that
- *         the node tells, -EINVAL an answer that makes no sense: another node
- *         is asked next
- *         -ENOMEM */
+ * Errors: -EAGAIN     There is no newer map.
+ *         -ENOENT     There is no other node to poll.
+ *         -ECANCELED  `is_over` returned true.
+ *         -ENOMEM     Out of memory.
+ *
+ * After the following errors the next step polls another node: -EINVAL for an
+ * invalid reply; -EHOSTUNREACH, -ETIMEDOUT and others of rpc_call_sync();
+ * errors that the node reports. */
 MUST_CHECK int map_follow_step(struct map_follow *follow,
                                const struct cluster_map *known,
                                struct cluster_map **ret_newer,

@@ -1,7 +1,7 @@
-/* Another certificate for whom one is, in time: when half of the time of the
- * old one is over, whichever node has the cluster's authority is asked for it
- * (Renew). That of an administrator ends when it ends, since there is no other
- * way to take it from somebody. */
+/* Renewal of this program's certificate. When half of the certificate's
+ * lifetime has passed, the program requests a new one (RPC Renew) from any node
+ * that holds the cluster's certificate authority. An administrator's
+ * certificate is not renewed, because expiry is the only way to revoke it. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,26 +13,31 @@
 #include "common/tls/key_request.h"
 #include "proto/cluster_map.h"
 
-/* The storage of a thread that looks often. Zero it, fill in the first part. */
+/* The state of a thread that calls renewal_step() frequently. The caller zeroes
+ * it and sets the non-private fields. */
 struct renewal {
     struct rpc_client *rpc; /* borrowed */
 
-    /* Asked before each node: whether to give up. */
+    /* Called before each node is tried; returns true to cancel. */
     bool (*is_over)(void *context);
 
-    /* Keep what has come: `certificates` are good, and for key_request_save()
-     * or key_request_identify(). Any error has all of it tried again. */
+    /* Store the result. `certificates` have been checked and can be passed to
+     * key_request_save() or key_request_identify(). After any error the whole
+     * renewal is retried. */
     int (*keep)(void *context,
                 const struct key_request *key,
                 const char *certificates);
-    void *context; /* borrowed, for both */
+    void *context; /* borrowed, for is_over and keep */
 
-    int64_t retry_ms; /* private: when to ask again, in clock_mono_ms() */
-    int64_t pause_ms; /* private: until then, after the last failure */
+    int64_t retry_ms; /* private: time of the next attempt, clock_mono_ms() */
+    int64_t pause_ms; /* private: backoff after the last failure */
 };
 
-/* Ask, if it is time to. 0: there is something new, and it is kept. Errors:
- * -EALREADY it is not; those of the last node that was asked, or of `keep` */
+/* Renew the certificate if that is due. Returns 0 if a new certificate was
+ * received and stored.
+ *
+ * Errors: -EALREADY renewal is not due; those of the last node tried, or of
+ * `keep` */
 MUST_CHECK int renewal_step(struct renewal *renewal,
                             const struct identity *identity,
                             const struct cluster_map *map);

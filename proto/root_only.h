@@ -1,6 +1,6 @@
-/* What clients whose root is nobody (Confines.squash) do not get made, as
- * whoever mounts the same elsewhere may heed it: device nodes, and capabilities
- * of programs. */
+/* What a client with root squashing (Confines.squash) may not create: device
+ * nodes and file capabilities. Another mount of the filesystem might honour
+ * them. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,13 +8,15 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The device 0:0 is none: overlayfs hides names by it. */
+/* Whether `mode` and `rdev` describe a device node. The character device 0:0
+ * does not count, because overlayfs uses it as a whiteout. */
 static inline bool root_only_node(uint32_t mode, uint64_t rdev)
 {
     return S_ISBLK(mode) || (S_ISCHR(mode) && rdev != 0);
 }
 
-/* `name` need not end with a NUL. */
+/* Whether `name` is the xattr of file capabilities. `name` need not be
+ * NUL-terminated. */
 static inline bool root_only_xattr(const void *name, size_t length)
 {
     static const char capability[] = "security.capability";

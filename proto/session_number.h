@@ -1,6 +1,6 @@
-/* Numbers of sessions, which shard 0 gives, each once. Those of a confined
- * client (cluster.proto) tell which one it is, so that it cannot pose as
- * another:
+/* Session numbers. Shard 0 allocates them and never reuses one. The session
+ * number of a confined client (cluster.proto) contains the client's number, so
+ * that it cannot impersonate another client:
  *
  *   confined:    32 bits count | 1 | 15 bits client
  *   all others:  32 bits count | 0 | 15 bits count */
@@ -11,7 +11,8 @@
 #define SESSION_CONFINED 0x8000u
 #define SESSION_LOW_BITS 0xffffu
 
-/* The confined client whose session it is; 0: of somebody else. */
+/* Return the confined client that owns the session, or 0 if the owner is not
+ * confined. */
 static inline uint32_t session_number_client(uint64_t session)
 {
     return (session & SESSION_CONFINED) != 0
@@ -19,7 +20,7 @@ static inline uint32_t session_number_client(uint64_t session)
                : 0;
 }
 
-/* The first number from `next` on that can be given to the client. */
+/* Return the first session number from `next` on that is valid for `client`. */
 static inline uint64_t session_number_from(uint64_t next, uint32_t client)
 {
     if ((next & SESSION_CONFINED) != 0) {

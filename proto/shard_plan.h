@@ -1,9 +1,9 @@
-/* Which nodes replicate the metadata shards of a new cluster.
+/* Choosing the nodes that replicate the metadata shards of a new cluster.
  *
- * A pure function of its arguments, integers only: every node of the cluster
- * computes the same. common/object/placement spreads thousands of partitions by
- * lot; of few shards every one counts, so that here each is dealt to the nodes
- * that have least so far. */
+ * This is a pure function with integer arithmetic only, so every node computes
+ * the same plan. common/object/placement spreads thousands of partitions
+ * pseudo-randomly. Shards are too few for that to balance, so each shard is
+ * assigned to the nodes that are least loaded so far. */
 #pragma once
 
 #include <stddef.h>
@@ -14,15 +14,14 @@
 #include "proto/cluster_map.h"
 
 /* Divide the metadata slots evenly among `n_shards` shards and choose
- * `n_replicas` distinct nodes for each of them, in distinct zones as far as
- * there are zones. Replicas, and the preferred leaders that come first, are
- * spread by weight: when all weights are the same, no node leads two shards
- * more than another, or replicates three more as far as zones allow. The order
- * of `nodes` means nothing.
+ * `n_replicas` distinct nodes for each, in distinct zones as far as possible.
+ * Replicas and preferred leaders (listed first) are spread by weight. With
+ * equal weights, no node leads two shards more than another node or, as far as
+ * zones allow, replicates three more. The order of `nodes` does not matter.
  *
- * `nodes` are valid (common/object/placement.h), at least `n_replicas` of them;
- * `n_shards` is 1..SHARDS_MAX, `n_replicas` 1..REPLICAS_MAX. `*ret_shards` is
- * for free(3).
+ * `nodes` must be valid (common/object/placement.h) and number at least
+ * `n_replicas`. `n_shards` is 1..SHARDS_MAX and `n_replicas` 1..REPLICAS_MAX.
+ * The caller frees `*ret_shards` with free(3).
  *
  * Errors: -ENOMEM */
 MUST_CHECK int shard_plan(const struct placement_node *nodes,

@@ -1,4 +1,4 @@
-/* What the files of proto/validate.h share. */
+/* Declarations shared by the files that implement proto/validate.h. */
 #pragma once
 
 #include <stdbool.h>
@@ -25,12 +25,12 @@
 #define SET_ATTR_POLICY  64u
 #define SET_ATTR_ALL     127u
 
-/* 0 or -EINVAL with `what` in `msg`. */
+/* Return 0 if `is_right`, otherwise -EINVAL with `what` in `msg`. */
 MUST_CHECK int check(bool is_right, struct errmsg *msg, const char *what);
 
 MUST_CHECK int validate_set_map(const Gabion__SetMap *op, struct errmsg *msg);
 
-/* Of a shard's own ops (validate_repair.c). */
+/* Validation of shard-internal ops (validate_repair.c). */
 MUST_CHECK int validate_mark(const Gabion__MarkObjects *op, struct errmsg *msg);
 MUST_CHECK int validate_settle(const Gabion__SettleObjects *op,
                                struct errmsg *msg);
@@ -39,21 +39,22 @@ MUST_CHECK int validate_set_layout(const Gabion__SetLayout *op,
 MUST_CHECK int validate_refuse(const Gabion__RefuseObjects *op,
                                struct errmsg *msg);
 
-/* Parts of ops (validate.c). */
+/* Validation of parts of ops (validate.c). */
 MUST_CHECK int validate_inode(uint64_t ino, struct errmsg *msg);
 MUST_CHECK int validate_object_info(const Gabion__ObjectInfo *object,
                                     struct errmsg *msg);
 MUST_CHECK int validate_attr(const Gabion__Attr *attr, struct errmsg *msg);
 MUST_CHECK int validate_create(const Gabion__Create *op, struct errmsg *msg);
 bool validate_is_inode(uint64_t ino);
-bool validate_is_type(uint32_t mode); /* a type of file, and permissions */
+bool validate_is_type(uint32_t mode); /* file type and permissions */
 bool validate_is_range(uint64_t offset, uint64_t length);
 
-/* Of ops between shards (validate_txn.c). */
+/* Validation of cross-shard transaction ops (validate_txn.c). */
 bool validate_is_txn(const Gabion__Op *op);
 MUST_CHECK int validate_txn_body(const Gabion__Op *op, struct errmsg *msg);
 
-/* That the op, valid otherwise, joins no two realms (validate_realm.c). */
+/* Check that an otherwise valid op does not cross a realm boundary
+ * (validate_realm.c). */
 MUST_CHECK int validate_realms(const Gabion__Op *op, struct errmsg *msg);
 
 MUST_CHECK int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg);

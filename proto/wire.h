@@ -1,5 +1,5 @@
-/* Bytes of ours as protobuf-c wants them: its type is not const, although
- * packing never writes to it. Nothing is copied: the bytes must outlive the
+/* Wrap constant bytes for protobuf-c, whose type is not const although packing
+ * never writes to it. Nothing is copied, so the bytes must outlive the
  * message. */
 #pragma once
 
