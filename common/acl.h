@@ -19,21 +19,21 @@
  * Errors: -EINVAL */
 MUST_CHECK int acl_check(const uint8_t *value, size_t size);
 
-/* Whether the value means that there is no ACL: nothing, or a header alone. */
+/* Whether the value denotes no ACL: it is empty or only a header. */
 bool acl_is_empty(const uint8_t *value, size_t size);
 
-/* Whether the permission bits say all that the ACL says: no mask and no named
- * users and groups. */
+/* Whether the ACL is equivalent to permission bits: it has no mask and no named
+ * users or groups. */
 bool acl_is_minimal(const uint8_t *value, size_t size);
 
 /* The permission bits (0777) that go with an access ACL: the group bits are the
  * mask, where there is one. */
 uint32_t acl_mode(const uint8_t *value, size_t size);
 
-/* chmod(2): bring an access ACL to the permission bits of `mode`. */
+/* chmod(2): update an access ACL to match the permission bits of `mode`. */
 void acl_chmod(uint8_t *value, size_t size, uint32_t mode);
 
-/* Make the access ACL of a new file from a copy of its directory's default ACL:
- * permissions that `mode` does not ask for are taken away. Returns the mode
- * with the permissions that are left; the umask plays no part. */
+/* Turn a copy of a directory's default ACL into the access ACL of a new file,
+ * by removing the permissions that `mode` does not grant. Returns `mode` with
+ * the remaining permissions. The umask is not applied. */
 uint32_t acl_inherit(uint8_t *value, size_t size, uint32_t mode);

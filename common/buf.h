@@ -1,8 +1,8 @@
 /* Reference-counted byte buffers, shared between threads and with gRPC.
  *
- * The counting is atomic; the bytes are not guarded: whoever shares a buffer
- * agrees not to write to it any more. Big buffers are recycled through malloc
- * as main() has tuned it (see mem_tune()). */
+ * The reference count is atomic. No lock protects the bytes, so a buffer must
+ * not be written once it is shared. Large buffers are recycled by malloc, which
+ * main() tunes for that (see mem_tune()). */
 #pragma once
 
 #include <stddef.h>
@@ -13,8 +13,9 @@
 struct buf {
     uint8_t *data; /* owned, aligned to 64 bytes; not zeroed */
     size_t size;   /* bytes at data */
-    /* Called by the last buf_unref() before the memory goes; may be NULL. Runs
-     * on any thread, gRPC's included: it must be short and not block. */
+    /* Called by the last buf_unref() before the memory is freed; may be NULL.
+     * It runs on any thread, including gRPC's, so it must be short and not
+     * block. */
     void (*on_free)(struct buf *buf, void *context);
     void *context; /* borrowed by on_free */
     int refs;      /* atomic; use buf_ref() and buf_unref() */

@@ -6,7 +6,7 @@
 
 #define CHECKSUM_UNIT 4096u
 
-/* Units that `size` bytes take: the last one may be shorter. */
+/* The number of checksum units in `size` bytes; the last may be partial. */
 static inline size_t checksum_units(size_t size)
 {
     return (size + CHECKSUM_UNIT - 1) / CHECKSUM_UNIT;

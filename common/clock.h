@@ -1,29 +1,30 @@
-/* Clocks. Units end the names. Thread-safe. */
+/* Clocks. The suffix of each name is its unit. Thread-safe. */
 #pragma once
 
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Milliseconds and nanoseconds since some point in the past; never go back
- * (CLOCK_MONOTONIC). Deadlines are in this clock. */
+/* Monotonic time in milliseconds or nanoseconds (CLOCK_MONOTONIC). Deadlines
+ * use this clock. */
 int64_t clock_mono_ms(void);
 int64_t clock_mono_ns(void);
 
-/* The same, but this clock goes on while the machine sleeps (CLOCK_BOOTTIME):
- * for what others believe meanwhile. */
+/* Monotonic time in milliseconds that also advances while the machine is
+ * suspended (CLOCK_BOOTTIME). It is for timeouts that other machines rely on,
+ * such as leases. */
 int64_t clock_boot_ms(void);
 
-/* A condition that is waited for by clock_mono_ms(). */
+/* Initialise a condition variable for use with clock_cond_wait(). */
 void clock_cond_init(pthread_cond_t *cond);
 
-/* Wait for such a condition until `until_ms`; INT64_MAX: for ever. Returns
- * false when that time is there. */
+/* Wait on a condition variable from clock_cond_init() until `until_ms`
+ * (clock_mono_ms()); INT64_MAX: no deadline. Returns false on timeout. */
 bool clock_cond_wait(pthread_cond_t *cond,
                      pthread_mutex_t *lock,
                      int64_t until_ms);
 
-/* Take the lock, unless others have it until `until_ms`: then false. */
+/* Lock the mutex. Returns false if it cannot be acquired by `until_ms`. */
 bool clock_mutex_lock(pthread_mutex_t *lock, int64_t until_ms);
 
 /* Nanoseconds since the epoch (CLOCK_REALTIME): for inode times. */

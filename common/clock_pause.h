@@ -14,8 +14,10 @@
 /* This much of each pause still counts. */
 #define CLOCK_PAUSE_COUNTED_MS 750
 
-/* Start a thread that detects pauses, for the rest of the process's life. Call
- * it once, after the last fork(2) without exec. Errors: -EAGAIN no thread */
+/* Start a thread that detects pauses, for the lifetime of the process. Call it
+ * once, after the last fork(2) without exec.
+ *
+ * Errors: -EAGAIN  The thread cannot be created. */
 MUST_CHECK int clock_skip_pauses(void);
 
 /* Convert a time of clock_mono_ms() to CLOCK_MONOTONIC, for functions that take

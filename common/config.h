@@ -13,20 +13,21 @@ struct config_key {
     const char *section; /* exact name, or a prefix ending in ' ' for numbered
                             sections such as "node " for [node 3] */
     const char *name;
-    /* Take the value. `suffix` is what follows the prefix in a numbered
-     * section, else "". Returns 0 or -EINVAL, with the reason in `msg`. */
+    /* Parse and store the value. `suffix` is what follows the prefix in a
+     * numbered section, otherwise "". Returns 0, or -EINVAL with the reason in
+     * `msg`. */
     int (*set)(void *target,
                const char *suffix,
                const char *value,
                struct errmsg *msg);
 };
 
-/* Read `path` into `target`, calling the setter of each key in file order.
- * `msg` then says `path:line: what is wrong`.
+/* Read `path` into `target`, calling the setter of each key in file order. On
+ * failure `msg` has the form `path:line: reason`.
  *
- * Errors: -ENOENT, -EACCES ...  the file cannot be read
- *         -EINVAL               syntax error, unknown section or key, value
- *                               refused, key given twice in one section */
+ * Errors: -ENOENT, -EACCES and others if the file cannot be read; -EINVAL for a
+ * syntax error, an unknown section or key, a rejected value, or a duplicate key
+ * in one section */
 MUST_CHECK int config_read(const char *path,
                            const struct config_key *keys,
                            size_t n_keys,
@@ -45,8 +46,8 @@ const char *config_option_value(int argc,
  * optionally followed by "iB" or "B"). Errors: -EINVAL, -ERANGE. */
 MUST_CHECK int config_parse_size(const char *text, uint64_t *ret_bytes);
 
-/* Longest time that is parsed, some 146 years: added to a clock, in nanoseconds
- * too, it does not overflow. */
+/* The longest duration that is accepted, about 146 years. Adding it to a clock
+ * value does not overflow, even in nanoseconds. */
 #define CONFIG_DURATION_MS_MAX (INT64_MAX / 2000000)
 
 /* Parse a time such as "500ms", "30s", "30", "10min" (bare numbers are

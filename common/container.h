@@ -1,4 +1,4 @@
-/* From a member to the struct that it is embedded in. */
+/* Convert a pointer to a member into a pointer to the enclosing struct. */
 #pragma once
 
 #include <stddef.h>

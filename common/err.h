@@ -1,4 +1,4 @@
-/* The error vocabulary.
+/* Error conventions.
  *
  * A fallible function returns 0 or a negative errno, with these meanings
  * everywhere in Gabion:
@@ -6,20 +6,20 @@
  *   -EINVAL        The caller's argument is out of its documented range.
  *   -ENOMEM        Out of memory.
  *   -ENOENT        No such block, object, name or inode.
- *   -EEXIST        It is there already.
+ *   -EEXIST        The item already exists.
  *   -EBADMSG       Bytes from a disk or a peer fail their checksum or format.
  *   -EIO           The device failed, or too many blocks of a stripe are lost.
- *   -ENOSPC        Not enough space on the nodes that would have to store it.
- *   -ETIMEDOUT     No answer within the deadline.
+ *   -ENOSPC        Not enough space on the nodes that would store the data.
+ *   -ETIMEDOUT     No reply within the deadline.
  *   -EHOSTUNREACH  The peer cannot be reached now.
- *   -ESTALE        Of another cluster, or of a session that has expired.
- *   -EPROTO        The peer answered with something that makes no sense.
- *   -ECANCELED     Given up on request of the caller.
- *   -ENOKEY        Encrypted, or to be, and the key cannot be had.
- *   -EREMCHG       This replica does not lead the shard (any more).
+ *   -ESTALE        Wrong cluster, or the session has expired.
+ *   -EPROTO        The peer sent an invalid reply.
+ *   -ECANCELED     Cancelled at the caller's request.
+ *   -ENOKEY        The key for encryption or decryption is unavailable.
+ *   -EREMCHG       This replica is not, or no longer, the shard's leader.
  *
- * Start-up and command-line code also fills a `struct errmsg`, which tells a
- * person what is wrong, where, and what to do. */
+ * Start-up and command-line code also fills a `struct errmsg`, which explains
+ * to the user what is wrong, where, and what to do. */
 #pragma once
 
 #include <stdarg.h>
@@ -28,19 +28,19 @@
 #define PRINTF_LIKE(format_index, first_index) \
     __attribute__((format(printf, format_index, first_index)))
 
-/* One line for a person, without a newline. */
+/* A one-line message for the user, without a newline. */
 struct errmsg {
-    char text[512]; /* NUL-terminated; "" when nothing has been said */
+    char text[512]; /* NUL-terminated; "" if no message is set */
 };
 
-/* Format the message, cutting it when it does not fit, and make it plain.
- * `msg` may be NULL. */
+/* Format the message, truncate it to fit, and sanitise it with
+ * err_make_plain(). `msg` may be NULL. */
 void errmsg_set(struct errmsg *msg, const char *format, ...) PRINTF_LIKE(2, 3);
 
-/* Replace control characters: what a peer says must not begin a line of its own
- * in a log, or move the cursor of a terminal. */
+/* Replace control characters, so that text from a peer cannot start a new line
+ * in a log or move a terminal's cursor. */
 void err_make_plain(char *text);
 
-/* Text of a negative or positive errno, as this vocabulary means it.
- * Thread-safe; never NULL; static. */
+/* Describe a negative or positive errno, with the meanings listed at the top of
+ * this file. Thread-safe. Returns a static string, never NULL. */
 const char *err_text(int error);

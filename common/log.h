@@ -23,13 +23,13 @@ MUST_CHECK int log_level_parse(const char *name, enum log_level *ret_level);
 /* Messages above `level` are dropped. Default LOG_INFO. Atomic. */
 void log_set_level(enum log_level level);
 
-/* Gives a message to the journal, with a priority of syslog(3): 0 or a negative
- * errno. Called by any thread; must not log. */
+/* A callback that sends a message to the journal with a syslog(3) priority.
+ * Returns 0 or a negative errno. It runs on any thread and must not log. */
 typedef int log_sender(int priority, const char *message);
 
-/* When stderr is journald's stream, give messages to `sender`. Those that it
- * fails to send are written as that stream wants them: without the time, the
- * level as a number (sd-daemon(3)). To be called before there are threads. */
+/* If stderr is connected to journald, send messages through `sender`. A message
+ * that it fails to send is written to stderr in journald's format: no time, and
+ * a numeric level (sd-daemon(3)). Call this before starting threads. */
 void log_heed_journal(log_sender *sender);
 
 /* Log a message: words first, then key=value pairs, all by `format`. */
@@ -38,14 +38,15 @@ void log_warn(const char *format, ...) PRINTF_LIKE(1, 2);
 void log_info(const char *format, ...) PRINTF_LIKE(1, 2);
 void log_debug(const char *format, ...) PRINTF_LIKE(1, 2);
 
-/* Lets one message through per period, so that a flood of like events is
- * logged once. Zero-initialise; share between threads freely. */
+/* A rate limiter that allows one message per period, so that a flood of similar
+ * events is logged once. Zero-initialise it. Thread-safe. */
 struct log_limit {
-    int64_t last_ms;  /* atomic: when a message was last let through */
-    uint64_t dropped; /* atomic: messages held back since then */
+    int64_t last_ms;  /* atomic: time of the last allowed message */
+    uint64_t dropped; /* atomic: messages suppressed since then */
 };
 
-/* Whether to log now; `*ret_dropped` is then the number held back before. */
+/* Whether the caller may log now. If so, `*ret_dropped` is the number of
+ * messages suppressed since the previous one. */
 int log_limit_pass(struct log_limit *limit,
                    int64_t period_ms,
                    uint64_t *ret_dropped);

@@ -1,12 +1,12 @@
-/* What a process counts, as Prometheus reads it.
+/* Process metrics in Prometheus format.
  *
- * Modules count in memory of their own, by relaxed atomics: no lock and no
- * allocation where the work is done, and nothing process-wide. What they know
- * anyway is not counted twice. Only when somebody asks is it all written to a
- * page, in the text exposition format 0.0.4
+ * Modules update counters in their own memory with relaxed atomics, so the hot
+ * path needs no lock, no allocation and no global state. Values that a module
+ * already tracks are not counted again. The metrics are written to a page only
+ * when they are scraped, in the text exposition format 0.0.4
  * (https://prometheus.io/docs/instrumenting/exposition_formats/).
  *
- * Numbers that are read while others are counting may be of slightly different
+ * Values read during concurrent updates may be from slightly different
  * moments. */
 #pragma once
 
@@ -18,14 +18,14 @@
 
 /* ----------------------------------------------------------------- counting */
 
-/* Upper bounds of latencies; one more bucket takes what is slower. */
+/* The number of latency bucket bounds. One more bucket holds slower calls. */
 #define METRIC_BOUNDS 14u
 
-/* Different errors that are told apart; the last place is for all others, and
- * for what is no errno. */
+/* The number of error counters. The last one counts all further errors and
+ * values that are not errnos. */
 #define METRIC_ERRORS 12u
 
-/* Calls of one kind. Zero-initialise; any number of threads. */
+/* Statistics of one kind of call. Zero-initialise it. Thread-safe. */
 struct metric_calls {
     uint64_t buckets[METRIC_BOUNDS + 1]; /* atomic: calls by their duration */
     uint64_t sum_ns;                     /* atomic: of all durations */
@@ -35,27 +35,27 @@ struct metric_calls {
     } errors[METRIC_ERRORS];
 };
 
-/* A call has ended. `error`: 0 or an errno, positive or negative. */
+/* Record a completed call. `error` is 0 or an errno of either sign. */
 void metric_calls_add(struct metric_calls *calls,
                       int error,
                       int64_t duration_ns);
 
-/* Kinds that a table has room for. */
+/* Maximum number of names in a table. */
 #define METRIC_TABLE_SIZE 128u
 
-/* Calls of many kinds, by their names. */
+/* Call statistics, keyed by name. */
 struct metric_table;
 
 /* Errors: -ENOMEM */
 MUST_CHECK int metric_table_new(struct metric_table **ret_table);
 void metric_table_free(struct metric_table *table); /* NULL is allowed */
 
-/* The calls of that name, from now on in the table, which borrows `name` for
- * its life. NULL when it is full. Any thread, without a lock. */
+/* Find or insert the entry for `name`, which the table borrows for its
+ * lifetime. Returns NULL if the table is full. Thread-safe and lock-free. */
 struct metric_calls *metric_table_get(struct metric_table *table,
                                       const char *name);
 
-/* As metric_calls_add(), to the calls of that name. */
+/* Call metric_calls_add() on the entry for `name`. */
 void metric_table_add(struct metric_table *table,
                       const char *name,
                       int error,
@@ -74,43 +74,45 @@ struct metric_label {
     const char *value; /* any text */
 };
 
-/* Begin a metric: all its samples follow before the next one begins. `help` is
- * one sentence, for people. */
+/* Begin a metric. All its samples must be written before the next metric
+ * begins. `help` is one human-readable sentence. */
 void metric_begin(FILE *page,
                   const char *name,
                   enum metric_type type,
                   const char *help);
 
-/* A sample of it. `labels` may be NULL if `n_labels` is 0. */
+/* Write a sample of the current metric. `labels` may be NULL if `n_labels` is
+ * 0. */
 void metric_sample(FILE *page,
                    const char *name,
                    const struct metric_label *labels,
                    size_t n_labels,
                    double value);
 
-/* A metric of a single sample without labels. */
+/* Write a metric with a single sample and no labels. */
 void metric_write(FILE *page,
                   const char *name,
                   enum metric_type type,
                   const char *help,
                   double value);
 
-/* A histogram without labels, `name`, which should end in _seconds. */
+/* Write a histogram without labels. `name` should end in _seconds. */
 void metric_write_calls(FILE *page,
                         const char *name,
                         const char *help,
                         const struct metric_calls *calls);
 
-/* How a table is told. */
+/* The names under which a table is exported. */
 struct metric_table_names {
     const char *seconds; /* of the histogram: "gabion_..._seconds" */
-    const char *errors;  /* of the counter: "gabion_..._errors_total", with a
-                            label `error` more, as "ENOENT" */
-    const char *label;   /* what the names in the table are: "method" */
-    const char *help;    /* what is counted: "RPCs served" */
+    /* Name of the counter: "gabion_..._errors_total". It has an additional
+     * label `error`, such as "ENOENT". */
+    const char *errors;
+    const char *label; /* label for the table's keys: "method" */
+    const char *help;  /* what is counted: "RPCs served" */
 };
 
-/* The calls that there have been, by name. */
+/* Write the calls recorded in `table`, labelled by name. */
 void metric_write_table(FILE *page,
                         const struct metric_table_names *names,
                         const struct metric_table *table);

@@ -1,6 +1,6 @@
-/* A small HTTP server that has one page, /metrics. One thread serves all who
- * ask, a few at a time and for some seconds at most: a client that is stuck
- * costs nothing but a connection. */
+/* A small HTTP server with one page, /metrics. One thread serves all clients, a
+ * few at a time and each for a few seconds at most, so a stalled client costs
+ * only a connection. */
 #pragma once
 
 #include <stdio.h>
@@ -9,32 +9,33 @@
 
 struct metrics_http;
 
-/* Connections at a time; further ones wait for these to end. */
+/* Maximum concurrent connections; further ones wait until one closes. */
 #define METRICS_HTTP_CLIENTS_MAX 8u
 
-/* A connection on which nothing has moved for so long is closed. */
+/* A connection that is idle for this long is closed. */
 #define METRICS_HTTP_IDLE_S 10u
 
 struct metrics_http_config {
     const char *address; /* borrowed by metrics_http_start(): "host:port", port
                             0 picks one */
 
-    /* Write the page (common/metrics.h). On the server's thread, one call at a
-     * time. */
+    /* Write the page (common/metrics.h). Runs on the server's thread, one call
+     * at a time. */
     void (*write)(void *context, FILE *page);
     void *context;   /* borrowed, for write */
     unsigned idle_s; /* for tests; 0: METRICS_HTTP_IDLE_S */
 };
 
-/* Understand a setting: "no", or an address as above. `*ret_address`, always
- * set, is the caller's to free; NULL: no. Errors: -EINVAL, told in `msg`;
- * -ENOMEM */
+/* Parse a setting: "no", or a "host:port" address. `*ret_address` is always
+ * set, to NULL for "no", and the caller frees it.
+ *
+ * Errors: -EINVAL, described in `msg`; -ENOMEM */
 MUST_CHECK int metrics_http_parse(const char *value,
                                   char **ret_address,
                                   struct errmsg *msg);
 
-/* Errors, told in `msg`: -EINVAL not an address; -EADDRINUSE and others of
- * bind(2); -ENOMEM */
+/* Start the server. Errors, described in `msg`: -EINVAL invalid address;
+ * -EADDRINUSE and others of bind(2); -ENOMEM */
 MUST_CHECK int metrics_http_start(const struct metrics_http_config *config,
                                   struct metrics_http **ret_http,
                                   struct errmsg *msg);
@@ -42,6 +43,6 @@ MUST_CHECK int metrics_http_start(const struct metrics_http_config *config,
 /* The port bound. */
 int metrics_http_port(const struct metrics_http *http);
 
-/* End the thread and all connections, free. `write` is not called any more.
- * NULL is allowed. */
+/* Stop the thread, close all connections and free the server. `write` is not
+ * called afterwards. NULL is allowed. */
 void metrics_http_stop(struct metrics_http *http);

@@ -7,37 +7,38 @@
 #define OBJECT_ID_SIZE  16u
 #define OBJECT_SIZE_MAX (64u << 20)
 
-/* Most shards that ids can tell apart. SQLite's integers are signed, so the
- * highest bit of a serial stays 0. */
+/* Bits of the serial that hold the shard number. SQLite's integers are signed,
+ * so the highest bit of a serial stays 0. */
 #define OBJECT_SHARD_BITS  8u
 #define OBJECT_SHARD_SHIFT (64u - OBJECT_SHARD_BITS)
 
-/* The session half of the ids of objects that a shard itself makes: no mount
- * ever has this number. */
+/* The session half of the ids of objects that a shard creates. No mount has
+ * this session number. */
 #define OBJECT_SESSION_SHARD ((uint64_t)INT64_MAX)
 
-/* A 128-bit object id, never used twice: the session that made it, which no
- * other session ever shares, and a serial number of that session. The top
- * OBJECT_SHARD_BITS of the serial are the metadata shard that alone may know
- * the object: whoever holds a block of it can ask there what has become of it.
- * The rest counts up, so that of two objects of one session and shard the one
- * with the lower serial was begun first. */
+/* A 128-bit object id, never reused: the unique number of the session that
+ * created the object, and a serial number within that session. The top
+ * OBJECT_SHARD_BITS of the serial are the only metadata shard that may record
+ * the object, so a node that holds one of its blocks can query the object's
+ * state there. The remaining bits count up: of two objects of one session and
+ * shard, the one with the lower serial was begun first. */
 struct object_id {
     uint64_t session; /* not 0 */
     uint64_t serial;  /* shard, then a count from 1 */
 };
 
-/* Objects with bytes of files of a *realm* (proto/ino.h), not 0, have it in
- * their session half, above the number of the session: so whoever holds a block
- * knows who may read it. A session counts up through all of them. */
+/* An object with data of files in a nonzero *realm* (proto/ino.h) has the realm
+ * in its session half, above the session number. A node that holds a block can
+ * therefore decide which clients may read it. A session uses one counter for
+ * all realms. */
 #define OBJECT_REALM_SHIFT 48u
 #define OBJECT_REALMS_MAX  4096u
 
-/* Sessions have numbers below. */
+/* Upper bound of session numbers, exclusive. */
 #define OBJECT_SESSION_MAX ((UINT64_C(1) << OBJECT_REALM_SHIFT) - 1)
 
-/* Objects that are encrypted have the number of the cluster's key above that of
- * the realm. All bits set are no key: OBJECT_SESSION_SHARD has them. */
+/* An encrypted object has the number of the cluster key above the realm. A
+ * field with all bits set, as in OBJECT_SESSION_SHARD, means no key. */
 #define OBJECT_KEY_SHIFT 60u
 #define OBJECT_KEYS_MAX  6u
 
@@ -51,7 +52,7 @@ static inline uint32_t object_id_shard(const struct object_id *id)
     return (uint32_t)(id->serial >> OBJECT_SHARD_SHIFT);
 }
 
-/* 0: it is not encrypted. */
+/* The number of the object's key; 0 if it is not encrypted. */
 static inline uint32_t object_id_key(const struct object_id *id)
 {
     uint64_t key = id->session >> OBJECT_KEY_SHIFT;
@@ -68,7 +69,7 @@ static inline uint32_t object_id_realm(const struct object_id *id)
                : 0;
 }
 
-/* The number of the session that has made it, without the rest. */
+/* The number of the session that created the object, without realm and key. */
 static inline uint64_t object_id_session(const struct object_id *id)
 {
     uint64_t session = id->session & OBJECT_SESSION_MAX;
@@ -76,7 +77,7 @@ static inline uint64_t object_id_session(const struct object_id *id)
     return session == OBJECT_SESSION_MAX ? OBJECT_SESSION_SHARD : session;
 }
 
-/* Of an object that is not encrypted yet. */
+/* Set the realm. The id must not have a key number yet. */
 static inline void object_id_set_realm(struct object_id *id, uint32_t realm)
 {
     if (realm != 0) {
@@ -92,8 +93,8 @@ static inline void object_id_set_key(struct object_id *id, uint32_t key)
                   (id->session & OBJECT_SESSION_MAX);
 }
 
-/* Files may share an object when they are of one shard and one realm: of one
- * *pool*. */
+/* A *pool* is a combination of shard and realm. Only files of the same pool may
+ * share an object. */
 static inline uint32_t object_pool(uint32_t shard, uint32_t realm)
 {
     return realm << OBJECT_SHARD_BITS | shard;
@@ -122,7 +123,7 @@ void object_id_decode(const uint8_t bytes[16], struct object_id *ret_id);
 /* <0, 0, >0 like memcmp(3) on the encoded ids. */
 int object_id_compare(const struct object_id *a, const struct object_id *b);
 
-/* Names one block: piece `index` of stripe `stripe` of `object`. */
+/* Identifies one block: block `index` of stripe `stripe` of `object`. */
 struct block_key {
     struct object_id object;
     uint32_t stripe; /* from 0 */

@@ -1,8 +1,8 @@
-/* Paths for people. */
+/* Printing paths safely. */
 #pragma once
 
 #include <stdio.h>
 
-/* Print a path as it is, but for bytes that would move a cursor or begin a
- * line: these come by their numbers, as ls(1) does it. */
+/* Print a path, with control characters and backslashes as octal escapes in the
+ * style of ls(1), so that it cannot move the cursor or start a new line. */
 void path_print(const char *path, FILE *file);

@@ -1,5 +1,5 @@
-/* How far a long command is: a bar that moves on a terminal, a plain line now
- * and then elsewhere. */
+/* Progress display for long commands: a progress bar on a terminal, otherwise
+ * an occasional plain line. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,19 +8,20 @@
 
 struct progress {
     FILE *file;       /* borrowed; NULL: nothing is shown */
-    bool is_terminal; /* else lines */
+    bool is_terminal; /* false: print plain lines */
     int64_t next_ms;  /* clock_mono_ms() of the next line */
 };
 
-/* Show nothing without `file`; find out what it is. */
+/* Initialise the display and detect whether `file` is a terminal. If `file` is
+ * NULL, nothing is shown. */
 void progress_init(struct progress *progress, FILE *file);
 
-/* `done` of `total`, and a few words, such as "3 objects left"; plain text.
+/* Show `done` of `total` with a short plain text, such as "3 objects left".
  * Cheap enough to be called often. */
 void progress_show(struct progress *progress,
                    uint64_t done,
                    uint64_t total,
                    const char *words);
 
-/* Take the bar away, so that something else can be printed. */
+/* Erase the bar, so that other output can be printed. */
 void progress_clear(struct progress *progress);

@@ -1,4 +1,4 @@
-/* Addresses of nodes, as people write them and as gRPC wants them. */
+/* Node addresses: parsing, and conversion to gRPC targets. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,17 +8,19 @@
 
 #include "common/err.h"
 
-/* Room for every target, its NUL included. */
+/* Buffer size for any target, including the NUL. */
 #define RPC_TARGET_SIZE_MAX 320
 
-/* The gRPC target of a server to call: "host:port" with a name, an IPv4
- * address, or an IPv6 address in brackets and a port of 1..65535, or
- * "unix:/path". `target` has room for RPC_TARGET_SIZE_MAX bytes.
- * Errors: -EINVAL none of these. */
+/* Convert a server's address to a gRPC target. `address` is "unix:/path" or
+ * "host:port", where the host is a name, an IPv4 address or an IPv6 address in
+ * brackets, and the port is 1..65535. `target` has room for RPC_TARGET_SIZE_MAX
+ * bytes.
+ *
+ * Errors: -EINVAL  `address` has none of these forms. */
 MUST_CHECK int rpc_address_target(const char *address, char *target);
 
-/* Whether only this machine is there: "localhost:port", an address of 127/8 or
- * [::1], "unix:/path". Names are not looked up. */
+/* Whether the address is local to this machine: "localhost:port", an address in
+ * 127/8, [::1], or "unix:/path". Names are not resolved. */
 bool rpc_address_is_loopback(const char *address);
 
 /* A 64-bit hash of the host part of "host:port". It ignores the case and a
@@ -36,19 +38,23 @@ uint64_t rpc_address_host_key(const char *text);
 const char *rpc_address_reachable(const char *text,
                                   char buffer[RPC_TARGET_SIZE_MAX]);
 
-/* Whether one can listen there: "host:port", port 0 included.
- * Errors: -EINVAL one cannot. */
+/* Check that `address` has the form of a listen address: "host:port", where the
+ * port may be 0. Errors: -EINVAL */
 MUST_CHECK int rpc_address_check_listen(const char *address);
 
-/* The address as bind(2) wants it; of a name the first one that it has.
- * Errors: -EINVAL not like host:port; -EADDRNOTAVAIL no such host; told in
- * `msg` */
+/* Resolve `address` to a socket address for bind(2). A name resolves to its
+ * first address.
+ *
+ * Errors, described in `msg`: -EINVAL not of the form host:port; -EADDRNOTAVAIL
+ * no such host */
 MUST_CHECK int rpc_address_resolve(const char *address,
                                    struct sockaddr_storage *ret_socket,
                                    struct errmsg *msg);
 
-/* Find out why one cannot listen at `address`, by trying to bind it. What is
- * wrong, in words, goes to `msg`.
- * Errors: the errno of the first step that failed (-EADDRINUSE, -EACCES,
- * -EADDRNOTAVAIL, ...); -EIO none did, whatever it was has gone. Never 0. */
+/* Find out why listening at `address` failed, by trying to bind it, and
+ * describe the reason in `msg`.
+ *
+ * Never returns 0. Returns the errno of the first step that failed
+ * (-EADDRINUSE, -EACCES, -EADDRNOTAVAIL, ...), or -EIO if the failure did not
+ * recur. */
 MUST_CHECK int rpc_address_diagnose(const char *address, struct errmsg *msg);

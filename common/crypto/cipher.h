@@ -1,11 +1,11 @@
-/* Encryption of the bytes of files: AES-256 in counter mode (NIST SP 800-38A).
+/* Encryption of file data: AES-256 in counter mode (NIST SP 800-38A).
  *
- * Keys are derived from each other, by HKDF-Expand (RFC 5869): the cluster's
- * gives one for each realm (proto/ino.h), and that one for each object. Ids of
- * objects are never used twice and objects do not change, so no part of a key
- * stream ever covers two different texts; and any range of an object can be
- * read by itself. Nothing here tells whether bytes are genuine: checksums find
- * what disks do to them. */
+ * Keys are derived by HKDF-Expand (RFC 5869): the cluster key yields a key for
+ * each realm (proto/ino.h), and a realm key yields a key for each object.
+ * Object ids are never reused and objects are immutable, so no part of a key
+ * stream encrypts two different plaintexts. Any range of an object can be
+ * decrypted independently. The data is not authenticated; checksums detect
+ * corruption by disks. */
 #pragma once
 
 #include <stddef.h>
@@ -20,26 +20,27 @@ struct cipher_key {
     uint8_t bytes[CIPHER_KEY_SIZE];
 };
 
-/* The key of a realm of the cluster with this id; 0: of what is in none. Two
- * clusters may have the same key by mistake, and ids of objects in common.
+/* Derive the key of `realm` from the cluster key `key`. Realm 0 covers the
+ * files outside all realms. The cluster id is an input because two clusters may
+ * accidentally share a key, and have object ids in common.
  * Errors: -ENOMEM */
 MUST_CHECK int cipher_realm_key(const struct cipher_key *key,
                                 uint64_t cluster,
                                 uint32_t realm,
                                 struct cipher_key *ret_key);
 
-/* The key of an object of the realm. Errors: -ENOMEM */
+/* Derive an object's key from the key of its realm. Errors: -ENOMEM */
 MUST_CHECK int cipher_object_key(const struct cipher_key *realm,
                                  const struct object_id *id,
                                  struct cipher_key *ret_key);
 
-/* A number, not 0, by which the cluster's key is recognised; it tells nothing
- * else of it. Errors: -ENOMEM */
+/* Compute a nonzero key check value, which identifies the cluster key and
+ * reveals nothing else about it. Errors: -ENOMEM */
 MUST_CHECK int cipher_check(const struct cipher_key *cluster,
                             uint64_t *ret_check);
 
-/* Encrypt or decrypt, which is the same, `length` bytes that begin at `offset`
- * of what the key is for. `to` may be `from`. At most INT_MAX - 16 bytes.
+/* Encrypt or decrypt (the same operation) `length` bytes at `offset` in the key
+ * stream of `key`. `to` may equal `from`. `length` is at most INT_MAX - 16.
  * Errors: -ENOMEM */
 MUST_CHECK int cipher_apply(const struct cipher_key *key,
                             uint64_t offset,
@@ -47,5 +48,5 @@ MUST_CHECK int cipher_apply(const struct cipher_key *key,
                             size_t length,
                             uint8_t *to);
 
-/* Overwrite a key that is not needed any more. */
+/* Wipe a key that is no longer needed. */
 void cipher_forget(struct cipher_key *key);

@@ -1,7 +1,9 @@
-/* Encryption of bytes that lie in the metadata, as those of small files do.
- * They are overwritten, cut and cloned there by shards that have no key. So
- * each run of bytes begins at a random place of a random key stream, and any
- * part of it knows its own place. */
+/* Encryption of inline data, which is stored in the metadata, as the data of
+ * small files is.
+ *
+ * Shards overwrite, truncate and clone inline data without having the key. Each
+ * run of bytes therefore starts at a random position in a random key stream,
+ * and every fragment records its own position. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,8 +13,8 @@
 #include "common/crypto/key_ring.h"
 #include "common/err.h"
 
-/* Where encrypted bytes begin in which stream. A part of them that begins n
- * bytes later is at position + n. */
+/* The key stream and position at which encrypted bytes begin. A fragment that
+ * begins n bytes later is at position + n. */
 struct inline_place {
     uint64_t stream;   /* number of the cluster's key, then 60 random bits; 0:
                           the bytes are not encrypted */
@@ -21,11 +23,11 @@ struct inline_place {
 
 #define INLINE_POSITION_MAX (UINT64_C(1) << 62)
 
-/* Whether a place that came from somewhere can be one. */
+/* Validate a stream and position from an untrusted source. */
 bool inline_place_is_valid(const struct inline_place *place);
 
-/* Encrypt bytes of a file of the realm by the newest key, at a place of their
- * own. Errors: -ENOKEY; -EIO no random numbers; -ENOMEM */
+/* Encrypt data of a file in `realm` with the newest key, at a fresh stream and
+ * position. Errors: -ENOKEY; -EIO no random numbers are available; -ENOMEM */
 MUST_CHECK int inline_encrypt(struct key_ring *ring,
                               uint32_t realm,
                               const uint8_t *from,

@@ -1,11 +1,11 @@
-/* The file with the keys that a cluster's data is encrypted with. All nodes
- * have the same one, and not on the disks with the data:
+/* The file with a cluster's data encryption keys. Every node has an identical
+ * copy, stored apart from the data disks:
  *
  *   # number, then 32 bytes: echo "1 $(openssl rand -hex 32)"
  *   1 00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff
  *
- * New data is encrypted with the key in the last line. Those before are for
- * what has been encrypted with them. */
+ * New data is encrypted with the key in the last line. Earlier keys decrypt
+ * older data. */
 #pragma once
 
 #include <stdint.h>
@@ -15,26 +15,30 @@
 
 struct key_file {
     struct cipher_key keys[OBJECT_KEYS_MAX + 1]; /* by number */
-    uint32_t present; /* bit i: there is one with number i */
+    uint32_t present; /* bit i: key number i is present */
     uint32_t newest;  /* number of the last one; 0: the file has none */
 };
 
-/* Read the file; forget it with key_file_clear(). Errors, told in `msg`: those
- * of open(2); -EINVAL a line makes no sense */
+/* Read the file. The caller wipes the keys with key_file_clear().
+ *
+ * Errors, described in `msg`: those of open(2); -EINVAL a malformed line */
 MUST_CHECK int key_file_read(const char *path,
                              struct key_file *ret_file,
                              struct errmsg *msg);
 
 void key_file_clear(struct key_file *file);
 
-/* Write the text of such a file, for its owner alone, in the place of one that
- * is there, unless a key would be lost with that. Errors, told in `msg`:
- * -EEXIST the file there has another key; those of key_file_read(); of the step
- * of writing that failed; -ENOMEM */
+/* Write `text` as a key file that only its owner can access. An existing file
+ * is replaced, unless that would lose a key.
+ *
+ * Errors, described in `msg`: -EEXIST the existing file has a key that `text`
+ * lacks; those of key_file_read(); that of the failed write step; -ENOMEM */
 MUST_CHECK int key_file_save(const char *path,
                              const char *text,
                              struct errmsg *msg);
 
-/* Make such a file with one new key, for its owner alone, where there is none.
- * Errors, told in `msg`: -EEXIST; of the step that failed */
+/* Create a key file with one new key, accessible only to its owner.
+ *
+ * Errors, described in `msg`: -EEXIST the file exists; that of the failed
+ * step */
 MUST_CHECK int key_file_create(const char *path, struct errmsg *msg);

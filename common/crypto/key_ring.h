@@ -1,5 +1,5 @@
-/* The keys by which a program encrypts and decrypts the bytes of files. It gets
- * each when it is first needed, and keeps it. Thread-safe. */
+/* A program's cache of the keys for file data. Each key is fetched on first use
+ * and then kept. Thread-safe. */
 #pragma once
 
 #include <stddef.h>
@@ -10,21 +10,22 @@
 
 struct key_ring;
 
-/* Where keys come from. Both may block. */
+/* Callbacks that supply keys. Each of them may block. */
 struct key_source {
-    /* Get the key of a realm that is derived from the cluster's key `number`.
-     * Errors: -ENOKEY it cannot be had; -ETIMEDOUT, -EHOSTUNREACH nobody can
-     * say now; all this is logged; -ENOMEM */
+    /* Fetch the key of `realm` that is derived from the cluster key `number`.
+     *
+     * Errors: -ENOKEY the key is unavailable; -ETIMEDOUT, -EHOSTUNREACH no node
+     * replies (the callback logs these three); -ENOMEM */
     int (*find)(void *context,
                 uint32_t realm,
                 uint32_t number,
                 struct cipher_key *ret_key);
 
-    /* Asked when something is to be encrypted and there is no key for new data:
-     * returns when the newest one has been set, or cannot be found out. May be
-     * NULL. */
+    /* Called when data must be encrypted and no key for new data is known.
+     * Returns after it has set the newest key, or has failed to determine it.
+     * May be NULL. */
     void (*find_newest)(void *context);
-    void *context; /* borrowed, for both */
+    void *context; /* borrowed, for find and find_newest */
 };
 
 /* Errors: -ENOMEM */
@@ -32,22 +33,23 @@ MUST_CHECK int key_ring_new(const struct key_source *source,
                             struct key_ring **ret_ring);
 void key_ring_free(struct key_ring *ring); /* NULL is allowed */
 
-/* The number of the cluster's key for new data. 0 is passed over: once there is
- * one there always is. */
+/* Set the number of the cluster key for new data. 0 is ignored, because a
+ * cluster that has a key always keeps one. */
 void key_ring_set_newest(struct key_ring *ring, uint32_t number);
 
-/* Have the object, of which there is nothing yet, encrypted: its id gets the
- * number of the newest key. `ring` may be NULL. Errors: -ENOKEY there is none
- */
+/* Mark a new, still empty object as encrypted by putting the number of the
+ * newest key into its id. `ring` may be NULL. Errors: -ENOKEY there is no
+ * key */
 MUST_CHECK int key_ring_choose(struct key_ring *ring, struct object_id *id);
 
-/* The key of an object whose id has the number of one. `ring` may be NULL.
- * Errors: as of key_source.find */
+/* Get the key of an object whose id contains a key number. `ring` may be NULL.
+ * Errors: those of key_source.find */
 MUST_CHECK int key_ring_get(struct key_ring *ring,
                             const struct object_id *id,
                             struct cipher_key *ret_key);
 
-/* As key_ring_get(), but of the realm. */
+/* Like key_ring_get(), but gets the key of `realm` for the cluster key
+ * `number`. */
 MUST_CHECK int key_ring_get_realm(struct key_ring *ring,
                                   uint32_t realm,
                                   uint32_t number,

@@ -1,6 +1,6 @@
-/* The seam between object I/O and the network: start block transfers to nodes,
- * wait for them. proto/block_client.h implements it over gRPC; tests put
- * fakes and faults in its place. */
+/* The interface between object I/O and the network: start block transfers to
+ * nodes and wait for them. proto/block_client.h implements it over gRPC; tests
+ * substitute fakes that inject faults. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,11 +17,11 @@ enum block_op_type {
     BLOCK_SYNC, /* make all earlier puts of the node durable */
 };
 
-/* One transfer. The caller's memory: zero it, fill in the first part, keep it
- * until `done` has run. */
+/* One transfer. The caller allocates and zeroes it, sets the fields up to
+ * `context`, and keeps it valid until `done` has run. */
 struct block_op {
     enum block_op_type type;
-    uint32_t node;             /* id of the node to ask */
+    uint32_t node;             /* id of the target node */
     struct block_key key;      /* PUT, GET */
     struct buf *buf;           /* PUT: borrowed, referenced while in flight */
     size_t buf_offset;         /* PUT: where in buf the block starts */
@@ -43,18 +43,21 @@ struct block_op {
      * 0, -ENOENT, -EBADMSG, -EIO, -ENOSPC, -EEXIST, -ETIMEDOUT, -EHOSTUNREACH,
      * -ESTALE, -EPROTO, -ENOMEM. */
     int rc;
-    uint32_t result_length;   /* GET: bytes written to target; shorter than
-                                 asked at the end of the block */
-    uint64_t result_instance; /* PUT, SYNC: instance of the node's process; it
-                                 changes when the node starts anew */
-    void *impl;               /* the implementation's, owned by it */
+    /* GET: bytes written to target; fewer than requested at the end of the
+     * block. */
+    uint32_t result_length;
+    /* PUT, SYNC: instance id of the node's process, which changes when the node
+     * restarts. */
+    uint64_t result_instance;
+    void *impl; /* owned by the implementation */
 };
 
 /* Where completions arrive; used by one thread at a time. Opaque here. */
 struct block_queue;
 
 struct block_io {
-    /* Start a transfer. Never fails by itself: trouble is told through done. */
+    /* Start a transfer. This call cannot fail: errors are reported through
+     * `done`. */
     void (*start)(struct block_io *io,
                   struct block_queue *queue,
                   struct block_op *op);
@@ -65,11 +68,11 @@ struct block_io {
                 struct block_queue *queue,
                 int64_t deadline_ms);
 
-    /* Ask for an early end: `done` still runs, with any rc. */
+    /* Request cancellation. `done` still runs, with any rc. */
     void (*cancel)(struct block_io *io, struct block_op *op);
 
-    /* Whether the node answered lately, as far as is known without asking:
-     * false lets a reader start with other blocks and a writer with spares. */
+    /* Whether the node has replied recently; sends no request. If false, a
+     * reader can start with other blocks and a writer with spare nodes. */
     bool (*is_up)(struct block_io *io, uint32_t node);
 
     /* The queue of the calling thread, made on first use, released when the

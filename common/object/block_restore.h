@@ -1,5 +1,5 @@
-/* Making a block again that its node does not have: a copy of it from
- * elsewhere, or what any k others of its stripe say it was. */
+/* Restoring a block that its node lacks, by copying it from another node or
+ * rebuilding it from any k other blocks of its stripe. */
 #pragma once
 
 #include <stddef.h>
@@ -10,17 +10,17 @@
 /* Bytes of scratch that block_restore() needs for an object of that coding. */
 size_t block_restore_buf_size(const struct object_info *object);
 
-/* A block that is to be made. */
+/* A block to restore. */
 struct lost_block {
     const struct object_info *object; /* borrowed */
     uint32_t stripe;
     uint32_t index;  /* in the stripe */
-    uint32_t source; /* a node that is believed to have it; 0: none is known */
+    uint32_t source; /* a node expected to have it; 0: none known */
 };
 
-/* Make the block. `buf` holds at least block_restore_buf_size() bytes;
- * the block begins at `*ret_offset` in it, is `*ret_length` bytes long and has
- * passed its checksums, or comes from blocks that have.
+/* Restore the block into `buf`, which holds at least block_restore_buf_size()
+ * bytes. The block begins at `*ret_offset` and is `*ret_length` bytes long. It
+ * has passed its checksums, or was rebuilt from blocks that have.
  *
  * Errors: -EINVAL no such block; those of objio_read() */
 MUST_CHECK int block_restore(struct objio *objio,

@@ -1,49 +1,49 @@
-/* The object writer's record of which node took which block; for
+/* The object writer's record of which node stored which block. Private to
  * object_write.c and object_sync.c. */
 #pragma once
 
 #include "common/object/objio_impl.h"
 #include "common/object/stripe.h"
 
-/* How long the last transfers may take once enough others are done. */
+/* How long to wait for the remaining transfers once enough have finished. */
 #define PUT_GRACE_MS         2000
 #define PUT_PATIENT_GRACE_MS 10000 /* see objio_set_patient() */
 #define SYNC_GRACE_MS        5000
 
 enum placed_state {
-    PLACED_NOWHERE = 0, /* no node took it */
-    PLACED_STORED,      /* a node took it */
-    PLACED_DURABLE,     /* and has synced it */
-    PLACED_LOST         /* it was taken, but the node lost it */
+    PLACED_NOWHERE = 0, /* no node stored it */
+    PLACED_STORED,      /* a node stored it */
+    PLACED_DURABLE,     /* a node stored and synced it */
+    PLACED_LOST         /* a node stored it and then lost it */
 };
 
 /* Where a block of a stripe is. */
 struct placed {
-    uint64_t instance; /* of the node when it took the block */
+    uint64_t instance; /* of the node when it stored the block */
     uint8_t node;      /* index into object_writer.nodes */
     uint8_t state;     /* enum placed_state */
 };
 
 struct object_writer {
     struct objio *objio;        /* borrowed */
-    struct objio_policy policy; /* as checked */
+    struct objio_policy policy; /* validated */
     struct object_id id;
     const struct ec *codec;   /* borrowed */
-    struct objio_place place; /* as the object was begun; counted */
+    struct objio_place place; /* at creation; holds a reference */
     const uint32_t *nodes;    /* borrowed: ids in placement order */
     uint32_t n_nodes;
     uint32_t n_blocks;     /* k + m */
     bool makes_room;       /* see object_writer_make_room() */
     struct cipher_key key; /* if policy.is_encrypted */
 
-    pthread_mutex_t lock;  /* guards what follows */
+    pthread_mutex_t lock;  /* protects the fields below */
     struct placed *placed; /* owned: n_blocks for each stripe below n_stripes */
-    bool *is_put;          /* owned: by stripe, put with success */
-    uint32_t n_stripes;    /* that the arrays have room for */
+    bool *is_put;          /* owned: per stripe, whether its put succeeded */
+    uint32_t n_stripes;    /* capacity of the arrays */
     uint32_t missing;      /* bit i: block i of some stripe is not stored;
                               atomic for readers */
-    bool has_strays;       /* some block is on a spare; likewise */
+    bool has_strays; /* Some block is on a spare node; atomic for readers. */
 };
 
-/* The error that a caller may see for the `rc` of a put or sync. */
+/* Map the `rc` of a put or sync to an error that callers may see. */
 int object_writer_error(int rc);

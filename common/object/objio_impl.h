@@ -1,22 +1,22 @@
-/* What objio.c, object_read.c and object_write.c share; for them alone. */
+/* Declarations private to objio.c, object_read.c and object_write.c. */
 #pragma once
 
 #include <pthread.h>
 
 #include "common/object/objio.h"
 
-/* First and longest pause before nodes that failed are tried again. */
+/* Initial and maximum backoff before failed nodes are retried. */
 #define RETRY_MS_MIN 20
 #define RETRY_MS_MAX 1000
 
-/* Where blocks are. */
+/* A placement with its layout fingerprint. */
 struct objio_place {
-    struct placement *placement; /* counted */
+    struct placement *placement; /* holds a reference */
     uint64_t layout;             /* see objio_set_placement() */
 };
 
 struct objio {
-    struct objio_config config; /* without what is in place */
+    struct objio_config config; /* except the fields in `place` */
     pthread_mutex_t place_lock; /* guards place */
     struct objio_place place;
     pthread_mutex_t lock; /* held while a codec is made */
@@ -38,17 +38,17 @@ MUST_CHECK int objio_codec(struct objio *objio,
                            uint32_t m,
                            const struct ec **ret_codec);
 
-/* Where blocks are now. The caller releases the placement. */
+/* Return the current placement with a reference, which the caller releases. */
 struct objio_place objio_take_place(struct objio *objio);
 
 /* Add one to a counter of the objio's stats. */
 #define OBJIO_COUNT(objio, counter) \
     ((void)__atomic_fetch_add(&(objio)->stats.counter, 1, __ATOMIC_RELAXED))
 
-/* Whether what failed with `rc` may succeed on the same node later. */
+/* Whether `rc` is transient, so that a retry on the same node may succeed. */
 bool objio_is_passing(int rc);
 
-/* Double a pause, up to RETRY_MS_MAX. */
+/* Double a backoff, up to RETRY_MS_MAX. */
 int64_t objio_longer_pause(int64_t pause_ms);
 
 static inline uint32_t count_bits(uint32_t mask)

@@ -1,10 +1,11 @@
 /* Which nodes hold the blocks of an object.
  *
- * Consistent hashing as a ring of 4096 fixed partitions: object id ->
- * partition -> an ordered list of nodes. Block i lives on the i-th node of the
- * list; the nodes after the (k+m)-th are the spares that a write uses when a
- * home is down. Pure functions of their arguments: no clock, no randomness, no
- * I/O. A placement is immutable and counted: threads may share it. */
+ * Consistent hashing as a ring of 4096 fixed partitions: object id -> partition
+ * -> an ordered list of nodes. Block i belongs on the i-th node of the list,
+ * its assigned node ("home"). The nodes after the (k+m)-th are spares, which a
+ * write uses when an assigned node is down. The functions are pure: no clock,
+ * no randomness, no I/O. A placement is immutable and reference-counted, so
+ * threads may share it. */
 #pragma once
 
 #include <stddef.h>
@@ -26,29 +27,30 @@ struct placement_node {
 
 struct placement;
 
-/* Place all partitions from nothing. Each list names min(width, n_nodes)
- * distinct nodes, the first of them from distinct zones as far as there are
- * zones; over all partitions each position is spread by weight.
+/* Compute a placement from scratch. Each list has min(width, n_nodes) distinct
+ * nodes, and begins with nodes from distinct zones as far as possible. Over all
+ * partitions, each list position is spread by weight.
  *
- * Errors: -EINVAL no node, too many, ids or weights out of range or ids twice,
- *                 width 0 or above PLACEMENT_WIDTH_MAX.
- *         -ENOMEM */
+ * Errors: -EINVAL  No nodes or too many, an id or weight out of range, a
+ *                  duplicate id, or `width` 0 or above PLACEMENT_WIDTH_MAX.
+ *         -ENOMEM  Out of memory. */
 MUST_CHECK int placement_new(const struct placement_node *nodes,
                              size_t n_nodes,
                              uint32_t width,
                              struct placement **ret_placement);
 
-/* The placement after a change of nodes or weights, of whose lists the first
- * `n_homes` count as homes. These change as little as can be: adding the N-th
- * node moves 1/N of the blocks, all of them to the new node; removing one, or
- * giving it the weight 0, moves only its own.
+/* Compute the placement after a change of nodes or weights. The first `n_homes`
+ * entries of each list are its assigned nodes, and they change as little as
+ * possible. Adding the N-th node moves 1/N of the blocks, all to the new node.
+ * Removing a node, or setting its weight to 0, moves only that node's blocks.
  *
- * A node that loses its place among the homes of a list stays in that list, far
- * behind, as long as it is in `nodes` and has not been followed there by more
- * than half as many others as the list has places for spares. Lists name as
- * many nodes as there are, PLACEMENT_WIDTH_MAX at most.
+ * A node that is displaced from the assigned nodes of a list stays near the end
+ * of that list. It remains there while it is in `nodes` and the nodes displaced
+ * after it fill no more than half of the list's spare positions. Lists contain
+ * all nodes, up to PLACEMENT_WIDTH_MAX.
  *
- * Errors: as placement_new(); -ENOSPC fewer than `n_homes` nodes have weight */
+ * Errors: those of placement_new(); -ENOSPC fewer than `n_homes` nodes have a
+ * nonzero weight */
 MUST_CHECK int placement_edit(const struct placement *old,
                               uint32_t n_homes,
                               const struct placement_node *nodes,

@@ -1,6 +1,6 @@
-/* How the table of a placement is filled and changed: see placement.h, whose
- * only helper this is. Pure functions, integers only, so that every machine
- * computes the same table. */
+/* Filling and rebalancing the table of a placement; used only to implement
+ * placement.h. Pure functions with integer arithmetic only, so that every
+ * machine computes the same table. */
 #pragma once
 
 #include <stddef.h>
@@ -9,15 +9,15 @@
 #include "common/err.h"
 #include "common/object/placement.h"
 
-/* Complete `table`, PLACEMENT_PARTITIONS lists of `width` node ids, for these
- * nodes (valid, at least `width` of them).
+/* Complete `table`, PLACEMENT_PARTITIONS lists of `width` node ids, for
+ * `nodes`, which must be valid and number at least `width`.
  *
- * Ids that are 0 or not of `nodes`, and those that break the rule of zones, are
- * replaced. Then entries move from nodes that have more than their share to
- * nodes that the table did not have before, or that are far below their share.
- * A table of zeros is filled from nothing.
+ * Ids that are 0, are not in `nodes`, or violate the zone rule are replaced.
+ * Then entries move from nodes above their weighted share to nodes that are new
+ * to the table or far below their share. A table of zeros is filled from
+ * scratch.
  *
- * Errors: -ENOMEM, the table is then as it was. */
+ * Errors: -ENOMEM  The table is unchanged. */
 MUST_CHECK int placement_plan(const struct placement_node *nodes,
                               size_t n_nodes,
                               uint32_t width,

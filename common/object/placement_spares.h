@@ -1,5 +1,6 @@
-/* Who follows the homes in the lists of a placement: see placement.h, whose
- * helper this is. Pure functions, integers only. */
+/* Choosing the spare nodes that follow the assigned nodes ("homes") in the
+ * lists of a placement; used to implement placement.h. Pure functions with
+ * integer arithmetic only. */
 #pragma once
 
 #include <stddef.h>
@@ -10,18 +11,20 @@
 /* The lists before a change. */
 struct placement_lists {
     const uint32_t *table; /* borrowed: PLACEMENT_PARTITIONS lists */
-    uint32_t width;        /* of each */
+    uint32_t width;        /* ids per list */
 };
 
-/* Complete `table`, whose lists of `width` ids begin with `n_homes` homes, by
- * nodes that are not among these: at first those that came next in the old list
- * and may hold new blocks, then those that have lost their place as a home or
- * may hold no new ones (weight 0), the latest at the end.
+/* Complete `table`, whose lists of `width` ids begin with `n_homes` assigned
+ * nodes, with spares chosen from the other nodes. First come the nodes that
+ * were next in the old list and may hold new blocks. Then come those that are
+ * no longer assigned or may hold no new blocks (weight 0), the most recent
+ * last.
  *
- * When there are more nodes than places, the middle one goes first: writers use
- * the first spares, readers look for displaced blocks on the last.
+ * If there are more nodes than positions, the middle spare is dropped first:
+ * writers use the first spares, and readers search the last ones for displaced
+ * blocks.
  *
- * `nodes` are valid, at least `width`, their ids below 65536. */
+ * `nodes` must be valid and number at least `width`, with ids below 65536. */
 void placement_add_spares(const struct placement_lists *old,
                           const struct placement_node *nodes,
                           size_t n_nodes,

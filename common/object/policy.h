@@ -1,8 +1,8 @@
-/* How files are stored, as people write it and as one number.
+/* Storage policies of files, as text and packed into one number.
  *
- * `ec:K+M`: K data and M parity blocks; `copies:N`: N times the same; with
- * `,encrypted` nodes get nothing that can be read. The number packs all that,
- * and 0 stands for what the cluster does by default. */
+ * `ec:K+M` is K data and M parity blocks, and `copies:N` is N identical copies.
+ * With the suffix `,encrypted`, nodes receive only ciphertext. The packed
+ * number holds all of this; 0 stands for the cluster's default policy. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,48 +11,52 @@
 #include "common/err.h"
 #include "common/object/objio.h"
 
-/* Longest text, with its end. */
+/* Buffer size for any policy text, including the NUL. */
 #define POLICY_TEXT_SIZE 32u
 
-/* Parse the coding of a policy, without what comes behind. `*ret_k` is
- * 1..EC_K_MAX, `*ret_m` 0..EC_M_MAX.
- *
- * Errors: -EINVAL, with what is allowed in `msg` */
+/* Parse the coding of a policy, without a suffix. `*ret_k` is 1..EC_K_MAX and
+ * `*ret_m` 0..EC_M_MAX.
+ * Errors: -EINVAL, with the allowed forms in `msg` */
 MUST_CHECK int policy_parse(const char *text,
                             uint32_t *ret_k,
                             uint32_t *ret_m,
                             struct errmsg *msg);
 
-/* Parse what is asked for a file: a coding, or "default", of which `*ret_k` is
- * 0 then; with ",encrypted" behind it or not. Errors: as policy_parse() */
+/* Parse the policy requested for a file: a coding or "default", optionally
+ * followed by ",encrypted". For "default", `*ret_k` is 0. Errors: those of
+ * policy_parse() */
 MUST_CHECK int policy_parse_choice(const char *text,
                                    uint32_t *ret_k,
                                    uint32_t *ret_m,
                                    bool *ret_is_encrypted,
                                    struct errmsg *msg);
 
-/* The text that policy_parse() reads, in POLICY_TEXT_SIZE bytes. */
+/* Format a coding as policy_parse() reads it. `ret_text` has room for
+ * POLICY_TEXT_SIZE bytes. */
 void policy_print(uint32_t k, uint32_t m, char *ret_text);
 
-/* All of a policy, not 0, in the same way. */
+/* Format a nonzero packed policy, including its suffix. `ret_text` has room for
+ * POLICY_TEXT_SIZE bytes. */
 void policy_print_choice(uint32_t policy, char *ret_text);
 
-/* The number, not 0, of a policy whose k and m are in range; and back. */
+/* Pack k and m, which must be in range, into a nonzero policy; unpack them. */
 uint32_t policy_pack(uint32_t k, uint32_t m);
 uint32_t policy_k(uint32_t policy);
 uint32_t policy_m(uint32_t policy);
 
-/* The same policy, but encrypted; and whether one is. Not of 0. */
+/* Return the encrypted variant of `policy`; test whether `policy` is encrypted.
+ * `policy` must not be 0. */
 uint32_t policy_encrypt(uint32_t policy);
 bool policy_is_encrypted(uint32_t policy);
 
-/* Of an object that is coded so and has this id. */
+/* Return the policy of an object with this id and coding. */
 uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m);
 
-/* What objects of the policy are like. `usual`: those of the cluster's default
- * one, for which 0 stands and whose unit all have. */
+/* Return the object parameters for `policy`. `usual` holds those of the
+ * cluster's default policy: they apply to policy 0, and all policies use their
+ * unit. */
 struct objio_policy policy_objects(uint32_t policy,
                                    const struct objio_policy *usual);
 
-/* Whether a number that came from somewhere is 0 or that of a policy. */
+/* Whether a number from an untrusted source is 0 or a valid packed policy. */
 bool policy_is_valid(uint32_t policy);

@@ -1,17 +1,18 @@
 /* Reading a range of one stripe from any k of its blocks; for object_read.c.
  *
- *            all wanted bytes there, or any k blocks, or hopeless
+ *            all wanted bytes read, or any k blocks, or failure
  *   FETCHING ------------------------------------------------> ENDING
  *                                                                 | last
  *   DONE <--------------------------------------------------------+ transfer
- *                     rebuild what is still wanted                  is back
+ *                     rebuild what is still wanted                  finished
  *
  * While FETCHING, the wanted ranges of the data blocks are fetched directly. As
- * soon as one of them fails, is slow or has a home that is down, the *hull* of
- * the wanted ranges is fetched of as many other blocks as a rebuild needs:
- * coding is bytewise, so that the same range of any k blocks yields the rest.
- * ENDING cancels what still runs and waits for it: nobody writes into the
- * caller's memory after DONE. */
+ * soon as one fetch fails or is slow, or a block's assigned node is down, the
+ * *hull* (the smallest range that covers the wanted ranges) is fetched from as
+ * many other blocks as a rebuild needs. Coding is bytewise, so the same range
+ * of any k blocks yields that range of the others. ENDING cancels the remaining
+ * transfers and waits for them, so that nothing writes to the caller's memory
+ * after DONE. */
 #pragma once
 
 #include "common/object/objio_impl.h"
@@ -24,7 +25,7 @@ struct read_context {
     const struct ec *codec;           /* borrowed */
     const uint32_t *nodes;            /* borrowed: ids in placement order */
     uint32_t n_nodes;
-    uint32_t n_running;        /* transfers under way, of all stripes */
+    uint32_t n_running;        /* transfers in flight, of all stripes */
     struct block_queue *queue; /* borrowed: the calling thread's */
     int64_t deadline_ms;       /* of the whole read */
 };
@@ -35,7 +36,7 @@ enum stripe_read_phase {
     STRIPE_READ_DONE
 };
 
-/* On the caller's storage. Masks have bit i set for block i. */
+/* Allocated by the caller. In the masks, bit i stands for block i. */
 struct stripe_read {
     struct read_context *context; /* borrowed */
     enum stripe_read_phase phase;
@@ -50,19 +51,19 @@ struct stripe_read {
     uint32_t wanted;    /* data blocks that hold wanted bytes */
     uint32_t delivered; /* wanted bytes are in target */
     uint32_t have;      /* the hull is at sources[i] */
-    uint32_t running;   /* a transfer is under way */
-    uint32_t whole;     /* the last transfer started asks for the hull */
-    uint32_t slow;      /* it has been running for too long */
-    uint32_t away;      /* every place failed, some only for now */
-    uint32_t lost;      /* every place failed for good */
-    uint32_t unsure;    /* some place failed only for now */
-    uint32_t denied;    /* the home does not have it */
-    int away_rc;        /* the last failure that may pass, 0: none yet */
+    uint32_t running;   /* a transfer is in flight */
+    uint32_t whole;     /* the last transfer started requests the hull */
+    uint32_t slow;      /* the transfer has been running for too long */
+    uint32_t away;      /* every node failed, some transiently */
+    uint32_t lost;      /* every node failed permanently */
+    uint32_t unsure;    /* some node failed transiently */
+    uint32_t denied;    /* the assigned node does not have the block */
+    int away_rc;        /* the last transient error; 0: none yet */
 
     int64_t begin_ms;
     int64_t slow_ms;  /* when running transfers become slow */
-    int64_t retry_ms; /* when blocks that are away are tried again */
-    int64_t pause_ms; /* before the retry after that one */
+    int64_t retry_ms; /* when the blocks in `away` are retried */
+    int64_t pause_ms; /* backoff before the following retry */
 
     uint8_t places[EC_BLOCKS_MAX];   /* next to try; 0: the assigned node */
     uint8_t *slots[EC_BLOCKS_MAX];   /* owned: room for the hull, or NULL */
@@ -76,10 +77,11 @@ void stripe_read_begin(struct stripe_read *read,
                        struct read_context *context,
                        int64_t now_ms);
 
-/* Go on as far as finished transfers and the time allow. Whether it is DONE. */
+/* Advance the read as far as finished transfers and timers allow. Returns true
+ * when it is DONE. */
 bool stripe_read_step(struct stripe_read *read, int64_t now_ms);
 
-/* Give up with `rc`; keep stepping until DONE. */
+/* Abort the read with `rc`. The caller must keep stepping until DONE. */
 void stripe_read_abort(struct stripe_read *read, int rc);
 
 /* When to step next even if no transfer finishes. */

@@ -5,17 +5,20 @@
 
 #include <grpc/grpc.h>
 
-/* The key of the metadata by which a server tells a stream that it is heard. */
+/* The metadata key with which a server signals that it has accepted a
+ * stream. */
 #define RPC_STREAM_WELCOME "gabion-welcome"
 
-/* Start gRPC, or count one more user of it. Its log goes to log_debug(). */
+/* Initialise gRPC, or add a reference to it. Its log goes to log_debug(). */
 void rpc_grpc_ref(void);
 
-/* This process has a server with an identity: from now on warn of each
- * connection that fails for want of a good one, at most once a second. */
+/* Log a warning, at most once a second, for connections that fail because the
+ * peer has no valid identity. Called when this process has a server with an
+ * identity. */
 void rpc_grpc_watch_handshakes(void);
 
-/* One user less; the last one ends gRPC's threads before this returns. */
+/* Drop a reference to gRPC. Dropping the last one stops gRPC's threads before
+ * this returns. */
 void rpc_grpc_unref(void);
 
 /* The arguments of a channel for small calls, of one for blocks, of a server.

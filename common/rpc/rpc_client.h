@@ -27,36 +27,42 @@ enum rpc_lane {
     RPC_DATA
 };
 
-/* `polls`: keep a thread that polls while no caller waits. In a process whose
- * rpc_server polls anyway it would only catch the server's events.
- * Errors: -ENOMEM. gRPC is initialised here: daemonize before. */
+/* Create a client. With `polls` it keeps a thread that polls while no caller
+ * waits. In a process whose rpc_server already polls, that thread would only
+ * intercept the server's events. This initialises gRPC, so daemonize first.
+ * Errors: -ENOMEM */
 MUST_CHECK int rpc_client_new(bool polls, struct rpc_client **ret_client);
 
-/* Show `identity` to all peers, and talk to none that is not a node of the same
- * cluster. Without one, or with NULL, the client speaks plain text, on loopback
- * only. A reference is taken. Later ones are for the calls and streams that
- * begin from then on. Any thread. Errors: -ENOMEM: some peers still see the old
- * one */
+/* Present `identity` to all peers, and accept only nodes of the same cluster as
+ * peers. Without an identity, or with NULL, the client uses plain text, on
+ * loopback only. Takes a reference. A replacement identity applies to calls and
+ * streams that begin afterwards. Thread-safe.
+ *
+ * Errors: -ENOMEM  Some peers still see the old identity. */
 int rpc_client_identify(struct rpc_client *client, struct identity *identity);
 
 /* All calls must have finished and all queues be freed. NULL is allowed. */
 void rpc_client_free(struct rpc_client *client);
 
-/* The calls that have ended, by rpc_metrics_name(). Borrowed. */
+/* Statistics of completed calls, keyed by rpc_metrics_name(). Borrowed. */
 const struct metric_table *rpc_client_calls(const struct rpc_client *client);
 
-/* The peer at `address` ("host:port", IPv6 in brackets, or "unix:/path"), made
- * on first use, living as long as the client. Nothing is connected yet.
- * Errors: -EINVAL not an address; -EPERM on another machine, and the client has
- * no identity; -ENOMEM */
+/* Return the peer at `address` ("host:port", IPv6 in brackets, or
+ * "unix:/path"). It is created on first use and lives as long as the client.
+ * This does not connect.
+ *
+ * Errors: -EINVAL  The address is invalid.
+ *         -EPERM   The peer is on another machine, and the client has no
+ *                  identity.
+ *         -ENOMEM  Out of memory. */
 MUST_CHECK int rpc_client_peer(struct rpc_client *client,
                                const char *address,
                                struct rpc_peer **ret_peer);
 
-/* Whether the last call to the peer did not fail for want of a connection. True
- * before the first call. A peer that was down counts as up again when a call
- * succeeds or, at the latest, a second after the failure, so that it is tried
- * again. */
+/* Returns false if the last call to the peer failed for lack of a connection,
+ * and true before the first call. A peer that was down counts as up again when
+ * a call succeeds or, at the latest, a second after the failure, so that
+ * callers retry it. */
 bool rpc_peer_is_up(const struct rpc_peer *peer);
 
 const char *rpc_peer_address(const struct rpc_peer *peer);
@@ -65,7 +71,7 @@ const char *rpc_peer_address(const struct rpc_peer *peer);
 MUST_CHECK int rpc_queue_new(struct rpc_client *client,
                              struct rpc_queue **ret_queue);
 
-/* Cancels what is in flight, collects it (each `done` runs), frees. */
+/* Cancel the calls in flight, run the `done` of each, and free the queue. */
 void rpc_queue_free(struct rpc_queue *queue);
 
 /* The calling thread's queue, made on first use and freed when the thread ends.
@@ -73,8 +79,9 @@ void rpc_queue_free(struct rpc_queue *queue);
  * the one that calls it. */
 struct rpc_queue *rpc_client_thread_queue(struct rpc_client *client);
 
-/* One call. Caller's memory: zero it, fill in the first part, keep it until
- * `done` has run, then rpc_call_clear(). */
+/* One call. The caller allocates and zeroes it, sets the fields up to
+ * `context`, keeps it valid until `done` has run, and then calls
+ * rpc_call_clear(). */
 struct rpc_call {
     const char *method; /* "/gabion.Block/PutBlock"; static */
     enum rpc_lane lane;
@@ -93,13 +100,20 @@ struct rpc_call {
     void (*done)(struct rpc_call *call);
     void *context; /* borrowed, for done */
 
-    /* Result.
-     * 0; -ETIMEDOUT; -EHOSTUNREACH no connection, or it broke (the peer may or
-     * may not have acted); -ECANCELED; -ENOSYS the peer does not know the
-     * method; -EMSGSIZE request or answer exceeds RPC_MESSAGE_SIZE_MAX
-     * (common/rpc/rpc_message.h); -EPROTO an answer that cannot be decoded;
-     * -EACCES refused; -EINVAL the peer calls the request malformed; -EAGAIN
-     * the peer cannot serve it now; -ENOMEM */
+    /* Result: 0 or an error.
+     *
+     * Errors: -ETIMEDOUT     The deadline passed.
+     *         -EHOSTUNREACH  No connection, or it broke. The peer may or may
+     *                        not have executed the request.
+     *         -ECANCELED     The call was cancelled.
+     *         -ENOSYS        The peer does not know the method.
+     *         -EMSGSIZE      The request or reply exceeds RPC_MESSAGE_SIZE_MAX
+     *                        (common/rpc/rpc_message.h).
+     *         -EPROTO        The reply cannot be decoded.
+     *         -EACCES        The peer denied access.
+     *         -EINVAL        The peer reports a malformed request.
+     *         -EAGAIN        The peer cannot serve the request now.
+     *         -ENOMEM        Out of memory. */
     int rc;
     bool is_finished;        /* `done` is running or has run */
     ProtobufCMessage *reply; /* unpacked, owned by the call; bytes field 15 is
@@ -110,7 +124,7 @@ struct rpc_call {
     struct rpc_call *next;      /* in the queue's list of such calls */
 };
 
-/* Start the call. Trouble is told through `done`. */
+/* Start the call. Errors are reported through `done`. */
 void rpc_call_start(struct rpc_queue *queue,
                     struct rpc_peer *peer,
                     struct rpc_call *call);
@@ -122,11 +136,11 @@ MUST_CHECK int rpc_call_post(struct rpc_queue *queue,
                              struct rpc_peer *peer,
                              struct rpc_call *call);
 
-/* Ask for an early end, from the queue's thread; `done` still runs. */
+/* Request cancellation, from the queue's thread. `done` still runs. */
 void rpc_call_cancel(struct rpc_call *call);
 
-/* Why the call has failed, in the words of the peer or of gRPC, or "". In or
- * after done, until rpc_call_clear(). */
+/* Return the error message from the peer or from gRPC, or "". Valid in or after
+ * `done`, until rpc_call_clear(). */
 const char *rpc_call_reason(const struct rpc_call *call);
 
 /* Size of the reply's payload (bytes field 15). In or after done. */
@@ -135,8 +149,9 @@ size_t rpc_call_payload_size(const struct rpc_call *call);
 /* Copy the reply's payload to `target`, which has room for all of it. */
 void rpc_call_copy_payload(const struct rpc_call *call, void *target);
 
-/* The reply, which is the caller's from now on: it ends with
- * protobuf_c_message_free_unpacked(reply, NULL). NULL when there is none. */
+/* Transfer the reply to the caller, which frees it with
+ * protobuf_c_message_free_unpacked(reply, NULL). Returns NULL if there is
+ * none. */
 ProtobufCMessage *rpc_call_take_reply(struct rpc_call *call);
 
 /* Release reply and payload. Zeroes the results. */

@@ -1,5 +1,5 @@
-/* gRPC's credentials of an identity: TLS 1.3, in which both sides show a
- * certificate; without an identity plain text, on loopback only.
+/* gRPC credentials for an identity: mutual TLS 1.3. Without an identity,
+ * connections use plain text, on loopback only.
  *
  * For the rpc_* modules only. */
 #pragma once
@@ -12,33 +12,36 @@
 
 struct identity;
 
-/* To call `address`. The caller releases `*ret_credentials`.
+/* Create credentials for calling `address`. The caller releases
+ * `*ret_credentials`.
  * Errors: -EPERM plain text to another machine */
 MUST_CHECK int rpc_credentials_channel(
     const struct identity *identity,
     const char *address,
     grpc_channel_credentials **ret_credentials);
 
-/* What a server shows of itself, which may change while it runs. */
+/* A "badge" holds a server's identity, which can be replaced while it runs. */
 struct rpc_badge;
 
-/* `is_for_anybody`: callers need no certificate. A reference to `identity` is
- * taken; NULL: plain text. Errors: -ENOMEM */
+/* Create a badge. With `is_for_anybody`, callers need no certificate. Takes a
+ * reference to `identity`; NULL selects plain text. Errors: -ENOMEM */
 MUST_CHECK int rpc_badge_new(struct identity *identity,
                              bool is_for_anybody,
                              struct rpc_badge **ret_badge);
 
-/* After the server. NULL is allowed. */
+/* Free the badge, after its server has been freed. NULL is allowed. */
 void rpc_badge_free(struct rpc_badge *badge);
 
-/* Whether there is an identity. */
+/* Whether the badge has an identity. */
 bool rpc_badge_is_secure(const struct rpc_badge *badge);
 
-/* Show another identity to those who connect from now on. Any thread. */
+/* Present `identity` on new connections. Thread-safe. */
 void rpc_badge_change(struct rpc_badge *badge, struct identity *identity);
 
-/* To serve at `listen`. The caller releases `*ret_credentials`; they need the
- * badge. Errors: as above, told in `msg` */
+/* Create credentials for serving at `listen`. The caller releases
+ * `*ret_credentials`, and the badge must outlive them.
+ *
+ * Errors, described in `msg`: -EPERM plain text on a non-loopback address */
 MUST_CHECK int rpc_credentials_server(struct rpc_badge *badge,
                                       const char *listen,
                                       grpc_server_credentials **ret_credentials,

@@ -13,11 +13,11 @@ struct rpc_client;
 struct rpc_queue;
 
 struct rpc_event {
-    /* On the thread that polls; `is_ok` as in grpc_event. */
+    /* Runs on the polling thread; `is_ok` as in grpc_event. */
     void (*run)(struct rpc_event *event, bool is_ok);
 };
 
-/* A queue of calls on `cq` (borrowed), which somebody else polls: see
+/* Create a call queue on `cq` (borrowed), which another thread polls; see
  * rpc_server_queue(). Errors: -ENOMEM */
 MUST_CHECK int rpc_queue_new_on(struct rpc_client *client,
                                 struct grpc_completion_queue *cq,

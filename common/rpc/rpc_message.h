@@ -34,32 +34,34 @@ struct grpc_byte_buffer;
 
 #define RPC_MESSAGE_IOV_INLINE 20
 
-/* A received message. Zero is an empty one. Do not move it: the iovec may lie
- * inside. */
+/* A received message. A zeroed struct is an empty message. Do not move it,
+ * because `iov` may point into it. */
 struct rpc_message {
     ProtobufCMessage *header; /* owned; its bulk field is empty */
     size_t payload_size;      /* bytes of bulk */
     struct iovec *iov;        /* the bulk: iov_inline or owned; no empty ones */
     size_t n_iov;
     struct iovec iov_inline[RPC_MESSAGE_IOV_INLINE];
-    struct grpc_byte_buffer *bytes; /* owned or NULL: where the iovec points */
-    uint8_t *flat;                  /* owned or NULL: likewise */
+    struct grpc_byte_buffer *bytes; /* owned or NULL: backs the iovec */
+    uint8_t *flat;                  /* owned or NULL: backs the iovec */
 };
 
 /* Encode `message`, whose bulk field must be empty, with `size` bytes of
- * `payload` from `offset` as its bulk. With size 0 there is none, and `payload`
- * may be NULL. The buffer is referenced until gRPC lets go of the bytes. The
- * caller owns `*ret_bytes`.
- * Errors: -EMSGSIZE longer than RPC_MESSAGE_SIZE_MAX. */
+ * `payload` from `offset` as its bulk. If `size` is 0 there is no bulk, and
+ * `payload` may be NULL. The buffer is referenced until gRPC releases the
+ * bytes. The caller owns `*ret_bytes`.
+ *
+ * Errors: -EMSGSIZE  The message is longer than RPC_MESSAGE_SIZE_MAX. */
 MUST_CHECK int rpc_message_pack(const ProtobufCMessage *message,
                                 struct buf *payload,
                                 size_t offset,
                                 size_t size,
                                 struct grpc_byte_buffer **ret_bytes);
 
-/* Decode. `bytes` is taken, also on failure; NULL is malformed. On success the
- * caller releases `message` with rpc_message_close(); on failure it is left
- * zeroed.
+/* Decode a message. Takes ownership of `bytes`, also on failure; NULL counts as
+ * malformed. On success the caller releases `message` with rpc_message_close();
+ * on failure it is left zeroed.
+ *
  * Errors: -EBADMSG malformed; -ENOMEM. */
 MUST_CHECK int rpc_message_unpack(const ProtobufCMessageDescriptor *type,
                                   struct grpc_byte_buffer *bytes,

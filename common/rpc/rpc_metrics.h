@@ -1,4 +1,4 @@
-/* How RPCs are counted, by those who serve and those who call. */
+/* RPC metrics of servers and clients. */
 #pragma once
 
 #include <stdio.h>
@@ -8,13 +8,15 @@
 struct rpc_client;
 struct rpc_server;
 
-/* What the calls of a method are called: "PutBlock". Part of `path`. */
+/* Return the metric label of a method, such as "PutBlock". Points into
+ * `path`. */
 const char *rpc_metrics_name(const char *path);
 
-/* What an answer says of its call: its field number 1 if that is an int32 named
- * `error`, as in all of Gabion's, else 0. Anything, when a peer has sent it. */
+/* Return the error in a reply: field number 1 if it is an int32 named `error`,
+ * as in all of Gabion's replies, otherwise 0. A reply from a peer may hold any
+ * value. */
 int rpc_metrics_error(const ProtobufCMessage *reply);
 
-/* Write what has been called, and served, to a page of common/metrics.h. */
+/* Write the statistics of calls made or served to a page (common/metrics.h). */
 void rpc_metrics_write_client(FILE *page, const struct rpc_client *client);
 void rpc_metrics_write_server(FILE *page, const struct rpc_server *server);

@@ -1,4 +1,5 @@
-/* A server as a client sees it: its channels, and whether they lead anywhere.
+/* A client's view of one server: its channels, and whether it is reachable.
+ *
  * For the rpc_* modules only. */
 #pragma once
 
@@ -10,9 +11,8 @@
 
 struct identity;
 
-/* The channels that were made with one identity. Whoever has a call on one of
- * them has a reference, so that calls end as they began when another identity
- * takes its place. */
+/* The channels created with one identity. Each call holds a reference, so it
+ * finishes on its original channel when the identity is replaced. */
 struct rpc_channels {
     unsigned n_refs;        /* atomic */
     grpc_channel *lanes[2]; /* owned, by enum rpc_lane */
@@ -22,10 +22,10 @@ struct rpc_peer {
     struct rpc_peer *next;         /* in the client's list; owned by the list */
     char *address;                 /* owned: as given */
     int64_t down_since_ms;         /* atomic, clock_mono_ms(); 0: up */
-    pthread_mutex_t lock;          /* guards what follows */
-    struct rpc_channels *channels; /* counted */
-    struct rpc_channels *coming;   /* counted; may be NULL: take their place as
-                                      soon as they are connected */
+    pthread_mutex_t lock;          /* protects the fields below */
+    struct rpc_channels *channels; /* holds a reference */
+    /* Replaces `channels` once connected. Holds a reference; may be NULL. */
+    struct rpc_channels *coming;
 };
 
 /* Errors: those of rpc_client_peer() */
@@ -35,16 +35,18 @@ MUST_CHECK int rpc_peer_new(const struct identity *identity,
 
 void rpc_peer_free(struct rpc_peer *peer);
 
-/* Show `identity` in new calls, as soon as there are connections for it: none
- * has to wait for one, or fails for want of it. Errors: as above */
+/* Use `identity` for new calls as soon as its connections are established, so
+ * that no call waits or fails because of the switch. Errors: those of
+ * rpc_peer_new() */
 MUST_CHECK int rpc_peer_identify(struct rpc_peer *peer,
                                  const struct identity *identity);
 
-/* The channels for a new call: a reference for the caller. Any thread. */
+/* Return the channels for a new call, with a reference for the caller.
+ * Thread-safe. */
 struct rpc_channels *rpc_peer_take_channels(struct rpc_peer *peer);
 
-/* After the end of the call. NULL is allowed. */
+/* Drop the reference after the call has ended. NULL is allowed. */
 void rpc_channels_unref(struct rpc_channels *channels);
 
-/* Learn from how a call ended whether the peer is up. */
+/* Update the peer's up/down state from the status of a finished call. */
 void rpc_peer_note(struct rpc_peer *peer, grpc_status_code status);

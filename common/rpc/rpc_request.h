@@ -1,5 +1,5 @@
-/* The unary requests of an rpc_server, from their arrival to their answer. For
- * rpc_server.c only; handlers find theirs in common/rpc/rpc_server.h. */
+/* The unary requests of an rpc_server, from arrival to reply. For rpc_server.c
+ * only; the interface for handlers is in common/rpc/rpc_server.h. */
 #pragma once
 
 #include <grpc/grpc.h>
@@ -9,25 +9,26 @@
 
 struct metric_calls;
 
-/* A method as one poller serves it: only that touches it. */
+/* The state of one method on one poller. Only that poller accesses it. */
 struct request_lane {
-    struct rpc_server *server;       /* borrowed, as what follows */
+    struct rpc_server *server;       /* borrowed, like the pointers below */
     grpc_server *grpc;               /* of the server */
     grpc_completion_queue *cq;       /* of the poller */
     const struct rpc_method *method; /* NULL: unknown methods */
-    void *handle;                    /* gRPC's name of the method */
+    void *handle;                    /* gRPC's handle of the method */
     struct metric_calls *calls;      /* of the method; may be NULL */
-    struct log_limit *garbage;       /* of the server */
-    unsigned armed_max;              /* so many wait for calls */
+    struct log_limit *garbage;       /* limits logs of malformed requests */
+    unsigned armed_max;              /* how many requests wait for calls */
 
     /* Private; zero. */
     unsigned n_armed;
-    unsigned n_serving;        /* being served, or answered */
+    unsigned n_serving;        /* being served or replied to */
     struct rpc_request *spare; /* owned: recycled requests */
 };
 
-/* Take calls from now on. Errors: -ENOMEM not as many as wanted */
+/* Start accepting calls. Errors: -ENOMEM fewer requests were armed than
+ * wanted */
 int rpc_request_arm(struct request_lane *lane);
 
-/* Free what the lane has kept, after its poller has ended. */
+/* Free the lane's recycled requests, after its poller has stopped. */
 void rpc_request_free_spare(struct request_lane *lane);

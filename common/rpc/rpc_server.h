@@ -1,9 +1,9 @@
-/* RPCs over gRPC C-core, server side: unary ones, and one-way streams.
+/* RPCs over gRPC C-core, server side: unary calls and one-way streams.
  *
  * A few poller threads decode requests and run handlers. A handler must not
- * block for long: it answers at once or hands the request to another thread,
- * which answers later. Malformed requests never reach a handler: they are
- * refused and logged once per period. */
+ * block for long: it replies immediately or passes the request to another
+ * thread, which replies later. Malformed requests never reach a handler: they
+ * are rejected, and logged once per period. */
 #pragma once
 
 #include <stddef.h>
@@ -35,10 +35,11 @@ struct rpc_method {
 
 /* Bind `listen` ("host:port", port 0 picks one) and prepare to serve `methods`
  * (copied). Nothing is served before rpc_server_start(). A port in use is an
- * error, told in `msg`. `n_pollers` threads poll and run handlers: one is best
- * up to about two cores; a second costs every small call a wake-up.
+ * error, described in `msg`. `n_pollers` threads poll and run handlers. One is
+ * best up to about two cores; a second adds a wake-up to every small call.
  *
- * This server speaks plain text, and so listens on loopback only.
+ * This server uses plain text, so it listens on loopback only.
+ *
  * Errors: -EADDRINUSE or another bind error, -EINVAL, -EPERM not loopback,
  * -ENOMEM */
 MUST_CHECK int rpc_server_new(const char *listen,
@@ -48,16 +49,17 @@ MUST_CHECK int rpc_server_new(const char *listen,
                               struct rpc_server **ret_server,
                               struct errmsg *msg);
 
-/* Where a server is, who it is, and whom it serves. */
+/* A server's listen address, identity and authorization callback. */
 struct rpc_guard {
-    const char *listen;        /* as for rpc_server_new() */
-    struct identity *identity; /* borrowed: a node's. NULL: plain text, and
-                                  `admit` is not asked */
+    const char *listen; /* as for rpc_server_new() */
+    /* Borrowed: a node's identity. NULL: plain text, and `admit` is not
+     * called. */
+    struct identity *identity;
 
-    /* NULL: anybody may call everything, also without an identity; else whether
-     * `caller` may call `method`, a path of rpc_method or
-     * rpc_stream_method: 0, or -EACCES with the reason in `why`, which the
-     * caller is told. On a poller; must be short. */
+    /* Authorize `caller` for `method`, the path of an rpc_method or
+     * rpc_stream_method. Returns 0, or -EACCES with the reason in `why`, which
+     * is sent to the caller. Runs on a poller and must be short. If NULL, any
+     * peer may call any method, even without an identity. */
     int (*admit)(void *context,
                  const struct rpc_caller *caller,
                  const char *method,
@@ -65,8 +67,8 @@ struct rpc_guard {
     void *context; /* borrowed, for `admit` */
 };
 
-/* As rpc_server_new(), but with TLS and for those alone whom the guard admits:
- * they have an identity of the same cluster. */
+/* Like rpc_server_new(), but with TLS. Serves only callers that have an
+ * identity of the same cluster and that the guard admits. */
 MUST_CHECK int rpc_server_new_guarded(const struct rpc_guard *guard,
                                       const struct rpc_method *methods,
                                       size_t n_methods,
@@ -74,23 +76,25 @@ MUST_CHECK int rpc_server_new_guarded(const struct rpc_guard *guard,
                                       struct rpc_server **ret_server,
                                       struct errmsg *msg);
 
-/* One-way streams of frames (common/rpc/rpc_stream.h). All that concerns one
- * stream is called on one poller thread, in order; of two streams that may be
- * two threads. The client counts as connected once the first frame, by which it
- * introduces itself, has been accepted. No further frame is received before
- * `frame` has returned: a slow one holds up its client, and the poller. */
+/* Callbacks for one-way streams of frames (common/rpc/rpc_stream.h). All
+ * callbacks of one stream run in order on one poller thread; different streams
+ * may use different threads. The client counts as connected once its first
+ * frame, which identifies it, has been accepted. The next frame is not received
+ * until `frame` returns, so a slow callback delays its client and the
+ * poller. */
 struct rpc_stream_method {
     const char *path; /* "/gabion.Raft/Messages"; static */
 
-    /* A stream has been opened. Errors, -EINVAL, -EACCES, -EAGAIN or -ENOMEM,
-     * refuse it; it is not heard of again. */
+    /* Called when a stream is opened. Returning -EINVAL, -EACCES, -EAGAIN or
+     * -ENOMEM rejects the stream, and no further callback runs for it. */
     int (*opened)(void *context, void **ret_state);
 
-    /* A frame, of RPC_STREAM_FRAME_MAX bytes at most; valid during the call.
-     * Errors, as above, end the stream. */
+    /* Called for each frame, of at most RPC_STREAM_FRAME_MAX bytes. `data` is
+     * valid during the call. Returning one of the errors listed for `opened`
+     * ends the stream. */
     int (*frame)(void *state, const uint8_t *data, size_t size);
 
-    /* The stream has ended; called once for each that was opened, the last. */
+    /* Called last, exactly once for each stream that was opened. */
     void (*closed)(void *state);
     void *context; /* borrowed, for opened */
 };
@@ -102,56 +106,59 @@ MUST_CHECK int rpc_server_add_stream(struct rpc_server *server,
 
 MUST_CHECK int rpc_server_start(struct rpc_server *server);
 
-/* Show `identity` to those who connect from now on, if the server has had one.
- * Connections that are there stay. A reference is taken. Any thread. */
+/* Present `identity` on new connections, if the server already has an identity.
+ * Existing connections stay open. Takes a reference. Thread-safe. */
 void rpc_server_identify(struct rpc_server *server, struct identity *identity);
 
 /* The port bound. */
 int rpc_server_port(const struct rpc_server *server);
 
-/* The unary calls served, by rpc_metrics_name(), from their arrival to their
- * answer. Borrowed. */
+/* Statistics of the unary calls served, keyed by rpc_metrics_name() and timed
+ * from arrival to reply. Borrowed. */
 const struct metric_table *rpc_server_calls(const struct rpc_server *server);
 
-/* A queue for calls to others (rpc_call_post(), nothing else), whose `done`
- * runs on the first poller: what a handler asks of another node comes back
- * without a change of threads. Must not block, as handlers. Free it, from
- * another thread, before rpc_server_stop(), and start none afterwards. Errors:
- * -ENOMEM */
+/* Create a queue for outgoing calls, for use with rpc_call_post() only. Their
+ * `done` runs on the first poller, so the reply to a handler's call to another
+ * node needs no thread switch. Like a handler, `done` must not block. Free the
+ * queue from another thread before rpc_server_stop(), and start no call
+ * afterwards. Errors: -ENOMEM */
 MUST_CHECK int rpc_server_queue(struct rpc_server *server,
                                 struct rpc_client *client,
                                 struct rpc_queue **ret_queue);
 
-/* Stop taking calls, end the streams, wait up to `grace_ms` for those being
- * served, cancel the rest, wait until every request has been answered by its
- * owner, end the pollers. Not from a handler. */
+/* Stop accepting calls, close the streams, wait up to `grace_ms` for the calls
+ * being served, and cancel the rest. Then wait until the owner of every request
+ * has replied, and stop the pollers. Must not be called from a handler. */
 void rpc_server_stop(struct rpc_server *server, int64_t grace_ms);
 
 /* After rpc_server_stop(), or never started. NULL is allowed. */
 void rpc_server_free(struct rpc_server *server);
 
-/* The decoded request, valid until it is answered. Its bytes field 15, if any,
- * is empty here: see the payload. */
+/* The decoded request, valid until the reply is sent. Its bytes field 15, if
+ * any, is empty; see rpc_request_payload_iov(). */
 const ProtobufCMessage *rpc_request_message(const struct rpc_request *request);
 
-/* Who has made the call, if the server has an identity. Good until the answer.
- * Errors: -EACCES nobody knows, but the address is there */
+/* Identify the caller, if the server has an identity. The result is valid until
+ * the reply is sent.
+ *
+ * Errors: -EACCES  The caller is not authenticated. Its address is still
+ *                  available. */
 MUST_CHECK int rpc_request_caller(const struct rpc_request *request,
                                   struct rpc_caller *ret_caller);
 
 /* The path of its method. Static. */
 const char *rpc_request_method(const struct rpc_request *request);
 
-/* The payload (bytes field number 15) as it lies in memory; valid until the
- * request is answered. The pieces, none empty, number RPC_PAYLOAD_IOV_MAX
- * (common/rpc/rpc_message.h, 1024) at most. */
+/* Access the payload (bytes field number 15) without copying. It is valid until
+ * the reply is sent. It has at most RPC_PAYLOAD_IOV_MAX pieces
+ * (common/rpc/rpc_message.h, 1024), none of them empty. */
 size_t rpc_request_payload_size(const struct rpc_request *request);
 size_t rpc_request_payload_iov(const struct rpc_request *request,
                                const struct iovec **ret_iov);
 
-/* Answer. `reply` is packed before the call returns. `payload`, may be NULL, is
- * sent by reference as the reply's bytes field 15; a reference is taken. Any
- * thread; consumes the request. */
+/* Send the reply. `reply` is packed before the call returns. `payload`, which
+ * may be NULL, is sent without copying as the reply's bytes field 15; a
+ * reference is taken. Callable from any thread; consumes the request. */
 void rpc_reply(struct rpc_request *request,
                const ProtobufCMessage *reply,
                struct buf *payload,

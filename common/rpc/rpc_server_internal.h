@@ -1,5 +1,4 @@
-/* What the parts of an rpc_server share: requests and streams. For them only.
- */
+/* Server internals, private to the request and stream parts of rpc_server. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,8 +7,9 @@
 
 #include "common/rpc/rpc_server.h"
 
-/* Count something whose events must be waited for; false when the server has
- * stopped waiting, so that nothing may be started any more. */
+/* Register or unregister an operation whose events the server must wait for.
+ * rpc_server_enter() returns false once the server has stopped waiting; nothing
+ * may be started then. */
 bool rpc_server_enter(struct rpc_server *server);
 void rpc_server_leave(struct rpc_server *server);
 

@@ -19,10 +19,11 @@ MUST_CHECK int rpc_server_streams_add(struct rpc_server_streams *streams,
                                       void *handle,
                                       grpc_completion_queue *cq);
 
-/* Take streams from now on. Errors: -ENOMEM */
+/* Start accepting streams. Errors: -ENOMEM */
 MUST_CHECK int rpc_server_streams_arm(struct rpc_server_streams *streams);
 
-/* Cancel the open streams and take no more. The pollers see to the rest. */
+/* Cancel the open streams and accept no more. The pollers finish the
+ * cleanup. */
 void rpc_server_streams_end(struct rpc_server_streams *streams);
 
 /* After the pollers have ended. NULL is allowed. */

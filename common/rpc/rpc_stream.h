@@ -1,18 +1,18 @@
-/* One-way streams of frames over gRPC C-core, client side: in order, at most
- * once. Frames are lost when the connection breaks or the peer is too slow;
- * what is sent must be such that a loss is made good above.
+/* One-way streams of frames over gRPC C-core, client side. Frames are delivered
+ * in order, at most once. They are lost when the connection breaks or the peer
+ * is too slow, so the layer above must recover from losses.
  *
  *              ┌─────────── broken, after a pause ───────────┐
  *              ▼                                             │
  *     CONNECTING ─ the opening was accepted ─▶ UP ───────────┤
  *              └─────────────── refused, broken ─────────────┘
  *
- * Each time a stream connects it begins with a new *opening*, by which it
- * introduces itself. While it is not up, frames are dropped: what was queued
- * for an old connection never goes out on a new one.
+ * Each connection of a stream begins with a new *opening*, a frame that
+ * identifies the sender. While the stream is not up, frames are dropped. A
+ * frame queued for an old connection is never sent on a new one.
  *
- * The streams of a process share a thread, which sleeps nearly always: a frame
- * is sent by the thread that brings it, unless others wait. */
+ * The streams of a process share one thread, which is mostly idle: the
+ * submitting thread sends a frame directly unless other frames are queued. */
 #pragma once
 
 #include <stdbool.h>
@@ -24,7 +24,7 @@
 #include "common/rpc/rpc_client.h"
 
 struct rpc_streams; /* a process's streams and their thread */
-struct rpc_stream;  /* one peer's */
+struct rpc_stream;  /* the stream to one peer */
 
 /* `client` is borrowed and must outlive the streams. Errors: -ENOMEM; -EAGAIN
  * no thread */
@@ -37,29 +37,36 @@ void rpc_streams_free(struct rpc_streams *streams);
 struct rpc_stream_config {
     struct rpc_peer *peer; /* borrowed; the control channel is used */
     const char *method;    /* "/gabion.Raft/Messages"; static */
-    size_t queue_max;      /* bytes that wait at most, the longest frame apart;
-                              0: 32 MiB */
+    /* Maximum bytes queued; 0: 32 MiB. A frame sent on an idle stream may
+     * exceed it. */
+    size_t queue_max;
 
-    /* Make the first frame of a connection; `*ret_frame` has one reference. On
-     * any thread, with the streams' lock held: short, and no call of this
-     * module. Errors, -ENOMEM: tried again later. */
+    /* Create the first frame of a connection; `*ret_frame` has one reference.
+     * Runs on any thread with the streams' lock held, so it must be short and
+     * must not call this module. After an error (-ENOMEM) it is retried
+     * later. */
     int (*opening)(void *context, struct buf **ret_frame);
     void *context; /* borrowed, for opening */
 };
 
-/* Open a stream; it goes on connecting until it is closed. Errors: -ENOMEM */
+/* Open a stream, which keeps reconnecting until it is closed. Errors:
+ * -ENOMEM */
 MUST_CHECK int rpc_stream_open(struct rpc_streams *streams,
                                const struct rpc_stream_config *config,
                                struct rpc_stream **ret_stream);
 
-/* End and free the stream, with what it has not sent. Nobody may be using it.
- * Waits a moment for gRPC. NULL is allowed. */
+/* Close and free the stream, dropping unsent frames. No other thread may be
+ * using it. Waits briefly for gRPC. NULL is allowed. */
 void rpc_stream_close(struct rpc_stream *stream);
 
-/* Send `frame`, which nobody may write to any more; a reference is taken. Any
- * thread; never waits for the peer. Errors, the frame being dropped:
- * -EHOSTUNREACH not up; -EAGAIN the queue is full; -EMSGSIZE longer than
- * RPC_STREAM_FRAME_MAX; -ENOMEM */
+/* Send `frame`, which must not be modified afterwards; a reference is taken.
+ * Callable from any thread; never waits for the peer. On error the frame is
+ * dropped.
+ *
+ * Errors: -EHOSTUNREACH  The stream is not up.
+ *         -EAGAIN        The queue is full.
+ *         -EMSGSIZE      The frame is longer than RPC_STREAM_FRAME_MAX.
+ *         -ENOMEM        Out of memory. */
 int rpc_stream_send(struct rpc_stream *stream, struct buf *frame);
 
 struct rpc_stream_status {

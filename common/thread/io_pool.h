@@ -1,7 +1,8 @@
-/* A few threads that move bytes: stripes out, read-ahead in. Thread-safe.
+/* A small thread pool for data I/O: stripe writes and read-ahead. Thread-safe.
  *
- * A job is the caller's memory until its `run` begins; `run` may free it. The
- * two kinds take turns when both wait, so that neither starves the other. */
+ * The caller allocates a job and keeps it valid until its `run` begins; `run`
+ * may free it. When jobs of both kinds are queued the kinds alternate, so that
+ * neither starves. */
 #pragma once
 
 #include "common/err.h"
@@ -13,16 +14,17 @@ enum io_kind {
 };
 
 struct io_job {
-    struct io_job *next;             /* the pool's */
+    struct io_job *next;             /* private to the pool */
     void (*run)(struct io_job *job); /* may block on I/O, never on a job */
 };
 
 struct io_pool;
 
-/* Errors: -ENOMEM; -EAGAIN no threads */
+/* Errors: -ENOMEM; -EAGAIN a thread cannot be created */
 MUST_CHECK int io_pool_new(unsigned n_threads, struct io_pool **ret_pool);
 
-/* Run what is queued, then end. NULL is allowed. */
+/* Run the queued jobs, then stop the threads and free the pool. NULL is
+ * allowed. */
 void io_pool_free(struct io_pool *pool);
 
 void io_pool_submit(struct io_pool *pool,

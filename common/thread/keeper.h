@@ -1,5 +1,5 @@
-/* The thread of a keeper (work in the background): runs its step when woken or
- * when its time has come, but rests for a period between steps. */
+/* A "keeper" is a background worker thread. It runs its step function when it
+ * is woken or its timer expires, and pauses for `period_ms` between steps. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,8 +9,9 @@
 
 struct keeper;
 
-/* One step of work. The answer is after how many milliseconds to run again
- * without being woken; -1: never. Long work looks at keeper_is_stopping(). */
+/* Do one step of work. Returns the delay in milliseconds after which to run
+ * again without a wake-up, or -1 for no timer. A long step polls
+ * keeper_is_stopping(). */
 typedef int64_t keeper_step(void *context);
 
 /* `context` is borrowed. Errors: -ENOMEM */
@@ -19,18 +20,19 @@ MUST_CHECK int keeper_new(keeper_step *step,
                           int64_t period_ms,
                           struct keeper **ret_keeper);
 
-/* Stopped or never started. NULL is allowed. */
+/* Free a keeper that is stopped or was never started. NULL is allowed. */
 void keeper_free(struct keeper *keeper);
 
-/* Start the thread; the first step runs at once. Once only.
- * Errors: -EAGAIN no more threads */
+/* Start the thread; the first step runs immediately. Call this at most once.
+ *
+ * Errors: -EAGAIN  The thread cannot be created. */
 MUST_CHECK int keeper_start(struct keeper *keeper);
 
-/* Wait for the end of the step under way and end the thread. Does nothing when
- * not started or stopped already. */
+/* Wait for the running step to finish and stop the thread. Does nothing if the
+ * keeper was never started or is already stopped. */
 void keeper_stop(struct keeper *keeper);
 
-/* A step is wanted. Cheap; any thread. */
+/* Request a step. Cheap and thread-safe. */
 void keeper_wake(struct keeper *keeper);
 
 bool keeper_is_stopping(const struct keeper *keeper);

@@ -1,5 +1,6 @@
-/* Threads that run tasks. A task belongs to one of the threads and so never
- * runs beside itself; tasks of one thread take turns. Thread-safe. */
+/* A thread pool that runs tasks. Each task is bound to one thread, so it never
+ * runs concurrently with itself or with other tasks of that thread.
+ * Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,37 +10,39 @@
 
 struct task_pool;
 
-/* Something to do again and again, embedded in what it is about. Set up by
- * task_init(). */
+/* A task that can run repeatedly. Embed it in the object that it works on, and
+ * set it up with task_init(). */
 struct task {
     void (*run)(struct task *task);
     struct task_pool *pool; /* borrowed */
-    unsigned thread;        /* private, as all that follows: its place */
-    bool is_posted;         /* waits for its turn */
+    unsigned thread;        /* private, like the fields below: thread index */
+    bool is_posted;         /* queued to run */
     bool is_running;
-    int64_t due_ms;    /* its turn is not before; clock_mono_ms() */
+    int64_t due_ms;    /* earliest time to run, clock_mono_ms() */
     struct task *next; /* in the thread's queue */
 };
 
-/* Errors: -ENOMEM; -EAGAIN no more threads */
+/* Errors: -ENOMEM; -EAGAIN a thread cannot be created */
 MUST_CHECK int task_pool_new(unsigned n_threads, struct task_pool **ret_pool);
 
-/* No task is posted or running any more. NULL is allowed. */
+/* Free the pool. No task may be posted or running. NULL is allowed. */
 void task_pool_free(struct task_pool *pool);
 
-/* Bind a task to the pool, to the thread that `number` falls to. */
+/* Bind a task to the pool. `number` selects its thread. */
 void task_init(struct task *task,
                struct task_pool *pool,
                unsigned number,
                void (*run)(struct task *task));
 
-/* Have it run once more, from now on; does nothing when it is waiting for that
- * already. */
+/* Schedule one more run of the task, beginning after this call. Does nothing if
+ * such a run is already queued. */
 void task_post(struct task *task);
 
-/* The same in `ms` milliseconds, unless it is posted for an earlier time. */
+/* Schedule a run of the task in `ms` milliseconds, unless it is already posted
+ * for an earlier time. */
 void task_post_later(struct task *task, int64_t ms);
 
-/* Take it out of the queue and wait until it does not run. Not from a task of
- * the same thread. Whoever posts it again meanwhile has it taken out again. */
+/* Dequeue the task and wait until it is not running. If it is posted again
+ * meanwhile, it is dequeued again. Must not be called from a task on the same
+ * thread. */
 void task_cancel(struct task *task);

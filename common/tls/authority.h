@@ -1,6 +1,6 @@
-/* The certificate authority of a cluster: whom it gives an identity is believed
- * to be who that says. Its PEM file, certificate and key, is the cluster's most
- * precious secret. */
+/* The certificate authority of a cluster. The cluster trusts every identity
+ * that it issues, so its PEM file (certificate and key) is the cluster's most
+ * sensitive secret. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,12 +12,13 @@
 
 struct authority;
 
-/* Make a new authority and write it to a new file, which its owner alone can
- * read. Errors, told in `msg`: -EEXIST there is such a file; that of another
- * step of writing; -ENOMEM */
+/* Create an authority and write it to a new file that only its owner can read.
+ *
+ * Errors, described in `msg`: -EEXIST the file exists; that of another failed
+ * write step; -ENOMEM */
 MUST_CHECK int authority_create(const char *path, struct errmsg *msg);
 
-/* Errors, told in `msg`: those of pem_file_read() */
+/* Errors, described in `msg`: those of pem_file_read() */
 MUST_CHECK int authority_load(const char *path,
                               struct authority **ret_authority,
                               struct errmsg *msg);
@@ -25,30 +26,34 @@ MUST_CHECK int authority_load(const char *path,
 /* NULL is allowed. */
 void authority_free(struct authority *authority);
 
-/* Whether it is one of `authorities`, PEM text. */
+/* Whether `authority` is among the certificates in the PEM text
+ * `authorities`. */
 bool authority_is_among(const struct authority *authority,
                         const char *authorities);
 
 /* How long identities are valid by default: ten years, in seconds. */
 #define AUTHORITY_VALID_S ((int64_t)3650 * 86400)
 
-/* Make a key and a certificate for `role`, valid from now on for `valid_s`
- * seconds, and write them to a new file for identity_load(), which its owner
- * alone can read. Errors: those of authority_create() */
+/* Create a key and a certificate for `role`, valid for `valid_s` seconds from
+ * now. They are written, in the format of identity_load(), to a new file that
+ * only its owner can read. Errors: those of authority_create() */
 MUST_CHECK int authority_issue(const struct authority *authority,
                                const struct role *role,
                                int64_t valid_s,
                                const char *path,
                                struct errmsg *msg);
 
-/* How long identities are valid that nodes get from each other, and renew: a
- * year, in seconds. */
+/* Lifetime of the renewable identities that nodes issue to each other: a year,
+ * in seconds. */
 #define AUTHORITY_ROTATED_S ((int64_t)365 * 86400)
 
-/* Make a certificate for `role` and the key of a request
- * (common/tls/key_request.h), which may be anything. `*ret_pem` has it and the
- * authority's own; the caller frees it. Errors: -EINVAL it is no request, its
- * key is weak, or who sends it does not have the key; -ENOMEM */
+/* Issue a certificate for `role` and the key in a signing request
+ * (common/tls/key_request.h). `request` may be untrusted input. `*ret_pem`
+ * holds the new certificate and the authority's; the caller frees it.
+ *
+ * Errors: -EINVAL  The request is malformed, its key is weak, or it does not
+ *                  prove possession of the key.
+ *         -ENOMEM  Out of memory. */
 MUST_CHECK int authority_certify(const struct authority *authority,
                                  const char *request,
                                  const struct role *role,
@@ -62,8 +67,8 @@ MUST_CHECK int authority_fingerprint(
     const struct authority *authority,
     uint8_t digest[AUTHORITY_FINGERPRINT_SIZE]);
 
-/* A seal over `data`, of 32 bytes at most, that nobody can make who does not
- * have the authority's key. Errors: -ENOMEM */
+/* Compute a "seal" of at most 32 bytes over `data`: an HMAC-SHA256 keyed with
+ * the authority's private key. Errors: -ENOMEM */
 MUST_CHECK int authority_seal(const struct authority *authority,
                               const uint8_t *data,
                               size_t size,

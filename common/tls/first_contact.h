@@ -1,5 +1,5 @@
-/* Meeting a cluster of which one knows no more than the fingerprint of its
- * authority. */
+/* Establishing trust in a cluster when only the fingerprint of its certificate
+ * authority is known. */
 #pragma once
 
 #include <stdint.h>
@@ -9,14 +9,13 @@
 
 struct identity;
 
-/* Ask the server at `address` ("host:port") for the certificates it goes by,
- * and take that with the fingerprint for the cluster's authority.
- * `*ret_identity` (identity_new_nameless()) believes in it: whoever else has
- * answered here is found out by the first call. Blocks for some seconds at
- * most.
+/* Fetch the certificates of the server at `address` ("host:port") and take the
+ * one that matches `fingerprint` as the cluster's authority. `*ret_identity`
+ * (see identity_new_nameless()) trusts that authority, so the first RPC detects
+ * an impostor at this address. Blocks for a few seconds at most.
  *
- * Errors, told in `msg`: -EHOSTUNREACH no such server answers; -EACCES it is of
- * another cluster; -ENOMEM */
+ * Errors, described in `msg`: -EHOSTUNREACH no such server responds; -EACCES
+ * the server belongs to another cluster; -ENOMEM */
 MUST_CHECK int first_contact(
     const char *address,
     const uint8_t fingerprint[AUTHORITY_FINGERPRINT_SIZE],

@@ -1,10 +1,10 @@
-/* Who this program is to the rest of its cluster, and whom it believes: one PEM
- * file with its own certificate first, the key of that, and the certificates of
- * the cluster's authorities (common/tls/authority.h).
+/* A program's TLS identity and the authorities that it trusts. One PEM file
+ * holds the program's certificate (first), its private key, and the
+ * certificates of the cluster's authorities (common/tls/authority.h).
  *
- * A certificate says who somebody is by a URI among its alternative names,
- * "gabion:node/3" (common/tls/role.h). Those of nodes have the name
- * IDENTITY_HOST, too: whoever calls looks for it, and for no address. */
+ * A certificate states its holder's role as a URI among its subject alternative
+ * names, such as "gabion:node/3" (common/tls/role.h). Node certificates also
+ * have the name IDENTITY_HOST, which clients verify instead of the address. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,48 +16,50 @@
 #define IDENTITY_HOST       "node.gabion"
 #define IDENTITY_URI_PREFIX "gabion:"
 
-struct identity; /* counted; does not change */
+struct identity; /* reference-counted, immutable */
 
-/* Read the file and check all that the others will: that the certificate is
- * valid now, that one of the authorities has signed it, that it has a role.
+/* Read the file and make the checks that peers will make: the certificate is
+ * currently valid, is signed by one of the authorities, and has a role.
  *
- * Errors, told in `msg`: -EKEYEXPIRED it has expired; -EINVAL it is no good;
- * those of pem_file_read() */
+ * Errors, described in `msg`: -EKEYEXPIRED the certificate has expired; -EINVAL
+ * it is otherwise invalid; those of pem_file_read() */
 MUST_CHECK int identity_load(const char *path,
                              struct identity **ret_identity,
                              struct errmsg *msg);
 
-/* Likewise from the text of such a file, which `msg` calls `name`. */
+/* Like identity_load(), but from the file's `text`. `msg` refers to it as
+ * `name`. */
 MUST_CHECK int identity_parse(const char *text,
                               const char *name,
                               struct identity **ret_identity,
                               struct errmsg *msg);
 
-/* Which content of a file was looked at last; zero: none. */
+/* Identifies the version of a file that was last checked; zero: none. */
 struct identity_stamp {
     int64_t changed_ns;
     uint64_t inode;
 };
 
-/* Load the file if it is another one than at the last look, which `stamp`
- * remembers. Errors: -EALREADY it is the same; -ENOENT; those of
- * identity_load(), once for each content */
+/* Load the file if it has changed since the check recorded in `stamp`.
+ *
+ * Errors: -EALREADY it is unchanged; -ENOENT; those of identity_load(), once
+ * for each version of the file */
 MUST_CHECK int identity_load_changed(const char *path,
                                      struct identity_stamp *stamp,
                                      struct identity **ret_identity,
                                      struct errmsg *msg);
 
-/* Somebody who has no name, and knows whom to believe: those whose certificates
- * are by `authorities`, PEM text. It can call servers that want to know nothing
- * (rpc_guard). Its role, certificate and key are NULL. Errors: -ENOMEM */
+/* Create an anonymous identity that trusts certificates signed by `authorities`
+ * (PEM text). It can call servers that require no client certificate (see
+ * rpc_guard). Its role, certificate and key are NULL. Errors: -ENOMEM */
 MUST_CHECK int identity_new_nameless(const char *authorities,
                                      struct identity **ret_identity);
 
-/* NULL is allowed in both. */
+/* identity_ref() and identity_unref() accept NULL. */
 struct identity *identity_ref(struct identity *identity);
 void identity_unref(struct identity *identity);
 
-/* Whether both show the same certificate. NULL is one of its own. */
+/* Whether `a` and `b` have the same certificate. NULL equals only NULL. */
 bool identity_is_same(const struct identity *a, const struct identity *b);
 
 /* Borrowed. */

@@ -1,5 +1,5 @@
-/* A new key, and the request for a certificate for it: the key never leaves the
- * machine, and until it is saved it is in memory only. */
+/* A new private key and its certificate signing request. The key never leaves
+ * the machine, and exists only in memory until it is saved. */
 #pragma once
 
 #include "common/err.h"
@@ -13,20 +13,22 @@ MUST_CHECK int key_request_new(struct key_request **ret_request);
 /* NULL is allowed. */
 void key_request_free(struct key_request *request);
 
-/* What to send to whoever has the authority (authority_certify()): PEM text.
- * Borrowed. */
+/* The signing request as PEM text, for authority_certify(). Borrowed. */
 const char *key_request_text(const struct key_request *request);
 
-/* Write the identity that the certificates `pem` make of the key, its own
- * first, in the place of the file `path`, durably; its owner alone can read it.
- * Check it by identity_load(). Errors, told in `msg`: -EPROTO they are not for
- * this key; that of a step of writing; -ENOMEM */
+/* Combine the key with the certificates in `pem` (the key's own first) into an
+ * identity, and durably replace the file `path` with it. Only its owner can
+ * read the file. The caller checks it with identity_load().
+ *
+ * Errors, described in `msg`: -EPROTO the certificates are not for this key;
+ * that of a failed write step; -ENOMEM */
 MUST_CHECK int key_request_save(const struct key_request *request,
                                 const char *pem,
                                 const char *path,
                                 struct errmsg *msg);
 
-/* Likewise in memory only. Errors: -EPROTO; those of identity_parse() */
+/* Like key_request_save(), but builds the identity in memory only. Errors:
+ * -EPROTO; those of identity_parse() */
 MUST_CHECK int key_request_identify(const struct key_request *request,
                                     const char *pem,
                                     struct identity **ret_identity,

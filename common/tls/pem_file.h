@@ -14,18 +14,19 @@ struct pem_file {
     EVP_PKEY *key;           /* owned: of `certificate` */
 };
 
-/* Read the file, which nobody but its owner and group may read. It has at least
- * one certificate, and the key of the first; what is outside of PEM blocks is
- * passed over. `*ret_file` is to be closed after success.
+/* Read the file, which must be readable only by its owner and group. It must
+ * contain at least one certificate, and the key of the first. Text outside PEM
+ * blocks is ignored. After success the caller closes `*ret_file`.
  *
- * Errors, told in `msg`: -ENOENT, -EACCES... the file cannot be read, or
- * everybody can; -EINVAL something is missing or does not fit; -ENOMEM */
+ * Errors, described in `msg`: -ENOENT, -EACCES and others if the file cannot be
+ * read or is world-readable; -EINVAL a part is missing or does not match;
+ * -ENOMEM */
 MUST_CHECK int pem_file_read(const char *path,
                              struct pem_file *ret_file,
                              struct errmsg *msg);
 
-/* Likewise of the text of a file; `name` is what `msg` calls it. Errors:
- * -EINVAL, -ENOMEM */
+/* Like pem_file_read(), but from the file's `text`. `msg` refers to it as
+ * `name`. Errors: -EINVAL, -ENOMEM */
 MUST_CHECK int pem_file_parse(const char *text,
                               const char *name,
                               struct pem_file *ret_file,
@@ -33,22 +34,21 @@ MUST_CHECK int pem_file_parse(const char *text,
 
 void pem_file_close(struct pem_file *file);
 
-/* For whatever reads PEM: otherwise OpenSSL would ask for passwords at the
- * terminal. As pem_password_cb. */
+/* A pem_password_cb for every OpenSSL call that reads PEM. Without it, OpenSSL
+ * would prompt for passwords on the terminal. */
 int pem_no_password(char *buffer, int size, int is_writing, void *data);
 
-/* Write a file that its owner alone can read, durably: a new one or, if it
- * `replaces` one, in its place, all of it or nothing, for those who could read
- * that. Errors: -EEXIST; those of the step of writing that failed */
+/* Durably write a new file that only its owner can read. With `replaces`, an
+ * existing file is replaced atomically and keeps its owner, its group and their
+ * permissions. Errors: -EEXIST; that of the failed write step */
 MUST_CHECK int pem_file_write(const char *path,
                               const char *text,
                               bool replaces);
 
-/* The certificate as PEM, or the key if not NULL, at the end of `text`.
- * Errors: -ENOMEM */
+/* Append the certificate or the key to `text` as PEM. Errors: -ENOMEM */
 MUST_CHECK int pem_put_certificate(BIO *text, X509 *certificate);
 MUST_CHECK int pem_put_key(BIO *text, const EVP_PKEY *key);
 
-/* The text, which the caller wipes and frees; frees the BIO. NULL: out of
- * memory. */
+/* Free the BIO and return its text, which the caller wipes and frees. Returns
+ * NULL when out of memory. */
 char *pem_take_text(BIO *text);

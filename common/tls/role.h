@@ -1,4 +1,4 @@
-/* Who somebody is to the cluster: "node/3", "admin/ann",
+/* The role of a principal in the cluster: "node/3", "admin/ann",
  * "client/laptop/1f0c55a2e5d3b780". */
 #pragma once
 
@@ -8,30 +8,32 @@
 #include "common/err.h"
 
 enum role_kind {
-    ROLE_NODE,   /* keeps data and metadata */
+    ROLE_NODE,   /* stores data and metadata */
     ROLE_CLIENT, /* mounts */
-    ROLE_ADMIN,  /* looks after the cluster, and mounts */
+    ROLE_ADMIN,  /* administers the cluster, and mounts */
 };
 
-/* Room for every name, and for every role as text, the NUL included. That is as
- * much as the name of a certificate may have. */
+/* Buffer sizes for any name and for any role as text, including the NUL. They
+ * match the length limit of a certificate's name. */
 #define ROLE_NAME_SIZE 40
 #define ROLE_TEXT_SIZE 64
 
 struct role {
     enum role_kind kind;
-    uint64_t id; /* of a node: its id; of a client: another one each time that
-                    its name is given to somebody, not 0; of an admin: 0 */
+    /* Node: its id. Client: a nonzero id that changes whenever the name is
+     * assigned again. Admin: 0. */
+    uint64_t id;
     char name[ROLE_NAME_SIZE]; /* of a client or an admin; else "" */
 };
 
-/* Whether clients and admins may be called that: letters, digits and "-_.", a
- * letter or digit first. */
+/* Whether `text` is a valid client or admin name: letters, digits and "-_.",
+ * beginning with a letter or digit. */
 bool role_is_name(const char *text);
 
-/* Understand "node/ID", "admin/NAME", "client/NAME/ID", the last in 16
+/* Parse "node/ID", "admin/NAME" or "client/NAME/ID", where a client's ID is 16
  * hexadecimal digits. Errors: -EINVAL */
 MUST_CHECK int role_parse(const char *text, struct role *ret_role);
 
-/* As role_parse() takes it; `text` has room for ROLE_TEXT_SIZE bytes. */
+/* Format a role as role_parse() reads it. `text` has room for ROLE_TEXT_SIZE
+ * bytes. */
 void role_print(const struct role *role, char *text);
