@@ -16,7 +16,7 @@ enum command {
     COMMAND_DF,
     COMMAND_FSCK,
     COMMAND_SCRUB,
-    COMMAND_REPAIR, /* and rebalance */
+    COMMAND_REPAIR, /* also rebalance */
     COMMAND_NODE_ADD,
     COMMAND_NODE_DEAD,
     COMMAND_NODE_DRAIN,
@@ -34,52 +34,54 @@ enum command {
     COMMAND_CLUSTER_CREATE,
     COMMAND_CLUSTER_SPREAD,
     COMMAND_IDENTITY,
-    COMMAND_RECOVER, /* its arguments are those of gabion-storaged --recover */
-    COMMAND_EXTRACT, /* likewise */
-    COMMAND_RESTORE, /* likewise */
+    COMMAND_RECOVER, /* takes the arguments of gabion-storaged --recover */
+    COMMAND_EXTRACT, /* arguments go to gabion-storaged */
+    COMMAND_RESTORE, /* arguments go to gabion-storaged */
     COMMAND_BACKUP,
 };
 
 struct arguments {
     enum command command;
-    char **seeds; /* owned, as each of its strings: addresses of nodes; for
-                     cluster create those that it shall have, for node join
-                     those to ask */
+    /* Node addresses; the array and its strings are owned. For cluster create:
+     * the new cluster's nodes. For node join: the nodes to contact. */
+    char **seeds;
     size_t n_seeds;
-    bool json;             /* answer for programs */
-    enum command about;    /* help: of this command; COMMAND_HELP: of all */
-    bool metadata;         /* fsck: of the metadata alone */
-    bool quick;            /* fsck: only whether blocks are there */
+    bool json;             /* print JSON */
+    enum command about;    /* help: the topic; COMMAND_HELP: all commands */
+    bool metadata;         /* fsck: check only the metadata */
+    bool quick;            /* fsck: check only that blocks exist */
     bool allow_deletion;   /* scrub: end mass-deletion alarms */
-    bool now;              /* scrub, repair: begin */
+    bool now;              /* scrub, repair: start a pass now */
     bool once;             /* top: print a single time */
     char *address;         /* owned: node add */
-    uint32_t node;         /* the others of node; 0: not given */
-    bool cancel;           /* node drain: no more */
-    const char *identity;  /* borrowed: a file, NULL: nobody; see main.c */
+    uint32_t node;         /* other node commands; 0: not given */
+    bool cancel;           /* node drain: cancel the drain */
+    const char *identity;  /* borrowed: a file; NULL: none; see main.c */
     const char *authority; /* borrowed: a file; identity, client add, node token
                             */
     const char *token;     /* borrowed: node join */
     uint32_t valid_s;      /* node token */
-    const char *client;    /* borrowed, checked: of client */
+    const char *client;    /* borrowed, validated: client commands */
     struct role role;      /* identity */
     char *subtree;         /* owned: client add; like "/home/ann"; NULL: all */
     bool read_only;        /* client add */
     uint32_t squash;       /* client add: as in cluster.proto */
-    bool sets_ops, sets_bytes; /* client limit: what follows is given */
+    bool sets_ops, sets_bytes; /* client limit: ops, bytes were given */
     uint32_t ops;
     uint64_t bytes;
-    const char *path;      /* borrowed: of policy; what backup, identity, client
-                              add and cluster create make; node join: where to */
-    const char *policy;    /* policy: borrowed, checked; NULL: show it */
-    bool below;            /* policy: also of what is in the directory */
-    uint32_t zone, weight; /* node add; the weight also of node weight, where 0
-                              is: not given */
+    /* Borrowed. policy: the file or directory. backup, identity, client add,
+     * cluster create: the path to create. node join: the target directory. */
+    const char *path;
+    const char *policy; /* policy: borrowed, validated; NULL: show it */
+    bool below;         /* policy: apply recursively */
+    /* node add. node weight also uses `weight`, where 0 means not given. */
+    uint32_t zone, weight;
 };
 
-/* Understand the command line. `*ret_arguments` is always set and wants
- * arguments_clear().
- * Errors, told in `msg`: -EINVAL, -ENOMEM */
+/* Parse the command line. `*ret_arguments` is always set, and the caller
+ * releases it with arguments_clear().
+ *
+ * Errors, described in `msg`: -EINVAL, -ENOMEM */
 MUST_CHECK int arguments_parse(int argc,
                                char *const *argv,
                                struct arguments *ret_arguments,

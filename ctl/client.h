@@ -1,4 +1,4 @@
-/* `gabion client`: who may mount the filesystem. */
+/* `gabion client`: managing the clients that may mount the filesystem. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,24 +10,26 @@
 
 struct client_new {
     const char *name;
-    const char *authority; /* a file */
-    const char *file;      /* that is made: its identity */
-    char *path;            /* what it may mount, like "/home/ann"; "": all */
+    const char *authority; /* path of the authority's file */
+    const char *file;      /* identity file to create */
+    char *path;            /* subtree it may mount: "/home/ann"; "": all */
     bool is_read_only;     /* it may only read */
     Gabion__Squash squash;
 };
 
-/* Make an identity for a client, by the authority, and have the cluster know of
- * it. A directory that it is confined to is made unless another client has it,
- * too. Errors, told in `msg`: those of create_identity(), map_change() and
- * ctl/realm.h; -EEXIST there is a client of that name, or the file */
+/* Issue an identity for a new client and register the client with the cluster.
+ * A directory that it is confined to is created, unless another client is
+ * already confined to it.
+ *
+ * Errors, described in `msg`: those of create_identity(), map_change() and
+ * ctl/realm.h; -EEXIST the client name or the file already exists */
 MUST_CHECK int client_add(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct client_new *client,
                           struct errmsg *msg);
 
-/* Make another identity for a client that is there, for when the old one
- * expires or its key is to change: both are good. Errors: those of
+/* Issue another identity for an existing client, to replace one that expires or
+ * to rotate its key. The old identity remains valid. Errors: those of
  * create_identity(); -ENOENT */
 MUST_CHECK int client_renew(const struct cluster_map *map,
                             const char *name,
@@ -35,15 +37,15 @@ MUST_CHECK int client_renew(const struct cluster_map *map,
                             const char *path,
                             struct errmsg *msg);
 
-/* Let a client in no more, mounts that it has included. Errors: those of
- * map_change(); -ENOENT */
+/* Revoke a client's access, including that of its active mounts. Errors: those
+ * of map_change(); -ENOENT */
 MUST_CHECK int client_remove(struct rpc_client *rpc,
                              const struct cluster_map *map,
                              const char *name,
                              struct errmsg *msg);
 
-/* What limits a client shall have: 0 none, else as ClientLimits
- * (cluster.proto). It keeps those that are not set. */
+/* New rate limits for a client, as in ClientLimits (cluster.proto); 0:
+ * unlimited. A limit whose `sets_` flag is false stays unchanged. */
 struct client_limits {
     bool sets_ops;
     uint32_t ops;
@@ -51,7 +53,7 @@ struct client_limits {
     uint64_t bytes;
 };
 
-/* Limit what the mounts of a client may do in a second. Errors: those of
+/* Set the per-second rate limits of a client's mounts. Errors: those of
  * map_change(); -ENOENT */
 MUST_CHECK int client_limit(struct rpc_client *rpc,
                             const struct cluster_map *map,
@@ -59,13 +61,13 @@ MUST_CHECK int client_limit(struct rpc_client *rpc,
                             const struct client_limits *wish,
                             struct errmsg *msg);
 
-/* Print what the cluster knows of a client, as client_list() does. Errors, told
- * in `msg`: -ENOENT */
+/* Print one client in the format of client_list(). Errors, described in `msg`:
+ * -ENOENT */
 MUST_CHECK int client_show(const struct cluster_map *map,
                            const char *name,
                            bool json,
                            FILE *file,
                            struct errmsg *msg);
 
-/* Print who may mount, for people or as one JSON object. */
+/* Print the clients that may mount, as text or as one JSON object. */
 void client_list(const struct cluster_map *map, bool json, FILE *file);

@@ -1,7 +1,7 @@
-/* What `gabion COMMAND --help` says. */
+/* The text of `gabion COMMAND --help`. */
 #pragma once
 
 #include "ctl/arguments.h"
 
-/* The page of a command; that of COMMAND_HELP is about all of them. Static. */
+/* The help page of a command; COMMAND_HELP gives the overview. Static. */
 const char *help_text(enum command about);

@@ -1,5 +1,5 @@
-/* `gabion node token` and `gabion node join`: how a machine becomes a node
- * without anybody carrying keys. */
+/* `gabion node token` and `gabion node join`: making a machine a node without
+ * copying keys manually. */
 #pragma once
 
 #include <stddef.h>
@@ -9,26 +9,28 @@
 #include "common/err.h"
 #include "common/tls/join_token.h"
 
-/* How long a token is good by default, in seconds. */
+/* Default lifetime of a token, in seconds. */
 #define JOIN_VALID_S 86400u
 
-/* Make a join token for the node by the authority in a file; nobody is asked.
- * Errors, told in `msg`: those of authority_load() */
+/* Create a join token for `node` with the authority in the file `authority`. No
+ * node is contacted.
+ *
+ * Errors, described in `msg`: those of authority_load() */
 MUST_CHECK int join_make_token(const char *authority,
                                uint32_t node,
                                uint32_t valid_s,
                                char text[JOIN_TOKEN_SIZE],
                                struct errmsg *msg);
 
-/* Get the identity that `token` promises from whichever of the hosts, nodes'
- * addresses, has the authority, and write it to the directory `dir`, with what
- * else the node needs (node_files.h). The key is made here and stays here. What
- * to do next is told in `file`.
+/* Exchange `token` for a node identity at whichever of `hosts` (node addresses)
+ * holds the authority. Writes the identity and the node's other files
+ * (node_files.h) to the directory `dir`, and prints the next steps to `file`.
+ * The private key is generated locally and never sent.
  *
- * Errors, told in `msg`: -EINVAL no token; -EKEYEXPIRED; -EHOSTUNREACH none of
- * the hosts answers; -EACCES another cluster, or it refuses the token; -EEXIST
- * the token has been used, or `dir` has the files of another cluster; those of
- * writing */
+ * Errors, described in `msg`: -EINVAL not a token; -EKEYEXPIRED; -EHOSTUNREACH
+ * no host replies; -EACCES another cluster, or the token is rejected; -EEXIST
+ * the token has been used, or `dir` has the files of another cluster; write
+ * errors */
 MUST_CHECK int join_cluster(const char *token,
                             char *const *hosts,
                             size_t n_hosts,

@@ -1,4 +1,4 @@
-/* `gabion node`: the nodes of the cluster, and changes of who they are. */
+/* `gabion node`: changing the cluster's membership. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,11 +18,11 @@ struct node_new {
     uint32_t weight;
 };
 
-/* The changes are told in `file`, for people or as one JSON object with the id
- * of the node. */
+/* The functions below print the change to `file`, as text or as one JSON object
+ * with the node's id. */
 
-/* Add a node and print what to do to start it. Errors, told in `msg`: those
- * that the cluster tells; -EHOSTUNREACH shard 0 has no leader */
+/* Add a node and print how to start it. Errors, described in `msg`: those that
+ * the cluster returns; -EHOSTUNREACH shard 0 has no leader */
 MUST_CHECK int node_add(struct rpc_client *rpc,
                         const struct cluster_map *map,
                         const struct node_new *node,
@@ -30,7 +30,7 @@ MUST_CHECK int node_add(struct rpc_client *rpc,
                         FILE *file,
                         struct errmsg *msg);
 
-/* Give a node up. Errors: likewise */
+/* Declare a node dead. Errors: those of node_add() */
 MUST_CHECK int node_dead(struct rpc_client *rpc,
                          const struct cluster_map *map,
                          uint32_t node,
@@ -38,16 +38,16 @@ MUST_CHECK int node_dead(struct rpc_client *rpc,
                          FILE *file,
                          struct errmsg *msg);
 
-/* What a node is to be. */
+/* A requested change of a node. */
 struct node_wish {
     uint32_t node;
     Gabion__NodeChange change;
     uint32_t weight; /* for NODE_WEIGHT */
 };
 
-/* Drain a node, give it another weight, remove it; or, with NODE_SPREAD, spread
- * the data of all nodes over the hosts. Errors: likewise; -ENOSPC the others
- * are too few or too full */
+/* Drain a node, change its weight or remove it; or, with NODE_SPREAD, spread
+ * the data of all nodes over the hosts. Errors: those of node_add(); -ENOSPC
+ * the other nodes are too few or too full */
 MUST_CHECK int node_change(struct rpc_client *rpc,
                            const struct cluster_map *map,
                            const struct node_wish *wish,

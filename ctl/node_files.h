@@ -1,5 +1,5 @@
 /* The files that a machine needs to be a node, in a directory such as
- * /etc/gabion. Errors of all these are told in `msg`. */
+ * /etc/gabion. All functions describe their errors in `msg`. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,20 +18,21 @@ MUST_CHECK int node_files_path(const char *dir,
                                char *path,
                                struct errmsg *msg);
 
-/* Write a file that all may read, in the place of one that is there, all of it
- * or nothing. Errors: of the step that failed */
+/* Atomically create or replace a world-readable file. Errors: that of the
+ * failed step */
 MUST_CHECK int node_files_put(const char *path,
                               const char *text,
                               struct errmsg *msg);
 
-/* Write storaged-ID.conf, as the service gabion-storaged@ID wants it, unless it
- * is there; with the authority of the directory if it `has_authority`, and with
- * NODE_FILES_KEYS if that is there. Errors: likewise */
+/* Write storaged-ID.conf for the service gabion-storaged@ID, unless the file
+ * exists. It refers to the authority in `dir` if `has_authority` is set, and to
+ * NODE_FILES_KEYS if that file exists. Errors: those of node_files_put() */
 MUST_CHECK int node_files_put_conf(const char *dir,
                                    uint32_t node,
                                    bool has_authority,
                                    struct errmsg *msg);
 
-/* Let the service read a secret: it has a user of its own, if it is installed.
- * Errors: of chown(2) */
+/* Make the service's user the owner of a secret file, so that the service can
+ * read it. Does nothing unless that user exists and the caller is root. Errors:
+ * those of chown(2) */
 MUST_CHECK int node_files_entrust(const char *path, struct errmsg *msg);

@@ -7,18 +7,21 @@
 #include "common/err.h"
 
 /* Print the policy of a file or directory on a mount.
- * Errors, with the reason in `msg`: -EOPNOTSUPP it is on none; others of
- * getxattr(2) */
+ *
+ * Errors, described in `msg`: -EOPNOTSUPP `path` is not on a Gabion mount;
+ * others of getxattr(2) */
 MUST_CHECK int path_policy_show(const char *path,
                                 bool json,
                                 FILE *file,
                                 struct errmsg *msg);
 
-/* Set it, to what policy_parse() reads or "default"; `below`: also of all that
- * is in the directory. What cannot be changed there is told in `trouble`, and
- * the others are.
- * Errors, with the reason in `msg`: as path_policy_show(); those of
- * setxattr(2), of one of them */
+/* Set the policy of `path` to `policy`, which is "default" or text that
+ * policy_parse() reads. With `below`, also set it on everything in the
+ * directory. Entries that cannot be changed are reported to `trouble`, and the
+ * others are still changed.
+ *
+ * Errors, described in `msg`: those of path_policy_show(); the setxattr(2)
+ * error of one of the entries */
 MUST_CHECK int path_policy_set(const char *path,
                                const char *policy,
                                bool below,

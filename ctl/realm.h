@@ -9,22 +9,26 @@
 #include "proto/cluster_map.h"
 
 struct realm_place {
-    uint64_t parent;  /* inode of the directory that it is in */
+    uint64_t parent;  /* inode of the parent directory */
     const char *name; /* borrowed from the path */
-    uint64_t ino;     /* its own; 0: there is none of that name yet */
+    uint64_t ino;     /* its inode; 0: it does not exist yet */
 };
 
-/* Where a client's directory is, or would be. `path` is like "/home/ann", with
- * no other '/'. Errors, told in `msg`: -ENOENT, -ENOTDIR of what is above;
- * -EEXIST it is there, but was not made for a client; those of shard_ask() */
+/* Look up a client's directory or, if it does not exist, its parent. `path` has
+ * the form "/home/ann", without extra slashes.
+ *
+ * Errors, described in `msg`: -ENOENT, -ENOTDIR for an ancestor; -EEXIST the
+ * path exists but was not created for a client; those of shard_ask() */
 MUST_CHECK int realm_find(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const char *path,
                           struct realm_place *ret_place,
                           struct errmsg *msg);
 
-/* Make the directory, root's and 0755, as the realm of that number. Errors,
- * told in `msg`: -EEXIST somebody has been faster; those of shard_ask() */
+/* Create the directory as the root of `realm`, owned by root with mode 0755.
+ *
+ * Errors, described in `msg`: -EEXIST the name was created concurrently; those
+ * of shard_ask() */
 MUST_CHECK int realm_make(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           uint32_t realm,

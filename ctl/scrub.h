@@ -1,4 +1,5 @@
-/* `gabion scrub`: how the nodes check their blocks. */
+/* `gabion scrub`: showing and starting the nodes' verification of their
+ * blocks. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,7 +11,7 @@
 enum scrub_result {
     SCRUB_SOUND,
     SCRUB_DAMAGED,   /* blocks or replicas were found damaged */
-    SCRUB_INCOMPLETE /* some nodes do not answer that should */
+    SCRUB_INCOMPLETE /* some nodes that should be up do not reply */
 };
 
 struct scrub_options {

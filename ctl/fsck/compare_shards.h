@@ -1,5 +1,6 @@
-/* Fetches what leads from shard to shard (ListCrossings) from the leaders of
- * all shards, round after round, until it is known what is wrong with it. */
+/* Fetches the cross-shard references (ListCrossings) from the leaders of all
+ * shards, in rounds, until every suspected inconsistency is confirmed or
+ * cleared. */
 #pragma once
 
 #include "common/err.h"
@@ -7,10 +8,12 @@
 #include "ctl/fsck/crossings.h"
 #include "proto/cluster_map.h"
 
-/* Takes as long as it takes, while the shards answer. On success the caller
- * frees `*ret_crossings`, which is settled. Errors, told in `msg`:
- * -EHOSTUNREACH a shard has no leader; -EFBIG more than CROSSINGS_MAX; -EPROTO
- * an answer out of form; -ENOMEM; what a shard says */
+/* Run the comparison. There is no time limit as long as the shards reply. On
+ * success `*ret_crossings` holds the final findings, and the caller frees it.
+ *
+ * Errors, described in `msg`: -EHOSTUNREACH a shard has no leader; -EFBIG more
+ * than CROSSINGS_MAX entries; -EPROTO a malformed reply; -ENOMEM; errors that a
+ * shard returns */
 MUST_CHECK int compare_shards(struct rpc_client *rpc,
                               const struct cluster_map *map,
                               struct crossings **ret_crossings,

@@ -1,22 +1,24 @@
-/* Whether what the shards say of one another fits together.
+/* Consistency check of cross-shard references ("crossings").
  *
- * What lies within a shard is checked there. Here are the names that lead from
- * one shard to an inode of another, and these inodes, as the shards list them
- * (ListCrossings):
- *   - a name leads to an inode that is there, of the type that the name says;
- *   - what is no directory has as many names as its nlink;
- *   - a directory has one name, where its parent is;
- *   - from each directory the way up leads to the root.
+ * Each shard checks its own contents. This module checks the directory entries
+ * that refer to an inode of another shard, and those inodes, as the shards list
+ * them (ListCrossings):
  *
- * The lists are made one after another while the cluster goes on, so that
- * together they may show what never was. Therefore they are compared in rounds.
- * What contradicts itself in one is only suspected; it is a finding when the
- * next round shows it with all that it rests on unchanged: then it was so at
- * the moment between the two. An inode whose names change gets another ctime,
- * and a name that comes back another cookie, so nothing can change to and fro
- * unseen. What transactions are about to change is passed over: it is half of
- * one thing, half of the other. What never rests is a finding when it has been
- * suspected in CROSSINGS_ROUNDS rounds on end, more than chance can do. */
+ *   - an entry refers to an existing inode of the type that the entry records;
+ *   - a non-directory has as many entries as its nlink;
+ *   - a directory has one entry, in its parent;
+ *   - the chain of parents of each directory ends at the root.
+ *
+ * The lists are taken one after another while the cluster runs, so together
+ * they may show a state that never existed. They are therefore compared in
+ * rounds. An inconsistency in one round is only a suspicion. It becomes a
+ * finding if the next round shows it with all its inputs unchanged, because it
+ * then existed at a moment between the rounds. A change that is undone cannot
+ * go unnoticed: an inode whose entries change gets a new ctime, and a recreated
+ * entry gets a new cookie. Items that pending transactions will change are
+ * skipped, because they are in an intermediate state. An item that keeps
+ * changing becomes a finding after it has been suspected in CROSSINGS_ROUNDS
+ * consecutive rounds, which chance cannot explain. */
 #pragma once
 
 #include <stdbool.h>
@@ -28,7 +30,7 @@
 
 #define CROSSINGS_ROUNDS 50u
 
-/* Names and inodes of a round at most: half a gigabyte of memory. */
+/* Maximum entries and inodes in a round: half a gigabyte of memory. */
 #define CROSSINGS_MAX (10u << 20)
 
 struct crossings;
@@ -37,29 +39,31 @@ struct crossings;
 MUST_CHECK int crossings_new(struct crossings **ret_crossings);
 void crossings_free(struct crossings *crossings); /* NULL is allowed */
 
-/* Begin a round, or begin it anew: nothing has been added. */
+/* Begin or restart a round, with no entries added. */
 void crossings_begin(struct crossings *crossings);
 
-/* Add a page of a shard's list, valid in form, to the round. Errors: -ENOMEM;
- * -EFBIG more than CROSSINGS_MAX */
+/* Add a validated page of a shard's list to the round. Errors: -ENOMEM; -EFBIG
+ * more than CROSSINGS_MAX entries */
 MUST_CHECK int crossings_add(struct crossings *crossings,
                              const Gabion__ListCrossingsReply *page);
 
-/* After the lists of all shards: the inodes that names lead to and no shard has
- * listed, ascending, for free(3). Whoever is asked for them is to be asked now,
- * and those that are there are added. Errors: -ENOMEM */
+/* Call this after adding the lists of all shards. Returns, in ascending order,
+ * the inodes that entries refer to but no shard has listed. The caller frees
+ * the array with free(3). It must query those inodes now and pass the ones that
+ * exist to crossings_add_attr(). Errors: -ENOMEM */
 MUST_CHECK int crossings_unlisted(struct crossings *crossings,
                                   uint64_t **ret_inos,
                                   size_t *ret_n);
 MUST_CHECK int crossings_add_attr(struct crossings *crossings,
                                   const Gabion__Attr *attr);
 
-/* End the round. `*ret_is_settled`: all that was suspected is either a finding
- * or was none; else another round is due. Errors: -ENOMEM */
+/* End the round. `*ret_is_settled` is true if every suspicion has been
+ * confirmed or cleared; otherwise another round is needed. Errors: -ENOMEM */
 MUST_CHECK int crossings_judge(struct crossings *crossings,
                                bool *ret_is_settled);
 
-/* The findings, once it is settled, and one of them in words. */
+/* After the final round: count the findings; describe the one at index
+ * `place`. */
 size_t crossings_n_findings(const struct crossings *crossings);
 void crossings_tell(const struct crossings *crossings,
                     size_t place,

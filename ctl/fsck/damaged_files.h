@@ -1,4 +1,4 @@
-/* Which files damage of objects is in. Pure; for one thread. */
+/* Maps damage in objects to the affected files. Pure; not thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,7 +9,7 @@
 #include "common/err.h"
 #include "ctl/fsck/object_check.h"
 
-/* Bytes of a file that are not sound. */
+/* A byte range of a file whose state is not DATA_SOUND. */
 struct file_range {
     uint64_t ino;
     uint64_t from, end;
@@ -21,7 +21,7 @@ struct damaged_file {
     enum data_state state;    /* the worst */
     struct file_range *first; /* borrowed from the list: n_ranges of them */
     size_t n_ranges;
-    char **paths; /* owned, each too */
+    char **paths; /* owned, including the strings */
     size_t n_paths;
 };
 
@@ -31,7 +31,7 @@ struct damaged_files {
     size_t n_ranges;
     struct damaged_file *files; /* owned, by inode number */
     size_t n_files;
-    bool has_all_names; /* false: some may have names that were not found */
+    bool has_all_names; /* false: some paths may not have been found */
 };
 
 /* An extent: where bytes of an object are in a file. */
@@ -42,28 +42,30 @@ struct object_extent {
     uint64_t object_offset;
 };
 
-/* Add what damage of the extent's object does to its file. Errors: -ENOMEM */
+/* Add the ranges of the extent's file that `damages` of its object affect.
+ * Errors: -ENOMEM */
 MUST_CHECK int damaged_files_add(struct damaged_files *files,
                                  const struct object_extent *extent,
                                  const struct data_damage *damages,
                                  size_t n_damages);
 
-/* After the last extent: put together what belongs together. Errors: -ENOMEM */
+/* Merge the ranges and group them by file. Call this after the last extent.
+ * Errors: -ENOMEM */
 MUST_CHECK int damaged_files_gather(struct damaged_files *files);
 
 /* The file, or NULL. */
 struct damaged_file *damaged_files_find(const struct damaged_files *files,
                                         uint64_t ino);
 
-/* Add a path, which is taken over also on failure. Errors: -ENOMEM */
+/* Add a path. Takes ownership of `path`, also on failure. Errors: -ENOMEM */
 MUST_CHECK int damaged_file_add_path(struct damaged_file *file, char *path);
 
 void damaged_files_clear(struct damaged_files *files);
 
-/* One line per path for people, or JSON objects with commas between them: the
- * worst first. */
+/* Print the files, worst first: as one line of text per path, or as
+ * comma-separated JSON objects. */
 void damaged_files_print(const struct damaged_files *files, FILE *file);
 void damaged_files_print_json(const struct damaged_files *files, FILE *file);
 
-/* In a word, as JSON has it: "to_repair". Static. */
+/* The state's name in JSON output, such as "to_repair". Static. */
 const char *data_state_word(enum data_state state);

@@ -1,4 +1,5 @@
-/* From damaged objects to the paths of their files, by asking the shards. */
+/* Finds the paths of the files that use damaged objects, by querying the
+ * shards. */
 #pragma once
 
 #include "common/err.h"
@@ -13,11 +14,13 @@ struct damaged_object {
     size_t n_damages;
 };
 
-/* `objects` are put in order. The shards look through all their extents and
- * names. What changes meanwhile may be missing. `*ret_files` wants
- * damaged_files_clear() in any case: after an error it has what the other
- * shards know. Errors, told in `msg`: -EHOSTUNREACH a shard has no leader;
- * -EPROTO an answer out of form; -ENOMEM; what a shard says */
+/* Sort `objects` and find their files. The shards scan all their extents and
+ * directory entries, and may miss concurrent changes. The caller always
+ * releases `*ret_files` with damaged_files_clear(); after an error it holds the
+ * results of the other shards.
+ *
+ * Errors, described in `msg`: -EHOSTUNREACH a shard has no leader; -EPROTO a
+ * malformed reply; -ENOMEM; errors that a shard returns */
 MUST_CHECK int find_files(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           struct damaged_object *objects,

@@ -1,4 +1,4 @@
-/* `gabion fsck`: whether what the cluster keeps contradicts itself. */
+/* `gabion fsck`: consistency check of the cluster's metadata and data. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,23 +15,23 @@ enum fsck_result {
 };
 
 struct fsck_options {
-    bool metadata; /* that alone */
-    bool quick;    /* data: only whether the blocks are there */
-    bool json;     /* for programs */
+    bool metadata; /* check only the metadata */
+    bool quick;    /* data: check only that the blocks exist */
+    bool json;     /* print JSON */
 };
 
-/* Check the metadata, then, unless it is to be that alone, all data
- * (fsck_data.h), and print what is found: for people, or as one JSON object.
- * How far it is shows on `progress`, unless that is NULL. */
+/* Check the metadata and then, unless `options->metadata` is set, all data
+ * (fsck_data.h). Prints the findings as text or as one JSON object. Progress is
+ * shown on `progress`, unless that is NULL. */
 enum fsck_result fsck_run(struct rpc_client *rpc,
                           struct cluster_map *map,
                           const struct fsck_options *options,
                           FILE *progress,
                           FILE *file);
 
-/* Let each metadata shard check its database, one after the other, compare what
- * they say of one another (crossings.h), and print what is found, for people or
- * as one JSON object. Takes as long as it takes, while the shards answer. */
+/* Make each metadata shard in turn check its database, check the cross-shard
+ * references (crossings.h), and print the findings as text or as one JSON
+ * object. There is no time limit as long as the shards reply. */
 enum fsck_result fsck_metadata(struct rpc_client *rpc,
                                const struct cluster_map *map,
                                bool json,

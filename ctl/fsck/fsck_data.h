@@ -1,8 +1,8 @@
 /* The part of `gabion fsck` that checks all data: every object that the shards
- * know has all its blocks, each matches its checksums, and parity matches the
- * data. The cluster works on meanwhile, so what looks bad is looked at again
- * before it is told: it may have been deleted, or on its way from node to node.
- */
+ * list has all its blocks, each block matches its checksums, and parity matches
+ * the data. The cluster keeps running, so apparent damage is checked again
+ * before it is reported: the object may have been deleted, or its blocks may be
+ * moving between nodes. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,9 +12,9 @@
 #include "ctl/fsck/fsck.h"
 #include "proto/cluster_map.h"
 
-/* Check all objects, report what is damaged to the nodes and shards, which
- * repair it, and print which files it concerns: for people, or as a JSON
- * object. Progress shows on `progress`, unless that is NULL. */
+/* Check all objects and report damage to the nodes and shards, which repair it.
+ * Prints the affected files as text or as a JSON object. Progress is shown on
+ * `progress`, unless that is NULL. */
 enum fsck_result fsck_data(struct rpc_client *rpc,
                            struct cluster_map *map,
                            const struct fsck_options *options,

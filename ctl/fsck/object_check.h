@@ -1,9 +1,9 @@
-/* Checks all blocks of an object where they lie: whether they are there, match
- * their checksums, and fit together.
+/* Checks that all blocks of an object exist, match their checksums, and are
+ * consistent with each other.
  *
- * A block is looked for at its home, then on the other nodes of its partition.
- * One struct object_check is for one thread at a time; it reads one stripe at a
- * time, all its blocks at once. */
+ * A block is read from its assigned node or, failing that, from the other nodes
+ * of its partition. A struct object_check is used by one thread at a time. It
+ * reads one stripe at a time, all blocks in parallel. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,19 +15,19 @@
 #include "common/object/objio.h"
 #include "common/object/placement.h"
 
-/* How well bytes are kept, from good to bad. */
+/* The health of data, from best to worst. */
 enum data_state {
     DATA_SOUND,
-    DATA_UNCHECKED, /* can be read; some blocks are on nodes that are silent */
-    DATA_TO_REPAIR, /* can be read; some blocks are damaged or nowhere */
-    DATA_AT_ODDS,   /* can be read; blocks that match their checksums do not
-                       fit together */
-    DATA_AWAY,      /* cannot be read before silent nodes come back */
+    DATA_UNCHECKED, /* readable; some blocks are on unreachable nodes */
+    DATA_TO_REPAIR, /* readable; some blocks are damaged or missing */
+    DATA_AT_ODDS,   /* readable; blocks with good checksums disagree */
+    DATA_AWAY,      /* unreadable until unreachable nodes return */
     DATA_LOST,      /* too few blocks are left */
     DATA_STATES
 };
 
-/* Bytes of an object that are not sound: whole stripes. */
+/* A byte range of an object, in whole stripes, whose state is not
+ * DATA_SOUND. */
 struct data_damage {
     uint64_t from, end;
     enum data_state state;
@@ -43,28 +43,30 @@ struct object_check {
     struct block_io *io;               /* borrowed */
     const struct placement *placement; /* borrowed */
 
-    /* Of the last object. */
-    enum data_state state;       /* the worst */
-    struct data_damage *damages; /* owned: ascending, not adjacent and alike */
+    /* Results for the last object checked. */
+    enum data_state state; /* the worst */
+    /* Owned, ascending. Adjacent ranges with the same state are merged. */
+    struct data_damage *damages;
     size_t n_damages;
     struct bad_block *bad; /* owned */
     size_t n_bad;
-    uint32_t n_lacking; /* most blocks of a stripe that are nowhere sound */
+    uint32_t n_lacking; /* most blocks of a stripe without an intact copy */
 
     struct ec *codec; /* owned: of the last coding */
     uint8_t *buf;     /* owned: blocks as read, then as computed */
     size_t buf_size;
 };
 
-/* Check the object; the results are in `check`, which was zeroed but for io and
- * placement before its first use. Errors: -EINVAL a coding out of range;
- * -ENOMEM */
+/* Check the object and store the results in `check`. Before its first use the
+ * caller zeroes `check` and sets `io` and `placement`. Errors: -EINVAL the
+ * coding is out of range; -ENOMEM */
 MUST_CHECK int object_check_run(struct object_check *check,
                                 const struct object_info *object);
 void object_check_close(struct object_check *check);
 
-/* What to say of a stripe of `n` blocks, any `k` of which are enough. Bit i:
- * block i is `good`; it may be on a silent node (`away`). */
+/* Classify a stripe of `n` blocks, any `k` of which suffice to read it. Bit i
+ * of `good`: block i is intact. Bit i of `away`: block i may be on an
+ * unreachable node. */
 enum data_state object_check_judge(uint32_t k,
                                    uint32_t n,
                                    uint32_t good,

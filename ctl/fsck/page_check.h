@@ -12,7 +12,7 @@
 struct checked_object {
     struct object_info info;
     bool is_wanted;        /* to be checked by the next page_check() */
-    bool is_healing;       /* its shard knows that it is to be repaired */
+    bool is_healing;       /* its shard has marked it for repair */
     enum data_state state; /* the rest as in struct object_check */
     uint32_t n_lacking;
     struct data_damage *damages; /* owned */
@@ -25,14 +25,15 @@ struct page_check {
     struct block_io *io;               /* borrowed */
     const struct placement *placement; /* borrowed */
 
-    /* Called after each object with its bytes, on any of the threads, by one at
-     * a time; may be NULL. */
+    /* Called after each object with the object's size in bytes. It may run on
+     * any of the threads, but calls are serialized. May be NULL. */
     void (*advanced)(void *context, uint64_t bytes);
     void *context; /* borrowed, for advanced */
 };
 
-/* Check those of the objects that are wanted, and forget what was found of them
- * before. Errors: -EAGAIN no thread; -EINVAL a coding out of range; -ENOMEM */
+/* Check the objects that have `is_wanted` set, replacing their earlier results.
+ * Errors: -EAGAIN a thread cannot be created; -EINVAL a coding is out of range;
+ * -ENOMEM */
 MUST_CHECK int page_check(const struct page_check *check,
                           struct checked_object *objects,
                           size_t n);

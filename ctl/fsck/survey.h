@@ -1,5 +1,5 @@
-/* Asks the nodes which blocks of many objects they have, by their indexes: no
- * block is read. */
+/* Queries the nodes' indexes for the blocks of many objects. No block is
+ * read. */
 #pragma once
 
 #include <stddef.h>
@@ -8,11 +8,12 @@
 #include "ctl/fsck/page_check.h"
 #include "proto/cluster_map.h"
 
-/* Most objects in one survey, as a node allows. */
+/* Maximum number of objects in one survey: the nodes' limit per request. */
 #define SURVEY_MAX 1024u
 
-/* Judge the objects by that. What lacks blocks that no silent node can have
- * stays wanted: there is more to find out. */
+/* Set each object's `state` from the nodes' indexes. An object keeps
+ * `is_wanted`, for a full check, if it lacks blocks that cannot be on an
+ * unreachable node. */
 void survey_objects(struct rpc_client *rpc,
                     const struct cluster_map *map,
                     struct checked_object *objects,

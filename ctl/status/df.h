@@ -1,4 +1,4 @@
-/* `gabion df`: what files have and can still have. */
+/* `gabion df`: the space that files use and that is still available to them. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,8 +8,8 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-/* Ask the nodes, and print for people or as one JSON object. Errors, told in
- * `msg`: no node answers; -ENOMEM */
+/* Query the nodes and print the result as text or as one JSON object. Errors,
+ * described in `msg`: no node replies; -ENOMEM */
 MUST_CHECK int df_show(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        bool json,

@@ -1,6 +1,6 @@
-/* `gabion repair` and `gabion rebalance`: waits until every block is at its
- * home. To the cluster both are one thing: blocks that are not where they
- * should be, whether a disk has lost them or the map wants them elsewhere. */
+/* `gabion repair` and `gabion rebalance`: wait until every block is on its
+ * assigned node. The cluster treats both alike, because a block that a disk has
+ * lost and one that the map has reassigned are both missing from their node. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,18 +10,19 @@
 #include "proto/cluster_map.h"
 
 enum healing_result {
-    HEALING_WHOLE, /* every block is at home */
-    HEALING_LOST,  /* but for objects that have lost too many blocks */
-    HEALING_FAILED /* nothing is known: told in the errmsg */
+    HEALING_WHOLE, /* every block is on its assigned node */
+    HEALING_LOST,  /* done, but some objects lost too many blocks */
+    HEALING_FAILED /* state unknown; see the errmsg */
 };
 
 struct healing_options {
-    bool now;  /* have the shards look for the blocks of all objects first */
-    bool json; /* for programs */
+    bool now;  /* first make the shards check the blocks of all objects */
+    bool json; /* print JSON */
 };
 
-/* Takes as long as it takes, while nodes that are down are waited for. How far
- * it is shows on `progress`, unless that is NULL; the end is printed. */
+/* Wait for healing to finish and print the result. There is no time limit, and
+ * nodes that are down are waited for. Progress is shown on `progress`, unless
+ * that is NULL. */
 enum healing_result healing_watch(struct rpc_client *rpc,
                                   struct cluster_map *map,
                                   const struct healing_options *options,

@@ -6,9 +6,9 @@
 
 #include "ctl/status/status.h"
 
-/* What a node is, in a word, as --help explains them; `i` is its place in the
- * map. Static. */
+/* Return the state of the node at index `i` of the map, as one of the words
+ * that --help explains. Static. */
 const char *node_state(const struct cluster_status *status, size_t i);
 
-/* Print the nodes, what they are and have, for people or as one JSON object. */
+/* Print the nodes with their state and usage, as text or as one JSON object. */
 void node_list(const struct cluster_status *status, bool json, FILE *file);

@@ -1,4 +1,4 @@
-/* `gabion status`: what the nodes of a cluster say of themselves. */
+/* `gabion status`: the state that the nodes of a cluster report. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,10 +14,11 @@
 /* One node. */
 struct node_status {
     uint32_t id;
-    const char *address;   /* borrowed from the map */
-    bool up;               /* it answered as the node that it should be */
-    bool is_new;           /* with a data directory that the map does not know:
-                              blocks that it had are lost */
+    const char *address; /* borrowed from the map */
+    bool up;             /* it replied, as the expected node */
+    /* Its data directory is unknown to the map, so its previous blocks are
+     * lost. */
+    bool is_new;
     bool is_unverified;    /* up, but some shard has not checked its blocks
                               since it started */
     struct errmsg trouble; /* why it is not up */
@@ -26,13 +27,13 @@ struct node_status {
     uint64_t used;         /* bytes on the disk */
     uint64_t n_blocks;
     uint64_t block_bytes;       /* of these blocks */
-    uint64_t instance;          /* random, of its present life */
-    uint64_t put_bytes;         /* of blocks stored in this life */
-    uint64_t get_bytes;         /* read */
+    uint64_t instance;          /* random id of the running process */
+    uint64_t put_bytes;         /* block bytes stored by this process */
+    uint64_t get_bytes;         /* block bytes read by this process */
     uint64_t n_held_orphans;    /* by a mass-deletion alarm; 0: no alarm */
-    bool has_clock;             /* it has said what time it is */
-    int64_t ahead_ms;           /* its clock, of the one here */
-    int64_t ahead_error_ms;     /* by so much that may be wrong */
+    bool has_clock;             /* it reported its time */
+    int64_t ahead_ms;           /* its clock minus the local clock */
+    int64_t ahead_error_ms;     /* uncertainty of ahead_ms */
     int64_t certificate_ends_s; /* since the epoch; 0: not known, or none */
 };
 
@@ -40,32 +41,34 @@ struct node_status {
 struct replica_status {
     uint32_t node;
     bool is_catching_up;   /* its log or database is behind the leader's */
-    bool up;               /* it answered */
+    bool up;               /* it replied */
     struct errmsg trouble; /* why it is not up */
-    bool leads;            /* it believes that it does */
+    bool leads;            /* it considers itself the leader */
     uint64_t term;
     uint64_t applied;   /* index of the last entry */
-    uint64_t committed; /* leaders: the same of all that is safe */
+    uint64_t committed; /* leaders: index of the last committed entry */
     uint64_t n_inodes, n_objects, n_garbage, n_sessions, n_leases;
-    uint64_t n_repair, n_endangered; /* as in ShardStatsReply, like the rest */
+    /* This and the following fields are as in ShardStatsReply. */
+    uint64_t n_repair, n_endangered;
     int margin;
     uint64_t layout;
     uint64_t repair_bytes_per_s, repair_objects_per_hour;
     uint64_t n_lost, n_passes;
     uint64_t n_rewrite, rewrite_bytes_per_s;
-    uint16_t policies[EC_K_MAX + 1]; /* of its objects: bit m of [k] */
-    uint64_t members[15];            /* leaders: ids of the group's members */
+    /* Policies of its objects: bit m of element k is set for k+m. */
+    uint16_t policies[EC_K_MAX + 1];
+    uint64_t members[15]; /* leaders: ids of the group's members */
     size_t n_members;
     bool verifies;      /* leaders: it reports verified instances */
-    uint64_t *verified; /* owned: these instances of nodes */
+    uint64_t *verified; /* owned: the verified node instances */
     size_t n_verified;
 };
 
-/* How well it is, from good to bad. */
+/* Health, from best to worst. */
 enum status_health {
     HEALTH_GOOD,     /* everything is up */
-    HEALTH_DEGRADED, /* something is not, but more may be lost */
-    HEALTH_AT_RISK   /* nothing more may be lost, or too much is lost */
+    HEALTH_DEGRADED, /* something is down, but more failures are tolerated */
+    HEALTH_AT_RISK /* no further failure is tolerated, or too much has failed */
 };
 
 /* One metadata shard. */
@@ -74,53 +77,60 @@ struct shard_status {
     struct replica_status replicas[15]; /* the preferred leader first */
     size_t n_replicas;
     size_t n_up;
-    const struct replica_status *leader; /* one of them, or NULL */
+    const struct replica_status *leader; /* one of `replicas`, or NULL */
     enum status_health health;
 };
 
-/* How far the blocks are from being where they should, over all shards. */
+/* The state of block repair, summed over all shards. */
 struct repair_status {
-    uint64_t n_objects;    /* whose blocks may not all be at home */
-    uint64_t n_endangered; /* of them: those that may lose no more block */
-    uint64_t n_lost;       /* of them: those that have lost too many */
-    uint64_t bytes_per_s;  /* restored lately */
+    uint64_t n_objects;    /* with blocks that may be missing or misplaced */
+    uint64_t n_endangered; /* of those: tolerate no further block loss */
+    uint64_t n_lost;       /* of those: have lost too many blocks */
+    uint64_t bytes_per_s;  /* recent restore rate */
     uint64_t left_s;       /* estimated; 0: not known */
-    size_t n_looking;      /* shards that do not know yet, or nobody leads */
-    size_t n_unverified;   /* nodes */
-    int n_absent;   /* most homes of a stripe that do not answer, or have lost
-                       all */
-    int n_wanting;  /* nodes fewer than a stripe has blocks */
-    int margin;     /* least number of blocks that a stripe may still lose */
-    int margin_max; /* the same when all blocks are there: files may have a
-                       policy that bears less than the default one */
-    int n_losable;  /* nodes that are known to be expendable at this moment;
-                       below 0: some data cannot be read now */
-    uint64_t n_rewrite; /* objects of which little is live, files in pieces */
-    uint64_t rewrite_bytes_per_s; /* moved lately */
+    /* Shards that have no leader or have not finished checking their blocks. */
+    size_t n_looking;
+    size_t n_unverified; /* nodes with is_unverified */
+    /* The most assigned nodes of one stripe that are unreachable or have lost
+     * all their blocks. */
+    int n_absent;
+    int n_wanting; /* additional nodes needed to hold a full stripe */
+    int margin;    /* fewest further block losses that a stripe tolerates */
+    /* `margin` when no block is missing. Files may have a policy that tolerates
+     * fewer losses than the default one. */
+    int margin_max;
+    /* How many more nodes can verifiably be lost now. Negative: some data is
+     * unreadable now. */
+    int n_losable;
+    uint64_t n_rewrite;           /* mostly dead objects and fragmented files */
+    uint64_t rewrite_bytes_per_s; /* recent rewrite rate */
 };
 
 struct cluster_status {
-    struct cluster_map *map;     /* counted */
-    struct node_status *nodes;   /* owned: one for each of the map */
-    struct shard_status *shards; /* owned: one for each of the map */
+    struct cluster_map *map;     /* holds a reference */
+    struct node_status *nodes;   /* owned: one per node of the map */
+    struct shard_status *shards; /* owned: one per shard of the map */
     size_t n_shards;
     struct repair_status repair;
-    enum status_health health; /* of all */
+    enum status_health health; /* overall */
 };
 
-/* Ask all nodes of the map at once, until `deadline_ms` (clock_mono_ms()).
- * That some do not answer is no error. Release with status_clear().
- * Errors: -ENOMEM; -EINVAL an address is not one */
+/* Query all nodes of the map in parallel, until `deadline_ms`
+ * (clock_mono_ms()). Nodes that do not reply are not an error. The caller
+ * releases the result with status_clear().
+ *
+ * Errors: -ENOMEM; -EINVAL an address is invalid */
 MUST_CHECK int status_collect(struct rpc_client *rpc,
                               struct cluster_map *map,
                               int64_t deadline_ms,
                               struct cluster_status *ret_status);
 
-/* The same for a verdict that may wake somebody up. A shard whose majority is
- * there has a leader again in a moment, as when one hands over to another, and
- * a small shard verifies a restarted node as quickly: all are asked again until
- * then, for `patience_ms` at most. Each time they have
- * `timeout_ms` to answer. Errors: as status_collect() */
+/* Like status_collect(), but waits out transient states, because the result may
+ * trigger an alert. A shard with a quorum soon has a leader again, as after a
+ * leadership transfer, and a small shard verifies a restarted node equally
+ * quickly. All nodes are queried repeatedly until then, for at most
+ * `patience_ms`. Each round has `timeout_ms` to complete. Errors: those of
+ * status_collect() */
 MUST_CHECK int status_collect_settled(struct rpc_client *rpc,
                                       struct cluster_map *map,
                                       int64_t timeout_ms,
@@ -129,28 +139,29 @@ MUST_CHECK int status_collect_settled(struct rpc_client *rpc,
 
 void status_clear(struct cluster_status *status);
 
-/* Sum up what the leaders say of blocks; nodes and shards have been judged
- * (status_repair.c). */
+/* Sum up the block state that the leaders report. The nodes and shards in
+ * `status` must already be classified (status_repair.c). */
 struct repair_status status_repair(const struct cluster_status *status);
 
-/* Whether all nodes and replicas are up, and all shards led. */
+/* Whether all nodes and replicas are up, and every shard has a leader. */
 bool status_is_healthy(const struct cluster_status *status);
 
-/* How many entries a replica is behind the leader; 0 without one. */
+/* How many entries a replica is behind the leader; 0 if there is no leader. */
 uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica);
 
-/* What else should be looked after, though all is well today: certificates near
- * their end, clocks that are wrong. A line each, or a member of an object. */
+/* Print warnings that do not affect health yet: certificates that expire soon,
+ * and clock skew. The output is one line each, or a member of a JSON object. */
 void status_print_warnings(const struct cluster_status *status, FILE *file);
 void status_print_warnings_json(const struct cluster_status *status,
                                 FILE *file);
 
-/* Print for people, or as one JSON object. */
+/* Print the status as text, or as one JSON object. */
 void status_print(const struct cluster_status *status, FILE *file);
 void status_print_json(const struct cluster_status *status, FILE *file);
-/* "3 objects in repair, 1 endangered, 12 MiB/s, about 2 minutes left", or
- * ", waits for 1 more node". */
+/* Summarize the repair state, such as "3 objects in repair, 1 endangered, 12
+ * MiB/s, about 2 minutes left". The text may instead end in ", waits for 1 more
+ * node". */
 void status_tell_repair(const struct repair_status *repair,
                         struct errmsg *ret_text);
 void status_print_repair(const struct cluster_status *status, FILE *file);

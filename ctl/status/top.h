@@ -9,16 +9,15 @@
 #include "ctl/status/status.h"
 #include "proto/cluster_map.h"
 
-/* Print what nodes do, each second anew, over what was there before; `once`: a
- * single time, as text. Ends when the output does, or by a signal. Errors:
- * those of status_collect() */
+/* Print the nodes' activity, redrawing the screen every second. With `once`,
+ * print it a single time as plain text. Runs until the output is closed or a
+ * signal arrives. Errors: those of status_collect() */
 MUST_CHECK int top_show(struct rpc_client *rpc,
                         struct cluster_map *map,
                         bool once,
                         FILE *file);
 
-/* Print what has happened from one state of the cluster to a later one of the
- * same map. */
+/* Print the activity between two status samples of the same map. */
 void top_print(const struct cluster_status *before,
                const struct cluster_status *now,
                double seconds,

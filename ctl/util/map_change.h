@@ -1,15 +1,16 @@
-/* Asking the cluster to change who is part of it. */
+/* Requesting changes of the cluster map. */
 #pragma once
 
 #include "common/err.h"
 #include "proto/leader_call.h"
 
-/* Make a call to the leader of shard 0, which keeps the cluster map, and wait
- * until all nodes that answer have heard of the change, for seconds at most.
- * What may soon be possible (-EAGAIN) is tried again. The deadline is set here.
- * `*ret_reply`, after 0, is to be freed by
- * protobuf_c_message_free_unpacked(). Errors, told in `msg`: those that the
- * cluster tells, and those of leader_call_run() */
+/* Call the leader of shard 0, which stores the cluster map, and wait a few
+ * seconds at most until all reachable nodes have the new map. Retries after
+ * -EAGAIN. This function sets the call's deadline. On success the caller frees
+ * `*ret_reply` with protobuf_c_message_free_unpacked().
+ *
+ * Errors, described in `msg`: those that the cluster returns, and those of
+ * leader_call_run() */
 MUST_CHECK int map_change(struct leader_call *call,
                           ProtobufCMessage **ret_reply,
                           struct errmsg *msg);

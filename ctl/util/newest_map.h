@@ -1,10 +1,11 @@
-/* Following the cluster map while a command runs for long. */
+/* Keeping the cluster map up to date during a long-running command. */
 #pragma once
 
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-/* Ask the nodes of `*map`, a counted reference, for a newer one, which takes
- * its place. Without an answer within seconds it stays. Errors: -ENOMEM */
+/* Request a newer map from the nodes of `*map` and replace the caller's
+ * reference `*map` with it. If no node replies within a few seconds, `*map` is
+ * unchanged. Errors: -ENOMEM */
 MUST_CHECK int newest_map(struct rpc_client *rpc, struct cluster_map **map);

@@ -1,5 +1,4 @@
-/* Questions to nodes and to the leaders of shards, for commands that may take
- * long. */
+/* RPCs to nodes and to shard leaders, for long-running commands. */
 #pragma once
 
 #include <stdint.h>
@@ -15,17 +14,20 @@ struct shard_question {
     const ProtobufCMessageDescriptor *reply_type;
 };
 
-/* Ask the leader of the shard. After 0 `*ret_reply` has no error, and is to be
- * freed by protobuf_c_message_free_unpacked(). Errors, told in `msg` with the
- * shard's number: -EHOSTUNREACH no leader answers; -ENOMEM; what it says */
+/* Call the leader of the shard. On success `*ret_reply` reports no error, and
+ * the caller frees it with protobuf_c_message_free_unpacked().
+ *
+ * Errors, described in `msg` with the shard's number: -EHOSTUNREACH no leader
+ * replies; -ENOMEM; the error in the leader's reply */
 MUST_CHECK int shard_ask(struct rpc_client *rpc,
                          const struct cluster_map *map,
                          const struct shard_question *question,
                          ProtobufCMessage **ret_reply,
                          struct errmsg *msg);
 
-/* Ask one node. After 0 `*ret_reply`, which may tell of an error, is to be
- * freed likewise. Errors: those of rpc_client_peer() and rpc_call_sync() */
+/* Call one node. On success `*ret_reply` may itself report an error, and the
+ * caller frees it with protobuf_c_message_free_unpacked(). Errors: those of
+ * rpc_client_peer() and rpc_call_sync() */
 MUST_CHECK int node_ask(struct rpc_client *rpc,
                         const struct cluster_node *node,
                         const struct shard_question *question,
