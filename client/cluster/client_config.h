@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* When the time of a read becomes the inode's access time: see mount(8). */
+/* When a read updates the inode's access time: see mount(8). */
 enum option_atime {
     ATIME_RELATIVE, /* relatime */
     ATIME_STRICT,   /* strictatime */

@@ -1,6 +1,6 @@
-/* What this mount must keep to: the cluster confines some clients to a
- * directory, or to reading. Its nodes see to it; here it is only where the way
- * begins. */
+/* The restrictions on this mount. The cluster can confine a client to a
+ * directory, or to read-only access. The nodes enforce this; the client only
+ * needs to know where path resolution starts. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,20 +12,20 @@
 #include "client/cluster/client_config.h"
 
 struct confines {
-    uint64_t ino;      /* inode of the directory where the way begins */
+    uint64_t ino;      /* directory where path resolution starts */
     unsigned depth;    /* its depth in the filesystem */
-    const char *rest;  /* borrowed from the settings: the way from there */
+    const char *rest;  /* borrowed from the settings: the remaining path */
     bool is_read_only; /* nothing may be changed */
-    bool is_squashed;  /* its root is nobody: see proto/root_only.h */
+    bool is_squashed;  /* root squash: see proto/root_only.h */
 };
 
-/* Look up the mount's identity in the map. Errors, told in `msg`: -EACCES it
- * may not mount what it wants; those of identity_load() */
+/* Look up the mount's identity in the map. Errors, described in `msg`: -EACCES
+ * the client may not mount the requested directory; those of identity_load() */
 MUST_CHECK int confines_find(const struct client_config *settings,
                              const struct cluster_map *map,
                              struct confines *ret_confines,
                              struct errmsg *msg);
 
-/* What the cluster lets this client do in a second. */
+/* The per-second rate limits that the cluster sets for this client. */
 struct cluster_limits confines_limits(const struct client_config *settings,
                                       const struct cluster_map *map);

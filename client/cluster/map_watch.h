@@ -1,6 +1,6 @@
-/* Keeps what a mount and its cluster know of each other fresh: a thread that
- * asks for newer cluster maps (proto/map_follow.h) and hands them to who needs
- * them, and that shows the cluster a newer identity when there is one
+/* A background thread that keeps the mount's cluster map and identity current.
+ * It polls for newer maps (proto/map_follow.h) and passes them to a callback,
+ * and presents a newer identity to the cluster when there is one
  * (client/cluster/own_identity.h). */
 #pragma once
 
@@ -10,12 +10,13 @@
 
 struct map_watch;
 
-/* Hands on a newer map, from the watch's thread. One that fails is handed on
- * again after a while, or a newer one instead. */
+/* Called on the watch's thread with a newer map. After a failure it is called
+ * again later, with the same map or a newer one. */
 typedef int (*map_watch_follow)(void *context, struct cluster_map *newer);
 
-/* Start from `map`, of which a reference is taken; all else is borrowed for the
- * life of the watch. `identity` is the file with that of `rpc`, or NULL.
+/* Start watching from `map`, and take a reference to it. All other arguments
+ * are borrowed for the life of the watch. `identity` is the path of the
+ * identity file that `rpc` uses, or NULL.
  * Errors: -ENOMEM; -EAGAIN no thread */
 MUST_CHECK int map_watch_new(struct rpc_client *rpc,
                              struct cluster_map *map,
@@ -24,9 +25,9 @@ MUST_CHECK int map_watch_new(struct rpc_client *rpc,
                              void *context,
                              struct map_watch **ret_watch);
 
-/* Wait until a node has been asked after this call had begun, and what it told
- * has been handed on; at most some seconds. Returns at once within ten seconds
- * after another call. Thread-safe. */
+/* Wait, for a few seconds at most, until a map request sent after the start of
+ * this call has completed and its result has been passed to the callback.
+ * Returns immediately within ten seconds of a previous call. Thread-safe. */
 void map_watch_confirm(struct map_watch *watch);
 
 /* Ends the thread within a fraction of a second. NULL is allowed. */

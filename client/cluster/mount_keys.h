@@ -1,6 +1,6 @@
-/* The keys by which a mount reads and writes encrypted files: it asks the nodes
- * for those of the realms that it comes to (proto/key_client.h). Thread-safe.
- */
+/* The keys with which a mount reads and writes encrypted files. The keys of
+ * each realm are fetched from the nodes on first use (proto/key_client.h).
+ * Thread-safe. */
 #pragma once
 
 #include "common/crypto/key_ring.h"
@@ -24,8 +24,8 @@ MUST_CHECK int mount_keys_new(const struct mount_keys_config *config,
                               struct mount_keys **ret_keys);
 void mount_keys_free(struct mount_keys *keys); /* NULL is allowed */
 
-/* Follow a newer map. */
+/* Switch to a newer cluster map. */
 void mount_keys_set_map(struct mount_keys *keys, struct cluster_map *map);
 
-/* Borrowed. */
+/* The mount's key ring. Borrowed. */
 struct key_ring *mount_keys_ring(struct mount_keys *keys);

@@ -1,21 +1,22 @@
-/* Who a mount is to its cluster: takes what is put in the place of its identity
- * file, and renews the certificate in time. The new one replaces that file or,
- * where it cannot be written, lasts as long as the mount. One thread. */
+/* The identity with which a mount authenticates. Reloads the identity file when
+ * it is replaced, and renews the certificate before it expires. The renewed
+ * identity is written to that file or, if the file is not writable, kept for
+ * the lifetime of the mount. For use by one thread. */
 #pragma once
 
 #include "proto/renewal.h"
 
 struct own_identity {
-    const char *path;            /* borrowed: the file; NULL: it is nobody */
-    struct identity *identity;   /* counted: what counts now; NULL at first */
-    struct identity_stamp stamp; /* of the file at the last look */
+    const char *path;            /* borrowed: the file; NULL: no identity */
+    struct identity *identity;   /* counted: current; initially NULL */
+    struct identity_stamp stamp; /* of the file at the last check */
     struct renewal renewal;
-    bool (*is_over)(void *context); /* whether to give up what is under way */
+    bool (*is_over)(void *context); /* whether to abort work in progress */
     void *context;                  /* borrowed, for is_over */
 };
 
-/* Begin with the identity in the file, which `rpc` shows already. All is
- * borrowed; `path` may be NULL. */
+/* Start with the identity in the file, which `rpc` already uses. All arguments
+ * are borrowed; `path` may be NULL. */
 void own_identity_init(struct own_identity *own,
                        const char *path,
                        struct rpc_client *rpc,
@@ -24,6 +25,6 @@ void own_identity_init(struct own_identity *own,
 
 void own_identity_close(struct own_identity *own);
 
-/* Do what is to be done now. What goes wrong is logged, and the mount goes on
- * with what it has. */
+/* Reload the file if it has changed, and renew the certificate if that is due.
+ * Failures are logged, and the mount keeps its current identity. */
 void own_identity_look(struct own_identity *own, const struct cluster_map *map);

@@ -1,7 +1,7 @@
 /* statfs(2): the space that files can use (proto/cluster_space.h).
  *
- * Asking every node takes a while, so the answer is kept for a second; while it
- * is being renewed, others get the old one. Thread-safe. */
+ * Querying every node is slow, so the result is cached for a second. During a
+ * refresh, other callers get the previous result. Thread-safe. */
 #pragma once
 
 #include <sys/statvfs.h>
@@ -14,17 +14,17 @@
 
 struct statfs_cache;
 
-/* Borrowed for the life of the cache, but of the map a reference is taken.
- * Errors: -ENOMEM */
+/* Takes a reference to `map`. The other arguments are borrowed for the life of
+ * the cache. Errors: -ENOMEM */
 MUST_CHECK int statfs_cache_new(struct rpc_client *rpc,
                                 struct cluster_map *map,
                                 struct meta_client *meta,
                                 struct statfs_cache **ret_cache);
 void statfs_cache_free(struct statfs_cache *cache); /* NULL is allowed */
 
-/* Ask the nodes of a newer map from now on. */
+/* Query the nodes of a newer map from now on. */
 void statfs_cache_set_map(struct statfs_cache *cache, struct cluster_map *map);
 
-/* Errors: -ETIMEDOUT, -EHOSTUNREACH no node has answered yet */
+/* Errors: -ETIMEDOUT, -EHOSTUNREACH no node has replied yet */
 MUST_CHECK int statfs_cache_get(struct statfs_cache *cache,
                                 struct statvfs *ret_stat);
