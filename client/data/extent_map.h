@@ -1,11 +1,11 @@
-/* An ordered map of file ranges to the sources of their bytes.
+/* An ordered map from file ranges to the sources of their data.
  *
- * Ranges never overlap and are never empty; neighbours that continue each other
- * in the file and in their source are one. Finding, putting and cutting are
- * O(log n) for up to millions of extents. Not thread-safe: the owner guards it.
+ * Ranges never overlap and are never empty. Extents that are contiguous in both
+ * the file and their source are merged. Find, put and cut are O(log n) for up
+ * to millions of extents. Not thread-safe: the owner must lock it.
  *
- * The extents lie in leaves of up to EXTENT_LEAF_MAX, the leaves in one sorted
- * array: a B+-tree of two levels. */
+ * The map is a two-level B+-tree: a sorted array of leaves, each with up to
+ * EXTENT_LEAF_MAX extents. */
 #pragma once
 
 #include <stdbool.h>
@@ -22,7 +22,7 @@ struct map_extent {
     uint64_t offset;        /* in the file */
     uint64_t length;        /* > 0 */
     uint64_t source_offset; /* of the first byte in the source */
-    struct source *source;  /* counted by the map; borrowed by who looks */
+    struct source *source;  /* counted by the map; borrowed in lookup results */
 };
 
 struct extent_leaf;
@@ -39,13 +39,13 @@ struct extent_map {
     struct extent_leaf_ref *leaves; /* owned */
     size_t n_leaves;                /* in use */
     size_t leaves_max;              /* allocated */
-    struct extent_leaf *spare[2];   /* owned: so that a change cannot fail in
-                                       the middle */
-    size_t count;                   /* extents */
-    uint64_t bytes;                 /* that the extents cover */
+    struct extent_leaf *
+        spare[2]; /* owned: preallocated so that a change cannot fail halfway */
+    size_t count; /* extents */
+    uint64_t bytes; /* that the extents cover */
 };
 
-/* Forget all extents and release the memory. */
+/* Remove all extents and free the memory. */
 void extent_map_clear(struct extent_map *map);
 
 static inline uint64_t map_extent_end(const struct map_extent *extent)
@@ -53,17 +53,17 @@ static inline uint64_t map_extent_end(const struct map_extent *extent)
     return extent->offset + extent->length;
 }
 
-/* Let the range of `extent` come from its source, whatever was there before;
- * takes a reference of the source. `offset + length` must not overflow.
- * Errors: -ENOMEM the map is as it was */
+/* Insert `extent`, replacing whatever its range held, and take a reference to
+ * its source. `offset + length` must not overflow.
+ * Errors: -ENOMEM the map is unchanged */
 MUST_CHECK int extent_map_put(struct extent_map *map,
                               const struct map_extent *extent);
 
-/* Let the next put or cut succeed. Errors: -ENOMEM */
+/* Preallocate so that the next put or cut cannot fail. Errors: -ENOMEM */
 MUST_CHECK int extent_map_reserve(struct extent_map *map);
 
-/* Forget what lies in `length` bytes from `offset`; `length` may reach to
- * UINT64_MAX - offset. Errors: -ENOMEM the map is as it was */
+/* Remove the range of `length` bytes at `offset`. `length` may be up to
+ * UINT64_MAX - offset. Errors: -ENOMEM the map is unchanged */
 MUST_CHECK int extent_map_cut(struct extent_map *map,
                               uint64_t offset,
                               uint64_t length);
@@ -74,8 +74,8 @@ bool extent_map_find(const struct extent_map *map,
                      uint64_t offset,
                      struct map_extent *ret_extent);
 
-/* Put all of `over` into `map`, leaving `over` empty. Errors: -ENOMEM part of
- * it has been put, `over` is as it was */
+/* Move all extents of `over` into `map`, leaving `over` empty.
+ * Errors: -ENOMEM some extents have been inserted; `over` is unchanged */
 MUST_CHECK int extent_map_overlay(struct extent_map *map,
                                   struct extent_map *over);
 

@@ -1,5 +1,5 @@
-/* Reading several pieces of objects at once: the caller does what it can, I/O
- * threads help. */
+/* Parallel reads of several object ranges, shared between the calling thread
+ * and the I/O threads. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,11 +11,11 @@
 
 #include "client/data/read_cache.h"
 
-/* Bytes wanted of one object. */
+/* A range to read from one object. */
 struct fetch_piece {
     struct object_info object;
     uint64_t offset; /* in the object */
-    size_t length;   /* of what is cached: within one chunk */
+    size_t length;   /* with use_cache, must stay within one chunk */
     uint8_t *target; /* borrowed */
     bool use_cache;  /* read the whole chunk for later readers */
 };
@@ -26,7 +26,7 @@ struct fetch_env {
     struct read_cache *cache; /* borrowed */
 };
 
-/* Read all pieces. Errors: of objio_read(), the first one; -ENOMEM */
+/* Read all pieces. Errors: the first error of objio_read(); -ENOMEM */
 MUST_CHECK int fetch_pieces(const struct fetch_env *env,
                             const struct fetch_piece *pieces,
                             size_t n);

@@ -1,5 +1,5 @@
-/* Extents, commits and the interface to the metadata, as the data path and the
- * file layer (client/file/file.h) share them. */
+/* Extents, commits and the metadata interface, shared by the data path and the
+ * file layer (client/file/file.h). */
 #pragma once
 
 #include <stdbool.h>
@@ -10,7 +10,7 @@
 
 #define FILE_INLINE_MAX 16384u
 
-/* A range of a file, as the shard knows it. */
+/* A range of a file, as stored by the shard. */
 struct extent {
     uint64_t offset; /* in the file */
     uint64_t length; /* > 0 */
@@ -20,12 +20,12 @@ struct extent {
     const uint8_t *data; /* inline bytes, or NULL */
 };
 
-/* What a file's attributes say about its bytes. */
+/* The attributes of a file that describe its data. */
 struct file_attr {
     uint64_t size;
     uint64_t allocated; /* bytes covered by extents */
     int64_t mtime_ns;
-    uint64_t data_version; /* changes with each change of the bytes */
+    uint64_t data_version; /* changes whenever the data changes */
 };
 
 /* Bits of metadata.proto's SetAttr.valid. */
@@ -35,7 +35,7 @@ struct file_attr {
 #define FILE_SET_ATIME 16u
 #define FILE_SET_MTIME 32u
 
-/* Attributes that programs have set, to be committed with the bytes. */
+/* Attributes set by applications, to be committed with the data. */
 struct file_set {
     uint32_t valid; /* FILE_SET_* */
     uint32_t mode;  /* permissions only */
@@ -43,10 +43,10 @@ struct file_set {
     uint32_t gid;
     int64_t atime_ns;
     int64_t mtime_ns;
-    int64_t ctime_ns; /* when the last was set or bytes were written; or 0 */
+    int64_t ctime_ns; /* time of the last setattr or write; or 0 */
 };
 
-/* A list of extents in file order with the objects they name. */
+/* A list of extents in file order, and the objects that they refer to. */
 struct layout {
     struct file_attr attr;
     struct extent *extents;
@@ -54,88 +54,89 @@ struct layout {
     struct object_info *objects;
     size_t n_objects;
     bool end;     /* no extents after these */
-    void *memory; /* owned: everything above lies here or is freed with it */
+    void *memory; /* owned: holds, or is freed with, everything above */
     void (*release)(struct layout *layout);
 };
 
-/* What written bytes are based on: the file as this mount knew it. */
+/* The state of the file, as known to this mount, on which a write is based. */
 struct file_basis {
-    bool is_late;    /* written before the session was lost: not to replace what
-                        others have written since */
-    bool must_match; /* -ESTALE unless the file still has data_version */
-    uint64_t data_version; /* UINT64_MAX: nothing was known of the file */
+    bool is_late; /* written before the session was lost: must not replace what
+                     other mounts have written since */
+    bool must_match;       /* -ESTALE unless the file still has data_version */
+    uint64_t data_version; /* UINT64_MAX: unknown */
     int64_t mtime_ns;
 };
 
-/* New bytes of one file, to be committed. */
+/* New data of one file, to be committed. */
 struct file_write {
     uint64_t ino;
     const struct extent *extents; /* in file order, not overlapping */
     size_t n_extents;
     uint64_t end;        /* the file is at least this long afterwards */
-    int64_t mtime_ns;    /* 0: leave it alone */
-    struct file_set set; /* but mtime and ctime */
+    int64_t mtime_ns;    /* 0: unchanged */
+    struct file_set set; /* except mtime and ctime */
     struct file_basis basis;
-    bool is_encrypted; /* inline bytes are to be */
+    bool is_encrypted; /* inline data must be encrypted */
 };
 
-/* New bytes of files of one shard, committed together or not at all. A commit
- * that has been answered is durable. */
+/* New data of files of one shard, committed atomically. A commit is durable
+ * once the shard has replied. */
 struct file_commit {
-    const struct object_info *objects; /* the new objects that extents name */
+    const struct object_info *objects; /* new objects used by the extents */
     size_t n_objects;
     const struct file_write *writes;
     size_t n_writes;
-    uint64_t moment;  /* changes of names up to this one go before it */
-    uint64_t session; /* the only one to send it under; 0: the current one */
+    uint64_t moment;  /* namespace changes up to this one are sent first */
+    uint64_t session; /* send only under this session; 0: the current one */
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
      * have been applied (commit_ticket.h). */
     struct commit_ticket **ret_ticket;
 };
 
-/* Whose extents become whose; both of one shard. */
+/* The source and destination of a clone. Both must be in the same shard. */
 struct file_clone_range {
     uint64_t source; /* inode */
     uint64_t source_offset;
-    uint64_t ino; /* may be the source */
+    uint64_t ino; /* destination inode; may equal `source` */
     uint64_t offset;
     uint64_t length;
 };
 
-/* The metadata side, as this module needs it. All calls block; all return 0 or
- * -errno after their own retries and deadline. */
+/* The metadata operations that the file layer needs. Calls block, and return 0
+ * or -errno after their own retries and deadline. */
 struct file_meta {
-    /* The pool of the inode (common/object_id.h), which is always the same.
-     * Files of different pools share neither commits nor objects: a shard
-     * counts by itself what refers to an object. */
+    /* The inode's pool (common/object_id.h), which never changes. Files of
+     * different pools share neither commits nor objects, because each shard
+     * counts the references to its objects independently. */
     uint32_t (*pool)(const struct file_meta *meta, uint64_t ino);
-    /* The number of the mount's session. file_store_lose() is called before it
-     * changes. Does not wait. */
+    /* The mount's session number. file_store_lose() is called before it
+     * changes. Does not block. */
     uint64_t (*session)(struct file_meta *meta);
-    /* The last change of names that programs have made: a moment, see
-     * file_order.c. Does not wait, nor do the next two. */
+    /* The current *moment*: the position of the latest deferred namespace
+     * change (file_order.c). now(), reach() and last_change() do not block. */
     uint64_t (*now)(struct file_meta *meta);
-    /* The latest moment that a commit at the inode's shard may have, if the
-     * changes from `first` on are to get there together with it. */
+    /* The latest moment that a commit to the inode's shard may have if the
+     * changes from `first` on are to be sent in the same message. */
     uint64_t (*reach)(struct file_meta *meta, uint64_t ino, uint64_t first);
-    /* The latest change of the inode, up to `last`, that is not at its shard
-     * yet; 0: there is none. */
+    /* The latest change of the inode, up to `last`, that has not reached its
+     * shard; 0 if there is none. */
     uint64_t (*last_change)(struct file_meta *meta,
                             uint64_t ino,
                             uint64_t last);
-    /* Extents that end after `offset`, a page of them. */
+    /* Fetch one page of the extents that end after `offset`. */
     int (*get_layout)(struct file_meta *meta,
                       uint64_t ino,
                       uint64_t offset,
                       struct layout *ret_layout);
-    /* `ret_attrs` are the new attributes, one for each write. */
+    /* Commit new data. `ret_attrs` receives the new attributes, one per
+     * write. */
     int (*commit)(struct file_meta *meta,
                   const struct file_commit *commit,
                   struct file_attr *ret_attrs);
-    /* What programs have done before, with whatever file, is at its shard then:
-     * due before the changes below. Called without any lock. */
+    /* Send all earlier changes, of any file, to their shards. Must precede
+     * set_size(), allocate() and clone(). Called with no lock held. */
     int (*settle)(struct file_meta *meta);
-    /* truncate(2), fallocate(2) as metadata.proto's Allocate says, clone. */
+    /* truncate(2), fallocate(2) (see Allocate in metadata.proto) and clone. */
     int (*set_size)(struct file_meta *meta,
                     uint64_t ino,
                     uint64_t size,
@@ -154,7 +155,7 @@ struct file_meta {
     /* Written data of the inode has been discarded, but the kernel may have it
      * cached. Does not wait; the file's lock is held. May be NULL. */
     void (*discarded)(struct file_meta *meta, uint64_t ino);
-    /* A fresh object id for files of the pool, without an RPC. */
+    /* Allocate an object id for files of the pool, without an RPC. */
     int (*new_object_id)(struct file_meta *meta,
                          uint32_t pool,
                          struct object_id *ret_id);

@@ -1,10 +1,10 @@
-/* Written bytes of one file that are not committed: one generation of them.
+/* One generation of a file's written but uncommitted data.
  *
- * Bytes lie in objects in the making (`map`), or, for a small file, in `small`
- * at their place in the file, with a bit for each that has been written: the
- * others are not ours to commit, another mount may have changed them. Where map
- * and small both have a byte, the map counts. Not thread-safe: the file's lock
- * guards it. */
+ * The data is in uncommitted objects (`map`) or, for a small file, in `small`
+ * at its file offset. `small` has a bitmap of the written bytes. The other
+ * bytes must not be committed, because another mount may have changed them.
+ * Where both hold a byte, `map` takes precedence. Not thread-safe: guarded by
+ * the file's lock. */
 #pragma once
 
 #include <stdbool.h>
@@ -20,17 +20,17 @@
 /* Zero-initialise; release with pending_clear(). May be moved by assignment. */
 struct pending {
     struct extent_map map;       /* all its sources are log objects */
-    struct buf *small;           /* counted, or NULL: bytes, then their bits */
-    size_t small_size;           /* nothing is written at small beyond this */
-    struct log_object **objects; /* owned, each counted: written to for this
-                                    generation, dead ones too */
+    struct buf *small;           /* counted, or NULL: data, then its bitmap */
+    size_t small_size;           /* end of the written bytes in `small` */
+    struct log_object **objects; /* owned, each counted: all that this
+                                    generation wrote to, even if unused now */
     size_t n_objects;            /* in use */
     size_t objects_max;          /* allocated */
-    uint64_t end;     /* the file is at least this long; 0: says nothing */
-    int64_t mtime_ns; /* of the last write, or set since; 0: leave it alone */
-    struct file_set set;     /* its mtime is the one above */
-    struct file_basis basis; /* when some of it is late */
-    bool is_fenced;          /* its lock has expired: never to be sent again */
+    uint64_t end;                /* minimum file size; 0: no constraint */
+    int64_t mtime_ns;    /* of the last write or later setattr; 0: unchanged */
+    struct file_set set; /* its mtime is kept in mtime_ns */
+    struct file_basis basis; /* used if some of the data is late */
+    bool is_fenced;          /* its lock has expired: must not be resent */
 };
 
 bool pending_is_empty(const struct pending *pending);
@@ -43,13 +43,14 @@ void pending_discard(struct pending *pending);
 /* Bytes that have yet to be committed. */
 uint64_t pending_bytes(const struct pending *pending);
 
-/* Size of a small buffer for `room` bytes, a multiple of 8. */
+/* Allocation size of a small buffer with capacity `room`, which must be a
+ * multiple of 8. */
 size_t pending_small_buf_size(size_t room);
 
-/* Bytes that the small buffer has room for. */
+/* Capacity of the small buffer, in bytes. */
 size_t pending_small_room(const struct pending *pending);
 
-/* Use this bigger buffer from now on, whose reference is taken over. */
+/* Replace the small buffer with the larger `buf`, taking over its reference. */
 void pending_take_small(struct pending *pending, struct buf *buf);
 
 /* Write to the small buffer, which must have room. */
@@ -58,8 +59,9 @@ void pending_write_small(struct pending *pending,
                          const uint8_t *data,
                          size_t length);
 
-/* The first run of bytes written at small that ends after `offset`: it covers
- * `offset` or begins later. False when there is none. */
+/* Find the first run of written bytes in the small buffer that ends after
+ * `offset`; it covers `offset` or begins later. Returns false if there is
+ * none. */
 bool pending_find_small(const struct pending *pending,
                         uint64_t offset,
                         size_t *ret_from,
@@ -69,22 +71,22 @@ bool pending_find_small(const struct pending *pending,
 MUST_CHECK int pending_add_object(struct pending *pending,
                                   struct log_object *object);
 
-/* Let the range from..to-1 be of length 0: punched (`to` is UINT64_MAX: cut
- * off). Errors: -ENOMEM nothing has changed */
+/* Drop the pending data in [from, to), to punch a hole or, if `to` is
+ * UINT64_MAX, to truncate. Errors: -ENOMEM nothing has changed */
 MUST_CHECK int pending_forget(struct pending *pending,
                               uint64_t from,
                               uint64_t to);
 
-/* The file's bytes have changed just now: mtime and ctime. */
+/* Set the pending mtime and ctime to the current time, after a data change. */
 void pending_touch(struct pending *pending);
 
-/* Attributes have been set, after all that is pending. */
+/* Record an attribute change that is newer than everything pending. */
 void pending_set(struct pending *pending, const struct file_set *set);
 
-/* Those of `older` that `set` does not name. */
+/* Copy into `set` the attributes of `older` that `set` does not specify. */
 void file_set_add_older(struct file_set *set, const struct file_set *older);
 
-/* Put `older` beneath `pending`; `older` is empty afterwards. Errors: -ENOMEM
- * some of the older bytes are lost */
+/* Merge `older` into `pending`, whose data takes precedence, and empty `older`.
+ * Errors: -ENOMEM some of the older data is lost */
 MUST_CHECK int pending_merge_older(struct pending *pending,
                                    struct pending *older);

@@ -1,9 +1,8 @@
-/* Chunks of immutable objects, read once for many reads: least recently used
- * ones go first, bounded, thread-safe.
+/* A bounded LRU cache of chunks of immutable objects. Thread-safe.
  *
- * An entry that is being read is in the cache already, so that nobody reads it
- * twice. Read-ahead queues entries to the I/O pool; a reader that comes before
- * the pool does the reading itself. */
+ * An entry is inserted before its chunk is read, so that no chunk is read
+ * twice. Read-ahead queues entries to the I/O pool. A reader that needs an
+ * entry before the pool has started on it reads the chunk itself. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,46 +17,46 @@
 
 struct read_cache;
 
-/* At most about `limit` bytes. `objio` and `pool` are borrowed.
- * Errors: -ENOMEM */
+/* Create a cache of at most about `limit` bytes. `objio` and `pool` are
+ * borrowed. Errors: -ENOMEM */
 MUST_CHECK int read_cache_new(struct objio *objio,
                               struct io_pool *pool,
                               uint64_t limit,
                               struct read_cache **ret_cache);
 
-/* No read and no read-ahead may be under way: free the pool first. NULL is
+/* No read or read-ahead may be in progress: free the pool first. NULL is
  * allowed. */
 void read_cache_free(struct read_cache *cache);
 
 /* Bytes in a chunk of the object. */
 uint32_t read_cache_chunk_size(const struct object_info *object);
 
-/* A small file at `offset` is about to be read: whether that is best done by
- * way of the chunk, since it is there, or since others have lately been read
- * that lie in it. Files that were written together are often read together. */
+/* Whether a small file at `offset` should be read through the cache. True if
+ * its chunk is cached, or other files in that chunk were read recently. Files
+ * that were written together are often read together. */
 bool read_cache_is_worth(struct read_cache *cache,
                          const struct object_info *object,
                          uint64_t offset);
 
-/* Copy `length` bytes at `offset`, which must lie in one chunk, reading the
- * chunk unless it is there. Errors as objio_read() */
+/* Copy `length` bytes at `offset`, reading the chunk unless it is cached. The
+ * range must be within one chunk. Errors: those of objio_read() */
 MUST_CHECK int read_cache_read(struct read_cache *cache,
                                const struct object_info *object,
                                uint64_t offset,
                                size_t length,
                                uint8_t *target);
 
-/* Begin to read the chunk at `offset` unless it is there. Nothing happens when
- * chunks read ahead and not yet used fill half of the cache. */
+/* Start reading the chunk at `offset` unless it is cached. Does nothing if
+ * unused read-ahead chunks fill half of the cache. */
 void read_cache_ahead(struct read_cache *cache,
                       const struct object_info *object,
                       uint64_t offset);
 
 struct read_cache_stats {
     uint64_t used;   /* bytes of chunks in the cache */
-    uint64_t hits;   /* reads of chunks that were there */
-    uint64_t misses; /* reads that had to wait for them */
-    uint64_t bytes;  /* that all of them have copied */
+    uint64_t hits;   /* reads that found their chunk cached */
+    uint64_t misses; /* reads that had to wait for their chunk */
+    uint64_t bytes;  /* bytes copied by all reads */
 };
 void read_cache_get_stats(struct read_cache *cache,
                           struct read_cache_stats *ret_stats);

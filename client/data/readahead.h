@@ -1,8 +1,8 @@
-/* Which reads of a file are sequential, and how far to read ahead of them.
+/* Detects sequential reads of a file and decides how far to read ahead.
  *
- * Pure bookkeeping; the file's lock guards it. Several readers of one file are
- * told apart. The kernel hands the pieces of one sequential read to several
- * threads, so pieces of a stream may come in any order. */
+ * Bookkeeping only, guarded by the file's lock. Several readers of one file are
+ * tracked as separate streams. The kernel distributes the pieces of one
+ * sequential read over several threads, so they may arrive in any order. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,13 +11,13 @@
 
 #define READAHEAD_STREAMS 4u
 
-/* Reads of this size are part of something sequential more often than not. */
+/* Reads of this size are usually part of a sequential stream. */
 #define READAHEAD_BIG (64u << 10)
 
 struct readahead_stream {
     uint64_t next;   /* end of the furthest read */
     uint64_t ahead;  /* read ahead up to here */
-    uint64_t window; /* bytes to be ahead; 0: not sequential so far */
+    uint64_t window; /* read-ahead distance in bytes; 0: not yet sequential */
     unsigned run;    /* reads that continued the stream */
 };
 
@@ -26,15 +26,15 @@ struct readahead {
     struct readahead_stream streams[READAHEAD_STREAMS]; /* latest first */
 };
 
-/* What to do about a read. */
+/* How to serve a read. */
 struct readahead_advice {
     bool is_sequential;  /* use the chunk cache */
     uint64_t ahead_from; /* read this range ahead, when not empty */
     uint64_t ahead_to;
 };
 
-/* Note a read of `length` bytes at `offset`; be at most `window_max` bytes
- * ahead. */
+/* Record a read of `length` bytes at `offset`. The advice reads at most
+ * `window_max` bytes ahead. */
 void readahead_note(struct readahead *readahead,
                     uint64_t offset,
                     size_t length,

@@ -1,7 +1,7 @@
-/* Where the bytes of an extent lie: in an object, or in memory (inline).
+/* The location of an extent's data: an object, or memory (inline data).
  *
- * A source is counted and shared by extent maps and readers. It does not change
- * once it is made, except that stripe_log.h fills the object behind it. */
+ * A source is reference-counted and shared by extent maps and readers. It is
+ * immutable, except that stripe_log.h appends to the object behind it. */
 #pragma once
 
 #include <stddef.h>
@@ -14,15 +14,16 @@ struct log_object;
 
 struct source {
     int refs;                /* atomic; use source_ref() and source_unref() */
-    struct object_info info; /* of the object; unused when data is set, not
-                                final while `log` is in the making */
+    struct object_info info; /* of the object; unused if data is set, and not
+                                final while `log` is being written */
     uint8_t *data;           /* owned: inline bytes, or NULL */
-    struct log_object *log;  /* the object of this mount's making that the
-                                source is part of, or NULL */
+    struct log_object *log;  /* the object written by this mount that contains
+                                this source, or NULL */
     void (*destroy)(struct source *source); /* frees it after the last unref */
 };
 
-/* An object that the shard named. NULL when out of memory. */
+/* Create a source for an object that the shard returned. Returns NULL when out
+ * of memory. */
 struct source *source_new_object(const struct object_info *info);
 
 /* A copy of `size` inline bytes. NULL when out of memory. */

@@ -1,8 +1,8 @@
-/* Objects that are committed and not yet durable, with the files that they
+/* Objects that are committed but not yet durable, and the files that they
  * belong to. Thread-safe.
  *
- * A file may be closed and forgotten before its objects are synced, so they are
- * kept by inode number. */
+ * A file may be closed and freed before its objects are synced, so the entries
+ * are keyed by inode number. */
 #pragma once
 
 #include <stddef.h>
@@ -26,28 +26,29 @@ MUST_CHECK int unsynced_add(struct unsynced *list,
                             uint64_t ino,
                             struct log_object *object);
 
-/* `ino` takes over extents of the file `source`: what that one has waits for
- * both of them. Errors: -ENOMEM */
+/* Record that `ino` shares extents of the file `source`, so that syncing either
+ * file syncs the unsynced objects of `source`. Errors: -ENOMEM */
 MUST_CHECK int unsynced_share(struct unsynced *list,
                               uint64_t source,
                               uint64_t ino);
 
 #define UNSYNCED_ALL 0u /* no inode has this number */
 
-/* Make durable what the file has, or all files have. An object whose blocks are
- * gone is forgotten when its file does not refer to it any more: they have been
- * deleted then. Stops at the first failure; what is not durable stays for
- * another try, but for what can never be (-EIO), of which the caller is told
- * once.
+/* Sync the objects of one file, or of all files (UNSYNCED_ALL). An object whose
+ * blocks are missing is dropped from the list if its file no longer refers to
+ * it, because the blocks were then deleted deliberately.
  *
- * Errors: as object_writer_sync(); those of get_layout(); -ENOMEM */
+ * Stops at the first failure. Unsynced objects stay listed for a retry, except
+ * those that can never become durable (-EIO), which are reported once.
+ * Errors: those of object_writer_sync() and get_layout(); -ENOMEM */
 MUST_CHECK int unsynced_sync(struct unsynced *list, uint64_t ino);
 
 /* As unsynced_sync(), but also fails for objects whose loss has been reported
  * before, as long as the file refers to them. */
 MUST_CHECK int unsynced_sync_strict(struct unsynced *list, uint64_t ino);
 
-/* As unsynced_sync(), for what was added before `before_ms` of clock_mono_ms(),
- * with nobody to be told: what fails stays for an unsynced_sync(), and after
- * many times -EIO is not tried again until then. */
+/* Background variant of unsynced_sync(), for objects added before `before_ms`
+ * (clock_mono_ms()). Objects that fail stay listed, so that unsynced_sync() can
+ * report the error. After repeated -EIO, an object is not retried until that
+ * call. */
 MUST_CHECK int unsynced_write_back(struct unsynced *list, int64_t before_ms);

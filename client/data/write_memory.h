@@ -1,10 +1,10 @@
-/* The memory of bytes that are written and not yet stored: counted, bounded,
- * recycled. Thread-safe.
+/* A bounded pool of buffers for data that is written but not yet stored.
+ * Thread-safe.
  *
- * Memory is handed out as struct buf and counted from taking it to the last
- * unref of the buffer, wherever that happens: gRPC may hold a buffer for longer
- * than the put that it was made for. Buffers of stripes are recycled through a
- * free list, since fresh pages cost more than encoding a stripe does. */
+ * Memory is handed out as struct buf and accounted from allocation to the
+ * buffer's last unref, wherever that happens: gRPC may hold a buffer after its
+ * put has completed. Stripe buffers are recycled through a free list, because
+ * fresh pages cost more than encoding a stripe. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,42 +16,43 @@
 
 struct write_memory;
 
-/* `limit` bytes at most, and a third of that for buffers of `stripe_size` that
- * wait to be used again; at most
- * `unsent_max` stripes between write_memory_queued() and write_memory_done().
+/* Create a pool of at most `limit` bytes, and a third of that for free buffers
+ * of `stripe_size` that await reuse. At most `unsent_max` stripes may be
+ * between write_memory_queued() and write_memory_done().
  * Errors: -ENOMEM */
 MUST_CHECK int write_memory_new(uint64_t limit,
                                 size_t stripe_size,
                                 unsigned unsent_max,
                                 struct write_memory **ret_memory);
 
-/* Its memory goes when the last buffer has been released. NULL is allowed. */
+/* The pool is freed once its last buffer is released. NULL is allowed. */
 void write_memory_free(struct write_memory *memory);
 
-/* Take a buffer of `size` bytes. A single one always fits. `force`: beyond the
- * limit if need be, for what serves to free memory.
- * Errors: -EAGAIN  no room now: see write_memory_wait()
+/* Allocate a buffer of `size` bytes. A single buffer always fits. `force`
+ * allows exceeding the limit, for work that will free memory.
+ * Errors: -EAGAIN  limit reached: see write_memory_wait()
  *         -ENOMEM */
 MUST_CHECK int write_memory_take(struct write_memory *memory,
                                  size_t size,
                                  bool force,
                                  struct buf **ret_buf);
 
-/* A stripe waits to be stored; it has been stored, or has failed. */
+/* Count a stripe as in flight (queued), and as stored or failed (done). */
 void write_memory_queued(struct write_memory *memory);
 void write_memory_done(struct write_memory *memory);
 
-/* Count of the changes that may let a take succeed. */
+/* A counter of the events that may allow write_memory_take() to succeed. */
 uint64_t write_memory_changes(struct write_memory *memory);
 
-/* Wait for such a change, after `changes`. True: there was one. False: no
- * stripe is on its way and nobody else is at it, so the caller must make room
- * by storing something, and then call write_memory_made_room(). */
+/* Wait until write_memory_changes() differs from `changes`, and return true.
+ * Returns false if no stripe is in flight and no other thread is freeing
+ * memory. The caller must then free memory by storing data, and call
+ * write_memory_made_room(). */
 bool write_memory_wait(struct write_memory *memory, uint64_t changes);
 void write_memory_made_room(struct write_memory *memory);
 
 /* Wait until a buffer is released, at most `timeout_ms`. */
 void write_memory_wait_release(struct write_memory *memory, int64_t timeout_ms);
 
-/* Bytes taken now. */
+/* Bytes currently allocated. */
 uint64_t write_memory_used(struct write_memory *memory);
