@@ -1,17 +1,21 @@
-/* The bytes of files: pending writes, extents, reads, read-ahead.
+/* File data: pending writes, extents, reads and read-ahead.
  *
- * Knows nothing of FUSE and nothing of RPC: object I/O carries the bytes, a
- * `struct file_meta` (vtable) the extents. A file_store is one mount's; a file
- * is one inode's, shared by all its open handles. Thread-safe; calls block.
+ * This layer is independent of FUSE and RPC: it transfers data through object
+ * I/O, and extents through the `struct file_meta` vtable. There is one
+ * file_store per mount, and one file per inode, shared by all its open handles.
+ * Thread-safe; calls block.
  *
- * Writes are log-structured. Bytes written are appended to the stripe buffer of
- * an object in the making, and a pending extent remembers where. A full stripe
- * is encoded and sent while the writer goes on. A flush seals the object and
+ * Writes are log-structured. Written data is appended to the stripe buffer of
+ * an open object, and a pending extent records its location. A full stripe is
+ * encoded and sent while the writer continues. A flush seals the object and
  * commits its extents to the metadata shard. An overwrite is just a newer
- * extent. What is written to a file of at most FILE_INLINE_MAX bytes gathers in
- * memory and is committed as inline extents instead, no byte more than that:
- * another mount may write next to it. So are a few pages of any file that are
- * synced, until they are folded into an object (file_fold.c). */
+ * extent.
+ *
+ * Writes to a file of at most FILE_INLINE_MAX bytes are buffered in memory and
+ * committed as inline extents instead. These cover only the written bytes,
+ * because another mount may write adjacent ones. Synced writes of a few pages
+ * to any file are also stored inline, until they are *folded* (moved) into an
+ * object (file_fold.c). */
 #pragma once
 
 #include <stdbool.h>
@@ -26,100 +30,104 @@
 struct file_store_config {
     struct objio *objio;        /* borrowed */
     struct file_meta *meta;     /* borrowed */
-    struct objio_policy policy; /* of files that have no other one */
+    struct objio_policy policy; /* default storage policy */
     uint64_t cache_size;        /* bytes of memory for data, at least 32 MiB */
     unsigned n_io_threads;      /* stripes in flight; 0: a good default */
-    int64_t writeback_ms;       /* what is older is committed; 0: after 1 s */
-    /* Whether the calling thread should end a read that objio_must_retry()
-     * would repeat, with -EINTR. May be NULL. */
+    int64_t writeback_ms; /* dirty data older than this is committed; 0: 1 s */
+    /* Whether the calling thread should fail a read with -EINTR although
+     * objio_must_retry() would retry it. May be NULL. */
     bool (*is_interrupted)(void);
 };
 
 struct file_store;
 
-/* Errors: -EINVAL cache_size too small; -ENOMEM; -EAGAIN no threads */
+/* Errors: -EINVAL cache_size too small; -ENOMEM; -EAGAIN no thread */
 MUST_CHECK int file_store_new(const struct file_store_config *config,
                               struct file_store **ret_store);
 
-/* Everything must have been flushed and every file put. */
+/* All data must have been flushed, and all file references dropped. */
 void file_store_free(struct file_store *store);
 
-/* Flush and make durable everything of the mount (syncfs(2), unmount). The
- * first error is returned, with how many bytes could not be saved in
- * `*ret_lost`; they stay pending and may be tried again. */
+/* Flush all files of the mount and make them durable (syncfs(2), unmount).
+ * Returns the first error, with the number of unsaved bytes in `*ret_lost`.
+ * That data stays pending, and the call may be retried. */
 MUST_CHECK int file_store_sync(struct file_store *store, uint64_t *ret_lost);
 
-/* Commit everything of the mount that belongs to the shard, UINT32_MAX: to any,
- * oldest first. The first error is returned; each file's own is told to its
- * next caller. */
+/* Commit the pending data of all files in `shard` (UINT32_MAX: all shards),
+ * oldest first. Returns the first error. Each file's own error is also reported
+ * to its next caller. */
 MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 
-/* As file_flush(), of an inode's file that file_close() has left with bytes
- * pending; if there is none, nothing is done. */
+/* Call file_flush() on the inode's file if file_close() has left it with
+ * pending data. Otherwise do nothing. */
 MUST_CHECK int file_store_commit_closed(struct file_store *store, uint64_t ino);
 
-/* Whether file_close() has left something pending; false while commits fail. */
+/* Whether file_close() has left data pending in any file. Returns false while
+ * commits are failing. */
 bool file_store_has_closed(struct file_store *store);
 
-/* Whether bytes cannot be stored until nodes come back. */
+/* Whether too few nodes are reachable to store data. */
 bool file_store_lacks_nodes(struct file_store *store);
 
-/* The session is lost: others may have written to files meanwhile. What is
- * pending of these is then lost, which is told like other errors of commits. */
+/* Handle the loss of the session. Other mounts may have written to files since.
+ * The pending data of such files is lost, which is reported like any other
+ * commit error. */
 void file_store_lose(struct file_store *store);
 
-/* The inode is gone, and nobody has it open: drop what is pending of it, as
- * soon as no crash can leave it with a name. */
+/* The inode has been removed and is not open. Drop its pending data as soon as
+ * no crash can leave the inode with a name. */
 void file_store_discard(struct file_store *store, uint64_t ino);
 
-/* Memory in use now, and what the read cache has done. */
+/* Current memory use and read cache counters. */
 struct file_store_stats {
-    uint64_t write_bytes; /* written and not yet stored, by size of buffers */
-    uint64_t read_bytes;  /* of cached chunks */
-    uint64_t hits;        /* as in struct read_cache_stats, since the start */
+    uint64_t write_bytes; /* size of the buffers of data not yet stored */
+    uint64_t read_bytes;  /* size of the cached chunks */
+    uint64_t hits;        /* cumulative; see struct read_cache_stats */
     uint64_t misses;
-    uint64_t copied_bytes; /* to programs, from chunks */
+    uint64_t copied_bytes; /* copied from cached chunks to readers */
 };
 void file_store_get_stats(struct file_store *store,
                           struct file_store_stats *ret_stats);
 
 struct file;
 
-/* The file of an inode, counted: made on first get, freed after the last put
- * when nothing is pending. Errors: -ENOMEM */
+/* Get a reference to the inode's file, creating it on first use. The file is
+ * freed after the last file_put(), once nothing is pending.
+ * Errors: -ENOMEM */
 MUST_CHECK int file_get(struct file_store *store,
                         uint64_t ino,
                         struct file **ret_file);
 void file_put(struct file *file);
 
-/* The file of an inode if there is one, counted; else NULL. */
+/* Get a reference to the inode's file if it exists; otherwise return NULL. */
 struct file *file_find(struct file_store *store, uint64_t ino);
 
-/* The file has just been created, empty, by this mount: its layout need not be
- * asked for, and file_hold() works until its first close, fsync or commit. Call
- * after file_get(), before anything else. */
+/* Mark the file as just created, empty, by this mount. Its layout need not be
+ * fetched, and file_hold() works until its first close, fsync or commit. Call
+ * after file_get(), before any other function. */
 void file_created(struct file *file, const struct file_attr *attr);
 
-/* How the file's bytes are to be stored that are written from now on: see
- * common/object/policy.h; 0, as the store's configuration says, unless told.
- * Due at open, before anything is written. */
+/* Set the storage policy for subsequent writes (common/object/policy.h). The
+ * initial value, 0, selects the store's default. Call at open, before the first
+ * write. */
 void file_set_policy(struct file *file, uint32_t policy);
 
-/* Whether a flush has failed as others at its shard would. */
+/* Whether the flush error `rc` would also affect other files of the shard:
+ * -ETIMEDOUT, -EHOSTUNREACH or -EINTR. */
 bool file_is_away(int rc);
 
-/* Tell what the shard said of the file, at lookup, getattr and open: cached
- * extents are dropped when the data version is another, unless it is this
- * mount's own doing. */
+/* Pass in the attributes that the shard returned at lookup, getattr or open.
+ * Cached extents are dropped if the data version has changed, unless this mount
+ * made the change. */
 void file_revalidate(struct file *file, const struct file_attr *attr);
 
-/* Put what is pending on top of the shard's attributes: size, allocated, mtime
- * as this mount's programs must see them. */
+/* Apply pending writes to the shard's attributes, giving the size, allocated
+ * bytes and mtime that applications on this mount must see. */
 void file_overlay_attr(struct file *file, struct file_attr *attr);
 
-/* Unless it is known already, learn where the file's bytes lie, and those of a
- * small file: the reads that follow need not. Returns whether it was asked for,
- * with the data version of that. Errors: as file_read() */
+/* Load the file's layout, including inline data, unless it is cached, so that
+ * subsequent reads need not. `*ret_asked` is set if it was not cached;
+ * `*ret_version` is its data version. Errors: those of file_read() */
 MUST_CHECK int file_look_up(struct file *file,
                             bool *ret_asked,
                             uint64_t *ret_version);
@@ -133,31 +141,31 @@ MUST_CHECK int file_read(struct file *file,
                          uint8_t *target,
                          size_t *ret_length);
 
-/* pwrite(2), all or nothing. `append`: at the end of the file, wherever it is
- * (O_APPEND). May wait for memory, that is for stripes to be stored.
- * Errors: -EFBIG, -ENOMEM; -EIO, -ENOSPC, -ETIMEDOUT, -EHOSTUNREACH when
- * earlier bytes of this file could not be stored (told once). */
+/* pwrite(2), all or nothing. With `append`, write at the current end of the
+ * file (O_APPEND). May block until stripes are stored and memory is free.
+ * Errors: -EFBIG, -ENOMEM; -EIO, -ENOSPC, -ETIMEDOUT, -EHOSTUNREACH if earlier
+ *         data of this file could not be stored (reported once). */
 MUST_CHECK int file_write(struct file *file,
                           uint64_t offset,
                           size_t length,
                           const uint8_t *source,
                           bool append);
 
-/* Commit what is pending: visible to others afterwards. Errors of the
- * background are told here, once, like close(2) on NFS. */
+/* Commit pending data, making it visible to other mounts. Errors from
+ * background writeback are reported here, once, like close(2) on NFS. */
 MUST_CHECK int file_flush(struct file *file);
 
-/* The same for a caller who may not care what comes of it: errors of the
- * background are left for others, and that bytes are lost is told to the next
- * one, too. */
+/* Variant of file_flush() for a caller that may ignore the result. Background
+ * writeback errors are left for other callers, and data loss is also reported
+ * to the next caller. */
 MUST_CHECK int file_show(struct file *file);
 
-/* close(2) of a file that nobody else can look at: as file_flush(), but the
- * bytes stay pending, and only errors of the background are told; unless bytes
- * could not be committed lately. */
+/* close(2) of a file that no other mount can access. Unlike file_flush(),
+ * leaves the data pending and only reports background writeback errors. If
+ * commits have been failing recently, calls file_flush() instead. */
 MUST_CHECK int file_close(struct file *file);
 
-/* fsync(2): flush, and everything of this file durable. */
+/* fsync(2): flush the file and make all its data durable. */
 MUST_CHECK int file_fsync(struct file *file);
 
 /* file_fsync() before the file's data replaces other data, as by rename(2).
@@ -169,9 +177,9 @@ MUST_CHECK int file_sync_to_replace(struct file *file);
  * that each descriptor's fsync(2) can report it. Updates `*n_seen`. */
 bool file_check_losses(struct file *file, uint64_t *n_seen);
 
-/* Move to an object what file_fsync() has committed inline, if it is much; or,
- * when a handle `is_closed`, more than a small file has. Nothing is lost
- * if that fails, and nobody is told. */
+/* Move data that file_fsync() has committed inline into an object, if enough
+ * has accumulated. If a handle was closed (`is_closed`), the threshold is
+ * FILE_INLINE_MAX. A failure loses no data and is not reported. */
 void file_fold(struct file *file, bool is_closed);
 
 /* truncate(2); `mtime_ns` is the new mtime. */
@@ -179,21 +187,24 @@ MUST_CHECK int file_truncate(struct file *file,
                              uint64_t size,
                              int64_t mtime_ns);
 
-/* Let attributes that are set of a file in the making go with its first commit:
- * others see the file appear as it will be, and it costs no RPC. Errors of that
- * commit are told as those of the bytes. `is_alone`: nobody else can look at
- * the file, so that file_close() does not end its making. False when the file
- * is not, or no longer, in the making: then it is for the caller to set them.
- */
+/* Buffer attribute changes of a new file (file_created()) until its first
+ * commit. This saves an RPC, and other mounts see the file appear with its
+ * final attributes. Errors of that commit are reported as data errors.
+ *
+ * `is_alone`: no other mount can access the file, so it still counts as new
+ * after file_close(). Returns false if the file is not new; the caller must
+ * then set the attributes itself. */
 bool file_hold(struct file *file, const struct file_set *set, bool is_alone);
 
-/* What file_hold() was given and no commit has taken to the shard yet. */
+/* Get the attributes buffered by file_hold() that are not yet committed. */
 void file_held(struct file *file, struct file_set *ret_set);
 
-/* Commit the file if attributes are held: due before an op on its inode. */
+/* Commit the file if file_hold() has buffered attributes. Call before
+ * submitting an op on its inode. */
 MUST_CHECK int file_settle(struct file *file);
 
-/* utimensat(2) came by: a later flush must not move the mtime. */
+/* Record that utimensat(2) has set the mtime, so that a later flush does not
+ * change it. */
 void file_mtime_was_set(struct file *file);
 
 /* fallocate(2); `how` as in metadata.proto's Allocate. */
@@ -212,7 +223,7 @@ MUST_CHECK int file_clone(struct file *source,
                           uint64_t length,
                           uint64_t *ret_length);
 
-/* What programs are told to be the size of a block: st_blksize. */
+/* The block size reported to applications (st_blksize). */
 #define FILE_BLOCK_SIZE 4096u
 
 /* lseek(2) with SEEK_DATA or SEEK_HOLE. As on a local disk, a block with any

@@ -1,4 +1,4 @@
-/* Keeping changes that were made under a lock from landing after it has ended.
+/* Prevents changes made under a file lock from taking effect after it ends.
  *
  * A lock can expire between the check that admits a request and the moment at
  * which the request takes effect. Requests that change a file are therefore

@@ -1,15 +1,15 @@
-/* What the file*.c modules share; nobody else includes it.
+/* Private to the file*.c modules.
  *
- * A byte of a file is, newest first, in `active` (written lately), in
- * `flushing` (being committed right now), or in `layout` (committed). A flush
- * moves active to flushing, stores and commits it and lays it over the layout;
+ * A byte of a file is looked up, newest first, in `active` (recently written),
+ * `flushing` (being committed) and `layout` (committed). A flush moves `active`
+ * to `flushing`, stores and commits it, and merges it into the layout.
  * file_outcome.c describes what happens when that fails.
  *
- * Locks, in their order: a file's flush_lock (one flush, truncation, clone...
- * at a time), a file's lock (all else of it), the store's lock, then those of
- * the lower modules. Nobody who holds a flush_lock waits for another one: the
- * second is only tried. No RPC is made under a file's lock, and no layout is
- * asked for under a flush_lock: the question may wait for a flush. */
+ * Lock order: a file's flush_lock (serializes flush, truncate, clone and so
+ * on), a file's lock (all its other state), the store's lock, then the locks of
+ * lower modules. A thread that holds a flush_lock never blocks on a second one;
+ * it uses trylock. No RPC is made under a file's lock. No layout is requested
+ * under a flush_lock, because that request may wait for a flush. */
 #pragma once
 
 #include <pthread.h>
@@ -33,19 +33,20 @@
 #define FILE_BUCKETS    4096u
 #define FLUSH_FILES_MAX 256u
 
-/* Pending extents of a file at which the background flushes it at once, and at
- * which its writers must. */
+/* Numbers of pending extents in a file at which background writeback flushes it
+ * immediately (MANY), and at which its writers must flush it (TOO_MANY). */
 #define EXTENTS_MANY     8192u
 #define EXTENTS_TOO_MANY 32768u
 
-/* Later than any moment: see file_order.c. */
+/* Later than any *moment*, which is a position in the sequence of deferred
+ * namespace changes: see file_order.c. */
 #define MOMENT_NEVER UINT64_MAX
 
-/* How far a flush goes. */
+/* The guarantee that a flush provides. */
 enum flush_how {
-    FLUSH_COMMIT, /* other mounts see the bytes */
-    FLUSH_SYNC,   /* and the blocks are durable, as the commit always is */
-    FLUSH_INLINE, /* the same, but a few bytes go inline: see file_fold.c */
+    FLUSH_COMMIT, /* the data is visible to other mounts */
+    FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
+    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_fold.c */
 };
 
 struct file {
@@ -56,51 +57,51 @@ struct file {
     struct file *dirty_next;   /* guarded by the store's lock */
     struct file *dirty_before; /* guarded by the store's lock */
     int64_t dirty_since_ms;    /* guarded by the store's lock; 0: flush soon */
-    uint64_t since; /* moment of the oldest that is pending, or MOMENT_NEVER;
-                       changed under the store's lock and the file's */
+    uint64_t since; /* moment of the oldest pending data, or MOMENT_NEVER;
+                       changed under both the store's and the file's lock */
 
-    pthread_mutex_t flush_lock;   /* see the head of this file; guards these: */
+    pthread_mutex_t flush_lock;   /* see above; guards the next two */
     struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
-    uint64_t ticket_version;      /* data version known when that was sent */
+    uint64_t ticket_version;      /* data version known at that commit */
 
     pthread_mutex_t lock;     /* guards all below */
-    pthread_cond_t changed;   /* is_loading ended */
+    pthread_cond_t changed;   /* signaled when is_loading is cleared */
     struct pending active;    /* newest bytes */
-    struct pending flushing;  /* on their way to the shard */
+    struct pending flushing;  /* being committed */
     struct stripe_log log;    /* where bytes of `active` are appended */
     uint32_t policy;          /* see file_set_policy() */
-    uint32_t log_policy;      /* that log.env is for */
+    uint32_t log_policy;      /* the policy of log.env */
     struct extent_map layout; /* committed extents, when layout_valid */
-    struct file_attr attr;    /* latest of the shard, when attr_known */
+    struct file_attr attr;    /* latest from the shard, if attr_known */
     struct file_basis base;   /* see file_set_base_locked() */
     uint64_t layout_version;  /* data version of layout */
-    uint64_t inline_size;     /* bytes of it that are inline, or more */
+    uint64_t inline_size;     /* upper bound of the layout's inline bytes */
     uint64_t active_since;    /* `since` of active alone */
     uint64_t removed_at;      /* see file_store_discard(); or MOMENT_NEVER */
-    int64_t fold_after_ms;    /* not earlier, clock_mono_ms() */
-    uint64_t fetched_size;    /* of the file, when layout was fetched */
-    uint64_t truncated_size;  /* largest size it was truncated from here */
+    int64_t fold_after_ms;    /* earliest next fold; clock_mono_ms() */
+    uint64_t fetched_size;    /* file size when layout was fetched */
+    uint64_t truncated_size;  /* largest size before a local truncation */
     uint64_t n_losses;        /* see file_check_losses() */
     unsigned n_changes;       /* see file_begin_change() */
     bool is_fenced;           /* see file_is_fenced() */
-    bool has_failed;          /* the last flush did */
-    bool layout_valid;        /* layout is whole */
-    bool layout_sure;    /* it was loaded once, and no change guessed since */
-    bool is_synced_here; /* in small writes: this mount sees to its folding */
-    bool attr_known;     /* attr says something */
-    bool is_new;         /* in the making: see file_hold() */
-    bool is_closed;      /* by file_close() */
-    bool is_left;        /* dirty by it: counted in the store's n_left */
+    bool has_failed;          /* the last flush failed */
+    bool layout_valid;        /* layout is complete */
+    bool layout_sure;    /* layout was loaded, and no change inferred since */
+    bool is_synced_here; /* has small synced writes, which this mount folds */
+    bool attr_known;     /* attr is valid */
+    bool is_new;         /* newly created: see file_hold() */
+    bool is_closed;      /* file_close() was called */
+    bool is_left;        /* closed while dirty: counted in the store's n_left */
     bool is_flushing;    /* `flushing` may be non-empty */
-    bool is_loading;     /* somebody fetches the layout */
+    bool is_loading;     /* a thread is fetching the layout */
     bool is_dirty;       /* in the store's list, which holds a reference */
-    int lost_error;      /* bytes were dropped: tell once; or 0 */
-    int put_error;       /* atomic: bytes could not be stored so far: tell
-                            once; or 0 */
+    int lost_error;      /* data was discarded; reported once; 0: none */
+    int put_error; /* atomic: data could not be stored yet; reported once; 0:
+                      none */
     struct readahead readahead;
 };
 
-/* How objects of a policy other than the default are made. */
+/* Parameters for creating objects of a non-default policy. */
 struct policy_env {
     uint32_t policy;
     struct log_env env;
@@ -116,70 +117,72 @@ struct file_store {
     struct read_cache *cache;    /* owned */
     struct unsynced *unsynced;   /* owned */
     uint64_t ahead_max;          /* bytes of read-ahead per stream */
-    bool is_in_trouble;          /* atomic: bytes could not be committed when it
-                                    was last tried */
-    size_t n_left;               /* atomic: files that are is_left */
+    bool is_in_trouble;          /* atomic: the last commit attempt failed */
+    size_t n_left;               /* atomic: files with is_left set */
     pthread_t writeback;         /* runs run_writeback() */
     pthread_mutex_t lock;        /* guards all below */
-    pthread_cond_t wake;         /* writeback has something to do at once */
-    bool stopping;               /* writeback ends */
-    bool hurry;                  /* a file is to be flushed at once */
-    struct file *dirty_first;    /* dirty for longest */
-    struct file *dirty_last;     /* dirty since lately */
-    struct policy_env *policies; /* owned, each owned, as long as the store */
+    pthread_cond_t wake;         /* wakes the writeback thread */
+    bool stopping;               /* the writeback thread must exit */
+    bool hurry;                  /* a file needs an immediate flush */
+    struct file *dirty_first;    /* oldest dirty file */
+    struct file *dirty_last;     /* newest dirty file */
+    struct policy_env *policies; /* owned list; lives as long as the store */
     struct file *buckets[FILE_BUCKETS];
 };
 
 /* file.c --------------------------------------------------------------------
  */
 
-/* There is something to flush: put the file in the store's list of dirty ones,
- * where it stays, with a reference, until nothing is pending or being flushed.
- * The file's lock is held. */
+/* Add the file to the store's dirty list. The list holds a reference until
+ * nothing is pending or being flushed. The file's lock must be held. */
 void file_set_dirty_locked(struct file *file);
 
-/* Nobody is going to flush the file, if it is dirty: see
- * file_store_has_closed(). The file's lock is held. */
+/* If the file is dirty, record that no caller is going to flush it: see
+ * file_store_has_closed(). The file's lock must be held. */
 void file_leave_locked(struct file *file);
 
-/* All that is pending is in `active`. The file's lock is held. */
+/* Reset `since` to `active_since`. Call when all pending data is in `active`.
+ * The file's lock must be held. */
 void file_renew_since_locked(struct file *file);
 
-/* Count the dirty file's age from now on. The file's lock is held. */
+/* Restart the dirty file's writeback timer. The file's lock must be held. */
 void file_restart_age_locked(struct file *file);
 
-/* Take the file out of the list of dirty ones; the list's reference is the
- * caller's when true is returned. The file's lock is held. */
+/* Remove the file from the dirty list. If true is returned, the caller owns the
+ * list's reference. The file's lock must be held. */
 bool file_take_dirty_locked(struct file *file);
 
-/* Size as this mount's programs see it. attr must be known, or the answer is
- * what is pending. */
+/* The file size that applications on this mount see. If `attr` is not known,
+ * the result covers only the pending data. */
 uint64_t file_size_locked(const struct file *file);
 
-/* The error to tell now, or 0; it is told once. */
+/* Return and clear the error that is waiting to be reported; 0 if none. */
 int file_take_error_locked(struct file *file);
 
-/* The shard said this of the file, in answer to a change made by this mount. */
+/* Store the attributes that the shard returned for a change by this mount. */
 void file_set_attr_locked(struct file *file, const struct file_attr *attr);
 
 /* Whether data written at `offset` must be durable before it is committed,
  * because its loss would take durable data with it. */
 bool file_replaces_locked(const struct file *file, uint64_t offset);
 
-/* Record the file as known now as what pending data is based on. Due when the
- * file becomes dirty and after each change by this mount, but not when another
- * mount's change is seen: the session may have expired unnoticed by then. */
+/* Record the file's currently known state as the basis of its pending data.
+ * Call when the file becomes dirty and after each change by this mount, but not
+ * when another mount's change is seen: the session may have expired unnoticed
+ * by then. */
 void file_set_base_locked(struct file *file);
 
-/* Let what is pending be committed only if no other mount writes first. */
+/* Mark the pending data as *late*: it is committed only if no other mount
+ * writes to the file first. */
 void file_set_late_locked(struct file *file);
 
 /* file_outcome.c ------------------------------------------------------------
  */
 
-/* If the file's last commit is in doubt, find out its outcome and act on it.
- * Must precede every other change at the shard; flush_lock is held. Errors: of
- * commit_ticket_resolve() and file_meta.commit(); it stays in doubt then */
+/* If the file's last commit is in doubt, determine its outcome and act on it.
+ * Must precede every other change at the shard. flush_lock must be held.
+ * Errors: those of commit_ticket_resolve() and file_meta.commit(); the commit
+ *         then stays in doubt. */
 MUST_CHECK int file_resolve_held(struct file *file);
 
 /* Put `flushing` back beneath `active`, to be sent again. */
@@ -200,25 +203,26 @@ void file_discarded_locked(struct file *file,
 /* file_layout.c -------------------------------------------------------------
  */
 
-/* Have the layout; the file's lock is held, and dropped meanwhile. Errors: of
- * get_layout(); -EPROTO; -ENOMEM */
+/* Load the layout unless it is cached. The file's lock must be held; it is
+ * released during the RPC. Errors: those of get_layout(); -EPROTO; -ENOMEM */
 MUST_CHECK int file_load_layout_locked(struct file *file);
 
 void file_drop_layout_locked(struct file *file);
 
-/* The same, if a later version of the file has been heard of. */
+/* Drop the cached layout if a later data version of the file is known. */
 void file_drop_old_layout_locked(struct file *file);
 
-/* The shard has committed the write, and answered `attr`. `sources`: borrowed,
- * of each extent; NULL for inline ones. */
+/* Update the file after the shard has committed `write` and returned `attr`.
+ * `sources` is borrowed and has one entry per extent, NULL for inline
+ * extents. */
 void file_committed(struct file *file,
                     const struct file_write *write,
                     struct source *const *sources,
                     const struct file_attr *attr);
 
-/* What is at a place of a file. */
+/* The location of a contiguous range of file data. */
 struct file_piece {
-    uint64_t length;        /* bytes that are of this kind */
+    uint64_t length;        /* of the range, in bytes */
     struct source *source;  /* borrowed; NULL: `data`, or a hole */
     uint64_t source_offset; /* of the first byte */
     uint64_t run;           /* bytes in the whole extent of the source */
@@ -226,7 +230,7 @@ struct file_piece {
     bool is_unknown;        /* the layout must be loaded first */
 };
 
-/* Look up the byte at `offset` and those like it until `end`. */
+/* Look up the contiguous range that starts at `offset`, up to `end`. */
 void file_find_locked(const struct file *file,
                       uint64_t offset,
                       uint64_t end,
@@ -235,10 +239,10 @@ void file_find_locked(const struct file *file,
 /* file_flush.c --------------------------------------------------------------
  */
 
-/* Flush the files, oldest first, whose flush_locks this thread does not hold.
- * Files flushed together share objects and commits, shard by shard. Returns the
- * first error; `note`: each file's error is noted for its next caller, else it
- * is only returned. */
+/* Flush the files, oldest first. The calling thread must not hold their
+ * flush_locks. Files of the same shard share objects and commits. Returns the
+ * first error. With `note`, each file's error is also recorded for its next
+ * caller. */
 MUST_CHECK int file_flush_many(struct file_store *store,
                                struct file **files,
                                size_t n,
@@ -259,16 +263,17 @@ bool file_may_inline_locked(const struct file *file);
 
 uint32_t file_shard(const struct file *file);
 
-/* Its `since`; the file's lock is not held. */
+/* Return the file's `since`. The file's lock must not be held. */
 uint64_t file_since(struct file *file);
 
-/* Sort by `since`; equals keep their order. The store's lock is held. */
+/* Stable sort by `since`. The store's lock must be held. */
 void file_order_sort_locked(struct file **files, size_t n);
 
 struct flush_item;
 
-/* The moment for the commit of a batch, `n` > 0. `now`: as it was before the
- * bytes were taken. */
+/* Choose the moment up to which deferred namespace changes are sent with the
+ * commit of a batch. `n` > 0. `now` is the moment from before the batch took
+ * the files' pending data. */
 uint64_t file_order_moment(const struct flush_item *items,
                            size_t n,
                            uint64_t now);
@@ -276,22 +281,24 @@ uint64_t file_order_moment(const struct flush_item *items,
 /* file_store.c --------------------------------------------------------------
  */
 
-/* Wait until write memory may be had, making some free by flushing if need be.
- * No lock is held. Errors: of the flush, when it freed nothing */
+/* Wait until write memory may be available, flushing files to free some if
+ * necessary. No lock may be held. Errors: those of the flush, if it freed
+ * nothing */
 MUST_CHECK int file_store_wait_memory(struct file_store *store,
                                       uint64_t changes);
 
-/* Due before the file is flushed by itself: commit what was written before the
- * changes of names that go along with it. No lock is held. Errors: as
- * file_is_away() knows them; others are told to the callers of their files */
+/* Commit data that was written before the namespace changes that this file's
+ * commit will carry. Call before flushing the file on its own. No lock may be
+ * held. Errors: those that file_is_away() matches; other errors are reported to
+ * the callers of the affected files. */
 MUST_CHECK int file_store_commit_older(struct file *file);
 
 /* See file_set_policy(). */
 uint32_t file_policy(struct file *file);
 
-/* How objects of the policy are made; borrowed, it lives as long as the store.
- * NULL when out of memory. */
+/* The parameters for creating objects of the policy. Borrowed; valid as long as
+ * the store. Returns NULL when out of memory. */
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
 
-/* Let the background flush the file at once. */
+/* Make background writeback flush the file immediately. */
 void file_store_hurry(struct file_store *store, struct file *file);

@@ -1,10 +1,10 @@
-/* One flush of one or several files together: only file_flush.c runs it.
+/* A flush of one or more files as a batch. Used only by file_flush.c.
  *
- * A batch goes through the same steps together: take the pending generation of
- * each file, pack those that have written little into one shared object, store,
- * sync, commit all in one call, settle. Packing copies bytes: until the commit
- * the files keep their own, so a failed batch leaves nothing behind that ties
- * the files to each other.
+ * All files of a batch go through the same steps: take each file's pending
+ * generation, pack small writes into one shared object, store, sync, commit in
+ * one call, and apply the outcome. Packing copies the data, and each file keeps
+ * its own until the commit, so a failed batch leaves no dependencies between
+ * the files.
  *
  * Data that replaces durable data is committed only after its blocks have been
  * synced, so that a power failure leaves the old data or the new. The mount's
@@ -18,15 +18,15 @@
 
 #include "client/file/file_impl.h"
 
-/* One file of the batch; all are of one shard. */
+/* One file of the batch. All files must belong to the same shard. */
 struct flush_item {
-    /* Set by the caller, who zeroes the rest. */
+    /* Set by the caller, which zeroes the other members. */
     struct file *file; /* borrowed; its flush_lock is held */
     bool must_sync;    /* sync the blocks even if they replace nothing */
 
     /* Results. */
-    bool is_clean;   /* nothing is pending any more; the caller puts a reference
-                        of the file once flush_lock is released */
+    bool is_clean;   /* nothing is pending any more; the caller must drop a file
+                        reference after releasing flush_lock */
     bool is_taken;   /* the file had pending data */
     bool is_dropped; /* the file is removed, and its data was not stored */
     /* 0, or
