@@ -1,7 +1,5 @@
-/* Some entries of a directory, as its shard has told them: one question, whose
- * answer serves who reads the directory, and who looks up names in it.
- *
- * Counted, by any thread, and never changed. */
+/* One page of directory entries from a shard, used for both readdir and lookup.
+ * Immutable; any thread may take or drop references. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,12 +13,13 @@
 struct dir_page {
     Gabion__ReadDirReply *reply;       /* owned */
     uint64_t after;                    /* cookie before the first entry */
-    inode_stamp asked;                 /* before the shard was asked */
+    inode_stamp asked;                 /* stamp taken before the request */
     unsigned refs;                     /* atomic */
     const Gabion__DirEntry *by_name[]; /* borrowed: all, for dir_page_find() */
 };
 
-/* The answer to `query`, whose ownership passes in any case. Errors: -ENOMEM */
+/* Create a page from the reply to `query`. Takes ownership of `reply`, even on
+ * failure. Errors: -ENOMEM */
 MUST_CHECK int dir_page_new(const Gabion__ReadDirRequest *query,
                             Gabion__ReadDirReply *reply,
                             inode_stamp asked,
@@ -33,7 +32,7 @@ void dir_page_unref(struct dir_page *page); /* NULL is allowed */
 const Gabion__DirEntry *dir_page_find(const struct dir_page *page,
                                       const char *name);
 
-/* Whether the entry has attributes, and they are still true. */
+/* Whether the entry has attributes that are still valid. */
 bool dir_page_has_attr(const struct dir_page *page,
                        const Gabion__DirEntry *entry,
                        struct inode_table *inodes);

@@ -1,9 +1,8 @@
-/* Where new inodes are put: the choice of their slots, and so of their shards.
+/* Placement of new inodes: the choice of their slot, and thus of their shard.
  *
- * Whatever is not a directory goes to its directory's slot, so that a file is
- * created within one shard. Directories near the root are spread over all
- * slots; those further down stay where their parents are, so that trees lie
- * together. */
+ * A non-directory is placed in its parent's slot, so that creating a file
+ * involves one shard. Directories near the root are spread over all slots.
+ * Deeper ones stay in their parent's slot, which keeps subtrees together. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,9 +10,10 @@
 
 #include "client/inode/inode.h"
 
-/* Parents down to this depth have their directories spread; the root's is 0. Of
- * a parent that this mount has leased what is made in its own shard costs next
- * to nothing: only the first levels are spread, so that no shard gets all. */
+/* Maximum depth of a parent whose subdirectories are spread; the root has depth
+ * 0. The limit is lower for a leased parent, where creating in the same shard
+ * is almost free. The first levels are still spread, so that no shard gets
+ * everything. */
 #define DIR_SLOT_DEPTH_MAX    2u
 #define DIR_SLOT_DEPTH_LEASED 1u
 
@@ -23,11 +23,11 @@ struct dir_slot_tree {
     uint64_t top;               /* the directory that is mounted */
     unsigned top_depth;         /* its depth in the filesystem */
     size_t n_shards;
-    bool is_leased; /* the parent */
+    bool is_leased; /* the parent is leased */
 };
 
-/* The slot for a new directory. A parent whose depth is not known counts as
- * deep. With one shard there is nothing to spread over. */
+/* Choose the slot for a new directory. A parent of unknown depth counts as
+ * deep. With a single shard, directories are not spread. */
 unsigned dir_slot(const struct dir_slot_tree *tree,
                   uint64_t parent,
                   const char *name);

@@ -1,6 +1,6 @@
-/* The metadata side of the file data layer (struct file_meta of
- * client/file/file.h) over the session: layouts from the shard, commits as ops,
- * and what the shard answers goes into the inode table. */
+/* Implements the file layer's metadata interface (struct file_meta, see
+ * client/file/file.h) over the session. Layouts are fetched from the shard,
+ * commits are submitted as ops, and replies update the inode table. */
 #pragma once
 
 #include "common/crypto/key_ring.h"
@@ -12,12 +12,12 @@
 #include "client/meta/session.h"
 
 struct file_meta_rpc {
-    struct file_meta base; /* what the file layer is given */
+    struct file_meta base; /* passed to the file layer */
     struct meta_client *meta;
     struct session *session;
     struct inode_table *inodes; /* NULL: nothing is cached */
     struct layout_ahead *ahead;
-    struct key_ring *keys; /* of inline bytes; NULL: none is encrypted */
+    struct key_ring *keys; /* for inline data; NULL: no encryption */
 };
 
 /* All borrowed, for as long as the file layer lives. */

@@ -1,18 +1,19 @@
-/* The inodes that the kernel or this mount holds: how often, what the shard
- * last said of them, and their open bytes.
+/* The table of inodes that the kernel or this mount references: reference
+ * counts, cached attributes and open files. Thread-safe.
  *
- * Thread-safe. Attributes may be kept only when nothing of this mount's own
- * doing overlapped with the question: a table-wide clock ticks whenever a
- * change begins or ends, and with each question, which remembers when that was
- * (a stamp). An answer is kept only if the inode was not touched since, and no
- * later question has been answered: answers may overtake each other, and some
- * are fetched long before they are of use (dir_ahead). What is kept is *fresh*,
- * and answers in place of the shard, as long as a lease says that no other
- * mount has changed it: a shared one, or that which makes the inode this
- * mount's own.
+ * Attributes from a reply may be cached only if no change by this mount
+ * overlapped the request. A table-wide logical clock ticks when a change begins
+ * or ends, and for each request, which records the time (a *stamp*). A reply is
+ * cached only if the inode has not been changed since its stamp and no reply to
+ * a later request has arrived. Replies can be reordered, and some are
+ * prefetched long before use (dir_ahead).
+ *
+ * Cached attributes are *fresh*, and are used without an RPC, while a lease
+ * guarantees that no other mount has changed them. That is either a shared
+ * lease, or the exclusive lease under which this mount *owns* the inode.
  *
  * No function of client/file/file.h is called with a lock of this module held,
- * since that layer calls back here when it commits. */
+ * because that layer calls back into this one when it commits. */
 #pragma once
 
 #include <stdbool.h>
@@ -26,111 +27,114 @@
 
 struct inode_table;
 
-/* One inode, counted. Its number never changes; all else is behind functions.
- */
+/* A reference-counted inode. Its number never changes; all other state is
+ * accessed through functions. */
 struct inode;
 
 /* When something happened, in ticks of the table's clock. */
 typedef uint64_t inode_stamp;
 
-/* `attr_ms`: the kernel is to keep nothing for longer. `n_idle_files`: how many
- * files that nobody has open keep their cached extents. Errors: -ENOMEM */
+/* `attr_ms` is the maximum time for which the kernel may cache anything.
+ * `n_idle_files` is the number of closed files that keep their cached extents.
+ * Errors: -ENOMEM */
 MUST_CHECK int inode_table_new(int64_t attr_ms,
                                size_t n_idle_files,
                                struct inode_table **ret_table);
 
-/* Where inode_open() gets files from; borrowed. Before the first open. */
+/* Set the store from which inode_open() gets files; it is borrowed. Call before
+ * the first open. */
 void inode_table_set_store(struct inode_table *table, struct file_store *store);
 
-/* Lets go of everything, however often it is still held: the kernel does not
- * say goodbye when a mount ends. No call may be running. NULL is allowed. */
+/* Free all inodes regardless of their reference counts, because the kernel
+ * sends no FORGET at unmount. No call may be in progress. NULL is allowed. */
 void inode_table_free(struct inode_table *table);
 
-/* The time before a question is asked: no two are the same. */
+/* Return a unique stamp. Call before sending a request. */
 inode_stamp inode_table_now(struct inode_table *table);
 
-/* A reference to the inode, made on first use. Errors: -ENOMEM */
+/* Get a reference to the inode, creating it on first use. Errors: -ENOMEM */
 MUST_CHECK int inode_get(struct inode_table *table,
                          uint64_t ino,
                          struct inode **ret_inode);
 
-/* A reference to the inode if it is known, else NULL. */
+/* Get a reference to the inode if it is in the table; otherwise return NULL. */
 struct inode *inode_find(struct inode_table *table, uint64_t ino);
 void inode_put(struct inode *inode);
 
 uint64_t inode_number(const struct inode *inode);
 
-/* The kernel was told of the inode, and has forgotten `n` such tellings. */
+/* Increment the kernel's lookup count; decrement it by `n` on FORGET. */
 void inode_lookup_add(struct inode *inode);
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
 
-/* The directory in which it has last been looked up; 0: none. */
+/* The directory in which the inode was last looked up; 0: none. */
 void inode_set_found_in(struct inode *inode, uint64_t directory);
 uint64_t inode_found_in(struct inode_table *table, uint64_t ino);
 
 /* ------------------------------------------------------------- attributes */
 
-/* The attributes if they are fresh; false when the shard must be asked. */
+/* Get the cached attributes if they are fresh. Returns false if the caller must
+ * query the shard. */
 bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr);
 
-/* Let `attr`, which a shard has told of the inode, be what it has told later,
- * if the bytes have changed in between. */
+/* Replace `*attr`, which came from a shard, with the cached attributes if those
+ * have a later data version. */
 void inode_later_attr(struct inode *inode, Gabion__Attr *attr);
 
-/* Type and permissions as last heard, however long ago; 0 if never. */
+/* The last known type and permissions, however old; 0 if unknown. */
 uint32_t inode_mode(struct inode *inode);
-uint32_t inode_n_links(struct inode *inode); /* likewise */
+uint32_t inode_n_links(struct inode *inode); /* last known; 0 if unknown */
 
-/* The directory's parent as last heard; 0 if never. */
+/* The directory's last known parent; 0 if unknown. */
 uint64_t inode_parent(struct inode_table *table, uint64_t ino);
 
-/* Whether it had extended attributes when last heard of. */
+/* Whether the inode had extended attributes, as last known. */
 bool inode_has_xattrs(struct inode *inode);
 
-/* Keep the answer to a question asked at `asked`, unless a change of this mount
- * has come in between, or the answer to a later question; it is then of no use
- * beyond its own request. Returns whether it was kept. */
+/* Cache the reply to a request stamped `asked`, unless a change by this mount
+ * or the reply to a later request has intervened. In that case the reply is
+ * valid only for its own request. Returns whether it was cached. */
 bool inode_attr_answer(struct inode *inode,
                        inode_stamp asked,
                        const Gabion__Attr *attr);
 
-/* Whether an answer asked at `asked`, of an inode which may be unknown here, is
- * still true as far as this mount knows. */
+/* Whether no change by this mount has invalidated a reply stamped `asked`. The
+ * inode need not be in the table. */
 bool inode_is_untouched(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp asked);
 
-/* A change of this mount's own. `inode` may be NULL in a zeroed change: then
- * ending it does nothing. */
+/* A change in progress by this mount. In a zeroed struct `inode` is NULL, and
+ * ending the change does nothing. */
 struct inode_change {
-    struct inode *inode; /* counted while the change goes on */
+    struct inode *inode; /* counted for the duration of the change */
     inode_stamp began;
-    bool is_removal;   /* of a name */
-    bool is_commit;    /* by inode_change_begin_before() */
-    bool is_overtaken; /* see there */
+    bool is_removal;   /* removes a name */
+    bool is_commit;    /* begun by inode_change_begin_before() */
+    bool is_overtaken; /* see inode_change_begin_before() */
     bool has_extents;  /* set by the caller: a commit that stores data */
 };
 
-/* Begin a change of the inode, known here or not: a question asked before must
- * not be believed after. Out of memory there is nothing to be believed either:
- * the change then stays zeroed. */
+/* Begin a change of the inode, which need not be in the table. Replies to
+ * earlier requests are not cached afterwards. When out of memory, nothing is
+ * cached for the inode either, and the change stays zeroed. */
 void inode_change_begin(struct inode_table *table,
                         uint64_t ino,
                         struct inode_change *ret_change);
 
-/* Begin to remove a name of the inode. Until the end of the change nobody opens
- * it. */
+/* Begin removing a name of the inode. Opens block until the change ends. */
 void inode_removal_begin(struct inode_table *table,
                          uint64_t ino,
                          struct inode_change *ret_change);
 
-/* The change is over; `attr` is what the shard says the inode is now, NULL when
- * it did not say. */
+/* End the change. `attr` is the inode's new attributes from the shard, or NULL
+ * if the shard returned none. */
 void inode_change_end(struct inode_change *change, const Gabion__Attr *attr);
 
-/* As inode_change_begin(), for a commit that its shard gets before what has
- * been deferred after `last` (session_last_deferred()): if there is such a
- * change of the inode, what the shard will say of it is out of date. */
+/* As inode_change_begin(), for a commit that reaches its shard before the ops
+ * deferred after `last` (session_last_deferred()). If one of those ops changes
+ * the inode, the attributes in the commit's reply are out of date
+ * (`is_overtaken`). */
 void inode_change_begin_before(struct inode_table *table,
                                uint64_t ino,
                                uint64_t last,
@@ -141,57 +145,62 @@ bool inode_has_pages(struct inode *inode);
 
 /* ----------------------------------------------------------- shared leases */
 
-/* Which shard serves the slot; 0 unless told. Before the table is used. */
+/* Set the shard that serves the slot; the default is 0. Call before the table
+ * is used. */
 void inode_table_set_shard(struct inode_table *table,
                            unsigned slot,
                            uint32_t shard);
 
-/* The shared leases from the shard count until then (clock_boot_ms()). */
+/* Extend the shared leases from the shard to `until_ms` (clock_boot_ms()). */
 void inode_table_renew(struct inode_table *table,
                        uint32_t shard,
                        int64_t until_ms);
 
-/* Whether an answer asked at `asked` that came with a shared lease of the
- * inode, which may be unknown here, is still true. */
+/* Whether a reply stamped `asked`, which granted a shared lease on the inode,
+ * is still valid. The inode need not be in the table. */
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp asked);
 
-/* Has the kernel forget an inode's attributes, without waiting for any of its
- * calls. Errors: -ENOENT it does not know the inode */
+/* Callback that invalidates the kernel's cached attributes of an inode, without
+ * waiting for any kernel request. Errors: -ENOENT the kernel does not know the
+ * inode */
 typedef int inode_invalidate(void *context, uint64_t ino);
 
-/* NULL: there is no kernel any more; the last call has ended on return. */
+/* Set the invalidation callback. Pass NULL when the kernel connection ends; no
+ * callback is running on return. */
 void inode_table_set_kernel(struct inode_table *table,
                             inode_invalidate *invalidate,
                             void *context);
 
-/* The kernel is about to be told `*attr`, which fresh ones replace. Returns for
- * how many milliseconds it may keep them. */
+/* Call before passing `*attr` to the kernel. Replaces it with the cached
+ * attributes if those are fresh. Returns for how many milliseconds the kernel
+ * may cache them. */
 int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr);
 
-/* The same for its name in the directory, as it was found out after `asked`:
- * under a shared lease if `is_shared`. */
+/* Call before passing the kernel a name of `named` in `directory`. The name was
+ * resolved after `asked`, under a shared lease if `is_shared`. Returns for how
+ * many milliseconds the kernel may cache the name. */
 int64_t inode_tell_name(struct inode *named,
                         uint64_t directory,
                         inode_stamp asked,
                         bool is_shared);
 
-/* The shared lease of the inode ends: nothing that has been asked so far is
- * believed any more, by the kernel neither, but for names. */
+/* End the shared lease on the inode. Invalidates the replies to all requests so
+ * far, and the kernel's cached attributes, but not its cached names. */
 void inode_recall(struct inode_table *table, uint64_t ino);
 
-/* Whether that has happened within the last seconds, and the file, which has
- * this version now, had another before. */
+/* Whether the inode's shared lease was recalled in the last few seconds, and
+ * its data version before that differed from the current `data_version`. */
 bool inode_is_contended(struct inode *inode, uint64_t data_version);
 
-/* Wait until the kernel believes in no name that it has been told in the
- * directory: a quarter of a second at most. */
+/* Wait until all the kernel's cached names in the directory have expired, which
+ * takes at most a quarter of a second. */
 void inode_await_names(struct inode_table *table, uint64_t directory);
 
-/* A name of the inode, 0 if that is not known, is about to move. If the kernel
- * may keep it, who waits for the names in the new directory is to wait for it,
- * too; else the caller does. */
+/* Call before a name of `ino` (0 if unknown) moves between directories. If the
+ * kernel may have the name cached, inode_await_names() on `to` is extended to
+ * cover it. If that is not possible, this call waits for the name to expire. */
 void inode_move_name(struct inode_table *table,
                      uint64_t ino,
                      uint64_t from,
@@ -200,79 +209,83 @@ void inode_move_name(struct inode_table *table,
 /* inode_recall() and inode_await_names(), for all inodes of the shard. */
 void inode_recall_all(struct inode_table *table, uint32_t shard);
 
-/* ---------------------------------------------------- inodes of this mount */
+/* ------------------------------------------------------------ owned inodes */
 
-/* Nobody else knows the inode, or may change it: what is known of it stays true
- * until inode_disown(), which tells whether it was so. `attr`: what it is now.
- */
+/* Mark the inode as *owned*: no other mount knows it or may change it. Its
+ * cached state, starting with `attr`, stays valid until inode_disown(), which
+ * returns whether the inode was owned. */
 void inode_own(struct inode *inode, const Gabion__Attr *attr);
 bool inode_disown(struct inode_table *table, uint64_t ino);
 void inode_disown_all(struct inode_table *table);
 bool inode_is_own(struct inode *inode);
 
-/* At the opening of a directory: whether the kernel may keep its names, which
- * it does until this mount changes them. `*ret_valid`: those that it has kept
- * are right. */
+/* Call at opendir. Returns whether the kernel may cache the directory's
+ * listing, which it keeps until this mount changes it. `*ret_valid`: the
+ * listing that the kernel has already cached is still valid. */
 bool inode_may_list(struct inode *inode, bool *ret_valid);
 
-/* All this holds until `until_ms` (clock_boot_ms()): after that others may have
- * been told that this mount is dead, unless a later call says otherwise. */
+/* Ownership is valid until `until_ms` (clock_boot_ms()), unless a later call
+ * extends it. After that, the shards may have declared this mount dead. */
 void inode_table_trust(struct inode_table *table, int64_t until_ms);
 bool inode_table_is_trusted(struct inode_table *table);
 
-/* Change the attributes of an inode of this mount, where they are known:
- * `change` is called with the table locked. Returns whether it was. */
+/* If the inode is owned and its attributes are fresh, call `change` on them
+ * with the table locked. Returns whether it was called. */
 bool inode_edit_own(struct inode_table *table,
                     uint64_t ino,
                     void (*change)(Gabion__Attr *attr, const void *context),
                     const void *context);
 
-/* A change of these inodes is about to be deferred. Until its shard has it, and
- * inode_arrived() is called, no answer of a shard about them is kept. Errors:
- * -ENOMEM */
+/* Call before deferring a change of these inodes. No shard reply about them is
+ * cached until the change has reached its shard and inode_arrived() is called.
+ * Errors: -ENOMEM */
 MUST_CHECK int inode_defer(struct inode_table *table,
                            const uint64_t *inos,
                            size_t n);
 
-/* It has been deferred, as `order` or before, in terms of
- * session_last_deferred(). */
+/* Record that the change has been deferred, at position `order` or earlier (see
+ * session_last_deferred()). */
 void inode_deferred(struct inode_table *table,
                     const uint64_t *inos,
                     size_t n,
                     uint64_t order);
 
-/* At most `n` inodes: the first 0 ends them. */
+/* Record that a deferred change has reached its shard. `inos` has at most `n`
+ * entries and is terminated early by 0. */
 void inode_arrived(struct inode_table *table, const uint64_t *inos, size_t n);
 
 /* ------------------------------------------------------------------- reads */
 
-/* A program reads the inode, at `now_ns` (clock_real_ns()). Returns whether
- * that counts: `always`, or because nobody has read it since its last change or
- * for a day. `*ret_unsaved`: an earlier read that counts waits for
- * inode_save_read(), which tells its time, or that of the latest. */
+/* Record a read of the inode at `now_ns` (clock_real_ns()). Returns whether it
+ * updates the access time: if `always` is set, or if the inode has not been
+ * read since its last change or for a day. `*ret_unsaved`: an earlier update is
+ * still waiting for inode_save_read(), which returns the time of the latest
+ * update. */
 bool inode_read(struct inode *inode,
                 int64_t now_ns,
                 bool always,
                 bool *ret_unsaved);
 int64_t inode_save_read(struct inode *inode);
 
-/* When the latest read that counts was; 0: never. A later change of the inode
- * makes it void. */
+/* The time of the latest read that updated the access time; 0: never. The
+ * caller must ignore it if the inode has changed since. */
 int64_t inode_last_read(struct inode *inode);
 
 /* ------------------------------------------------------------------ xattrs */
 
-/* Extended attributes short enough to keep along with the attributes. */
+/* Maximum size of an extended attribute value that is cached with the inode. */
 #define INODE_XATTR_VALUE_MAX 128u
 
-/* A cached answer for `name`: -ENODATA, or 0 with the value (`value` has room
- * for INODE_XATTR_VALUE_MAX bytes), or -EAGAIN when the shard must be asked. */
+/* Look up `name` in the cache. `value` must have room for INODE_XATTR_VALUE_MAX
+ * bytes. Returns 0 with the value, -ENODATA if the attribute does not exist, or
+ * -EAGAIN if the caller must query the shard. */
 int inode_xattr(struct inode *inode,
                 const char *name,
                 uint8_t *value,
                 size_t *ret_size);
 
-/* Keep an answer asked for at `asked`; `value` NULL: there is no such. */
+/* Cache the reply to a request stamped `asked`. A NULL `value` means that the
+ * attribute does not exist. */
 void inode_xattr_answer(struct inode *inode,
                         inode_stamp asked,
                         const char *name,
@@ -281,29 +294,31 @@ void inode_xattr_answer(struct inode *inode,
 
 /* ------------------------------------------------------------- open files */
 
-/* One more handle, once no name is being removed. Regular files get their bytes
- * (`file`), others NULL: the handle borrows it until inode_close(). Errors:
- * those of file_get() */
+/* Add an open handle, after waiting for any removal of a name to finish.
+ * `*ret_file` is the file of a regular inode (`with_file`), otherwise NULL. The
+ * handle borrows it until inode_close(). Errors: those of file_get() */
 MUST_CHECK int inode_open(struct inode *inode,
                           bool with_file,
                           struct file **ret_file);
 void inode_close(struct inode *inode);
 
-/* How many handles the inode has. */
+/* The number of open handles of the inode. */
 uint32_t inode_n_open(struct inode *inode);
 
-/* The inode's bytes if they are known here, pinned until inode_file_unpin();
- * else NULL. */
+/* Return the inode's file, pinned until inode_file_unpin(), or NULL if it has
+ * none. */
 struct file *inode_file_pin(struct inode *inode);
 void inode_file_unpin(struct inode *inode);
 
 /* ----------------------------------------------------------------- orphans */
 
-/* Asks the kernel to forget the inode if nothing uses it, without waiting for
- * any of its calls. Errors: any, if the kernel does not support that */
+/* Callback that requests the kernel to forget the inode if it is unused,
+ * without waiting for any kernel request. Errors: any, if the kernel does not
+ * support pruning */
 typedef int inode_prune(void *context, uint64_t ino);
 
-/* NULL: there is no kernel any more; the last call has ended on return. */
+/* Set the prune callback. Pass NULL when the kernel connection ends; no
+ * callback is running on return. */
 void inode_table_set_prune(struct inode_table *table,
                            inode_prune *prune,
                            void *context);

@@ -1,5 +1,5 @@
-/* What the inode*.c modules share; nobody else includes it. Functions with
- * "_locked" in their names are called with the table's lock held. */
+/* Private to the inode*.c modules. Functions with "_locked" in their names are
+ * called with the table's lock held. */
 #pragma once
 
 #include <pthread.h>
@@ -17,7 +17,7 @@ struct inode_xattr_entry;
 struct pages_waiter;
 struct pages_worker;
 
-/* What the kernel caches of a file: see inode_pages.h. */
+/* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
     struct inode *next_watched;   /* if is_watched */
     struct inode *next_queued;    /* if is_queued */
@@ -25,7 +25,7 @@ struct inode_pages {
     uint64_t version;             /* of the data, if is_cached */
     uint64_t marked_from;         /* an offset, if is_marked */
     uint64_t cached_end;          /* no page is cached from this offset on */
-    uint64_t kernel_size;         /* the file size that it was last given */
+    uint64_t kernel_size;         /* file size last given to the kernel */
     uint64_t resized_version;     /* of the attributes that changed that size */
     uint64_t append_end;          /* see inode_pages_appended() */
     int64_t retry_ms;             /* no revalidation before; clock_mono_ms() */
@@ -33,16 +33,16 @@ struct inode_pages {
     uint32_t n_reading;           /* see inode_pages_begin_read() */
     uint32_t n_scans_stale;       /* scans that have found stale pages */
     bool was_opened;
-    bool is_cached; /* it may have pages */
-    bool is_marked; /* some are stale, whatever the version */
+    bool is_cached; /* the kernel may have pages */
+    bool is_marked; /* some pages are stale, whatever the version */
     bool is_watched;
     bool is_queued;
     bool is_invalidating;
-    bool has_thread; /* that invalidates, and calls the waiters */
+    bool has_thread; /* a thread invalidates and calls the waiters */
 };
 
-/* What is left of inodes that are not in the table, by hash of their numbers:
- * the latest of their stamps. */
+/* The latest stamps of inodes that are not in the table, by hash of the inode
+ * number. */
 struct inode_trace {
     inode_stamp touched;
     inode_stamp recalled;
@@ -51,12 +51,11 @@ struct inode_trace {
 
 /* The shared leases from one shard. */
 struct inode_term {
-    inode_stamp recalled; /* when all of them last were */
+    inode_stamp recalled; /* when all of them were last recalled */
     int64_t until_ms;     /* clock_boot_ms() */
 };
 
-/* Guarded by the table's lock, but for `table` and `ino`, which never change.
- */
+/* Guarded by the table's lock, except `table` and `ino`, which never change. */
 struct inode {
     struct inode_table *table; /* borrowed */
     uint64_t ino;
@@ -65,58 +64,58 @@ struct inode {
     struct inode *idle_next;          /* newer */
     struct file *file;                /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs; /* owned, or NULL */
-    uint64_t lookups;                 /* that the kernel will forget */
+    uint64_t lookups;                 /* the kernel's lookup count */
     uint64_t found_in;                /* see inode_found_in() */
-    uint32_t refs;                    /* inode_get() less inode_put() */
+    uint32_t refs;                    /* inode_get() minus inode_put() */
     uint32_t n_open;                  /* handles */
     uint32_t n_pins;                  /* of file */
-    uint32_t n_changing;              /* own changes under way */
-    uint32_t n_removing;              /* of them: removals of a name */
-    uint32_t n_committing;            /* of them: commits of bytes */
-    uint32_t n_deferred;              /* changes that no shard has yet */
+    uint32_t n_changing;              /* local changes in progress */
+    uint32_t n_removing;              /* of those, removals of a name */
+    uint32_t n_committing;            /* of those, commits of data */
+    uint32_t n_deferred;              /* changes not yet at the shard */
     uint32_t n_xattrs;                /* entries in use */
-    int64_t attr_told_ms; /* when the kernel last got attr to keep; 0: never */
-    int64_t named_until_ms;     /* it may believe in a name of the inode */
-    int64_t names_until_ms;     /* it may believe in names in the directory */
-    int64_t contended_until_ms; /* it gets none to keep */
-    uint64_t quiet_version;     /* of the bytes, before that time began */
-    inode_stamp recalled;       /* when its shared lease last was */
-    inode_stamp swept; /* latest inode_term.recalled that has come to it */
-    inode_stamp xattrs_dropped; /* when they last were */
-    inode_stamp owned;          /* when it last became own */
-    inode_stamp touched;        /* when an own change last began or ended */
-    inode_stamp arrived;        /* when a deferred one last got to its shard */
-    inode_stamp answered;   /* before the question or change that told attr */
-    uint64_t last_deferred; /* see inode_deferred() */
-    bool is_sure;           /* attr has all that this mount has done */
-    bool has_attr;          /* attr has been set at all */
-    uint64_t own_epoch;     /* the table's: see inode_own(); else not own */
-    uint64_t listed_epoch;  /* own_epoch when the kernel began to keep names */
-    bool is_idle;           /* in the list of idle files */
-    bool is_read_unsaved; /* read_ns has not been taken by inode_save_read() */
-    int64_t read_ns;      /* see inode_read() */
+    int64_t attr_told_ms;   /* last cacheable reply of attr; 0: never */
+    int64_t named_until_ms; /* expiry of its names in the kernel's cache */
+    int64_t names_until_ms; /* expiry of its entries in the kernel's cache */
+    int64_t contended_until_ms; /* the kernel may cache no entries until then */
+    uint64_t quiet_version;     /* data version before the contention began */
+    inode_stamp recalled;       /* last recall of its shared lease */
+    inode_stamp swept;          /* latest inode_term.recalled applied to it */
+    inode_stamp xattrs_dropped; /* when xattrs were last dropped */
+    inode_stamp owned;          /* when it last became owned */
+    inode_stamp touched;        /* when a local change last began or ended */
+    inode_stamp arrived;        /* when a deferred change last arrived */
+    inode_stamp answered;       /* stamp of the request or change behind attr */
+    uint64_t last_deferred;     /* see inode_deferred() */
+    bool is_sure;               /* attr includes all changes by this mount */
+    bool has_attr;              /* attr has ever been set */
+    uint64_t own_epoch;    /* equals the table's if owned: see inode_own() */
+    uint64_t listed_epoch; /* own_epoch when the kernel cached the listing */
+    bool is_idle;          /* in the list of idle files */
+    bool is_read_unsaved;  /* read_ns has not been taken by inode_save_read() */
+    int64_t read_ns;       /* see inode_read() */
     uint64_t doubtful_number; /* among doubtful orphans, from 1; 0: none */
     bool is_unlinked_here;    /* this mount has removed its last name */
     bool is_released;         /* see inode_orphaned() */
     bool is_discardable;      /* see inode_discard_on_forget() */
-    Gabion__Attr attr;        /* as last heard */
+    Gabion__Attr attr;        /* last known */
     struct inode_pages pages;
 };
 
 struct inode_table {
-    pthread_mutex_t kernel_lock;  /* guards the next two; never with lock */
+    pthread_mutex_t kernel_lock;  /* guards the next two; never with `lock` */
     inode_invalidate *invalidate; /* NULL: there is no kernel */
     void *kernel;                 /* borrowed, for invalidate */
 
-    pthread_mutex_t prune_lock; /* guards the next two; never with lock */
+    pthread_mutex_t prune_lock; /* guards the next two; never with `lock` */
     inode_prune *prune;         /* NULL: there is no kernel */
     void *prune_context;        /* borrowed */
 
     pthread_mutex_t lock;
     uint8_t shards[METADATA_SLOTS]; /* by slot */
-    pthread_cond_t removed;         /* some inode's n_removing has gone down */
+    pthread_cond_t removed;         /* an inode's n_removing has decreased */
     struct file_store *store; /* borrowed; NULL until something is opened */
-    int64_t attr_ms;          /* the kernel keeps nothing for longer */
+    int64_t attr_ms;          /* maximum kernel cache timeout */
     size_t idle_max;          /* idle files to keep */
     /* The rest is guarded by lock. */
     struct inode **buckets; /* owned */
@@ -125,11 +124,11 @@ struct inode_table {
     struct inode *idle_oldest;
     struct inode *idle_newest;
     size_t n_idle;
-    uint64_t n_doubtful; /* orphans so far: see inode_orphan.c */
+    uint64_t n_doubtful; /* doubtful orphans so far: see inode_orphan.c */
     inode_stamp clock;
     struct inode_trace traces[INODE_TRACES];
     struct inode_term terms[SHARDS_MAX]; /* by shard */
-    uint64_t own_epoch;                  /* of inodes that are own, from 1 */
+    uint64_t own_epoch;                  /* of owned inodes, from 1 */
     int64_t trusted_until_ms;            /* see inode_table_trust() */
     struct pages_worker *pages_worker;   /* owned; see inode_pages_start() */
 };
@@ -140,11 +139,11 @@ struct inode_table {
 struct inode *inode_find_locked(struct inode_table *table, uint64_t ino);
 struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino);
 
-/* Free the inode when nobody has it any more. Releases the lock; `file` is put
- * afterwards. */
+/* Release the table's lock, and free the inode if it is unreferenced. Drops the
+ * reference to `file` after unlocking. */
 void inode_settle_and_unlock(struct inode *inode, struct file *file);
 
-/* Whether the attributes count. */
+/* Whether the cached attributes are valid under a lease. */
 bool inode_is_fresh_locked(const struct inode *inode);
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr);
 bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked);
@@ -174,28 +173,28 @@ void inode_pages_committed_locked(struct inode *inode);
 /* inode_share.c -------------------------------------------------------------
  */
 
-/* Whether a shared lease still counts that was asked for then. */
+/* Whether a shared lease requested at `asked` is still valid. */
 bool inode_is_shared_locked(const struct inode *inode, inode_stamp asked);
 
-/* Have the kernel forget the attributes that inode_tell_attr() has let it keep.
- */
+/* Invalidate the attributes that inode_tell_attr() allowed the kernel to
+ * cache. */
 void inode_take_from_kernel(struct inode_table *table, uint64_t ino);
 
 /* inode_xattr.c -------------------------------------------------------------
  */
 
-/* Forget them, also those that have been asked for and are yet to come. */
+/* Drop the cached extended attributes, and reject replies still in flight. */
 void inode_drop_xattrs_locked(struct inode *inode);
 
 /* inode_file.c --------------------------------------------------------------
  */
 
-/* The inode has no file any more: the caller has the reference. */
+/* Detach the inode's file and return its reference to the caller. */
 struct file *inode_take_file_locked(struct inode *inode);
 
-/* Nobody uses the file any more: keep it for the next open, at the cost of the
- * one that has been idle for longest. Returns what the caller must put. */
+/* Keep the now unused file for the next open, evicting the file that has been
+ * idle longest. Returns the file that the caller must put. */
 struct file *inode_retire_file_locked(struct inode *inode);
 
-/* Files are let go of with the lock released. NULL is allowed. */
+/* Drop a file reference. The table's lock must not be held. NULL is allowed. */
 void inode_put_file(struct file *file);

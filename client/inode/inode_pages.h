@@ -48,8 +48,8 @@ void inode_pages_join(struct inode_table *table);
 void inode_pages_open(struct inode *inode, bool is_read_write);
 void inode_pages_close(struct inode *inode, bool is_read_write);
 
-/* Enclose the service of a READ of pages, or of a GETATTR that precedes a read.
- * The scanner avoids crossing those. */
+/* Bracket the handling of a READ of pages, or of a GETATTR that precedes a
+ * read. The scanner avoids invalidating pages during those requests. */
 void inode_pages_begin_read(struct inode *inode);
 void inode_pages_end_read(struct inode *inode);
 

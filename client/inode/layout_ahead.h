@@ -1,7 +1,9 @@
-/* Layouts of files, fetched ahead. Who reads one file of a directory often
- * reads the others next (cp, tar, grep, a compiler): their layouts, and so the
- * bytes of small ones, come with the first. The more of them are used, the more
- * are fetched. One is good as long as its file has that data version.
+/* Prefetched file layouts.
+ *
+ * An application that reads one file of a directory often reads the others next
+ * (cp, tar, grep, a compiler). Their layouts, which include the data of small
+ * files, are fetched with the first one. The more of them are used, the more
+ * are fetched. A layout is valid while its file has the same data version.
  * Thread-safe. */
 #pragma once
 
@@ -16,22 +18,23 @@
 
 struct layout_ahead;
 
-/* Both are borrowed. Errors: -ENOMEM */
+/* `inodes` and `directories` are borrowed. Errors: -ENOMEM */
 MUST_CHECK int layout_ahead_new(struct inode_table *inodes,
                                 struct dir_ahead *directories,
                                 struct layout_ahead **ret_ahead);
 void layout_ahead_free(struct layout_ahead *ahead); /* NULL is allowed */
 
-/* The file's whole layout as it is now, which the caller frees; or NULL. */
+/* Take the file's complete, current layout from the cache, or return NULL. The
+ * caller frees it. */
 Gabion__GetLayoutReply *layout_ahead_take(struct layout_ahead *ahead,
                                           uint64_t ino);
 
-/* The file's layout must be asked for: which others shall come along. Returns
- * how many. */
+/* Choose the files whose layouts to prefetch with a request for the layout of
+ * `ino`. Returns their number. */
 size_t layout_ahead_choose(struct layout_ahead *ahead,
                            uint64_t ino,
                            uint64_t ret_inos[LAYOUTS_ALSO_MAX]);
 
-/* Keep those that have. What makes no sense is passed over. */
+/* Cache the prefetched layouts in the reply. Invalid ones are skipped. */
 void layout_ahead_put(struct layout_ahead *ahead,
                       const Gabion__GetLayoutReply *reply);

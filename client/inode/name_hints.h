@@ -1,9 +1,10 @@
-/* Which inode a name of a directory was last known to stand for.
+/* A cache of the inode that each directory entry last referred to.
  *
- * The kernel asks by name to remove or to rename; a hint tells without an RPC
- * what that will hit. A small table of fixed size: a hint may be missing, and
- * another mount may have made it wrong, but no answer that is older than a
- * change of this mount replaces what that change has left. Thread-safe. */
+ * The kernel identifies the target of a remove or rename by name; a hint gives
+ * the affected inode without an RPC. The table is small and of fixed size. A
+ * hint may be missing, or stale after a change by another mount. A reply that
+ * is older than a change by this mount never overwrites the result of that
+ * change. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -19,23 +20,23 @@ struct name_hints;
 MUST_CHECK int name_hints_new(struct name_hints **ret_hints);
 void name_hints_free(struct name_hints *hints); /* NULL is allowed */
 
-/* `ino` 0: the name is free. `when`: the time before the question was asked, or
- * after the change was made. */
+/* Store a hint; `ino` 0 means that the name does not exist. `when` is a stamp
+ * taken before the request was sent, or after the change was made. */
 void name_hints_set(struct name_hints *hints,
                     uint64_t parent,
                     const char *name,
                     uint64_t ino,
                     inode_stamp when);
 
-/* False when nothing is known of the name. */
+/* Look up a hint. Returns false if there is none. */
 bool name_hints_get(struct name_hints *hints,
                     uint64_t parent,
                     const char *name,
                     uint64_t *ret_ino);
 
-/* The same two for an answer that has come with a shared lease of the
- * directory: that is more than a hint, while inode_is_unchanged() since `when`.
- */
+/* Variants of set and get for a reply that came with a shared lease on the
+ * directory. Such an entry is authoritative while inode_is_unchanged() holds
+ * for `when`. */
 void name_hints_set_shared(struct name_hints *hints,
                            uint64_t parent,
                            const char *name,

@@ -1,10 +1,11 @@
-/* Access times: when files and directories were last read.
+/* Access times of files and directories, which the kernel leaves to the
+ * filesystem.
  *
- * The kernel leaves them to us. As with relatime and lazytime of mount(8) a
- * read counts when the last one was before the inode's last change or more than
- * a day ago, and its time is known on this mount at once, while the shards
- * learn of many together, a minute later. Of reads that the kernel serves from
- * its own pages nobody hears: opening a file whose pages it has counts as one.
+ * As with relatime and lazytime in mount(8), a read updates the access time if
+ * the previous read was before the inode's last change or more than a day ago.
+ * The new time is visible on this mount immediately, and is sent to the shards
+ * in a batch a minute later. The mount does not see reads served from the page
+ * cache, so opening a file that has cached pages counts as a read.
  * Thread-safe. */
 #pragma once
 
@@ -19,21 +20,21 @@
 struct read_times;
 
 struct read_times_config {
-    struct meta_client *meta; /* borrowed, as are all */
+    struct meta_client *meta; /* borrowed, like all pointers here */
     struct session *session;
     struct inode_table *inodes;
-    bool is_strict;      /* all reads count */
-    bool no_directories; /* their times stay */
+    bool is_strict;      /* every read updates the access time */
+    bool no_directories; /* do not update directories */
 };
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
 MUST_CHECK int read_times_new(const struct read_times_config *config,
                               struct read_times **ret_times);
 
-/* Tell the shards of what they do not know yet, once, and end. No inode may be
- * read any more. NULL is allowed. */
+/* Make one attempt to send the unsaved access times, then stop and free. No
+ * inode may be read afterwards. NULL is allowed. */
 void read_times_free(struct read_times *times);
 
-/* A program reads the inode. Returns whether its access time is another by
- * that. NULL is allowed: no read counts. */
+/* Record a read of the inode. Returns whether its access time changed. If
+ * `times` is NULL, access times are not updated. */
 bool read_times_note(struct read_times *times, struct inode *inode);

@@ -1,7 +1,7 @@
-/* Keeps the shared leases of a mount (RenewSharesRequest in metadata.proto):
- * for each shard that knows the session a thread renews their term, and tells
- * the inode table of recalls. Other mounts wait for it, so it waits for no call
- * and no lease of its own mount. Thread-safe. */
+/* Renews a mount's shared leases, or *shares* (RenewSharesRequest in
+ * metadata.proto). One thread per attached shard renews the lease term and
+ * passes recalls to the inode table. Other mounts wait for that thread, so it
+ * never waits for a call or lease of its own mount. Thread-safe. */
 #pragma once
 
 #include <stdint.h>
@@ -13,25 +13,26 @@
 
 struct share_keeper;
 
-/* Both are borrowed. Errors: -ENOMEM */
+/* `meta` and `inodes` are borrowed. Errors: -ENOMEM */
 MUST_CHECK int share_keeper_new(struct meta_client *meta,
                                 struct inode_table *inodes,
                                 struct share_keeper **ret_keeper);
 
-/* Ends the threads: at once if the session has been closed, else within a
- * term. NULL is allowed. */
+/* Stop the threads: immediately if the session has been closed, otherwise
+ * within one lease term. NULL is allowed. */
 void share_keeper_free(struct share_keeper *keeper);
 
-/* session_config.attached. Without a thread the first term is the last. */
+/* The session_config.attached callback. If the thread cannot be started, the
+ * first term is not renewed. */
 void share_keeper_attach(struct share_keeper *keeper,
                          uint32_t shard,
                          uint64_t session,
                          int64_t since_ms);
 
-/* session_config.lost: nothing is renewed until it is attached again. */
+/* The session_config.lost callback: stop renewing until the next attach. */
 void share_keeper_lose(struct share_keeper *keeper);
 
-/* session_config.unanswered: the op may yet be applied, and what a session does
- * itself is not recalled from it. So for a while all that the shard has told is
- * dropped with each renewal. */
+/* The session_config.unanswered callback. The op may still be applied, and a
+ * session gets no recalls for its own changes. So for a while, each renewal
+ * invalidates everything cached from the shard. */
 void share_keeper_doubt(struct share_keeper *keeper, uint32_t shard);
