@@ -1,15 +1,17 @@
-/* What this mount does by itself in directories that it has leased.
+/* Local namespace changes in directories that this mount has leased.
  *
- * Names in such a directory, and inodes born under the lease, are nobody else's
- * business: they are made, renamed and removed here at once, and the ops are
- * deferred (session_defer()). Every function that changes names answers
- * -EREMOTE when the shard must do it; the caller then submits the op and tells
- * leases_note_name() what has come of it.
+ * No other mount can access the names in a leased directory, or the inodes
+ * created under the lease (*owned* inodes). They are created, renamed and
+ * removed locally, and the ops are deferred (session_defer()). Every function
+ * that changes names returns -EREMOTE if the shard must make the change. The
+ * caller then submits the op and passes the result to leases_note_name().
  *
- * What was done here reaches the shards within about a second, with the bytes
- * of the files concerned; at once by leases_settle(), and when somebody else
- * wants to know (a *recall*): then the lease is given back, too. Thread-safe.
- * `leases` may be NULL, but for leases_refused(): then nothing is leased. */
+ * Local changes reach the shards within about a second, with the data of the
+ * affected files. They are sent immediately by leases_settle(), and when
+ * another mount needs access (a *recall*), which also releases the lease.
+ *
+ * Thread-safe. `leases` may be NULL, except in leases_refused(); nothing is
+ * leased then. */
 #pragma once
 
 #include <stdbool.h>
@@ -35,10 +37,10 @@ struct leases_config {
     struct file_store *files;
     struct dir_ahead *listings; /* NULL: names are always fetched */
     uint64_t root; /* inode of the mounted directory, which is not leased */
-    int64_t writeback_ms; /* how long a change may stay here */
-    /* Before a lease that others want is given back: bring to the shard what
-     * else is only known here of the inode. Errors: it stays with this mount.
-     * NULL: there is nothing. */
+    int64_t writeback_ms; /* maximum time that a change stays local */
+    /* Called before a recalled lease is released, to send any other local state
+     * of the inode to the shard. On error the mount keeps the lease. May be
+     * NULL. */
     int (*recalled)(void *context, uint64_t ino);
     void *context;
 };
@@ -47,37 +49,42 @@ struct leases_config {
 MUST_CHECK int leases_new(const struct leases_config *config,
                           struct leases **ret_leases);
 
-/* End the threads; from now on nothing is done here. What is deferred stays so.
- * NULL is allowed. */
+/* Stop the threads and make no further local changes. Deferred ops stay
+ * deferred. NULL is allowed. */
 void leases_stop(struct leases *leases);
-void leases_free(struct leases *leases); /* stopped; NULL is allowed */
+void leases_free(struct leases *leases); /* stop first; NULL is allowed */
 
-/* Before a shard changes something: bring to the shards all that has been done
- * here, bytes first, so that a crash of this mount leaves no change without
- * those before it. While too few nodes are there for new bytes names go alone,
- * and none to shards that do not answer. While one of these is away names go
- * alone to the others, too, where their bytes are about a second later.
+/* Flush all local changes to the shards, file data first. Call before a shard
+ * makes a change, so that a crash of this mount never preserves a change
+ * without the earlier ones.
+ *
+ * While too few nodes are up to store data, namespace changes are sent without
+ * the data. None are sent to unresponsive shards. While a shard is unreachable,
+ * the other shards also get namespace changes first, and the data about a
+ * second later.
  * Errors: those of file_store_commit() and session_flush() */
 MUST_CHECK int leases_settle(struct leases *leases);
 
-/* What a handle compares in order to tell each loss: see leases_sync(). */
+/* The number of lost changes reported so far: the initial value of a handle's
+ * counter for leases_sync(). */
 uint64_t leases_losses_told(struct leases *leases);
 
-/* For fsync(2) of any file or directory: as leases_settle(), and tell what has
- * been lost of it since programs were told that it is done. `told`, the
- * handle's, is leases_losses_told() as of its opening: each handle is told
- * once, and what nobody has been told yet also those that are opened later.
- * Errors: -EIO something was lost; those of leases_settle() */
+/* For fsync(2) of any file or directory: flush as leases_settle() does, and
+ * report the loss of changes that had already returned success to applications.
+ * `told` is the handle's counter, set to leases_losses_told() at open. Each
+ * loss is reported once per handle. A loss that has not been reported yet is
+ * also reported to handles opened later.
+ * Errors: -EIO a change was lost; those of leases_settle() */
 MUST_CHECK int leases_sync(struct leases *leases, uint64_t *told);
 
-/* As leases_settle(), but to the shard of the inode, if something has been done
- * that concerns it: due before that shard is asked about it. */
+/* As leases_settle(), but only for the inode's shard, and only if a local
+ * change affects the inode. Call before querying that shard about the inode. */
 MUST_CHECK int leases_settle_inode(struct leases *leases, uint64_t ino);
 
-/* Lease the locks of a file (file_locks.h), if they are used often and no other
- * mount has wanted one lately. `taken` is called when they are leased, before
- * they can be recalled, with the session that has them and what the shard said
- * of the file, asked at `asked`. */
+/* Lease the locks of a file (file_locks.h) if they are used often and no other
+ * mount has requested one recently. `taken` is called once the lease is
+ * granted, before it can be recalled. It receives the holding session and the
+ * file's attributes, which were requested at `asked`. */
 typedef void leases_lock_taken(void *context,
                                uint64_t session,
                                inode_stamp asked,
@@ -87,31 +94,34 @@ void leases_take_locks(struct leases *leases,
                        leases_lock_taken *taken,
                        void *context);
 
-/* Give them back. If that fails they are recalled when somebody wants one. */
+/* Release the lease on the file's locks. If that fails, the lease is recalled
+ * when another mount requests a lock. */
 void leases_give_locks(struct leases *leases, uint64_t ino);
 
-/* session_config.lost: nothing is leased any more. */
+/* The session_config.lost callback: drop all leases. */
 void leases_lost(struct leases *leases);
 
-/* session_config.refused: what was done here is not so. */
+/* The session_config.refused callback: the shard has rejected a deferred op, so
+ * drop the local state that depends on it. */
 void leases_refused(struct leases *leases, const Gabion__Op *op, int rc);
 
 /* ------------------------------------------------------------------- names */
 
-/* What the name stands for. Errors: -ENOENT, -EREMOTE */
+/* Look up a name in a leased directory. Errors: -ENOENT, -EREMOTE */
 MUST_CHECK int leases_find(struct leases *leases,
                            uint64_t parent,
                            const char *name,
                            uint64_t *ret_ino);
 
-/* How many directories are leased now. */
+/* The number of directories currently leased. */
 size_t leases_count(struct leases *leases);
 
-/* Whether a new directory in this one is best created in the same shard. */
+/* Whether the directory is leased. If so, a new subdirectory is best created in
+ * the same shard. */
 bool leases_has(struct leases *leases, uint64_t directory);
 
-/* Create as `body` says, whose parent is in the shard of its number. Errors:
- * -EEXIST, -EREMOTE, -ENOMEM */
+/* Create the inode and name specified by `body`. The new inode's number must be
+ * in its parent's shard. Errors: -EEXIST, -EREMOTE, -ENOMEM */
 MUST_CHECK int leases_create(struct leases *leases,
                              const Gabion__Create *body,
                              const char *name,
@@ -131,61 +141,62 @@ MUST_CHECK int leases_link(struct leases *leases,
                            const char *name,
                            Gabion__Attr *ret_attr);
 
-/* rename(2) to a free name. Errors: -ENOENT, -EREMOTE, -ENOMEM */
+/* rename(2) to a name that does not exist. Errors: -ENOENT, -EREMOTE,
+ * -ENOMEM */
 MUST_CHECK int leases_rename(struct leases *leases,
                              uint64_t parent,
                              const char *name,
                              uint64_t new_parent,
                              const char *new_name);
 
-/* chmod(2), chown(2), utimensat(2) of an inode that is this mount's own.
- * Errors: -EREMOTE */
+/* chmod(2), chown(2) or utimensat(2) of an owned inode. Errors: -EREMOTE */
 MUST_CHECK int leases_set_attr(struct leases *leases,
                                const Gabion__SetAttr *body,
                                int64_t now_ns,
                                Gabion__Attr *ret_attr);
 
-/* As file_hold(), of an inode's `file` that is this mount's own: also after its
- * close, as long as its first commit has not begun. */
+/* file_hold() for the `file` of an owned inode. Also works after the file is
+ * closed, until its first commit begins. */
 bool leases_hold(struct leases *leases,
                  struct inode *inode,
                  struct file *file,
                  const struct file_set *set);
 
-/* A shard has changed a name: it stands for `ino` now; 0: for nothing. */
+/* Record a change made by a shard: the name now refers to `ino`, or does not
+ * exist if `ino` is 0. */
 void leases_note_name(struct leases *leases,
                       uint64_t parent,
                       const char *name,
                       uint64_t ino,
                       uint32_t type);
 
-/* A shard was to change a name in the directory, of that inode if it is known
- * (else 0), and it is not known what has come of it: ask the shard from now on.
- */
+/* A shard was sent a change of a name in the directory, and the outcome is
+ * unknown. Drop the local state of the directory and of the name's inode `ino`
+ * (0 if unknown), so that later requests go to the shard. */
 void leases_doubt(struct leases *leases, uint64_t directory, uint64_t ino);
 
-/* The inode is about to get a name in the directory, by the shard: if others
- * may see that, it is not this mount's own any more, and what programs have
- * written to it and closed is brought to its shard. Errors: those of
- * file_flush() */
+/* Call before a shard gives the inode a name in the directory. If other mounts
+ * can see that name, the inode stops being owned, and data that applications
+ * have written to it and closed is committed.
+ * Errors: those of file_flush() */
 MUST_CHECK int leases_expose(struct leases *leases,
                              uint64_t ino,
                              uint64_t directory);
 
-/* A name has been created or removed in the directory by its shard. When that
- * happens often the directory is worth a lease, which is then taken. */
+/* Record that the shard has created or removed a name in the directory. If that
+ * happens often, lease the directory. */
 void leases_note_change(struct leases *leases, uint64_t directory);
 
-/* A name is about to be removed from the directory by its shard. Who removes a
- * tree opens and empties one directory after the other: if this one is open, or
- * a lease was worth its while a moment ago and none has been wanted since, it
- * is taken beforehand. Returns whether it was. */
+/* Call before the shard removes a name from the directory. A recursive removal
+ * opens and empties one directory after another. So the directory is leased in
+ * advance if it is open, or if a lease was just useful and none has been
+ * recalled since. Returns whether the lease was taken. */
 bool leases_take_ahead(struct leases *leases, uint64_t directory);
 
-/* A directory is about to be removed: for a moment, leases of others around it
- * are taken along with those that are needed. */
+/* Call before a directory is removed. For a short time, lease requests then
+ * also include nearby directories. */
 void leases_note_rmdir(struct leases *leases);
 
-/* A shard has made the directory for this mount, which will most likely fill
- * it: it is leased at once. */
+/* Lease a directory that a shard has just created for this mount, which will
+ * probably fill it. */
 void leases_note_new(struct leases *leases, uint64_t directory);

@@ -1,4 +1,4 @@
-/* What leases.c and the lease_*.c share; nobody else includes it. */
+/* Private to leases.c and lease_*.c. */
 #pragma once
 
 #include <pthread.h>
@@ -8,30 +8,31 @@
 
 #include "client/lease/leases.h"
 
-/* Directories that have lately been changed, or recalled. */
+/* Size of the table of recently changed or recalled directories. */
 #define LEASES_SEEN 256u
 
 struct lease_seen {
     uint64_t ino;
     int64_t when_ms;   /* of the last change by the shard */
-    int64_t not_until; /* no lease before; clock_mono_ms() */
+    int64_t not_until; /* do not lease before this; clock_mono_ms() */
 };
 
-/* A lease as its shard has granted it. */
+/* A lease as granted by its shard. */
 struct lease_grant {
-    Gabion__Attr attr; /* of the inode, then */
-    inode_stamp asked; /* before it was asked for */
-    uint64_t session;  /* whose it is */
+    Gabion__Attr attr; /* of the inode, when granted */
+    inode_stamp asked; /* taken before the request */
+    uint64_t session;  /* the holder */
 };
 
 #define LEASE_SPARES 64u
 
 struct lease_spare {
-    struct lease_grant grant; /* of inode 0: this place is free */
-    int64_t until_ms;         /* it goes back then; clock_mono_ms() */
+    struct lease_grant grant; /* inode 0: the slot is free */
+    int64_t until_ms;         /* release time; clock_mono_ms() */
 };
 
-/* One shard's recalls are awaited by a thread while leases of it are held. */
+/* The thread that waits for one shard's recalls while leases from it are
+ * held. */
 struct lease_watch {
     struct leases *leases; /* borrowed */
     uint32_t shard;
@@ -39,17 +40,17 @@ struct lease_watch {
     bool is_running; /* guarded by the leases' lock */
 };
 
-/* Bringing to the shards what has been done here: one thread does it, in
- * rounds, and others wait for a round that has begun after they came. */
+/* State of the flush of local changes to the shards. One thread flushes, in
+ * rounds. Other threads wait for a round that began after their request. */
 struct settling {
-    pthread_cond_t begin; /* is_wanted, or the end */
-    pthread_cond_t done;  /* a round is over, or the end */
+    pthread_cond_t begin; /* signaled on is_wanted and on stop */
+    pthread_cond_t done;  /* signaled after a round and on stop */
     uint64_t n_begun;
     uint64_t n_done;
-    int64_t since_ms; /* clock_mono_ms(), of the last one */
-    int rc;           /* what came of it */
-    bool is_wanted;   /* somebody waits for the next one */
-    uint32_t shard;   /* that it is wanted for; UINT32_MAX: all */
+    int64_t since_ms; /* start of the last round; clock_mono_ms() */
+    int rc;           /* result of the last round */
+    bool is_wanted;   /* a thread is waiting for the next round */
+    uint32_t shard;   /* to flush in the next round; UINT32_MAX: all */
 };
 
 struct leases {
@@ -63,17 +64,17 @@ struct leases {
     pthread_t tidying;
     bool has_tidying;
 
-    /* Held while leases change hands, from the first question to the last
-     * answer: a directory that is being given back must not be taken again
-     * before its shard has it. The other locks are taken within. */
-    pthread_mutex_t exchanges[SHARDS_MAX]; /* by shard; one at a time */
+    /* Held while a lease is acquired or released, from the first request to the
+     * last reply: a directory must not be leased again before its shard has
+     * processed the release. Taken before all other locks. */
+    pthread_mutex_t exchanges[SHARDS_MAX]; /* by shard; hold one at a time */
 
     pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t wake;  /* is_stopping */
+    pthread_cond_t wake;  /* signaled on is_stopping */
     bool is_stopping;
-    uint64_t losses_told;    /* up to this session_n_lost() somebody knows */
-    int64_t ahead_until_ms;  /* see leases_take_ahead(); clock_mono_ms() */
-    int64_t spares_until_ms; /* see leases_note_rmdir(); likewise */
+    uint64_t losses_told;    /* highest session_n_lost() reported */
+    int64_t ahead_until_ms;  /* leases_take_ahead(); clock_mono_ms() */
+    int64_t spares_until_ms; /* leases_note_rmdir(); clock_mono_ms() */
     struct lease_spare spares[LEASE_SPARES];
     struct settling settling;
     struct lease_watch watches[SHARDS_MAX];
@@ -83,17 +84,18 @@ struct leases {
 /* leases.c ------------------------------------------------------------------
  */
 
-/* Bring all bytes to the shard, UINT32_MAX: to all, then all names. Errors:
- * -ETIMEDOUT, -EHOSTUNREACH, -EINTR the bytes are not there; those of
- * session_flush() */
+/* Commit all file data to `shard` (UINT32_MAX: all shards), then send all
+ * namespace changes. Errors: -ETIMEDOUT, -EHOSTUNREACH, -EINTR the data was not
+ * committed; those of session_flush() */
 MUST_CHECK int leases_show(struct leases *leases, uint32_t shard);
 
-/* Whether what is leased is surely still so. False if `leases` is NULL. */
+/* Whether the leases are certain to be still valid. False if `leases` is
+ * NULL. */
 bool leases_can_act(const struct leases *leases);
 
-/* Forget a directory and that its inodes are this mount's own, but for those
- * directories in it that are leased themselves: who asks for them recalls that
- * lease, too. With own_dirs locked. */
+/* Drop a directory's local state and disown its inodes. Subdirectories that are
+ * themselves leased stay owned, because access to them recalls their own lease.
+ * own_dirs must be locked. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
 /* lease_keeper.c ------------------------------------------------------------
@@ -102,32 +104,33 @@ void leases_forget_locked(struct leases *leases, uint64_t ino);
 MUST_CHECK int lease_keeper_start(struct leases *leases);
 void lease_keeper_stop(struct leases *leases);
 
-/* Sleep until the time is over. False: the end. */
+/* Sleep for `ms`. Returns false if the leases are being stopped. */
 bool lease_keeper_rest(struct leases *leases, int64_t ms);
 
-/* Leave the directory to its shard for a while. */
+/* Do not lease the directory for a while. */
 void lease_keeper_avoid(struct leases *leases, uint64_t ino);
 
-/* Whether leases_take_ahead() would ask for its lease. */
+/* Whether leases_take_ahead() would request the directory's lease. */
 bool lease_keeper_is_next(struct leases *leases, uint64_t directory);
 
 /* lease_spares.c ------------------------------------------------------------
  */
 
-/* Directories of the same shard to lease along with this one. Returns how
- * many. */
+/* Choose directories of the same shard to lease in advance (*spares*) together
+ * with this one. Returns their number. */
 size_t lease_spares_choose(struct leases *leases,
                            uint64_t directory,
                            uint64_t ret_inos[LEASE_SPARES]);
 
-/* Keep a lease; hand it over, false if there is none. Both with the exchange of
- * its shard held. */
+/* Store a spare lease (put), or remove and return one (take; false if there is
+ * none). The shard's `exchanges` mutex must be held. */
 void lease_spares_put(struct leases *leases, const struct lease_grant *grant);
 bool lease_spares_take(struct leases *leases,
                        uint64_t ino,
                        struct lease_grant *ret_grant);
 
-/* Those of the shard whose time is over at `now_ms`. Returns how many. */
+/* List the shard's spare leases that are due for release at `now_ms`. Returns
+ * their number. */
 size_t lease_spares_list(struct leases *leases,
                          uint32_t shard,
                          int64_t now_ms,
@@ -140,6 +143,6 @@ size_t lease_spares_list(struct leases *leases,
 MUST_CHECK int lease_writeback_start(struct leases *leases);
 void lease_writeback_stop(struct leases *leases);
 
-/* Have leases_show() done by the thread, and wait for it. Errors: -EAGAIN it
- * waits for nodes; as leases_show() */
+/* Run leases_show() on the writeback thread and wait for it.
+ * Errors: -EAGAIN the thread is waiting for nodes; those of leases_show() */
 MUST_CHECK int lease_writeback_settle(struct leases *leases, uint32_t shard);

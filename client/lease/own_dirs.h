@@ -1,11 +1,12 @@
-/* The directories that this mount has leased, with all their names.
+/* The directories that this mount has leased, with all their entries.
  *
- * While it has the lease nobody else reads or changes a directory's names: what
- * is not listed here does not exist, and a change of names is done when it is
- * noted here and deferred (session_defer()). Both must happen together, and not
- * while the lease is being given back: that is what own_dirs_lock() is for.
+ * While the mount holds the lease, no other mount reads or changes a
+ * directory's names. A name that is not listed here does not exist. A namespace
+ * change is complete once it is recorded here and deferred (session_defer()).
+ * own_dirs_lock() makes these two steps atomic and excludes a concurrent
+ * release of the lease.
  *
- * Nothing but memory: no function waits for the network. */
+ * In-memory only: no function waits for the network. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,12 +15,12 @@
 
 #include "common/err.h"
 
-/* Names of all directories together. */
+/* Limit on the total number of names in all directories. */
 #define OWN_NAMES_MAX 262144u
 
 struct own_dirs;
 
-/* What a name stands for. */
+/* The inode that a name refers to. */
 struct own_name {
     uint64_t ino;
     uint32_t type; /* S_IFMT bits */
@@ -29,51 +30,51 @@ struct own_name {
 MUST_CHECK int own_dirs_new(struct own_dirs **ret_dirs);
 void own_dirs_free(struct own_dirs *dirs); /* NULL is allowed */
 
-/* All other functions are called between these two, which must be near to each
- * other. */
+/* All functions below require this lock, which must be held only briefly. */
 void own_dirs_lock(struct own_dirs *dirs);
 void own_dirs_unlock(struct own_dirs *dirs);
 
-/* A directory is leased now, and has no names yet. Errors: -EEXIST it was
- * already; -ENOMEM */
+/* Add a newly leased directory, with no names. Errors: -EEXIST it is already in
+ * the table; -ENOMEM */
 MUST_CHECK int own_dirs_add(struct own_dirs *dirs, uint64_t ino);
 
-/* Forget the directory and its names. `gone`, unless NULL, is told of each
- * inode that had a name in it. Returns whether it was there. */
+/* Remove the directory and its names. `gone`, unless NULL, is called for each
+ * inode that had a name in it. Returns whether the directory was in the
+ * table. */
 bool own_dirs_remove(struct own_dirs *dirs,
                      uint64_t ino,
                      void (*gone)(void *context, uint64_t ino),
                      void *context);
 
-/* The directory that has been here for longer than the others; 0: none. */
+/* The directory that was added first; 0 if the table is empty. */
 uint64_t own_dirs_oldest(const struct own_dirs *dirs);
 
-/* The directory that comes after `ino`, which is here, or the oldest for 0, and
- * that own_dirs_find() has not been asked about since `before_ms`
- * (clock_mono_ms()); 0: there is none. */
+/* The next directory after `ino`, in order of addition, that own_dirs_find()
+ * has not searched since `before_ms` (clock_mono_ms()); 0 if there is none.
+ * `ino` must be in the table, or 0 to start at the oldest. */
 uint64_t own_dirs_next_idle(const struct own_dirs *dirs,
                             uint64_t ino,
                             int64_t before_ms);
 
 bool own_dirs_has(const struct own_dirs *dirs, uint64_t ino);
 
-/* Names in the directory, which is here; and in all of them. */
+/* The number of names in one directory, which must be in the table (count), and
+ * in all directories (total). */
 size_t own_dirs_count(const struct own_dirs *dirs, uint64_t ino);
 size_t own_dirs_total(const struct own_dirs *dirs);
 
-/* What the name stands for. Errors: -ENOENT there is no such name; -EREMOTE the
- * directory is not here: ask its shard */
+/* Look up a name. Errors: -ENOENT no such name; -EREMOTE the directory is not
+ * in the table, so the caller must query its shard */
 MUST_CHECK int own_dirs_find(const struct own_dirs *dirs,
                              uint64_t parent,
                              const char *name,
                              struct own_name *ret_name);
 
-/* Let the name stand for something, whatever it did before. The directory is
- * here. Errors: -ENOMEM */
+/* Add or replace a name. The directory must be in the table. Errors: -ENOMEM */
 MUST_CHECK int own_dirs_put(struct own_dirs *dirs,
                             uint64_t parent,
                             const char *name,
                             const struct own_name *what);
 
-/* The name is gone, if it was there. */
+/* Remove the name if it exists. */
 void own_dirs_take(struct own_dirs *dirs, uint64_t parent, const char *name);
