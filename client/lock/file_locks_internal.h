@@ -1,6 +1,7 @@
-/* What the files of client/lock/file_locks.h share; nobody else includes it.
- * Functions with "_locked" in their names are called with the lock of struct
- * file_locks held; where they ask a shard, they release it meanwhile. */
+/* Private to the implementation of client/lock/file_locks.h.
+ *
+ * Functions with "_locked" in their names are called with the mutex of struct
+ * file_locks held. They release it during RPCs. */
 #pragma once
 
 #include <pthread.h>
@@ -10,46 +11,47 @@
 
 #define FILE_LOCKS_BUCKETS 256u
 
-/* Locks of one kind that an owner may have at the shard, by one holder. */
+/* The locks of one kind (flock(2) if `whole`, otherwise fcntl(2)) that an owner
+ * may hold at the shard through one holder. */
 struct held {
     struct held *next; /* in the bucket */
     uint64_t ino;
     uint64_t owner;
     bool whole;
-    struct file_lock_holder *holder; /* borrowed; NULL: it is gone */
-    unsigned n_trying;               /* ops for them that are under way */
-    bool is_held;                    /* the shard may have some */
-    bool is_giving;                  /* being given back */
-    int64_t due_ms;                  /* holder gone: the next try to do so */
+    struct file_lock_holder *holder; /* borrowed; NULL: closed */
+    unsigned n_trying;               /* lock ops in flight */
+    bool is_held;                    /* the shard may have such locks */
+    bool is_giving;                  /* being released */
+    int64_t due_ms;                  /* if closed: next release attempt */
 };
 
-/* A file whose locks this mount has leased, or is about to. */
+/* A file whose locks this mount has leased, or is about to lease. */
 struct own_file {
     struct own_file *next; /* in the bucket */
     uint64_t ino;
-    struct lock_range *ranges; /* owned: who has locked what */
-    bool is_changing; /* the lease is being taken or given back: all wait */
+    struct lock_range *ranges; /* owned: the locked ranges */
+    bool is_changing; /* lease being acquired or released: callers wait */
 };
 
 struct file_locks {
     struct file_locks_config config;
     pthread_t keeper;
     pthread_mutex_t lock;   /* guards all below */
-    pthread_cond_t changed; /* somebody waits, something was given back, stop */
+    pthread_cond_t changed; /* signaled on a new wait, a release and stop */
     struct held *buckets[FILE_LOCKS_BUCKETS]; /* owned, by inode */
     struct own_file *own[FILE_LOCKS_BUCKETS]; /* owned, by inode */
     size_t n_own;
-    size_t n_owed;                /* of `buckets`: held by nobody */
-    struct file_lock_wait *waits; /* in the order of their coming */
+    size_t n_owed;                /* entries of `buckets` with no holder */
+    struct file_lock_wait *waits; /* in order of arrival */
     struct lost_lock *lost;       /* owned: see lost_locks.c */
     size_t n_lost;                /* atomic: entries of `lost` */
-    bool is_stopped;              /* the keeper ends */
+    bool is_stopped;              /* the keeper must exit */
 };
 
 /* lost_locks.c ---------------------------------------------------------------
  */
 
-/* The file of the inode, counted, or NULL. */
+/* Get a reference to the inode's file, or return NULL. */
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino);
 
 /* The holder's lock has expired: fence the file. */
@@ -69,53 +71,54 @@ void lost_locks_free(struct file_locks *locks);
 /* held_locks.c ---------------------------------------------------------------
  */
 
-/* Have the shard set a lock. Errors: see file_locks_set() */
+/* Submit a lock op to the shard. Errors: see file_locks_set() */
 MUST_CHECK int held_submit(struct file_locks *locks,
                            const Gabion__LockFile *lock,
                            struct file_lock_view *ret_view);
 
-/* The entries of this inode, and of others. */
+/* The hash bucket of the inode, which may also hold other inodes' entries. */
 struct held **held_bucket(struct file_locks *locks, uint64_t ino);
 bool held_is_of(const struct held *held,
                 uint64_t ino,
                 uint64_t owner,
                 bool whole);
 
-/* Free the entries in the bucket of the inode that stand for nothing any more.
- */
+/* Free the unused entries in the inode's bucket. */
 void held_tidy_locked(struct file_locks *locks, uint64_t ino);
 
-/* The entry for this lock, made if there is none. NULL: out of memory */
+/* Find or create the entry for this lock. Returns NULL when out of memory. */
 struct held *held_get_locked(struct file_locks *locks,
                              const Gabion__LockFile *lock,
                              struct file_lock_holder *holder);
 
-/* Mark all entries of the owner: being given back, or what came of it. */
+/* Set `is_giving` in all the owner's entries of this kind. If `rc`, the result
+ * of the release, is 0, also mark them as not held. */
 void held_mark_locked(struct file_locks *locks,
                       const Gabion__LockFile *lock,
                       bool is_giving,
                       int rc);
 
-/* The owner gives back all locks of this kind. What the shard cannot be told
- * now stays held. */
+/* Release all the owner's locks of this kind. If the shard cannot be notified
+ * now, the entries stay held. */
 void held_give_locked(struct file_locks *locks,
                       uint64_t ino,
                       uint64_t owner,
                       bool whole);
 
-/* Nobody holds the entry any more. */
+/* Release an entry that no holder uses any more. The locks stay at the shard if
+ * another entry of the same owner needs them. */
 void held_settle_locked(struct file_locks *locks, struct held *held);
 
-/* Whether anybody here may have a lock of the file at the shard. */
+/* Whether any owner on this mount may hold a lock on the file at the shard. */
 bool held_any_locked(const struct file_locks *locks, uint64_t ino);
 
-/* The lock is at the shard. Errors: -ENOMEM */
+/* Record that the shard has the lock. Errors: -ENOMEM */
 MUST_CHECK int held_note_locked(struct file_locks *locks,
                                 const Gabion__LockFile *lock,
                                 struct file_lock_holder *holder);
 
-/* Have no lock of the file at the shard. Errors: -EAGAIN it could not be told
- */
+/* Release all this mount's locks on the file at the shard. Errors: -EAGAIN the
+ * shard could not be notified */
 MUST_CHECK int held_give_file_locked(struct file_locks *locks, uint64_t ino);
 
 /* lock_keeper.c --------------------------------------------------------------
@@ -124,29 +127,29 @@ MUST_CHECK int held_give_file_locked(struct file_locks *locks, uint64_t ino);
 /* The thread; its argument is the struct file_locks. */
 void *lock_keeper_run(void *context);
 
-/* A little while, or until something has changed. */
+/* Wait briefly, or until `changed` is signaled. */
 void lock_keeper_pause_locked(struct file_locks *locks);
 
-/* Those who wait for the file may try at once. */
+/* Make the requests that wait for a lock on the file retry immediately. */
 void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino);
 
 /* own_locks.c ----------------------------------------------------------------
  */
 
-/* The file if its locks are leased, once nothing is changing about that; else
- * NULL. */
+/* Wait until the file's lease is not being acquired or released. Then return
+ * its entry if its locks are leased, otherwise NULL. */
 struct own_file *own_locks_find_locked(struct file_locks *locks, uint64_t ino);
 
-/* Lease the locks of the file, if that is possible and worth it. `ret_view` is
+/* Lease the file's locks if that is possible and worthwhile. `ret_view` is
  * filled in on success. */
 bool own_locks_take(struct file_locks *locks,
                     uint64_t ino,
                     struct file_lock_view *ret_view);
 
-/* The file has been closed by the last who had it open: give the lease back. */
+/* Release the lease after the file's last close. */
 void own_locks_give_locked(struct file_locks *locks, struct own_file *file);
 
-/* The session is lost. */
+/* Drop all leased locks because the session is lost. */
 void own_locks_lose_locked(struct file_locks *locks);
 
 void own_locks_free(struct file_locks *locks);

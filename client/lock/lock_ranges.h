@@ -1,6 +1,6 @@
-/* Who has locked which bytes of a file: what the kernel does for a local file,
- * for files whose locks this mount has leased (file_locks.h). Not thread-safe.
- */
+/* The byte-range locks of a file whose locks this mount has leased
+ * (file_locks.h), tracked as the kernel does for a local file. Not
+ * thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,25 +11,26 @@
 
 struct file_lock_holder;
 
-/* Bytes that an owner has locked in one way. */
+/* A byte range that one owner has locked with one lock type. */
 struct lock_range {
-    struct lock_range *next;         /* in no order */
+    struct lock_range *next;         /* unordered */
     Gabion__LockFile lock;           /* never of type 0 */
-    struct file_lock_holder *holder; /* borrowed: by whom it was taken */
+    struct file_lock_holder *holder; /* borrowed: the open file that took it */
 };
 
-/* The range of another owner that is in the way of the lock, or NULL; of
- * several the one that begins first, as fcntl(2) tells it. */
+/* Find another owner's range that conflicts with `lock`, or return NULL. Of
+ * several, returns the one that starts first, as fcntl(2) does. */
 const struct lock_range *lock_ranges_find(const struct lock_range *ranges,
                                           const Gabion__LockFile *lock);
 
-/* Of one owner the latest lock of a byte counts; type 0 takes locks away. What
- * others have is not looked at. Errors: -ENOMEM nothing has changed */
+/* Apply `lock`, replacing the owner's earlier locks on those bytes; type 0
+ * unlocks. Does not check for conflicts with other owners. Errors: -ENOMEM
+ * nothing has changed */
 MUST_CHECK int lock_ranges_set(struct lock_range **ranges,
                                const Gabion__LockFile *lock,
                                struct file_lock_holder *holder);
 
-/* Free all ranges; those that the owner has by fcntl(2). */
+/* Free all ranges (clear), or the owner's fcntl(2) ranges (drop_owner). */
 void lock_ranges_clear(struct lock_range **ranges);
 void lock_ranges_drop_owner(struct lock_range **ranges, uint64_t owner);
 
