@@ -1,16 +1,16 @@
-/* Calls to metadata shards, whoever leads them: the ground of meta_client.c,
- * which alone includes this.
+/* RPCs to the current leader of a metadata shard. Private to meta_client.c and
+ * its tests.
  *
- * One call is repeated, unchanged, until the shard's leader has answered:
+ * A call is retried, unchanged, until the shard's leader has replied:
  *
- *   refused, with a hint ──▶ the leader named, at once the first time
+ *   refused, with a hint ──▶ the hinted leader, immediately the first time
  *   refused, without ──────▶ the next replica, after a pause
- *   unreachable, silent ───▶ the next replica, after a pause once all have been
- *   busy (EAGAIN) ─────────▶ the same one, after a pause
+ *   unreachable, timeout ──▶ the next replica; a pause once all were tried
+ *   busy (EAGAIN) ─────────▶ the same replica, after a pause
  *
- * Pauses grow from 10 to 200 ms. A replica is given up when it has said nothing
- * to anybody of this mount for a second (longer after each such silence), or
- * when others have found the leader elsewhere. */
+ * Pauses grow from 10 to 200 ms. An attempt is aborted when the replica has not
+ * replied to any call of this mount for a second (longer after each such
+ * timeout), or when other calls have found a different leader. */
 #pragma once
 
 #include <stdbool.h>
@@ -24,10 +24,10 @@
 
 #include "client/meta/shard_routes.h"
 
-/* What calls share: see meta_client_config. */
+/* State shared by all calls: see meta_client_config. */
 struct meta_caller {
     struct rpc_client *rpc;      /* borrowed */
-    struct shard_routes *routes; /* owned by who fills this in */
+    struct shard_routes *routes; /* owned by the creator of this struct */
     int64_t timeout_ms;
     bool hard;
     bool stopping; /* atomic: no more retries */
@@ -39,18 +39,18 @@ struct meta_call {
     const char *method;              /* static */
     const ProtobufCMessage *request; /* borrowed */
     const ProtobufCMessageDescriptor *reply_type;
-    int64_t deadline_ms; /* when to give up, hard or not; 0: as the caller's
-                            rules are */
+    int64_t deadline_ms; /* overrides timeout_ms and hard; 0: use those of the
+                            meta_caller */
     unsigned attempts;   /* result: how often the request was sent */
 };
 
-/* Call until answered. The reply, which is the caller's, says error 0.
- * Errors: see meta_client.h */
+/* Retry the call until the leader replies. On success the caller owns the
+ * reply, whose error field is 0. Errors: see meta_client.h */
 MUST_CHECK int meta_call_run(struct meta_caller *caller,
                              struct meta_call *call,
                              ProtobufCMessage **ret_reply);
 
-/* A call that is one of several at the same time. */
+/* One of the concurrent calls of meta_call_scatter(). */
 struct meta_shot {
     struct meta_call call;      /* its deadline is unused */
     ProtobufCMessage *reply;    /* result, owned: NULL after an error */
@@ -60,8 +60,8 @@ struct meta_shot {
     bool is_done;               /* private */
 };
 
-/* Call several shards at once until all have answered or `deadline_ms` is
- * there, so that one which is silent costs the others nothing. */
+/* Call several shards concurrently, until all have replied or `deadline_ms` is
+ * reached. An unresponsive shard does not delay the calls to the others. */
 void meta_call_scatter(struct meta_caller *caller,
                        struct meta_shot *shots,
                        size_t n,

@@ -1,17 +1,17 @@
-/* Calls to the metadata service: finds the shard that serves an inode and the
- * replica that leads it, retries while none can be reached, checks what comes
- * back.
+/* Client of the metadata service. Finds the shard that serves an inode and its
+ * leader, retries while no leader is reachable, and validates replies.
  *
- * A call that finds nobody, or a replica that does not lead, is repeated,
- * unchanged, until `timeout_ms` has passed, or for ever when `hard`. That is
- * safe: reads change nothing, and ops carry (session, sequence), by which the
- * shard applies them once. A new leader is thus no more than a delay; how it is
- * found says client/meta/meta_call.h. Thread-safe; calls block.
+ * A call that reaches no node, or a replica that is not the leader, is retried
+ * unchanged until `timeout_ms` has passed, or indefinitely with `hard`. Retries
+ * are safe: reads change nothing, and ops carry (session, sequence), so the
+ * shard applies each only once. A leader change therefore only causes a delay.
+ * client/meta/meta_call.h describes how the leader is found. Thread-safe; calls
+ * block.
  *
- * Common errors: -ETIMEDOUT, -EHOSTUNREACH  no answer within the timeout
- *                -EINTR   the calling thread's request has been given up
- *                -EPROTO  an answer that makes no sense
- *                -ESTALE  the node is of another cluster
+ * Common errors: -ETIMEDOUT, -EHOSTUNREACH  no reply within the timeout
+ *                -EINTR   the calling thread's request was interrupted
+ *                -EPROTO  invalid reply
+ *                -ESTALE  the node belongs to another cluster
  *                -ENOMEM; and the shard's own: -ENOENT, -EIO, ... */
 #pragma once
 
@@ -27,29 +27,30 @@ struct meta_client;
 
 struct meta_client_config {
     struct rpc_client *rpc;        /* borrowed for the life of the client */
-    const struct cluster_map *map; /* borrowed while the client is made */
-    int64_t timeout_ms;            /* a call ends after this, unless hard */
+    const struct cluster_map *map; /* borrowed during meta_client_new() */
+    int64_t timeout_ms;            /* per call, unless hard */
     bool hard;                     /* retry until interrupted */
-    /* Whether the request that the calling thread serves has been given up by
-     * who asked for it. NULL: never. */
+    /* Whether the request that the calling thread serves has been interrupted.
+     * NULL: never. */
     bool (*is_interrupted)(void);
 };
 
-/* Errors: -ENOMEM; -EINVAL an address of the map is not one */
+/* Errors: -ENOMEM; -EINVAL the map contains an invalid address */
 MUST_CHECK int meta_client_new(const struct meta_client_config *config,
                                struct meta_client **ret_client);
 
 /* No call may be running. NULL is allowed. */
 void meta_client_free(struct meta_client *client);
 
-/* Follow a newer map of the same cluster, while calls run.
- * Errors: -EINVAL other shards, or an address is not one; -ENOMEM */
+/* Switch to a newer map of the same cluster. Calls may be in progress.
+ * Errors: -EINVAL the shards differ, or an address is invalid; -ENOMEM */
 MUST_CHECK int meta_client_set_map(struct meta_client *client,
                                    const struct cluster_map *map);
 
-/* Before a read of an inode at its shard call `attach`, whose error is then the
- * read's; it tells the session that reads. While no call runs; NULL: nothing.
- * The context is borrowed. */
+/* Set a callback that runs before each read of an inode from its shard. It
+ * returns the reading session in `*ret_session`; if it fails, the read fails
+ * with its error. No call may be in progress while it is set. `attach` may be
+ * NULL; `context` is borrowed. */
 typedef int (*meta_attach)(void *context,
                            uint32_t shard,
                            uint64_t ino,
@@ -58,28 +59,29 @@ void meta_client_set_attach(struct meta_client *client,
                             meta_attach attach,
                             void *context);
 
-/* From now on no call is repeated: what fails ends at once. */
+/* Disable retries: from now on a call returns at its first failure. */
 void meta_client_stop_retrying(struct meta_client *client);
 
-/* When a call that begins now gives up (clock_mono_ms()); INT64_MAX: never. And
- * whether it would because it is interrupted. For those who wait for the calls
- * of others. */
+/* The deadline of a call that starts now (clock_mono_ms(); INT64_MAX: none),
+ * and whether such a call would be interrupted. For threads that wait for
+ * another thread's call. */
 int64_t meta_client_give_up_ms(const struct meta_client *client);
 bool meta_client_is_interrupted(const struct meta_client *client);
 
-/* The shards are numbered from 0; which one serves a slot or an inode never
- * changes. `slot`: less than METADATA_SLOTS */
+/* Shards are numbered from 0. The shard of a slot or an inode never changes.
+ * `slot` must be less than METADATA_SLOTS. */
 size_t meta_client_n_shards(const struct meta_client *client);
 uint32_t meta_client_slot_shard(const struct meta_client *client,
                                 unsigned slot);
 uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino);
 
-/* The answers of all of these but attributes are messages that the caller frees
- * with protobuf_c_message_free_unpacked(&reply->base, NULL). Attributes are
- * copied by value. */
+/* The functions below return attributes by value. All other replies are
+ * messages that the caller frees with
+ * protobuf_c_message_free_unpacked(&reply->base, NULL). */
 
-/* The attributes come from the inode's own shard, whichever that is. Errors
- * also: -EIO the name leads to an inode that is not there */
+/* Look up a name. The attributes come from the inode's own shard, which may
+ * differ from the parent's. Additional error: -EIO the name refers to an inode
+ * that does not exist */
 MUST_CHECK int meta_client_lookup(struct meta_client *client,
                                   uint64_t parent,
                                   const char *name,
@@ -88,9 +90,10 @@ MUST_CHECK int meta_client_get_attr(struct meta_client *client,
                                     uint64_t ino,
                                     Gabion__Attr *ret_attr);
 
-/* A lookup at the directory's shard alone. Of an inode at another one, and of a
- * directory that somebody has leased, it knows no more than number and type:
- * that is hearsay. `*ret_shared`: AttrReply.is_shared */
+/* Look up a name at the directory's shard only. For an inode in another shard,
+ * or a leased directory, that shard knows only the number and type.
+ * meta_client_is_hearsay() detects such partial attributes. `*ret_shared` is
+ * AttrReply.is_shared. */
 MUST_CHECK int meta_client_find_name(struct meta_client *client,
                                      uint64_t parent,
                                      const char *name,
@@ -100,8 +103,9 @@ bool meta_client_is_hearsay(const struct meta_client *client,
                             uint64_t parent,
                             const Gabion__Attr *attr);
 
-/* At most `limit` entries whose cookies are above `after`. Of inodes at other
- * shards there are no attributes; older nodes tell none of the directory. */
+/* Read at most `limit` entries whose cookies are above `after`. Entries for
+ * inodes in other shards have no attributes. Older nodes do not return the
+ * directory's own attributes. */
 MUST_CHECK int meta_client_read_dir(struct meta_client *client,
                                     const Gabion__ReadDirRequest *query,
                                     Gabion__ReadDirReply **ret_reply);
@@ -109,7 +113,7 @@ MUST_CHECK int meta_client_read_link(struct meta_client *client,
                                      uint64_t ino,
                                      Gabion__ReadLinkReply **ret_reply);
 
-/* `name` NULL: list the names. Errors also: -ENODATA */
+/* If `name` is NULL, list the names. Additional error: -ENODATA */
 MUST_CHECK int meta_client_get_xattr(struct meta_client *client,
                                      uint64_t ino,
                                      const char *name,
@@ -118,39 +122,41 @@ MUST_CHECK int meta_client_get_layout(struct meta_client *client,
                                       const Gabion__GetLayoutRequest *query,
                                       Gabion__GetLayoutReply **ret_reply);
 
-/* Which lock of another owner than this session's `lock->owner` is in the way
- * of the lock; the reply has none when it could be taken. */
+/* Find a lock that conflicts with `lock` and belongs to an owner other than
+ * this session's `lock->owner`. The reply has no lock if there is no
+ * conflict. */
 MUST_CHECK int meta_client_find_lock(struct meta_client *client,
                                      const Gabion__LockFile *lock,
                                      Gabion__FindLockReply **ret_reply);
 
-/* Wait, for `wait_ms` at most, until somebody wants to know about a directory
- * that the session has leased from the shard. */
+/* Wait, for at most `wait_ms`, until the shard recalls a directory lease that
+ * the session holds. */
 MUST_CHECK int meta_client_await_recall(struct meta_client *client,
                                         uint32_t shard,
                                         uint64_t session,
                                         uint32_t wait_ms,
                                         Gabion__AwaitRecallReply **ret_reply);
 
-/* `query` is filled in but for `cluster`. Gives up after SHARE_TERM_MS. */
+/* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
+ * out after SHARE_TERM_MS. */
 MUST_CHECK int meta_client_renew_shares(struct meta_client *client,
                                         const Gabion__RenewSharesRequest *query,
                                         Gabion__RenewSharesReply **ret_reply);
 
-/* The number of inodes of all shards, asked at once, for two seconds at most.
- * On failure `*ret_n` is the sum of those that have answered. */
+/* Count the inodes of all shards, which are queried concurrently for at most
+ * two seconds. On failure `*ret_n` is the sum over the shards that replied. */
 MUST_CHECK int meta_client_count_inodes(struct meta_client *client,
                                         uint64_t *ret_n);
 
 /* A heartbeat to one shard. */
 struct meta_beat {
-    Gabion__HeartbeatRequest request; /* filled in but for `cluster` */
+    Gabion__HeartbeatRequest request; /* filled in, except `cluster` */
     int rc;                           /* result; -ESTALE: session expired */
     Gabion__HeartbeatReply *reply;    /* result, owned: NULL after an error */
 };
 
-/* Send the heartbeats to their shards, all at once, until each is answered or
- * `deadline_ms` (clock_mono_ms()) is there. */
+/* Send the heartbeats concurrently, and wait until each has a reply or
+ * `deadline_ms` (clock_mono_ms()) is reached. */
 void meta_client_heartbeat(struct meta_client *client,
                            struct meta_beat *beats,
                            size_t n,
@@ -161,15 +167,14 @@ struct meta_submission {
     uint32_t shard;
     Gabion__Op **ops; /* borrowed: applied in their order */
     size_t n_ops;
-    int64_t deadline_ms; /* clock_mono_ms(): when to give up; 0: as the
-                            configuration says */
-    unsigned attempts;   /* result: how often they were sent, also on failure:
-                            after the first they may have been applied although
-                            the answer says nothing of it */
+    int64_t deadline_ms; /* clock_mono_ms(); 0: use the configured timeout */
+    unsigned attempts;   /* result, also on failure: number of times sent; after
+                            the first, the ops may have been applied even if the
+                            reply does not indicate it */
 };
 
-/* Submit ops; they are durable when they are answered. `*ret_reply` has a
- * result for each op; their own errors are not looked at here. Errors also:
+/* Submit ops. They are durable once the shard has replied. `*ret_reply` has a
+ * result for each op; the caller must check these for errors. Additional error:
  * -ESTALE the session is unknown or expired */
 MUST_CHECK int meta_client_submit(struct meta_client *client,
                                   struct meta_submission *submission,

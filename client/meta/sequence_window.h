@@ -1,11 +1,11 @@
-/* Sequence numbers of the ops of one session: which are in flight, and up to
- * which all results have arrived.
+/* The sequence numbers of one session's ops: which are in flight, and up to
+ * which number all results have arrived.
  *
  * The shard keeps the result of every op above the `acked` mark, so that a
- * retried op is applied exactly once; the mark must therefore never pass an op
- * whose result is still awaited. Above it the ops that nobody waits for any
- * more are listed: they may still be on their way, and must not be applied
- * after those that come later. Not thread-safe: its owner locks. */
+ * retried op is applied exactly once. The mark must therefore never pass an op
+ * whose result is still awaited. Abandoned (*given up*) ops above the mark are
+ * listed: they may still be in flight, and must not be applied after later ops.
+ * Not thread-safe: the owner must lock it. */
 #pragma once
 
 #include <stdbool.h>
@@ -14,15 +14,15 @@
 
 #include "proto/validate.h"
 
-/* Ops in flight at a time: above the number of threads that can submit, and
- * those of a message of deferred ones. */
+/* Maximum number of ops in flight. Exceeds the number of submitting threads
+ * plus the deferred ops of one message. */
 #define SEQUENCE_WINDOW_SIZE 512u
 
 _Static_assert(SEQUENCE_WINDOW_SIZE <= OP_GIVEN_UP_MAX,
                "an op can name all that have been given up");
 
 struct sequence_window {
-    uint64_t next;                            /* to be given out, from 1 */
+    uint64_t next;                            /* next to assign, from 1 */
     uint64_t in_flight[SEQUENCE_WINDOW_SIZE]; /* ascending */
     size_t n_in_flight;
     uint64_t given_up[SEQUENCE_WINDOW_SIZE]; /* above the acked mark */
@@ -34,14 +34,14 @@ void sequence_window_init(struct sequence_window *window);
 
 bool sequence_window_is_full(const struct sequence_window *window);
 
-/* Give out the next number. The window must not be full. */
+/* Assign the next number. The window must not be full. */
 uint64_t sequence_window_begin(struct sequence_window *window);
 
 /* The result of the op has arrived. */
 void sequence_window_end(struct sequence_window *window, uint64_t sequence);
 
-/* Nobody waits for the result any more: the op may have been applied, or may be
- * applied until the shard hears of this. */
+/* Abandon the op: no thread waits for its result any more. It may have been
+ * applied, or may still be applied until the shard is notified. */
 void sequence_window_give_up(struct sequence_window *window, uint64_t sequence);
 
 /* Keep the mark below `sequence`, so that the shard keeps the results from

@@ -1,15 +1,15 @@
-/* The registration of this mount with the metadata service: its number, the
- * ops it submits, the numbers it may give to inodes and objects.
+/* This mount's session with the metadata service: the session number, op
+ * submission, and allocation of inode numbers and object ids.
  *
- * Shard 0 gives the session its number. Any other shard is told of it before
- * the first call there, reads included; ops are numbered for each shard by
- * itself, from 1, which is this telling.
+ * Shard 0 assigns the session number. The session *attaches* to each other
+ * shard before the first call to it, including reads. Ops are numbered
+ * separately for each shard, from 1, which is the attach op.
  *
- * A thread of its own (the keeper) tells these shards that the session lives,
- * asks which inodes have lost their last name, answers which of them are open
- * here, and fetches inode numbers ahead of need. When one of them has forgotten
- * the session, a new one is opened for all: the mount goes on, and keeps its
- * unlinked files if it returns within the shards' grace period
+ * A background thread (the *keeper*) sends heartbeats to the attached shards,
+ * learns which inodes have lost their last name, reports which of them are open
+ * here, and prefetches inode numbers. When any shard has expired the session, a
+ * new one is opened for all shards. The mount continues, and keeps its unlinked
+ * files if it returns within the shards' grace period
  * (storaged/meta/session/sessions.h). Thread-safe. */
 #pragma once
 
@@ -27,49 +27,49 @@ struct session;
 
 struct session_config {
     struct meta_client *meta; /* borrowed for the life of the session, which
-                                 sets what it calls before reads */
-    const char *host;         /* for people; copied */
-    /* The inode has no name any more: is it in use here? If not, it must not be
-     * opened again. Called by the keeper, often. */
+                                 sets its attach callback */
+    const char *host;         /* for display; copied */
+    /* Whether an inode that has lost its last name is in use here. If not, it
+     * must not be opened again. Called frequently by the keeper. */
     bool (*is_open)(void *context, uint64_t ino);
     /* Whether the victim of a deferred unlink is still in use when the op is
      * sent. Must not call the session. May be NULL. */
     bool (*is_referenced)(void *context, uint64_t ino);
-    /* A deferred op has been refused by its shard, with `rc` (a negative
-     * errno), although its program has been told that it is done. Must not call
-     * the session. NULL if nothing is deferred. */
+    /* Called when a shard rejects a deferred op with `rc` (a negative errno),
+     * after the application's call has returned success. Must not call the
+     * session. NULL if nothing is deferred. */
     void (*refused)(void *context, const Gabion__Op *op, int rc);
-    /* A deferred op has been answered, or refused, which told before: the
-     * inodes that it concerns, at most `n`, the first 0 ends them. Must not
-     * call the session. NULL if nothing is deferred. */
+    /* Called when a deferred op has its reply; for a rejected op, after
+     * refused(). `inos` lists the affected inodes: at most `n`, terminated
+     * early by 0. Must not call the session. NULL if nothing is deferred. */
     void (*arrived)(void *context, const uint64_t *inos, size_t n);
-    /* Bring to the shard of the inode, 0: to all, what has been deferred, and
-     * the bytes that belong to it. Called before a shard is asked for an inode
-     * that some of it concerns, or gets an op about its locks, lease or atime;
-     * and by session_settle(). NULL if nothing is deferred. */
+    /* Flush the deferred ops, and the file data that belongs to them, to the
+     * shard of `ino` (0: all shards). Called before a read of an inode that a
+     * deferred op affects, before an op on its locks, lease or atime, and by
+     * session_settle(). NULL if nothing is deferred. */
     int (*settle)(void *context, uint64_t ino);
-    /* Until then (clock_boot_ms()) no shard takes the session for dead. Told
-     * with each heartbeat. May be NULL. */
+    /* Called with each heartbeat: no shard expires the session before
+     * `until_ms` (clock_boot_ms()). May be NULL. */
     void (*alive)(void *context, int64_t until_ms);
-    /* The session is lost and a new one, `number`, is about to take its place:
-     * leases are gone. May be NULL. */
+    /* Called when the session and its leases are lost, before the new session
+     * `number` replaces it. May be NULL. */
     void (*lost)(void *context, uint64_t number);
-    /* The shard has come to know the session, after `since_ms`
-     * (clock_boot_ms()). Must not call the session. NULL: it takes no shared
-     * leases. */
+    /* Called when the session has attached to the shard, which happened after
+     * `since_ms` (clock_boot_ms()). Must not call the session. NULL: the
+     * session takes no shared leases. */
     void (*attached)(void *context,
                      uint32_t shard,
                      uint64_t number,
                      int64_t since_ms);
-    /* An op has been given up without an answer of the shard. May be NULL. */
+    /* Called when an op is abandoned without a reply. May be NULL. */
     void (*unanswered)(void *context, uint32_t shard);
     /* Whether the op must fail with -EIO because a lock has expired. Called
      * after the op has been given its session. May be NULL. */
     bool (*is_fenced)(void *context, const Gabion__Op *op);
-    void *context; /* borrowed, for all */
-    /* Borrowed, atomic: calls a second that the cluster lets this client make;
-     * 0 any number. No more are deferred at a shard, so that what waits for
-     * them does so for about a second. May be NULL. */
+    void *context; /* borrowed, for all callbacks */
+    /* Borrowed, atomic: the cluster's limit on this client's calls per second;
+     * 0: unlimited. Also limits the deferred ops per shard, so that flushing
+     * them takes about a second. May be NULL. */
     const uint32_t *ops_max;
 };
 
@@ -80,139 +80,141 @@ MUST_CHECK int session_open(const struct session_config *config,
                             struct session **ret_session,
                             struct errmsg *msg);
 
-/* Take leave of the shards, end the keeper, free. No call of the meta_client
- * may be running. Returns what the leave-taking met first: the shards expire
- * the session anyway. NULL is allowed. */
+/* Close the session at the shards, stop the keeper and free the session. No
+ * meta_client call may be in progress. Returns the first error from closing;
+ * the shards then expire the session. NULL is allowed. */
 int session_close(struct session *session);
 
-/* The current number. */
+/* The current session number. */
 uint64_t session_number(struct session *session);
 
-/* Whether the number is the current one and no other is about to take its
- * place: session_config.lost has not been called since, and will be before that
- * happens. */
+/* Whether `number` is the current session and is not being replaced. If true,
+ * session_config.lost has not been called for it, and will be called before it
+ * is replaced. */
 bool session_is_current(struct session *session, uint64_t number);
 
-/* Until when (clock_boot_ms()) no shard takes the session for dead. */
+/* The time (clock_boot_ms()) before which no shard expires the session. */
 int64_t session_alive_until(struct session *session);
 
-/* What came of an op. */
+/* The result of an op. */
 struct session_result {
     Gabion__SubmitReply *reply; /* owned; NULL after an error */
     const Gabion__OpResult *op; /* borrowed from reply; NULL after an error */
 };
 
-/* Submit one op to the shard of `ino`, applied exactly once, and durable when
- * it is answered. What has been deferred does not go before it, unless it
- * concerns that inode: who wants more brings it there. Fills in the op's
- * session, sequence, acked and (where it is 0) time. `ret_result` is always
- * set; the caller ends with session_result_clear(), which is harmless on
- * errors.
+/* Submit one op to the shard of `ino`. The op is applied exactly once, and is
+ * durable when the shard replies. Deferred ops are sent first only if they
+ * affect that inode; a caller that needs stronger ordering must flush them.
  *
+ * Fills in the op's session, sequence, acked and (if it is 0) time.
+ * `ret_result` is always set. The caller releases it with
+ * session_result_clear(), which is also safe after an error.
  * Errors: those of meta_client_submit() and of the op; -EIO the session was
- * lost while the op was under way, which may have been applied or not. */
+ *         lost while the op was in flight, and the op may or may not have been
+ *         applied. */
 MUST_CHECK int session_submit(struct session *session,
                               uint64_t ino,
                               Gabion__Op *op,
                               struct session_result *ret_result);
 void session_result_clear(struct session_result *result);
 
-/* As session_submit() for the first of `n` ops. As many of the others as there
- * is room for go along in its message: the result's reply tells what came of
- * them. Nothing that is deferred may concern those. */
+/* As session_submit() for the first of `n` ops. As many of the other ops as fit
+ * are sent in the same message; their results are in the result's reply. No
+ * deferred op may affect those other ops. */
 MUST_CHECK int session_submit_along(struct session *session,
                                     uint64_t ino,
                                     Gabion__Op *ops,
                                     size_t n,
                                     struct session_result *ret_result);
 
-/* As session_submit(), for a CommitWrites, of files of one shard. What has been
- * deferred there up to `last` (session_last_deferred()) goes before it, the end
- * of that in the same message: see session_reach(). The op is sent under one
- * session only, `op->session` unless that is 0; if that is lost: -EIO. Its
- * sequence stays 0 if it has not been sent. */
+/* As session_submit(), for a CommitWrites op on files of one shard. That
+ * shard's deferred ops up to `last` (session_last_deferred()) are sent first,
+ * the last of them in the same message: see session_reach().
+ *
+ * The op is sent under one session only, which is `op->session` unless that is
+ * 0. If that session is lost, the call fails with -EIO. The op's sequence stays
+ * 0 if it was never sent. */
 MUST_CHECK int session_submit_writes(struct session *session,
                                      Gabion__Op *op,
                                      uint64_t last,
                                      struct session_result *ret_result);
 
-/* Inodes that a deferred op may concern. */
+/* Maximum number of inodes that a deferred op may affect. */
 #define SESSION_CONCERNS_MAX 4u
 
-/* The greatest `last` with which session_submit_writes() to the shard of the
- * inode sends all from the deferred op `first` on in one message. */
+/* The greatest `last` for which session_submit_writes() to the inode's shard
+ * sends all deferred ops from `first` on in one message. */
 uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first);
 
-/* The latest op up to `last` that concerns the inode and is still deferred; 0:
+/* The latest op up to `last` that affects the inode and is still deferred; 0 if
  * there is none. */
 uint64_t session_last_about(struct session *session,
                             uint64_t ino,
                             uint64_t last);
 
-/* Submit the op later, by session_flush(), in the order of the calls. The op is
- * copied, its time is now; it must not concern other shards. `inos`: the inodes
- * that it concerns, the first of them in the shard that is meant. Does not
- * wait.
- *
- * Errors: -EAGAIN too much has been deferred, or the shard did not take it
- *         lately: submit the op instead
+/* Queue the op for session_flush(), which submits ops in call order. The op is
+ * copied and stamped with the current time. It must involve only one shard.
+ * `inos` lists the affected inodes; the first one selects the shard. Does not
+ * block.
+ * Errors: -EAGAIN the queue is full, or the shard has recently failed to accept
+ *         it: submit the op directly instead
  *         -ENOMEM */
 MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
                              size_t n_inos);
 
-/* How many ops have been deferred and are not at their shards. */
+/* The number of deferred ops that have not reached their shards. */
 size_t session_n_deferred(struct session *session);
 
-/* Whether some shard is away: for longer than an election takes it has not
- * answered heartbeats, or what was deferred; or the last attempt to send that
- * has failed, be it by an interruption. */
+/* Whether any shard is unreachable: it has not replied to heartbeats or
+ * deferred ops for longer than an election takes, or the last attempt to send
+ * its deferred ops failed, even if only by interruption. */
 bool session_lacks_shard(struct session *session);
 
-/* While a shard has not answered for longer than an election takes: which
- * others have lately, so that who brings them something is not held up. Returns
- * how many; 0 also when none is away. */
+/* If any shard has been unresponsive for longer than an election takes, list
+ * the shards that have replied recently, which can be flushed without delay.
+ * Returns their number, or 0 if no shard is unresponsive. */
 size_t session_list_others(struct session *session,
                            uint32_t ret_shards[SHARDS_MAX]);
 
-/* How many deferred ops shards have refused, ever. Their programs have been
- * told that they are done. */
+/* The total number of deferred ops that shards have rejected. The applications'
+ * calls had already returned success. */
 uint64_t session_n_lost(struct session *session);
 
-/* Whether an op that concerns the inode has been deferred. Now and then true of
- * others. */
+/* Whether a deferred op affects the inode. False positives are possible. */
 bool session_defers(struct session *session, uint64_t ino);
 
-/* Call session_config.settle, for all. */
+/* Call session_config.settle for all shards. */
 MUST_CHECK int session_settle(struct session *session);
 
 /* The latest op that has been deferred, for session_flush(). */
 uint64_t session_last_deferred(struct session *session);
 
-/* Submit what has been deferred up to that op at the shards that answer: others
- * are not waited for. */
+/* Submit the deferred ops up to `last` to the responsive shards, without
+ * waiting for the other shards. */
 void session_flush_reachable(struct session *session, uint64_t last);
 
-/* Submit what has been deferred up to that op, `last`, at the shard,
- * UINT32_MAX: at any. It is durable then, but for what session_n_lost() tells.
- * Errors: those of meta_client_submit(); the rest is tried again by the next
- * call. */
+/* Submit the deferred ops up to `last` to `shard` (UINT32_MAX: all shards). On
+ * success they are durable, except those that session_n_lost() counts.
+ * Errors: those of meta_client_submit(); the next call retries the remaining
+ *         ops. */
 MUST_CHECK int session_flush(struct session *session,
                              uint32_t shard,
                              uint64_t last);
 
-/* The attributes that the op's result has of the inode, or NULL. Borrowed. */
+/* The inode's attributes in the op's result, or NULL. Borrowed. */
 const Gabion__Attr *session_result_attr(const struct session_result *result,
                                         uint64_t ino);
 
-/* A number for a new inode in the slot. Errors: those of session_submit() when
- * the numbers at hand have run out. */
+/* Allocate a number for a new inode in the slot. Errors: those of
+ * session_submit(), if the reserved numbers have run out. */
 MUST_CHECK int session_new_ino(struct session *session,
                                unsigned slot,
                                uint64_t *ret_ino);
 
-/* An id for a new object of files of the shard. Never waits, never fails. */
+/* Allocate an id for a new object of the shard's files. Never blocks or
+ * fails. */
 void session_new_object(struct session *session,
                         uint32_t shard,
                         struct object_id *ret_id);
