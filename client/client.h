@@ -1,5 +1,5 @@
-/* What one mount consists of, without FUSE: the cluster, the session, the file
- * layer, the inodes. */
+/* The components of one mount, independent of FUSE: cluster connection,
+ * session, file layer and inode table. */
 #pragma once
 
 #include <stdbool.h>
@@ -30,15 +30,15 @@
 #include "client/meta/session.h"
 #include "client/meta/session_mark.h"
 
-/* Everything is owned. All set while the mount lives. */
+/* All members are owned, and set for the lifetime of the mount. */
 struct client {
     struct client_config config; /* its strings are borrowed */
     struct rpc_client *rpc;
-    struct cluster_map *map; /* counted: as found at first */
+    struct cluster_map *map; /* counted: the map at mount time */
     struct meta_client *meta;
     struct map_watch *watch;
     struct session *session;
-    struct session_mark *mark; /* NULL: the machine has no place for it */
+    struct session_mark *mark; /* NULL: no directory is available for it */
     struct block_client *blocks;
     struct objio *objio;
     struct file_meta_rpc file_meta;
@@ -52,36 +52,36 @@ struct client {
     struct mount_keys *keys;
     struct policies *policies;
     struct file_locks *locks;
-    struct read_times *reads; /* NULL: access times stay as they are */
-    struct leases *leases;    /* NULL unless the option leases asks for it */
-    uint64_t root;            /* inode of the directory that is mounted */
-    struct inode *top;   /* counted: the same, which the kernel knows unasked */
-    unsigned root_depth; /* its depth in the filesystem */
-    bool is_read_only;   /* the cluster lets it change nothing */
-    bool is_squashed;    /* what proto/root_only.h names is refused */
-    uint32_t ops_max;    /* atomic: calls a second that the cluster lets
-                            the client make; 0: any number */
-    uint64_t n_lost;     /* atomic: sessions that shards have forgotten */
+    struct read_times *reads; /* NULL: access times are not updated */
+    struct leases *leases;    /* NULL unless the `leases` option is on */
+    uint64_t root;            /* inode number of the mounted directory */
+    struct inode *top; /* counted: `root`, known to the kernel without lookup */
+    unsigned root_depth; /* depth of `root` in the filesystem */
+    bool is_read_only;   /* the cluster grants read-only access */
+    bool is_squashed;    /* root squash: see proto/root_only.h */
+    uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
+                         second; 0: unlimited */
+    uint64_t n_lost;  /* atomic: number of sessions that have expired */
 };
 
-/* Find the cluster, register the mount, look up the directory. gRPC and threads
- * start here: daemonize before. `is_interrupted`: see meta_client.h.
- * Errors: told in `msg` */
+/* Connect to the cluster, open a session and look up the mounted directory.
+ * This starts gRPC and threads, so daemonize first. For `is_interrupted`, see
+ * meta_client.h. Errors: described in `msg` */
 MUST_CHECK int client_new(const struct client_config *settings,
                           bool (*is_interrupted)(void),
                           struct client **ret_client,
                           struct errmsg *msg);
 
-/* Write what the mount counts, but for FUSE's requests, to a page of
- * common/metrics.h. Any thread, before client_free(). */
+/* Write the mount's metrics, except FUSE request counts, to a metrics page
+ * (common/metrics.h). May be called from any thread before client_free(). */
 void client_write_metrics(struct client *client, FILE *page);
 
-/* Bring all that programs have done to stable storage. Any thread, before
- * client_free(). What cannot be saved stays, for another try.
- * Errors: told in `msg`, with how much it is */
+/* Flush all data and metadata changes to stable storage. May be called from any
+ * thread before client_free(). Changes that cannot be saved stay pending for a
+ * retry. Errors: described in `msg`, with the amount that is unsaved */
 MUST_CHECK int client_save(struct client *client, struct errmsg *msg);
 
-/* Save what is not saved yet, take leave, free everything. No request may be
- * running. Returns the error that kept something from being saved, having
- * logged it with how much was lost. NULL is allowed. */
+/* Flush unsaved changes, close the session and free the client. No request may
+ * be in progress. If changes could not be saved, logs how much was lost and
+ * returns the error. NULL is allowed. */
 int client_free(struct client *client);
