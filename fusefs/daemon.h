@@ -1,8 +1,8 @@
-/* Going to the background: the command that mounts returns when the mount can
- * be used, with what went wrong on its stderr if it cannot.
+/* Daemonization. The mount command returns when the mount is usable, or prints
+ * the error to its stderr if mounting fails.
  *
- * daemon_start() forks at once, before gRPC and before any thread; the child
- * goes on to mount and reports through a pipe. */
+ * daemon_start() forks early, before gRPC or any thread is started. The child
+ * performs the mount and reports the result through a pipe. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,38 +15,38 @@
 #define DAEMON_EXIT_MOUNT       32
 
 struct daemon {
-    int report_fd;   /* where the parent listens; -1: nobody does */
-    bool foreground; /* nothing has been forked */
+    int report_fd;   /* pipe to the parent; -1: none */
+    bool foreground; /* the process has not forked */
     char *pid_file;  /* owned: absolute; NULL: none has been written */
 };
 
-/* Unless `foreground`, fork: the parent waits in here for the child's report,
- * prints what is wrong, and exits. Returns in the child only, which has a
- * session of its own but still the stderr of the parent. SIGINT, SIGTERM and
- * SIGHUP must be blocked: while the parent waits it hands them on as SIGTERM.
- * Errors: told in `msg` */
+/* Fork, unless `foreground`. The parent waits in this function for the child's
+ * report, prints any error, and exits. Only the child returns; it has its own
+ * session but still shares the parent's stderr. SIGINT, SIGTERM and SIGHUP must
+ * be blocked; the waiting parent forwards them as SIGTERM.
+ * Errors: described in `msg` */
 MUST_CHECK int daemon_start(struct daemon *daemon,
                             bool foreground,
                             struct errmsg *msg);
 
-/* Open the log file, appending, and make it stderr; called before anything is
- * logged that the user does not see. `path` NULL: nothing changes yet.
- * Errors: those of open(2), told in `msg` */
+/* Open the log file for appending and make it stderr. Call before logging
+ * anything that the user does not see. Does nothing if `path` is NULL.
+ * Errors: those of open(2), described in `msg` */
 MUST_CHECK int daemon_open_log(const char *path, struct errmsg *msg);
 
-/* Write the process id of the caller to a file; `path` NULL: do nothing.
- * Errors: those of open(2) and write(2), told in `msg` */
+/* Write the caller's process id to a file. Does nothing if `path` is NULL.
+ * Errors: those of open(2) and write(2), described in `msg` */
 MUST_CHECK int daemon_write_pid(struct daemon *daemon,
                                 const char *path,
                                 struct errmsg *msg);
 
-/* Remove the file again: the process is about to end. */
+/* Remove the pid file, before the process exits. */
 void daemon_remove_pid(struct daemon *daemon);
 
-/* The mount is usable: let the parent exit with 0, give back its stdin, stdout
- * and, without a log file, stderr, whose lines go to syslog(3) from now on. */
+/* Report that the mount is usable, so that the parent exits with 0. Detaches
+ * stdin and stdout. Without a log file, redirects stderr to syslog(3). */
 void daemon_ready(struct daemon *daemon, bool has_log_file);
 
-/* It will not be: let the parent print `text` and exit with `code`. In the
- * foreground print it here. */
+/* Report that mounting has failed, so that the parent prints `text` and exits
+ * with `code`. In the foreground, this process prints `text`. */
 void daemon_failed(struct daemon *daemon, int code, const char *text);

@@ -1,4 +1,4 @@
-/* Carries what a background process says on stderr to syslog(3). */
+/* Forwards the stderr output of a background process to syslog(3). */
 #pragma once
 
 #include "common/err.h"

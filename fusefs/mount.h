@@ -1,14 +1,14 @@
-/* One mount, from the parsed options to its end. */
+/* The life cycle of one mount, from parsed options to unmount. */
 #pragma once
 
 #include "common/err.h"
 #include "fusefs/daemon.h"
 #include "fusefs/options.h"
 
-/* Connect, mount, serve until it is unmounted or a signal (SIGTERM, SIGINT,
- * SIGHUP) asks to unmount, save everything. Reports to `daemon` as soon as the
- * mount can be used, or why it cannot. The signals must be blocked in all
- * threads. Returns the exit code of the program. */
+/* Connect, mount, and serve requests until the filesystem is unmounted or a
+ * signal (SIGTERM, SIGINT, SIGHUP) requests that; then flush everything.
+ * Reports to `daemon` as soon as the mount is usable or has failed. The signals
+ * must be blocked in all threads. Returns the program's exit code. */
 int mount_run(const struct options *options,
               const char *mountpoint,
               struct daemon *daemon);

@@ -1,4 +1,4 @@
-/* The directory to mount on: is it fit, and which device came of it. */
+/* Validation of the mount point, and lookup of the mount and its device. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,15 +8,15 @@
 #include "common/err.h"
 
 /* Check that `path` is a directory that can be mounted on, and that FUSE is
- * there. `*ret_path` is then its absolute path without symbolic links, owned by
- * the caller.
+ * available. On success `*ret_path` is its absolute path without symbolic
+ * links, owned by the caller.
  *
- * Errors: -ENOENT, -ENOTDIR, -EACCES ...  of the path
- *         -EBUSY      a Gabion filesystem is mounted there already
- *         -ENOTEMPTY  it has entries, unless `nonempty`
- *         -ENODEV     /dev/fuse is not there
- *         -ENOMEM
- * with the reason in `msg` */
+ * Errors, with the reason in `msg`:
+ *         -ENOENT, -ENOTDIR, -EACCES ...  from resolving the path
+ *         -EBUSY      a Gabion filesystem is already mounted there
+ *         -ENOTEMPTY  the directory has entries, and `nonempty` is false
+ *         -ENODEV     /dev/fuse does not exist
+ *         -ENOMEM */
 MUST_CHECK int mountpoint_check(const char *path,
                                 bool nonempty,
                                 char **ret_path,
@@ -32,7 +32,7 @@ struct mountpoint_line {
     char type[64];   /* "fuse.gabion" */
 };
 
-/* Errors: -EINVAL not such a line. Pure. */
+/* Parse one mountinfo line. Pure function. Errors: -EINVAL malformed line */
 MUST_CHECK int mountpoint_parse_line(const char *line,
                                      struct mountpoint_line *ret_line);
 
@@ -51,7 +51,7 @@ MUST_CHECK int mountpoint_find(const char *path,
  *         those of fopen(3) */
 MUST_CHECK int mountpoint_locate(struct mountpoint_line *mount);
 
-/* Let the kernel read ahead by `kib` in the filesystem mounted at `path`: FUSE
- * cannot ask for more than its default otherwise. Without the privilege it
- * stays as it is. Does not touch the mount itself. */
+/* Set the kernel's read-ahead to `kib` KiB for the filesystem mounted at
+ * `path`; FUSE itself cannot request more than the default. Has no effect
+ * without the required privilege. Does not access the mount. */
 void mountpoint_set_readahead(const char *path, unsigned kib);

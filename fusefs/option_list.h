@@ -1,24 +1,22 @@
-/* The options of a mount: what -o takes, and what client.conf sets. */
+/* The mount options, as given with -o or in client.conf. */
 #pragma once
 
 #include "fusefs/options.h"
 
-/* Apply a comma-separated list of "name" and "name=value", in which commas
- * between double quotes separate nothing; `only` not NULL: just the options of
- * that name.
- *
- * Errors: -EINVAL  an unknown option (unless options->sloppy) or a value that
- *                  is refused: see `msg`
+/* Apply a comma-separated list of "name" and "name=value" items. Commas between
+ * double quotes are not separators. If `only` is not NULL, apply only the
+ * options of that name.
+ * Errors: -EINVAL  unknown option (unless options->sloppy) or invalid value:
+ *                  see `msg`
  *         -ENOMEM */
 MUST_CHECK int option_list_apply(struct options *options,
                                  const char *list,
                                  const char *only,
                                  struct errmsg *msg);
 
-/* Set an option that takes a value, by a name that exists.
- *
- * Errors: -EINVAL  the value is refused: see `msg`, which does not tell the
- * name -ENOMEM */
+/* Set an option that takes a value. `name` must be a known option.
+ * Errors: -EINVAL  invalid value: see `msg`, which omits the option's name
+ *         -ENOMEM */
 MUST_CHECK int option_set(struct options *options,
                           const char *name,
                           const char *value,

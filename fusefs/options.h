@@ -29,42 +29,40 @@ struct options {
     char *conf;        /* owned: the configuration file, or NULL */
     char *log_file;    /* owned: where messages go, or NULL */
     char *pid_file;    /* owned: where the process id goes, or NULL */
-    char *identity;    /* owned: who this mount is, a file, absolute; or
-                          NULL */
-    char *metrics;     /* owned: where to serve them, or NULL: nowhere */
+    char *identity;    /* owned: absolute path of the identity file, or NULL */
+    char *metrics;     /* owned: address to serve metrics on, or NULL */
     char *mount_flags; /* owned: options for the kernel, comma-separated; may
                           be "" */
 
-    int64_t timeout_ms;        /* calls end after this */
+    int64_t timeout_ms;        /* after which a call fails */
     bool hard;                 /* calls wait until interrupted */
     bool leases;               /* directories are leased: see leases.h */
-    int64_t writeback_ms;      /* what is not synced stays here no longer */
+    int64_t writeback_ms;      /* maximum age of dirty data */
     uint64_t cache_size;       /* bytes of memory for file data */
-    int64_t attr_ms;           /* the kernel keeps attributes no longer */
-    int64_t entry_ms;          /* names may be this old, whatever the leases */
-    int64_t negative_ms;       /* the absence of names may */
+    int64_t attr_ms;           /* kernel attribute cache timeout */
+    int64_t entry_ms;          /* name cache timeout, even without a lease */
+    int64_t negative_ms;       /* cache timeout for failed lookups */
     bool legacy_inode_numbers; /* st_ino is the stored number */
     enum log_level log_level;
     enum option_atime atime;
-    bool nodiratime; /* not for directories */
+    bool nodiratime; /* no access times for directories */
 
     bool foreground;  /* -f */
     bool read_only;   /* ro */
     bool sync_data;   /* sync: writes are durable */
-    bool allow_other; /* not only the mounting user */
+    bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
     bool fake;        /* check everything, mount nothing (mount -f) */
-    bool sloppy;      /* pass over options that nobody knows (mount -s) */
-    bool remount;     /* change the flags of what is mounted there */
+    bool sloppy;      /* ignore unknown options (mount -s) */
+    bool remount;     /* change the flags of an existing mount */
     bool wants_help;
     bool wants_version;
 };
 
-/* Read the arguments (argv[0] decides whether -f has the meaning of mount(8)),
- * the configuration file, and once more the arguments, which win. `*options` is
- * always set and wants options_clear().
- *
- * Errors: -EINVAL  what is wrong is in `msg`
+/* Parse the arguments, then the configuration file, then the arguments again,
+ * so that they take precedence. argv[0] decides whether -f has its mount(8)
+ * meaning. `*options` is always set; release it with options_clear().
+ * Errors: -EINVAL  described in `msg`
  *         -ENOENT, -EACCES ...  the file named by conf= cannot be read
  *         -ENOMEM */
 MUST_CHECK int options_parse(struct options *options,

@@ -1,11 +1,11 @@
-/* The device between kernel and libfuse, with a look at what passes.
+/* Intercepts the traffic between the kernel's FUSE device and libfuse.
  *
- * libfuse 3.14 keeps things to itself that this filesystem needs: the offer
- * FUSE_HANDLE_KILLPRIV_V2 at INIT, without which the kernel asks for
- * security.capability before every write, the flags of single requests that go
- * with it, and the offer FUSE_DIRECT_IO_ALLOW_MMAP. So requests and replies are
- * read and written here (fuse_session_custom_io), unchanged but for those flags
- * of the INIT reply, and counted. INTERRUPT requests go to
+ * libfuse 3.14 does not expose some features that this filesystem needs: the
+ * INIT capability FUSE_HANDLE_KILLPRIV_V2, without which the kernel requests
+ * security.capability before every write; the related per-request flags; and
+ * the capability FUSE_DIRECT_IO_ALLOW_MMAP. So this module reads requests and
+ * writes replies (fuse_session_custom_io), and counts them. They pass
+ * unchanged, except for those flags in the INIT reply. INTERRUPT requests go to
  * fusefs/ops/inflight.h instead of libfuse. */
 #pragma once
 
@@ -19,10 +19,10 @@ struct metric_table;
 
 struct channel {
     uint64_t init_unique; /* of the INIT request; 0 before it */
-    bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 is offered, and taken */
-    bool maps_direct;     /* likewise FUSE_DIRECT_IO_ALLOW_MMAP */
-    /* Called once, when the kernel has got the INIT reply: from then on the
-     * mount can be used. May be NULL. */
+    bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
+    bool maps_direct;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
+    /* Called once, when the kernel has received the INIT reply and the mount is
+     * usable. May be NULL. */
     void (*ready)(void *context);
     void *context;                 /* borrowed, for ready */
     struct metric_table *requests; /* borrowed: counts requests by operation,
@@ -41,12 +41,13 @@ ssize_t channel_writev(struct channel *channel,
 /* Reply to a request with 0 or a negative errno, bypassing libfuse. */
 void channel_reply(int fd, uint64_t unique, int rc);
 
-/* Ask the kernel to drop the node's unused directory entries, and so to forget
- * it unless it is in use. Takes no directory lock, unlike the notifications
- * that libfuse offers. Errors: -EINVAL Linux before 6.18; those of write(2) */
+/* Request that the kernel drop the node's unused directory entries, and so
+ * forget it unless it is in use. Takes no directory lock, unlike the
+ * notifications that libfuse offers. Errors: -EINVAL Linux before 6.18; those
+ * of write(2) */
 int channel_prune(int fd, uint64_t node);
 
-/* Of the request that the calling thread has read last: the kernel leaves it to
- * us to clear set-user-ID, set-group-ID (if the group may execute) and
- * security.capability for this write, truncation or open. */
+/* Whether the request that the calling thread read last (a write, truncation or
+ * open) requires the filesystem to clear set-user-ID, set-group-ID (if the
+ * group may execute) and security.capability. */
 bool channel_must_kill_suidgid(void);

@@ -2,16 +2,15 @@
  * releases callers which have been killed.
  *
  * Once a request has been read, its caller sleeps uninterruptibly until the
- * reply. The kernel reports only the first signal (INTERRUPT), does not tell
- * whether it is fatal, and reports none for a process that is already exiting.
- * So the watchdog polls the callers of slow requests (fusefs/ops/caller.h). It
- * *abandons* the request of a killed caller: it replies EINTR in place of the
- * worker, whatever that worker is waiting for. The kernel rejects the worker's
- * own reply later, with ENOENT.
+ * reply. The kernel reports only the first signal (INTERRUPT), does not
+ * indicate whether it is fatal, and reports none for a process that is already
+ * exiting. So the watchdog polls the callers of slow requests
+ * (fusefs/ops/caller.h). It *abandons* the request of a killed caller: it
+ * replies EINTR in place of the worker, whatever that worker is waiting for.
+ * The kernel rejects the worker's own reply later, with ENOENT.
  *
  * After the early reply the kernel no longer orders other requests behind the
  * abandoned one, so inflight_enter() does:
- *
  *   I1 A file handle is not released while an abandoned request may use it.
  *   I2 No request on an inode overtakes an abandoned change of that inode.
  *

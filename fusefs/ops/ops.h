@@ -21,16 +21,16 @@ struct ops_context {
     struct fuse_session *session; /* borrowed: for notifications */
     struct channel channel;
     struct log_limit io_errors; /* failed reads and writes are logged here */
-    struct append_turn *parked_turns; /* owned; of ops_append.c, as the next */
-    bool has_turn_timer;
+    struct append_turn *parked_turns; /* owned; see ops_append.c */
+    bool has_turn_timer;              /* see ops_append.c */
 };
 
 /* An open regular file: fuse_file_info.fh. */
 struct handle {
-    struct inode *inode;  /* pinned by inode_open() */
-    struct file *file;    /* borrowed from inode */
-    bool is_writable;     /* the flags of an open come again with its release,
-                             but not with its flushes */
+    struct inode *inode; /* pinned by inode_open() */
+    struct file *file;   /* borrowed from inode */
+    bool is_writable; /* saved because FLUSH, unlike RELEASE, does not carry the
+                         open flags */
     bool is_read_write;   /* opened with O_RDWR */
     bool is_direct;       /* the kernel keeps no pages for it */
     uint64_t losses_told; /* for leases_sync() */
@@ -46,8 +46,9 @@ static inline struct handle *ops_handle(const struct fuse_file_info *fi)
     return (struct handle *)(uintptr_t)fi->fh;
 }
 
-/* Let others see what was written by the handle, if there may be any who look.
- */
+/* Commit the data written through the handle, so that other mounts see it. If
+ * this mount owns the inode, no other mount can read it, and file_close() is
+ * called instead. */
 MUST_CHECK int ops_show(const struct handle *handle);
 
 /* An inode_invalidate; `context` is the struct ops_context. */
@@ -66,67 +67,71 @@ struct client *ops_begin_lock_wait(fuse_req_t req);
 fuse_req_t ops_end(fuse_req_t req);
 struct ops_context *ops_context(fuse_req_t req);
 
-/* Reply with 0 or a negative errno of ours, as programs expect it. */
+/* Reply with 0 or an internal negative errno, which is mapped to one that
+ * applications expect. */
 void ops_reply_error(fuse_req_t req, int rc);
 
-/* The inode number of a FUSE node id, and back: the root of the mount is always
- * node 1. */
+/* Convert between FUSE node ids and inode numbers. The root of the mount is
+ * always node 1. */
 uint64_t ops_ino(const struct client *client, fuse_ino_t node);
 fuse_ino_t ops_node(const struct client *client, uint64_t ino);
 
-/* The number that programs see of an inode: st_ino and d_ino. */
+/* The inode number that applications see, in st_ino and d_ino. */
 ino_t ops_st_ino(const struct client *client, uint64_t ino);
 
 /* Errors: -ENAMETOOLONG */
 MUST_CHECK int ops_check_name(const char *name);
 
-/* What attributes say about the bytes. */
+/* Extract the attributes that describe the file's data. */
 void ops_file_attr(const Gabion__Attr *attr, struct file_attr *ret_attr);
 
-/* As inode_attr(); what is cached of the inode's bytes follows. */
+/* As inode_attr(), and also revalidate the inode's cached data against the
+ * attributes. */
 bool ops_fresh_attr(struct inode *inode, Gabion__Attr *ret_attr);
 
-/* Take in an answer of the shard, asked for at `asked`, of the inode. */
+/* Update the inode's caches with `attr`, the shard's reply to a request stamped
+ * `asked`. `*ret_attr` receives the attributes to use. */
 void ops_learn(struct inode *inode,
                inode_stamp asked,
                const Gabion__Attr *attr,
                Gabion__Attr *ret_attr);
 
-/* The inode's attributes, from the table when fresh unless `ask`, else from the
- * shard. */
+/* Get the inode's attributes: from the cache if they are fresh and `ask` is
+ * false, otherwise from the shard. */
 MUST_CHECK int ops_get_attr(struct client *client,
                             struct inode *inode,
                             bool ask,
                             Gabion__Attr *ret_attr);
 
-/* The attributes with what is pending here on top, for the kernel. Returns for
- * how many seconds it may keep them. */
+/* Fill in a stat for the kernel from `attr` and the pending local changes.
+ * Returns for how many seconds the kernel may cache it. */
 double ops_fill_stat(const struct client *client,
                      struct inode *inode,
                      const Gabion__Attr *attr,
                      struct stat *ret_stat);
 
-/* The same with a name, which it may keep for `name_ms`. */
+/* As ops_fill_stat(), for a directory entry whose name the kernel may cache for
+ * `name_ms`. */
 void ops_fill_entry(const struct client *client,
                     struct inode *inode,
                     const Gabion__Attr *attr,
                     int64_t name_ms,
                     struct fuse_entry_param *ret_entry);
 
-/* Reply with the inode's entry; it is forgotten again if the kernel does not
- * listen any more. */
+/* Reply with the inode's entry and increment its lookup count. The increment is
+ * undone if the kernel does not accept the reply. */
 void ops_send_entry(fuse_req_t req,
                     struct inode *inode,
                     const struct fuse_entry_param *entry);
 
-/* Both. */
+/* ops_fill_entry() followed by ops_send_entry(). */
 void ops_reply_entry(fuse_req_t req,
                      struct inode *inode,
                      const Gabion__Attr *attr,
                      int64_t name_ms);
 
-/* Create an inode and its name as `body` says, whose `ino`, `umask`, `uid`,
- * `gid` and `exclusive` are filled in here. On success the caller has a
+/* Create the inode and name specified by `body`. This function fills in its
+ * `ino`, `umask`, `uid`, `gid` and `exclusive`. On success the caller owns a
  * reference to `*ret_inode`. */
 MUST_CHECK int ops_create(fuse_req_t req,
                           Gabion__Create *body,
@@ -140,47 +145,48 @@ int ops_remove(struct client *client,
                const char *name,
                bool is_directory);
 
-/* Bring to the shard what file_hold() has kept of the inode: due before an op
- * that changes it or gives it names. */
+/* Commit the attributes that file_hold() has buffered for the inode. Call
+ * before an op that changes the inode or gives it a name. */
 MUST_CHECK int ops_settle(struct inode *inode);
 
-/* What the name stands for, as far as is known without asking; 0: free, or not
- * known. */
+/* The inode that the name refers to, as far as is known without an RPC; 0 if
+ * the name does not exist or is not cached. */
 uint64_t ops_known_ino(struct client *client,
                        uint64_t parent,
                        const char *name);
 
-/* A shard was to change the name, of that inode if it is known (else 0), and
- * has not said that it did: believe nothing of the name any more. */
+/* Invalidate everything cached about the name, after a shard was sent a change
+ * of it and did not confirm it. `ino` is the name's inode, or 0 if unknown. */
 void ops_doubt_name(struct client *client,
                     uint64_t parent,
                     const char *name,
                     uint64_t ino);
 
-/* A name may have stood for something else than was thought: forget what is
- * known of the inodes in the result, but for the `n` expected ones. */
+/* Invalidate the cached state of the inodes in `result`, except the `n`
+ * expected ones. Needed because a name may have referred to a different inode
+ * than the cache indicated. */
 void ops_doubt_others(struct client *client,
                       const Gabion__OpResult *result,
                       const uint64_t *expected,
                       size_t n);
 
-/* Submit an op that changes the one inode, and take in what it is now. */
+/* Submit an op that changes only this inode, and cache the new attributes. */
 MUST_CHECK int ops_change(struct client *client,
                           struct inode *inode,
                           Gabion__Op *op,
                           Gabion__Attr *ret_attr);
 
-/* Whether the caller may keep set-user-ID and set-group-ID where others may
- * not: the superuser, as far as a FUSE server can tell (CAP_FSETID). */
+/* Whether the caller is privileged to keep set-user-ID and set-group-ID
+ * (CAP_FSETID). A FUSE server can only check for the superuser. */
 bool ops_is_privileged(fuse_req_t req);
 
 /* Whether the caller is a member of the group. */
 bool ops_is_in_group(fuse_req_t req, gid_t gid);
 
-/* The bytes of the inode are about to be changed, or its owner: clear what must
- * not survive that. `suidgid`: set-user-ID and set-group-ID, too; the latter
- * stays without execution by the group, for members of it (Linux's
- * setattr_should_drop_sgid()). */
+/* Clear the privileges that must not survive a change of the inode's data or
+ * owner. With `suidgid`, also clear set-user-ID and set-group-ID. Set-group-ID
+ * is kept if the file is not group-executable and the caller is in the group
+ * (Linux's setattr_should_drop_sgid()). */
 MUST_CHECK int ops_kill_priv(fuse_req_t req, struct inode *inode, bool suidgid);
 
 /* Clear these bits of the inode's mode. */
@@ -196,14 +202,13 @@ void ops_setattr(fuse_req_t req,
                  int to_set,
                  struct fuse_file_info *fi);
 
-/* chmod(2), here or at the shard as ops_setattr() would. */
+/* chmod(2), locally or at the shard, as ops_setattr() would do it. */
 MUST_CHECK int ops_chmod(fuse_req_t req, struct inode *inode, mode_t mode);
 
 /* ops_lookup.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 
-/* ops_dots.c: whether the name is "." or "..", and what ops_lookup() does with
- * those. */
+/* ops_dots.c: test for "." and "..", and handle ops_lookup() of those names. */
 bool ops_is_dots(const char *name);
 void ops_look_up_dots(fuse_req_t req, fuse_ino_t node, const char *name);
 
@@ -264,7 +269,8 @@ void ops_fsync(fuse_req_t req,
 
 /* ops_lock.c */
 
-/* flock(2) locks the bytes behind this one, which is for who appends. */
+/* The byte that is locked to serialize O_APPEND writes. flock(2) locks cover
+ * only the bytes after it. */
 #define OPS_APPEND_BYTE 0u
 
 void ops_getlk(fuse_req_t req,
@@ -305,8 +311,9 @@ void ops_copy_file_range(fuse_req_t req,
 
 /* ops_dir.c */
 
-/* Ask the directory's shard for entries behind cookie `after`, with attributes.
- * The caller has a reference to the page, and so has dir_ahead. */
+/* Fetch the entries after the cookie `after`, with attributes, from the
+ * directory's shard. The caller and dir_ahead each get a reference to the
+ * page. */
 MUST_CHECK int ops_list(struct client *client,
                         uint64_t ino,
                         uint64_t after,
@@ -342,18 +349,20 @@ void ops_getxattr(fuse_req_t req,
 void ops_listxattr(fuse_req_t req, fuse_ino_t node, size_t size);
 void ops_removexattr(fuse_req_t req, fuse_ino_t node, const char *name);
 
-/* Reply to getxattr(2) or listxattr(2): `size` 0 asks for the length. */
+/* Reply to getxattr(2) or listxattr(2). If `size` is 0, return only the
+ * length. */
 void ops_reply_value(fuse_req_t req,
                      const void *value,
                      size_t length,
                      size_t size);
 
-/* ops_saved.c: the same, for a name that is only read. */
+/* ops_saved.c: test for the read-only extended attribute of saved.h, and handle
+ * getxattr(2) of it. */
 bool ops_is_saved(const char *name);
 void ops_get_saved(fuse_req_t req, size_t size);
 
-/* ops_policy.c: whether the name is one of its own, and what ops_xattr.c does
- * with those. The value "default" is that of a name which is removed. */
+/* ops_policy.c: test for the policy extended attributes, and handle them for
+ * ops_xattr.c. Removing one is equivalent to setting it to "default". */
 bool ops_is_policy(const char *name);
 void ops_set_policy(fuse_req_t req,
                     fuse_ino_t node,

@@ -1,13 +1,15 @@
-/* What umount.fuse.gabion asks of a mount before it unmounts it.
+/* The flush request that umount.fuse.gabion sends to a mount before unmounting.
  *
- * getxattr(2) of this name, on the root of the mount, has everything saved that
- * programs have written. The value is then SAVED_ANSWER: the process that
- * serves the mount, and the inode of the PID namespace where it has this id. Or
- * else it tells a person what could not be saved, and why. */
+ * getxattr(2) of SAVED_XATTR on the root of the mount flushes everything that
+ * applications have written. On success the value has the format SAVED_ANSWER:
+ * the id of the process that serves the mount, and the inode number of the PID
+ * namespace in which that id is valid. On failure the value is a human-readable
+ * description of what could not be saved, and why. */
 #pragma once
 
-/* With "system." the kernel does not ask for the root's attributes first, for
- * which an idle mount would have to wait when the cluster is gone. */
+/* With the "system." prefix the kernel does not request the root's attributes
+ * first. That request would block an idle mount while the cluster is
+ * unreachable. */
 #define SAVED_XATTR "system.gabion.saved"
 
 /* For printf(3) and scanf(3). */
