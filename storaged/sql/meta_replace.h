@@ -1,21 +1,23 @@
-/* Putting a fetched copy in the place of a shard's database. */
+/* Replacement of a shard's database with a fetched copy. */
 #pragma once
 
 #include "common/err.h"
 
-/* Put the database `copy`, which is whole, durable and closed (copy_taker.h),
- * in the place of `path`, in the same directory; nothing in this process has
- * that open. With nothing at `path` it is just put there. Durable on return.
+/* Replace the database `path` with `copy`, which is in the same directory and
+ * is complete, durable and closed (copy_taker.h). This process must not have
+ * `path` open. If `path` does not exist, `copy` is simply renamed. The result
+ * is durable on return.
  *
- * Whoever is killed in between, by loss of power too, finds at `path` either
- * the old database, whole, with all it has ever committed, or the new one; and
- * `copy` perhaps still there, to be removed.
+ * After a crash or power loss during the call, `path` is either the complete
+ * old database, with all its commits, or the new one. `copy` may still exist
+ * then and must be removed.
  *
- * `before`, NULL but in tests, is called before each step: 0, 1, ...
+ * `before` is a test hook, otherwise NULL. It is called before each step with
+ * the step's number: 0, 1, ...
  *
- * Errors, told in `msg`; the old database is still there then, unless the sync
- * at the very end has failed: -EBUSY somebody has it open; -ENOENT there is no
- * `copy`; -EIO, -ENOSPC, -ENOMEM */
+ * Errors, described in `msg`: -EBUSY the database is open elsewhere; -ENOENT
+ * `copy` does not exist; -EIO, -ENOSPC, -ENOMEM. The old database is then still
+ * in place, unless the final sync failed. */
 MUST_CHECK int meta_replace(const char *path,
                             const char *copy,
                             void (*before)(unsigned step),

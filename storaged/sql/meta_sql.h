@@ -1,8 +1,8 @@
 /* One SQLite connection of a metadata shard, with its prepared statements.
  *
- * A connection is used by one thread at a time. Errors of SQLite are logged
- * here, once, with SQLite's own words, and become errnos: a caller needs only
- * to pass them on. */
+ * A connection is used by one thread at a time. This module logs each SQLite
+ * error once, with SQLite's message, and converts it to an errno, so callers
+ * only need to propagate it. */
 #pragma once
 
 #include <stddef.h>
@@ -12,28 +12,28 @@
 
 #include "common/err.h"
 
-/* How long a connection waits for another one's lock. The locks that can be
- * met are held for moments only. */
+/* How long a connection waits for another connection's lock. All such locks are
+ * held only briefly. */
 #define META_SQL_BUSY_MS 10000
 
 struct meta_sql {
     sqlite3 *handle;           /* owned */
-    sqlite3_stmt **statements; /* owned: n_statements of them */
+    sqlite3_stmt **statements; /* owned: n_statements entries */
     size_t n_statements;
 };
 
-/* Open the existing database `path` through the VFS of that name (NULL:
- * PAGE_VFS_PLAIN) in WAL mode with a page cache of `cache_kib`. Zero-initialise
- * `*ret_sql`; meta_sql_close() is due in any case. Errors: -EBADMSG corrupt or
- * no database; -EIO, -ENOSPC, -ENOMEM */
+/* Open the existing database `path` in WAL mode, through the VFS named `vfs`
+ * (NULL: PAGE_VFS_PLAIN), with a page cache of `cache_kib`. Zero-initialise
+ * `*ret_sql`; call meta_sql_close() even after a failure. Errors: -EBADMSG
+ * corrupt or not a database; -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int meta_sql_open(const char *path,
                              const char *vfs,
                              unsigned cache_kib,
                              struct meta_sql *ret_sql,
                              struct errmsg *msg);
 
-/* Prepare the statements: `sql->statements[i]` is `texts[i]`. Errors as above;
- * -EBADMSG also when the schema is not ours. */
+/* Prepare the statements: `sql->statements[i]` is compiled from `texts[i]`.
+ * Errors: those of meta_sql_open(); -EBADMSG also for an unexpected schema. */
 MUST_CHECK int meta_sql_prepare(struct meta_sql *sql,
                                 const char *const texts[],
                                 size_t n);
@@ -50,31 +50,31 @@ int meta_sql_fail(sqlite3 *handle, int code);
 /* Run statements without parameters and results. */
 MUST_CHECK int meta_sql_exec(struct meta_sql *sql, const char *text);
 
-/* The integer that a query gives. Errors: those of SQLite; -EBADMSG it gives
- * none. */
+/* Run a query that returns one integer. Errors: those of SQLite; -EBADMSG the
+ * query returned none. */
 MUST_CHECK int meta_sql_integer(struct meta_sql *sql,
                                 const char *text,
                                 int64_t *ret_value);
 
-/* Have SQLite look through the whole database. Errors: -EBADMSG it is damaged;
- * others of SQLite */
+/* Run SQLite's consistency check on the whole database. Errors: -EBADMSG the
+ * database is damaged; other errors of SQLite */
 MUST_CHECK int meta_sql_check(struct meta_sql *sql);
 
 /* Bind integers to the parameters 1..n of a reset statement. */
 void meta_sql_bind(sqlite3_stmt *statement, const int64_t values[], size_t n);
 
-/* Bind bytes, which must stay until the statement is reset. NULL with size 0 is
- * an empty value, not SQL's NULL. */
+/* Bind bytes, which must remain valid until the statement is reset. NULL with
+ * size 0 is an empty value, not SQL's NULL. */
 void meta_sql_bind_bytes(sqlite3_stmt *statement,
                          int index,
                          const void *bytes,
                          size_t size);
 
-/* Step to the next row: 0 when there is one, to be read before the statement
- * is stepped on or reset; -ENOENT after the last one. On failure, and after
- * the last row, the statement has been reset. */
+/* Step to the next row. Returns 0 if there is one; read it before the statement
+ * is stepped again or reset. Returns -ENOENT after the last row. On failure,
+ * and after the last row, the statement has been reset. */
 MUST_CHECK int meta_sql_row(sqlite3_stmt *statement);
 
-/* Run a statement that gives no rows, and reset it. A violated constraint means
- * that the database contradicts itself: -EBADMSG. */
+/* Run a statement that returns no rows, and reset it. A constraint violation
+ * means that the database is inconsistent, and returns -EBADMSG. */
 MUST_CHECK int meta_sql_run(sqlite3_stmt *statement);

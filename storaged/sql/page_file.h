@@ -1,12 +1,13 @@
-/* What all connections of this process know about one open database. Shared by
- * page_file.c (opening, the seal), page_vfs.c (SQLite's I/O) and page_scrub.c.
+/* The state of one open database that all connections of this process share.
+ * Used by page_file.c (opening, the seal), page_vfs.c (SQLite's I/O) and
+ * page_scrub.c.
  *
- * The trailer proves that a page was once written at its place. The tables here
- * also prove that it is the latest version: they hold the checksum of every
- * page and of every log frame that this process has written or verified. Log
- * frames have only this protection while the database is open. SQLite verifies
- * its own frame checksums only during recovery, and it computes them before the
- * VFS could update a trailer. */
+ * The trailer proves that a page was once written at its position. The tables
+ * here also prove that it is the latest version: they hold the checksum of
+ * every page and of every log frame that this process has written or verified.
+ * Log frames have only this protection while the database is open. SQLite
+ * verifies its own frame checksums only during recovery, and it computes them
+ * before the VFS could update a trailer. */
 #pragma once
 
 #include <pthread.h>
@@ -19,13 +20,13 @@
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_shm.h"
 
-/* Numbers by page number or frame number; 0 stands for "unknown". */
+/* Values indexed by page number or frame number; 0 means "unknown". */
 struct page_table {
     uint32_t *values; /* owned */
     size_t capacity;
 };
 
-/* Locks, in their order: the list of open files; io_lock; lock. */
+/* Lock order: the lock of the list of open files, then io_lock, then lock. */
 struct page_file {
     struct page_file *next; /* borrowed; guard: the list's lock */
     unsigned n_connections; /* guard: the list's lock */
@@ -41,7 +42,7 @@ struct page_file {
     /* Held to write the main file, and to read it other than through SQLite. */
     pthread_mutex_t io_lock;
     uint64_t generation; /* guard: io_lock. Of the last page written */
-    uint32_t last_page;  /* guard: io_lock. Its number; 0: none */
+    uint32_t last_page;  /* guard: io_lock. Last page written; 0: none */
 
     pthread_mutex_t lock;          /* guards what follows */
     struct page_table pages;       /* checksums in the trailers */
@@ -52,20 +53,21 @@ struct page_file {
     uint32_t n_committed;          /* frames of completed transactions */
 };
 
-/* Count one more connection to the existing database `path`. The first one
- * checks the files against the seal, unless it is read-only; a mismatch is no
- * error here, but sets `is_damaged`. Errors: -EIO, -ENOMEM, those of open(2) */
+/* Register one more connection to the existing database `path`. The first
+ * connection checks the files against the seal, unless it is read-only. A
+ * mismatch is not an error here, but sets `is_damaged`. Errors: -EIO, -ENOMEM,
+ * those of open(2) */
 MUST_CHECK int page_file_open(const char *path,
                               bool is_writable,
                               struct page_file **ret_file);
 void page_file_close(struct page_file *file);
 
-/* The open database `path` with its io_lock held, which keeps it open until the
- * caller unlocks it. NULL: it is not open. */
+/* Return the open database `path` with its io_lock held, which keeps it open
+ * until the caller unlocks it. Returns NULL if the database is not open. */
 struct page_file *page_file_find_and_lock(const char *path);
 
-/* Record and report damage. Returns -EBADMSG. Without `lock`, like all below.
- */
+/* Record and report damage. Returns -EBADMSG. The caller must not hold `lock`,
+ * here and in all functions below. */
 int page_file_damage(struct page_file *file, const char *format, ...)
     PRINTF_LIKE(2, 3);
 
@@ -99,14 +101,15 @@ MUST_CHECK int page_file_add_frame(struct page_file *file,
                                    uint32_t number,
                                    const uint8_t *header);
 
-/* The write transaction has been committed, or has failed. */
+/* Record that the write transaction has committed or failed. */
 void page_file_end_transaction(struct page_file *file, bool is_committed);
 
-/* The committed part of the log, and the news that it has been synced. */
+/* page_file_get_wal() returns the committed part of the log. Once that part has
+ * been synced, page_file_seal_wal() records it in the seal. */
 struct page_wal page_file_get_wal(struct page_file *file);
 void page_file_seal_wal(struct page_file *file, const struct page_wal *wal);
 
-/* The main file has been synced. */
+/* Record in the seal that the main file has been synced. */
 void page_file_seal_pages(struct page_file *file);
 
 /* Write the seal again if its file is missing or differs from the state in

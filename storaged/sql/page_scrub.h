@@ -3,7 +3,7 @@
  *
  * Any thread. Errors of all functions: -ENOENT the database is not open;
  * -EBADMSG it is damaged, and its watch (page_watch.h) has been notified; -EIO,
- * -ENOMEM and errors of open(2): nothing is known. */
+ * -ENOMEM and errors of open(2): the check was inconclusive. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,8 +16,8 @@
 
 /* The progress of a pass over one database. Zero it to start. */
 struct page_scrub {
-    uint32_t n_frames; /* of the log, checked so far */
-    uint32_t n_pages;  /* of the main file, checked so far */
+    uint32_t n_frames; /* log frames checked so far */
+    uint32_t n_pages;  /* main file pages checked so far */
     bool is_done;
 };
 
@@ -36,8 +36,8 @@ MUST_CHECK int page_scrub_closed(const char *path);
  * deleted, truncated or replaced. A damaged seal is written again. */
 MUST_CHECK int page_scrub_probe(const char *path);
 
-/* Probe all watched databases below `directory`. Only their watches learn of
- * damage, and a database that is not open is no error. */
+/* Probe all watched databases below `directory`. Damage is reported only to
+ * their watches, and a database that is not open is not an error. */
 MUST_CHECK int page_scrub_probe_all(const char *directory);
 
 /* Mark the database as damaged although its pages may be intact. Returns

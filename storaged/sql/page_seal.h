@@ -21,10 +21,10 @@
 #define PAGE_SEAL_SUFFIX "-seal"
 
 struct page_seal {
-    uint32_t page;       /* the last one that a checkpoint synced; 0: none */
-    uint64_t generation; /* that page has this generation or a higher one */
+    uint32_t page;       /* last page that a checkpoint synced; 0: none */
+    uint64_t generation; /* minimum generation of `page` */
     uint64_t salt;       /* of the log */
-    uint32_t n_frames;   /* the log has at least so many committed frames */
+    uint32_t n_frames;   /* minimum number of committed frames in the log */
     bool is_wal_retired; /* the log may also be empty, or have `next_salt` */
     uint64_t next_salt;
     bool is_damaged; /* the database must not be used again */
@@ -37,7 +37,8 @@ MUST_CHECK int page_seal_open(const char *path, int flags);
 /* Errors: -ENOENT the file holds no valid seal; -EIO */
 MUST_CHECK int page_seal_read(int fd, struct page_seal *ret_seal);
 
-/* Read the seal of the database `path`. Errors: those of the two above. */
+/* Read the seal of the database `path`. Errors: those of page_seal_open() and
+ * page_seal_read() */
 MUST_CHECK int page_seal_load(const char *path, struct page_seal *ret_seal);
 
 /* Overwrite the seal by one write within one sector, without a sync.

@@ -18,16 +18,16 @@
 
 #define PAGE_SHM_LOCKS 8
 
-/* Of one database. */
+/* The index and locks of one database. */
 struct page_shm {
     pthread_mutex_t lock; /* guards what follows */
-    void **regions;       /* owned, each */
+    void **regions;       /* owned, as is each region */
     size_t n_regions;
     unsigned n_users;
-    int holders[PAGE_SHM_LOCKS]; /* number of shared ones; -1: exclusive */
+    int holders[PAGE_SHM_LOCKS]; /* shared holders; -1: exclusive */
 };
 
-/* Of one connection. Zero it to start. */
+/* The state of one connection. Initialise it with zeros. */
 struct page_shm_user {
     bool is_attached;
     unsigned held; /* a bit for each lock */
@@ -35,7 +35,7 @@ struct page_shm_user {
 
 void page_shm_init(struct page_shm *shm);
 
-/* No user is attached. */
+/* Precondition: no user is attached. */
 void page_shm_close(struct page_shm *shm);
 
 int page_shm_map(struct page_shm *shm,
@@ -52,5 +52,5 @@ int page_shm_lock(struct page_shm *shm,
                   int n,
                   int flags);
 
-/* The last user discards the index. */
+/* Detach a user. Detaching the last user discards the index. */
 void page_shm_unmap(struct page_shm *shm, struct page_shm_user *user);

@@ -18,7 +18,7 @@ struct sqlite3;
 
 /* How a connection writes the log. */
 enum page_vfs_kind {
-    PAGE_VFS_PLAIN,   /* as SQLite does */
+    PAGE_VFS_PLAIN,   /* unbatched, like SQLite's default VFS */
     PAGE_VFS_BATCHED, /* as wal_vfs_name() does */
     PAGE_VFS_DURABLE, /* as wal_vfs_durable_name() does; synchronous=FULL */
     PAGE_VFS_KINDS

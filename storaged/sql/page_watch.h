@@ -1,4 +1,4 @@
-/* Watches: the owner of a database learns that it is damaged.
+/* Watches notify the owner of a database when it is found damaged.
  *
  * A watched database gets a seal (page_seal.h) when it is next opened. Once it
  * is found damaged, all I/O on it fails with SQLITE_CORRUPT, also after a

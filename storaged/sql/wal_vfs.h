@@ -1,36 +1,37 @@
-/* A SQLite VFS that writes the write-ahead log a transaction at a time.
+/* A SQLite VFS that writes the write-ahead log one transaction at a time.
  *
- * SQLite's own writes each frame of a transaction by two calls, a header of 24
- * bytes and a page, so that nearly every write ends within a page of the file.
- * A transaction of ten pages costs twenty calls, and up to as many reads when
- * the log's old content has left the page cache. A log opened through this VFS
- * collects what is appended and writes it by one call, in whole pages, when
- * SQLite syncs the log: with synchronous=FULL at the end of each commit, before
- * any connection sees it. It does *not* make commits durable then: who needs
- * that syncs the log through another connection. Only the sync by which SQLite
- * separates the log's old content from the new, when it starts the log over, is
- * a real one.
+ * SQLite's default VFS writes each frame with two calls, one for the 24-byte
+ * header and one for the page, so nearly every write ends inside a page of the
+ * file. A transaction of ten pages costs twenty calls, and up to as many reads
+ * if the log's old content has left the page cache. This VFS buffers appends to
+ * the log and writes them with one call, in whole pages, when SQLite syncs the
+ * log. With synchronous=FULL that happens at the end of each commit, before any
+ * connection sees the commit. That sync does *not* make the commit durable: a
+ * caller that needs durability syncs the log through another connection. The
+ * only real sync is the one with which SQLite separates old content from new
+ * when it restarts the log.
  *
- * For the one connection that writes a database in WAL mode, with
- * synchronous=FULL and without checkpoints of its own (also not when it is
- * closed), as these need a log that has been synced. Other connections to the
- * same database, by SQLite's own VFS, see its commits as ever. Files other than
- * the log are SQLite's own. */
+ * Use it for the single connection that writes a database in WAL mode, with
+ * synchronous=FULL. That connection must not run checkpoints, not even on
+ * close, because they require a synced log. Other connections, which use
+ * SQLite's default VFS, see its commits as usual. Files other than the log pass
+ * through to the default VFS. */
 #pragma once
 
-/* The name for sqlite3_open_v2(), registered with SQLite at the first call over
- * the VFS that is then the default one; NULL when SQLite cannot be initialised.
+/* The VFS name for sqlite3_open_v2(). The first call registers the VFS on top
+ * of the current default VFS. Returns NULL if SQLite cannot be initialised.
  * Thread-safe. */
 const char *wal_vfs_name(void);
 
-/* The same, but each sync is one: with synchronous=FULL a commit is one write
- * of whole pages and one sync, and is durable then. The connection may do
+/* wal_vfs_durable_name() names a variant of the wal_vfs_name() VFS in which
+ * every sync is real. With synchronous=FULL a commit is one write of whole
+ * pages and one sync, after which it is durable. The connection may run
  * checkpoints.
  *
- * The log is lengthened to WAL_VFS_SIZE when it is opened, so that the syncs
- * need not record a new size of the file as long as checkpoints keep it below
- * that. And what it holds then is synced and read again from the disk: after a
- * failed sync, or the end of a process between write and sync, the page cache
- * shows commits that the disk may not have. */
+ * The log is extended to WAL_VFS_SIZE when it is opened, so syncs need not
+ * record a new file size as long as checkpoints keep the log below that size.
+ * Its content is also synced and reread from the disk on opening: after a
+ * failed sync, or a process exit between write and sync, the page cache shows
+ * commits that the disk may not have. */
 #define WAL_VFS_SIZE (16u << 20)
 const char *wal_vfs_durable_name(void);
