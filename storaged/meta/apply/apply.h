@@ -1,8 +1,8 @@
 /* The state machine of a metadata shard: apply(db, batch) -> results.
  *
- * Deterministic: the same entries give the same database. Knows nothing of
- * networks, clocks or randomness: ops carry every choice. A logical failure
- * (ENOENT, EEXIST, ...) is a result; an error of SQLite is an error of
+ * It is deterministic: the same entries produce the same database. It uses no
+ * network, clock or randomness; the ops carry every such value. A logical
+ * failure (ENOENT, EEXIST, ...) is a result. An SQLite error is an error of
  * apply_entry(), and the replica must stop without committing. */
 #pragma once
 
@@ -14,40 +14,39 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* Of batches, the newest that this program applies. It raises with any change
- * that would have a program that does not know it apply something else. */
+/* The newest batch version that this program can apply. Raise it with every
+ * change that would make an older program apply a batch differently. */
 #define APPLY_VERSION (2u + FEATURE_LEVEL_MAX)
 
-/* The oldest version that knows all of the op: 2 is for what is encrypted, for
- * leaps, and for sessions of confined clients that are closed. A migration to
- * feature level N has version 2 + N. */
+/* The oldest batch version that fully supports the op. Version 2 is required
+ * for encrypted data, Leap ops, and closing the sessions of confined clients. A
+ * migration to feature level N has version 2 + N. */
 uint32_t apply_version(const Gabion__Op *op);
 
 /* Results of one entry, in the order of its ops. */
 struct apply_results {
-    Gabion__OpResult **results; /* owned: n of them */
+    Gabion__OpResult **results; /* owned: n entries */
     size_t n;
 };
 
 void apply_results_free(struct apply_results *results);
 
 /* Apply the entry with this index inside a transaction of meta_db_begin(). An
- * entry at or below meta_db_applied() is skipped: no result is given (n = 0).
- * The batch has been validated for form (proto/validate.h); apply checks
- * meaning.
+ * entry at or below meta_db_applied() is skipped and yields no results (n = 0).
+ * The batch must be well-formed (proto/validate.h); apply checks its semantics.
  *
  * An op whose (session, sequence) has been applied before is not applied again:
- * its kept result is returned. An op of a session that does not exist gets
- * ESTALE, unless it opens it (see apply_session.c); one at or below the
- * session's acked mark gets ESTALE too.
+ * its stored result is returned. An op of a session that does not exist gets
+ * ESTALE, unless it opens the session (see apply_session.c). An op at or below
+ * the session's acknowledged sequence also gets ESTALE.
  *
- * Three refusals are for the shard's leader, and never kept: EINPROGRESS the op
- * has met the lock of a transaction or a lease, try it again a moment later;
- * EREMOTE it concerns other shards, too, and needs a transaction; EAGAIN the
- * transaction was planned from what is no longer so (Txn*), or the op follows
- * one that has been refused so.
+ * Three results are meant for the shard's leader and are never stored:
+ *   EINPROGRESS  A transaction's lock or a lease blocks the op; retry shortly.
+ *   EREMOTE      The op involves other shards and needs a transaction.
+ *   EAGAIN       The transaction was planned from outdated state (Txn* ops), or
+ *                the op follows one that was rejected in one of these ways.
  *
- * Errors: -EIO, -ENOSPC, -EBADMSG, -ENOMEM of SQLite: stop the replica. */
+ * Errors: -EIO, -ENOSPC, -EBADMSG, -ENOMEM from SQLite; stop the replica. */
 MUST_CHECK int apply_entry(struct meta_db *db,
                            uint64_t index,
                            const Gabion__Batch *batch,

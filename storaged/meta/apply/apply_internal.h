@@ -1,10 +1,10 @@
-/* What the parts of apply share.
+/* Declarations shared by the files of the state machine.
  *
- * A handler (apply_create(), ...) answers 0 or a negative errno, which becomes
- * the op's result, except for those that mean that the database has failed:
- * see apply_is_fatal(). A handler looks first and changes afterwards: when it
- * answers a logical failure it must not have changed anything. The dispatcher
- * asserts that. */
+ * A handler (apply_create(), ...) returns 0 or a negative errno. The errno
+ * becomes the op's result, unless it indicates a database failure: see
+ * apply_is_fatal(). A handler performs all checks before any change: if it
+ * returns a logical failure, it must not have changed anything. The dispatcher
+ * asserts this. */
 #pragma once
 
 #include <stdbool.h>
@@ -28,43 +28,43 @@ struct apply {
     bool is_done;             /* its handler has run, and succeeded */
 };
 
-/* Whether an errno is SQLite's or malloc's and stops the replica. */
+/* Whether an errno comes from SQLite or malloc and must stop the replica. */
 bool apply_is_fatal(int rc);
 
-/* Append the inode's attributes to the result; an attribute message with ino 0
- * for an inode that is gone (NULL), and for a directory with a name that a
- * transaction is about to change, perhaps has changed already: what it has in
- * this database is not what it is like. Errors: -ENOMEM */
+/* Append the inode's attributes to the result. A message with ino 0 is appended
+ * instead for a deleted inode (NULL), and for a directory with a name that a
+ * transaction is about to change or may already have changed, since its row in
+ * this database may be outdated. Errors: -ENOMEM */
 MUST_CHECK int apply_add_attr(struct apply *apply,
                               const struct meta_inode *inode);
 
-/* Keep the result of the op (session, sequence), as far as the session lives,
- * which has acknowledged those up to `acked`. */
+/* Store the result of the op (session, sequence), if the session still exists.
+ * The session has acknowledged the results up to `acked`. */
 MUST_CHECK int apply_keep(struct meta_db *db,
                           uint64_t session,
                           uint64_t sequence,
                           uint64_t acked,
                           const Gabion__OpResult *result);
 
-/* Whether a lease of another session is in the op's way; the result tells which
- * one. Errors: -EINPROGRESS */
+/* Check whether another session's lease blocks the op. If so, the op's result
+ * identifies the lease. Errors: -EINPROGRESS */
 MUST_CHECK int apply_check_lease(struct apply *apply,
                                  const struct meta_inode *inode);
 
-/* The inode `ino`, whoever changes names in it, or has leased it, if it is a
- * directory. Errors: -ENOENT, -EINPROGRESS */
+/* Read the inode `ino` unless it is locked. For a directory, leases and locks
+ * on names in it are ignored. Errors: -ENOENT, -EINPROGRESS */
 MUST_CHECK int apply_get_unlocked(struct apply *apply,
                                   uint64_t ino,
                                   struct meta_inode *ret_inode);
 
-/* The inode `ino`, to be changed. Errors: -ENOENT, -EINPROGRESS also while a
- * name in it is locked */
+/* Read the inode `ino` in order to change it. Errors: -ENOENT; -EINPROGRESS the
+ * inode or a name in it is locked, or another session has leased it */
 MUST_CHECK int apply_get_inode(struct apply *apply,
                                uint64_t ino,
                                struct meta_inode *ret_inode);
 
-/* The live directory `ino`, to be changed. Errors: -ENOENT, -ENOTDIR,
- * -EINPROGRESS */
+/* Read the live directory `ino` in order to change it. Errors: -ENOENT,
+ * -ENOTDIR, -EINPROGRESS */
 MUST_CHECK int apply_get_directory(struct apply *apply,
                                    uint64_t ino,
                                    struct meta_inode *ret_inode);
@@ -73,20 +73,20 @@ MUST_CHECK int apply_get_directory(struct apply *apply,
  * while some session may have it open. */
 MUST_CHECK int apply_release(struct apply *apply, struct meta_inode *inode);
 
-/* Free an inode with nlink 0 and all it has, as far as `*budget` extents go.
- * `*ret_done` is false when more is left: the inode lives on then. */
+/* Free an inode with nlink 0 and all its data, deleting at most `*budget`
+ * extents. If more remain, `*ret_done` is false and the inode still exists. */
 MUST_CHECK int apply_free_inode(struct apply *apply,
                                 struct meta_inode *inode,
                                 uint64_t *budget,
                                 bool *ret_done);
 
-/* Give a new inode the ACLs its parent prescribes: sets the permissions of
- * `inode->mode` and `inode->n_xattrs`. apply_write_acl() stores the ACLs once
- * the inode is there. */
+/* ACLs that a new inode inherits from its parent. apply_inherit_acl() computes
+ * them and sets the permissions in `inode->mode` and `inode->n_xattrs`.
+ * apply_write_acl() stores them once the inode exists. */
 struct apply_acl {
     uint8_t *bytes;     /* owned: default ACL of the parent, or NULL */
     uint8_t *access;    /* owned: access ACL of the new inode, or NULL */
-    size_t size;        /* of each */
+    size_t size;        /* of each ACL */
     bool store_default; /* the new inode is a directory */
 };
 MUST_CHECK int apply_inherit_acl(struct apply *apply,
@@ -99,30 +99,32 @@ MUST_CHECK int apply_write_acl(struct apply *apply,
                                const struct apply_acl *acl);
 void apply_acl_close(struct apply_acl *acl);
 
-/* Bring the access ACL of an inode, if any, to its new mode. */
+/* Update the inode's access ACL, if any, to match its new mode. */
 MUST_CHECK int apply_chmod_acl(struct apply *apply,
                                const struct meta_inode *inode);
 
-/* What names and inodes go through, for apply_part.c, too (apply_namespace.c).
+/* Namespace helpers (apply_namespace.c), also used by apply_part.c.
  *
- * A directory gets or loses an entry, a subdirectory if `is_directory`. */
+ * Account for an entry added to or removed from a directory. The entry is a
+ * subdirectory if `is_directory`. */
 void apply_count_entry(const struct apply *apply,
                        struct meta_inode *directory,
                        bool is_directory,
                        int change);
 
-/* An inode loses one of its names; a directory its only one. The caller writes
- * it: see apply_put_dropped(). */
+/* Remove one link from an inode; for a directory, its only name. The caller
+ * then writes the inode with apply_put_dropped(). */
 void apply_drop_link(const struct apply *apply, struct meta_inode *inode);
 MUST_CHECK int apply_put_dropped(struct apply *apply, struct meta_inode *inode);
 
-/* Whether the inode can get one more name. Errors: -EPERM, -ENOENT, -EMLINK */
+/* Check that the inode can get another link. Errors: -EPERM, -ENOENT,
+ * -EMLINK */
 MUST_CHECK int apply_check_link(const struct meta_inode *inode);
 
-/* Whether the number has been handed out here. */
+/* Whether this shard has allocated the inode number. */
 bool apply_is_reserved(const struct meta_db *db, uint64_t ino);
 
-/* The inode that a Create makes, its ACLs not yet inherited. */
+/* The inode that a Create op creates, before it inherits ACLs. */
 struct meta_inode apply_new_inode(const struct apply *apply,
                                   const Gabion__Create *op,
                                   const struct meta_inode *parent);
@@ -165,19 +167,19 @@ MUST_CHECK int apply_take_lease(struct apply *apply,
 MUST_CHECK int apply_give_leases(struct apply *apply,
                                  const Gabion__GiveLeases *op);
 
-/* The session ends: so do its leases. */
+/* Release the leases of a session that ends. */
 MUST_CHECK int apply_end_leases(struct apply *apply, uint64_t session);
 
 /* Handlers (apply_file_lock.c). */
 MUST_CHECK int apply_lock_file(struct apply *apply, const Gabion__LockFile *op);
 
-/* The session leases the locks of a regular file, or gives them back. Errors:
- * -EBUSY as of TakeLease */
+/* Lease the locks of a regular file to the op's session, or release that lease.
+ * Errors: -EBUSY as for TakeLease */
 MUST_CHECK int apply_lease_file_locks(struct apply *apply,
                                       const Gabion__TakeLease *op);
 MUST_CHECK int apply_give_file_locks(struct apply *apply, uint64_t ino);
 
-/* The session ends: so do its locks. */
+/* Release the file locks of a session that ends. */
 MUST_CHECK int apply_end_file_locks(struct apply *apply, uint64_t session);
 
 /* Handlers (apply_map.c). */

@@ -1,5 +1,6 @@
-/* The part that a shard has in a transaction: its steps are checked and locked
- * when it is prepared, carried out when the transaction has been committed. */
+/* A *part* is one shard's portion of a transaction. Preparing it checks its
+ * steps, takes their locks, and stores it as an *intent*. The steps are
+ * executed once the transaction has committed. */
 #pragma once
 
 #include "common/err.h"
@@ -7,33 +8,34 @@
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 
-/* Attributes by their places in the client's result, from 1. Those of a
- * directory in another shard are not told: others may change them until the
- * commit, as only a name in it is locked. */
+/* Attributes, indexed from 1 by their position in the client's result. Those of
+ * a directory in another shard are omitted: only a name in it is locked, so
+ * other ops may change them before the commit. */
 struct part_answers {
     bool is_set[TXN_PLACES_MAX + 1];
-    struct meta_inode inodes[TXN_PLACES_MAX + 1]; /* ino 0: not told */
+    struct meta_inode inodes[TXN_PLACES_MAX + 1]; /* ino 0: omitted */
 };
 
-/* Whether the steps can be carried out; changes nothing. `*ret_answers` is what
- * the inodes will be like. Errors: -EINPROGRESS a lock of somebody else;
- * -EAGAIN a name does not lead where the plan says; -EINVAL no such step; the
- * errnos of the client's op */
+/* Check that the steps can be executed, without changing anything.
+ * `*ret_answers` is the resulting state of the inodes. Errors: -EINPROGRESS
+ * another transaction holds a lock; -EAGAIN a name does not refer to the inode
+ * that the plan expects; -EINVAL unknown step; the errnos of the client's op */
 MUST_CHECK int part_check(struct apply *apply,
                           const Gabion__TxnPrepare *prepare,
                           struct part_answers *ret_answers);
 
-/* Take the locks of checked steps, and keep the part as an intent. Errors:
- * -EINVAL, nothing has changed: the same name or inode twice; no steps */
+/* Take the locks of checked steps, and store the part as an intent. Errors:
+ * -EINVAL a name or inode occurs twice, or there are no steps; nothing has
+ * changed */
 MUST_CHECK int part_take(struct apply *apply,
                          const Gabion__TxnPrepare *prepare);
 
-/* The intent, owned by the caller. Errors: -ENOENT */
+/* Read an intent; the caller owns `*ret_prepare`. Errors: -ENOENT */
 MUST_CHECK int part_get(struct meta_db *db,
                         const struct meta_part_id *id,
                         Gabion__TxnPrepare **ret_prepare);
 
-/* Carry an intent out. Errors: -EBADMSG it contradicts the database */
+/* Execute an intent. Errors: -EBADMSG it is inconsistent with the database */
 MUST_CHECK int part_execute(struct apply *apply,
                             const Gabion__TxnPrepare *prepare,
                             struct part_answers *ret_answers);
