@@ -1,66 +1,66 @@
-/* Inside of struct meta_db, for the state machine only (apply*, meta_inode,
+/* Internals of struct meta_db, for the state machine only (apply*, meta_inode,
  * meta_dentry, meta_extent, meta_object).
  *
- * Schema, one row per line of thought:
+ * Schema:
  *
  *   meta(key, value)       format, cluster, shard, first_slot, last_slot
  *   counter                one row: struct meta_counters
  *   inode(ino, ...)        one row per inode, unlinked ones included; lease:
- *                          the session that has a directory to itself, with a
- *                          partial index of those that somebody has
+ *                          the session with an exclusive lease on a directory,
+ *                          with a partial index of the leased directories
  *   dentry(parent, name)   names; an index by (parent, cookie) for readdir
  *   symlink(ino), xattr(ino, name)
- *   extent(ino, offset)    bytes of a file: of an object, or inline; an index
- *                          by object, for the rewriter
- *   object(session, serial)   live = sum of the lengths of its extents; those
- *                          at zero are in a partial index, for the collector,
- *                          those of which little is live in another, for the
- *                          rewriter
+ *   extent(ino, offset)    file data, in an object or inline; an index by
+ *                          object, for the rewriter
+ *   object(session, serial)   live = sum of the lengths of its extents; one
+ *                          partial index of objects with live = 0, for the
+ *                          garbage collector, and one of sparse objects, for
+ *                          the rewriter
  *   rewrite(ino)           files that may have to be rewritten, and why:
  *                          meta_rewrite.h
- *   repair(session, serial)   objects whose blocks may not all be at home; an
- *                          index by margin (how many more may be lost), for the
- *                          healer
- *   refused(session)       objects of it up to serial that are not known here
- *                          will never be: see apply_refuse.c
- *   forgotten(mark)        objects that were known and have been deleted, in
- *                          that order, for some time: see meta_object.h
+ *   repair(session, serial)   objects that may have missing or misplaced
+ *                          blocks; an index by margin (how many more blocks may
+ *                          be lost), for the healer
+ *   refused(session)       the session's unknown objects up to serial will
+ *                          never be accepted: see apply_refuse.c
+ *   forgotten(mark)        deleted objects, in order of deletion, kept for a
+ *                          limited time: see meta_object.h
  *   session(id), result(session, sequence, acked)   a session's acked mark is
- *                          the highest among its kept results
- *   gone_session(id)       the META_GONE_MAX highest sessions that have been
- *                          closed; those below counter.gone_below that are not
- *                          open count as closed, too. Those of each confined
- *                          client apart: see apply_session.c
+ *                          the highest among its stored results
+ *   gone_session(id)       the META_GONE_MAX highest closed sessions; those
+ *                          below counter.gone_below that are not open also
+ *                          count as closed. Tracked separately for each
+ *                          confined client: see apply_session.c
  *   orphan(number)         inodes without a name, until they are reaped
- *   file_lock(ino, kind, session, owner, first)   what programs have locked by
- *                          fcntl (kind 0) and flock (1); 2: the session has
+ *   file_lock(ino, kind, session, owner, first)   application locks by fcntl
+ *                          (kind 0) and flock (1); kind 2: the session has
  *                          leased the file's locks. See apply_file_lock.c
- *   cluster_map(id)        one row, at shard 0: version, and the packed map
+ *   cluster_map(id)        one row, in shard 0: version, and the packed map
  *   txn(number)            transactions that this shard coordinates
- *   intent(coordinator, number, part)   what has been prepared here
- *   lock(ino, name)        what no other op may touch; name empty: the inode;
- *                          ino 0: directory moves (of shard 0)
+ *   intent(coordinator, number, part)   parts prepared in this shard
+ *   lock(ino, name)        items that no other op may access; empty name: the
+ *                          inode; ino 0: directory moves (in shard 0)
  *   tombstone(coordinator, number, part)   intents that have been finished
- *   mark(coordinator)      all its transactions below are long over
+ *   mark(coordinator)      its transactions below this number ended long ago
  *
  * Invariants, which test_apply_model checks; the first two hold over all shards
  * together (meta_crossings.h):
  *   I1 a file's nlink is the number of its dentries; a directory's is 2 + its
  *      subdirectories, 0 when removed; its size is the number of its entries
- *   I2 a directory's parent is where its dentry is; parents form a tree
+ *   I2 a directory's parent contains its dentry; parents form a tree
  *   I3 extents of a file do not overlap and end at or before its size;
  *      allocated is the sum of their lengths
  *   I4 an object's live is the sum of the lengths of the extents on it
- *   I5 an inode has nlink 0 exactly if it has an orphan row
+ *   I5 an inode has nlink 0 if and only if it has an orphan row
  *   I6 a lock belongs to an intent and an intent has locks; an intent of this
  *      shard's own transactions has its record
  *   I7 a live object with missing blocks has a repair row; a repair row belongs
  *      to an object
  *   I8 only directories that have a name are leased, to sessions that are open;
  *      never the root
- *   I9 locks of files are of open sessions; where two of a kind overlap, both
- *      are shared and of different owners; a file whose locks are leased has
- *      none of other sessions */
+ *   I9 file locks belong to open sessions; where two of one kind overlap, both
+ *      are shared and have different owners; a file whose locks are leased has
+ *      no locks of other sessions */
 #pragma once
 
 #include <pthread.h>
@@ -76,16 +76,16 @@
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)
 
-/* Closed sessions that are remembered one by one. */
+/* Number of closed sessions that are recorded individually. */
 #define META_GONE_MAX 4096
 
-/* Whether it is worth while to move what is live of an object: less than half
- * is, and at least 64 KiB are not. SQLite finds the index of it only by
- * comparisons that begin with a column. */
+/* SQL condition for a sparse object, whose live bytes are worth moving: less
+ * than half is live, and at least 64 KiB is dead. SQLite uses the partial index
+ * only if each comparison begins with a column. */
 #define META_IS_SPARSE "live > 0 AND size > live * 2 AND size - live >= 65536"
 
-/* A lock of somebody else than owner ?4 of session ?3 that is in the way of one
- * of type ?7 on bytes ?5..?6 of the inode ?1. */
+/* Query for a lock, held by any owner other than owner ?4 of session ?3, that
+ * conflicts with a lock of type ?7 on bytes ?5..?6 of inode ?1. */
 #define META_FILE_LOCK_IN_THE_WAY                                  \
     "SELECT session, owner, type, first, last, pid FROM file_lock" \
     " WHERE ino = ?1 AND kind = ?2 AND first <= ?6 AND last >= ?5" \
@@ -190,28 +190,29 @@ enum meta_statement {
 struct meta_counters {
     uint64_t applied;       /* index of the last entry */
     uint64_t next_sequence; /* of inode numbers */
-    uint64_t next_session;  /* above all numbers of sessions known here */
+    uint64_t next_session;  /* above all session numbers known here */
     uint64_t next_orphan;
     uint64_t n_inodes;
     uint64_t n_objects;
-    uint64_t gone_below; /* sessions below it do not come back */
-    uint64_t next_txn;   /* that begins here */
-    uint64_t next_mark;  /* of objects to be repaired or forgotten, files to be
-                            rewritten */
-    uint64_t layout;     /* under which objects that are not marked are at home,
-                            once there is no pass; 0: of none yet */
-    uint64_t pass;       /* over all objects, that is under way; 0: none */
-    uint64_t next_object; /* number of the next one that the shard makes */
+    uint64_t gone_below; /* sessions below it cannot be reopened */
+    uint64_t next_txn;   /* for a transaction begun by this shard */
+    /* for objects to repair or forget, and for files to rewrite */
+    uint64_t next_mark;
+    /* Target layout; 0: none yet. When no pass is in progress, the blocks of
+     * unmarked objects are on the nodes that it assigns. */
+    uint64_t layout;
+    uint64_t pass;        /* pass over all objects in progress; 0: none */
+    uint64_t next_object; /* for the next object that the shard creates */
 };
 
-/* What the writer remembers of a session. */
+/* The writer's in-memory state of a session. */
 struct meta_session {
     uint64_t id;
-    uint64_t acked;   /* ops up to this sequence are refused */
-    uint64_t highest; /* sequence among the kept results */
+    uint64_t acked;   /* ops up to this sequence are rejected */
+    uint64_t highest; /* highest sequence among the stored results */
 };
 
-/* How a transaction stands at its coordinator; as in metadata.proto. */
+/* The state of a transaction at its coordinator, as in metadata.proto. */
 enum meta_txn_state {
     META_TXN_NONE,
     META_TXN_PREPARING,
@@ -219,11 +220,11 @@ enum meta_txn_state {
     META_TXN_ABORTED
 };
 
-/* What the writer remembers of a transaction that it coordinates. */
+/* The writer's in-memory state of a transaction that it coordinates. */
 struct meta_txn {
     uint64_t number;
     enum meta_txn_state state;
-    uint64_t session; /* of the client's op, like the next two */
+    uint64_t session; /* session, sequence and acked of the client's op */
     uint64_t sequence;
     uint64_t acked;
 };
@@ -249,20 +250,22 @@ struct meta_db {
     struct meta_inode *inodes; /* owned: META_INODE_CACHE_SIZE slots, by ino */
     struct meta_object_tally tally; /* of the op being applied */
     struct meta_observer observer;  /* see meta_db_observe() */
-    const Gabion__Op *observed; /* borrowed: that op; NULL: nobody is told */
+    /* borrowed: the op being applied; NULL: the observer is not called */
+    const Gabion__Op *observed;
 
-    /* Held by a transaction from BEGIN to its end, and by the checkpoint for
-     * its last stretch. Taken before sync_lock. */
+    /* Held by a transaction from BEGIN to its end, and by a checkpoint during
+     * its final phase. Taken before sync_lock. */
     pthread_mutex_t writer_lock;
     struct meta_sql checkpointer; /* the checkpoint's thread only */
     atomic_uint_least64_t wal_pages;
-    atomic_uint_least64_t n_begun;      /* transactions: numbers them */
-    atomic_uint_least64_t last_written; /* the last one that added to the WAL */
+    atomic_uint_least64_t n_begun; /* counts and numbers the transactions */
+    /* last transaction that added to the WAL */
+    atomic_uint_least64_t last_written;
     uint64_t last_checkpointed; /* n_begun at the end of the last checkpoint */
     atomic_uint n_pins;         /* long read transactions: see meta_db_pin() */
 
     pthread_mutex_t sync_lock; /* guards wal */
-    struct meta_sql syncer;    /* idle: keeps the file behind wal open */
+    struct meta_sql syncer;    /* idle: keeps the file of `wal` open */
     sqlite3_file *wal;         /* borrowed from syncer */
 };
 
@@ -272,22 +275,25 @@ static inline sqlite3_stmt *meta_db_statement(struct meta_db *db,
     return db->writer.statements[statement];
 }
 
-/* The session, or NULL. Valid until sessions come or go. */
+/* Find a session, or return NULL. The pointer is valid until a session is added
+ * or removed. */
 struct meta_session *meta_db_session(struct meta_db *db, uint64_t id);
 
-/* Make room for one more session and give its place in the order; the caller
- * fills it. NULL when out of memory. */
+/* Insert a slot for a session at its sorted position and return it; the caller
+ * fills it in. Returns NULL when out of memory. */
 struct meta_session *meta_db_session_add(struct meta_db *db, uint64_t id);
 void meta_db_session_remove(struct meta_db *db, struct meta_session *session);
 
-/* The transaction, or NULL. Valid until transactions come or go. */
+/* Find a transaction, or return NULL. The pointer is valid until a transaction
+ * is added or removed. */
 struct meta_txn *meta_db_txn(struct meta_db *db, uint64_t number);
 
-/* Add one with a number above all others. NULL when out of memory. */
+/* Add a transaction whose number is higher than all others. Returns NULL when
+ * out of memory. */
 struct meta_txn *meta_db_txn_add(struct meta_db *db, uint64_t number);
 void meta_db_txn_remove(struct meta_db *db, struct meta_txn *txn);
 
-/* Whether inodes of that number are made here. */
+/* Whether the inode number belongs to one of this shard's slots. */
 static inline bool meta_db_owns(const struct meta_db *db, uint64_t ino)
 {
     uint64_t slot = ino >> META_SLOT_SHIFT;
@@ -295,11 +301,11 @@ static inline bool meta_db_owns(const struct meta_db *db, uint64_t ino)
     return slot >= db->id.first_slot && slot <= db->id.last_slot;
 }
 
-/* The texts of enum meta_statement (meta_schema.c). */
+/* The SQL text of each enum meta_statement (meta_schema.c). */
 extern const char *const meta_statement_texts[META_STATEMENTS];
 
-/* Make a new database file at `path`, which does not exist. See
- * meta_db_create_first() (meta_schema.c). */
+/* Create a database file at `path`, which must not exist. See
+ * meta_db_create_first(). Defined in meta_schema.c. */
 MUST_CHECK int meta_schema_create(const char *path,
                                   uint64_t cluster,
                                   const struct meta_shard_id *id,
@@ -307,12 +313,13 @@ MUST_CHECK int meta_schema_create(const char *path,
                                   const struct cluster_map *map,
                                   struct errmsg *msg);
 
-/* Check that the database is ours. Errors as meta_db_open(). */
+/* Check that the database belongs to this cluster and shard and has a supported
+ * format. Errors: those of meta_db_open() */
 MUST_CHECK int meta_schema_check(struct meta_sql *sql,
                                  const char *path,
                                  uint64_t cluster,
                                  const struct meta_shard_id *id,
                                  struct errmsg *msg);
 
-/* Tell the observer that the op being applied changes the inode. */
+/* Notify the observer that the op being applied changes the inode. */
 void meta_db_tell_change(const struct meta_db *db, uint64_t ino);

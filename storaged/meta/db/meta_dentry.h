@@ -14,10 +14,11 @@ struct meta_dentry {
     ProtobufCBinaryData name; /* borrowed */
     uint64_t ino;
     uint32_t type;   /* the S_IFMT bits of the inode's mode */
-    uint64_t cookie; /* place in readdir's order; never changes */
+    uint64_t cookie; /* position in readdir order; never changes */
 };
 
-/* Errors of all: those of SQLite, and as said. */
+/* All functions can fail with the errors of SQLite, in addition to those
+ * listed. */
 
 /* `ret_dentry->name` borrows `*name`. Errors: -ENOENT */
 MUST_CHECK int meta_dentry_get(struct meta_db *db,
@@ -27,8 +28,7 @@ MUST_CHECK int meta_dentry_get(struct meta_db *db,
 MUST_CHECK int meta_dentry_insert(struct meta_db *db,
                                   const struct meta_dentry *dentry);
 
-/* Let an existing name, at its old place in the order, lead to another inode.
- */
+/* Point an existing name at another inode, keeping its readdir position. */
 MUST_CHECK int meta_dentry_put(struct meta_db *db,
                                const struct meta_dentry *dentry);
 MUST_CHECK int meta_dentry_delete(struct meta_db *db,

@@ -1,7 +1,7 @@
-/* Inodes of a shard, as rows and as the wire's attributes.
+/* Inodes of a shard, as database rows and as protocol attributes.
  *
- * The writer keeps the inodes it touched last in a cache that writes through,
- * so that the parent of a thousand creates is read once. */
+ * The writer keeps recently used inodes in a write-through cache, so that the
+ * parent of a thousand creates is read once. */
 #pragma once
 
 #include <stdbool.h>
@@ -33,17 +33,19 @@ struct meta_inode {
     int64_t atime_ns;
     int64_t mtime_ns;
     int64_t ctime_ns;
-    uint64_t data_version; /* grows with each change of the bytes */
+    uint64_t data_version; /* grows with each change of the data */
     uint32_t n_xattrs;     /* rows of xattr, ACLs included */
-    uint64_t parent;       /* directories: where the dentry is; 0 removed */
+    uint64_t parent;       /* directories: parent directory; 0: removed */
     uint64_t next_cookie;  /* directories: of the next new entry */
-    uint64_t orphan;       /* number of the orphan row; 0 none */
-    uint32_t policy; /* common/object/policy.h: of new bytes, and of what is
-                        created in it; 0: the cluster's */
-    uint64_t lease;  /* directories: session that has it leased; 0 none */
+    uint64_t orphan;       /* number of the orphan row; 0: none */
+    /* Policy (common/object/policy.h) for new data and for inodes created in
+     * this directory; 0: the cluster's default. */
+    uint32_t policy;
+    uint64_t lease; /* directories: session holding the lease; 0: none */
 };
 
-/* Errors of all: those of SQLite, and as said. */
+/* All functions can fail with the errors of SQLite, in addition to those
+ * listed. */
 
 /* Errors: -ENOENT */
 MUST_CHECK int meta_inode_get(struct meta_db *db,
@@ -54,7 +56,7 @@ MUST_CHECK int meta_inode_get(struct meta_db *db,
 MUST_CHECK int meta_inode_insert(struct meta_db *db,
                                  const struct meta_inode *inode);
 
-/* Write all but the lease, which meta_inode_lease() changes. */
+/* Write all fields except the lease, which meta_inode_lease() changes. */
 MUST_CHECK int meta_inode_put(struct meta_db *db,
                               const struct meta_inode *inode);
 MUST_CHECK int meta_inode_lease(struct meta_db *db,
@@ -62,7 +64,7 @@ MUST_CHECK int meta_inode_lease(struct meta_db *db,
                                 uint64_t session);
 MUST_CHECK int meta_inode_delete(struct meta_db *db, uint64_t ino);
 
-/* Forget what is cached, after a rollback. */
+/* Invalidate the cache after a rollback. */
 void meta_inode_cache_clear(struct meta_db *db);
 
 /* Read a row whose columns from `first` on are META_INODE_COLUMNS. */

@@ -1,12 +1,13 @@
-/* Locks of cross-shard transactions: of names, of inodes, of directory moves.
+/* Locks of cross-shard transactions: on names, inodes and directory moves.
  *
- * A lock is taken by a prepared part and held until that is finished. Who meets
- * one is refused with EINPROGRESS and comes again: nobody waits, so there is no
- * deadlock. They are a table of the database, and in memory beside it, as every
- * op looks at them. By the writer's thread only, but for meta_locks_epoch().
+ * A prepared part holds its locks until it is finished. A request that
+ * conflicts with a lock fails with EINPROGRESS and is retried. Nothing blocks
+ * on a lock, so there is no deadlock. The locks are stored in a database table
+ * and mirrored in memory, because every op checks them. Writer's thread only,
+ * except for reading `epoch` in struct meta_locks.
  *
- * A name is known by a hash here: two names of one directory with equal hashes
- * are locked together, on all replicas alike. */
+ * In memory a name is identified by its hash. Two names in one directory with
+ * equal hashes are locked together, identically on all replicas. */
 #pragma once
 
 #include <stdatomic.h>
@@ -20,7 +21,7 @@
 
 struct meta_db;
 
-/* The part of a transaction. */
+/* Identifies one part of a transaction. */
 struct meta_part_id {
     uint32_t coordinator; /* shard */
     uint32_t part;
@@ -28,8 +29,8 @@ struct meta_part_id {
 };
 
 struct meta_lock {
-    uint64_t ino;  /* of the inode, or of the directory; 0 directory moves */
-    uint64_t hash; /* of the name; 0 the inode itself */
+    uint64_t ino;  /* of the inode or directory; 0: directory moves */
+    uint64_t hash; /* of the name; 0: the inode itself */
     struct meta_part_id holder;
 };
 
@@ -38,13 +39,13 @@ struct meta_locks {
     size_t n;
     size_t capacity;
 
-    /* For readers on other threads: odd while the last commit may have locks;
-     * it moves at each change between some and none. */
+    /* For readers on other threads: odd while the last commit may contain
+     * locks. Incremented at each transition between no locks and some locks. */
     atomic_uint_least64_t epoch;
 };
 
-/* Whether somebody other than the transaction of `self` (may be NULL) has
- * locked the inode, the name, or any name in the directory. */
+/* Whether a transaction other than that of `self` (which may be NULL) has
+ * locked the inode, the name, or any name in the directory, respectively. */
 bool meta_lock_on_inode(const struct meta_db *db,
                         uint64_t ino,
                         const struct meta_part_id *self);
@@ -56,20 +57,21 @@ bool meta_lock_below(const struct meta_db *db,
                      uint64_t directory,
                      const struct meta_part_id *self);
 
-/* Lock a name, or an inode (`name` NULL), which nobody else has locked; what
- * the same part has locked stays locked. Errors: those of SQLite; -ENOMEM */
+/* Lock a name, or an inode if `name` is NULL. No other holder may have locked
+ * it; a lock that the same part already holds stays in place. Errors: those of
+ * SQLite; -ENOMEM */
 MUST_CHECK int meta_lock_take(struct meta_db *db,
                               uint64_t ino,
                               const ProtobufCBinaryData *name,
                               const struct meta_part_id *holder);
 
-/* Give up all locks of a part. Errors: those of SQLite */
+/* Release all locks of a part. Errors: those of SQLite */
 MUST_CHECK int meta_lock_release(struct meta_db *db,
                                  const struct meta_part_id *holder);
 
-/* Read the table again. Errors: those of SQLite; -ENOMEM */
+/* Reload the locks from the table. Errors: those of SQLite; -ENOMEM */
 MUST_CHECK int meta_locks_load(struct meta_db *db);
 
-/* A transaction of the database has been committed. */
+/* Call after each database commit: makes the epoch even if no locks remain. */
 void meta_locks_settle(struct meta_locks *locks);
 void meta_locks_close(struct meta_locks *locks);

@@ -18,9 +18,10 @@
 #include "proto/cluster_map.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* Before meta_restore(): shard 0, which comes first, tells which number the
- * next session has, and the others take it for granted, whatever numbers
- * clients have told them. Errors: -EIO, -ENOSPC, -ENOMEM */
+/* Call before meta_restore(), for shard 0 first. Shard 0 stores its next
+ * session number in `*next_session`. The other shards adopt that value,
+ * regardless of the session numbers that clients have sent them. Errors: -EIO,
+ * -ENOSPC, -ENOMEM */
 MUST_CHECK int meta_restore_sessions(struct meta_db *db,
                                      uint64_t *next_session);
 

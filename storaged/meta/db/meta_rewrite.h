@@ -1,5 +1,5 @@
-/* Notes of files that the rewriter is to look at. A file may be noted for
- * nothing, or be gone by then. */
+/* The rewriter's work queue: *notes* of files that it should examine. A noted
+ * file may turn out to need no work, or may have been deleted. */
 #pragma once
 
 #include <stdint.h>
@@ -9,26 +9,27 @@
 struct meta_db;
 
 enum meta_rewrite_why {
-    META_REWRITE_FRAGMENTS = 1, /* it has got short extents */
-    META_REWRITE_CODING = 2,    /* its objects may have another code than its
-                                   policy asks for */
+    META_REWRITE_FRAGMENTS = 1, /* the file has gained short extents */
+    /* the erasure code of its objects may differ from that of its policy */
+    META_REWRITE_CODING = 2,
 };
 
-/* Extents of objects that are shorter are fragments of a larger file. */
+/* An extent in an object that is shorter than this counts as a fragment of a
+ * larger file. */
 #define META_FRAGMENT_MAX (256u << 10)
 
-/* Note the file. */
+/* Queue the file for the rewriter. */
 MUST_CHECK int meta_rewrite_note(struct meta_db *db,
                                  uint64_t ino,
                                  enum meta_rewrite_why why);
 
-/* Note a file that has got bytes of `source`: they have another code than they
- * should if the source is noted for that. */
+/* The file `ino` has received data from `source`. If `source` is noted for
+ * META_REWRITE_CODING, note `ino` for the same reason. */
 MUST_CHECK int meta_rewrite_note_copy(struct meta_db *db,
                                       uint64_t source,
                                       uint64_t ino);
 
-/* Take the note back, unless the file has been noted again since `mark`. */
+/* Remove the note, unless the file has been noted again since `mark`. */
 MUST_CHECK int meta_rewrite_settle(struct meta_db *db,
                                    uint64_t ino,
                                    uint64_t mark);
