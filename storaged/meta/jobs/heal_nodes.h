@@ -1,6 +1,7 @@
-/* The nodes that the healer has to do with: one call to each at a time, several
- * nodes at once. One that fails is left alone for a while (doubling up to
- * HEAL_BACK_OFF_MAX_MS), one that is busy for a moment. For one thread. */
+/* The healer's RPCs to nodes: at most one in flight per node, several nodes in
+ * parallel. A node that fails is retried with exponential backoff, up to
+ * HEAL_BACK_OFF_MAX_MS; a busy node is retried after a short delay. Not
+ * thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,24 +18,27 @@
 
 struct heal_nodes;
 
-/* A node of the map. Fields are for reading, but `context`. */
+/* A node of the cluster map. Callers treat the fields as read-only, except
+ * those marked as the caller's. */
 struct heal_node {
     uint32_t id;
     struct rpc_peer *peer; /* borrowed */
-    int64_t retry_ms;      /* left alone until then; 0: not so */
+    int64_t retry_ms;      /* in backoff until then; 0: no backoff */
     int64_t back_off_ms;
-    bool is_busy;             /* that is why: it will do more soon */
+    bool is_busy;             /* the backoff is a short one: the node is busy */
     struct heal_nodes *nodes; /* borrowed: the owner */
     struct rpc_call call;
-    bool is_calling; /* `call` is under way */
+    bool is_calling; /* `call` is in flight */
 
-    /* The node has answered: `reply` is of the type asked for. Answers 0, or
-     * what was wrong: -EBUSY, or an error to leave it alone for. */
+    /* Reply callback; `reply` has the requested type. Returns 0, -EBUSY if the
+     * node is busy, or another error, which puts the node into backoff. */
     int (*answered)(struct heal_node *node, const ProtobufCMessage *reply);
-    void *context;     /* borrowed: the caller's, for answered */
-    size_t n_asked;    /* the caller's: things that `call` asks for */
-    uint64_t survey;   /* the caller's: the last one that it has answered */
-    int64_t behind_ms; /* the caller's: since when it has another map; 0: no */
+    void *context;   /* borrowed: the caller's, for `answered` */
+    size_t n_asked;  /* the caller's: number of items in the request */
+    uint64_t survey; /* the caller's: last survey the node replied to */
+    /* the caller's: since when the node has had a different map; 0: it has
+     * not */
+    int64_t behind_ms;
 };
 
 /* Errors: -ENOMEM */
@@ -42,39 +46,42 @@ MUST_CHECK int heal_nodes_new(struct rpc_client *rpc,
                               struct heal_nodes **ret_nodes);
 void heal_nodes_free(struct heal_nodes *nodes); /* NULL is allowed */
 
-/* Follow a map. What is known of nodes stays. No call is under way. Errors:
- * -ENOMEM, -EINVAL an address is not one */
+/* Switch to `map`, keeping the state of known nodes. No call may be in flight.
+ * Errors: -ENOMEM; -EINVAL the map contains an invalid address */
 MUST_CHECK int heal_nodes_set_map(struct heal_nodes *nodes,
                                   const struct cluster_map *map);
 
-/* The nodes, by `*ret_n`. Borrowed until the next map. */
+/* The array of all `*ret_n` nodes. Borrowed until the next
+ * heal_nodes_set_map(). */
 struct heal_node *heal_nodes_all(struct heal_nodes *nodes, size_t *ret_n);
 
-/* The node, or NULL. */
+/* The node with this id, or NULL. */
 struct heal_node *heal_nodes_find(struct heal_nodes *nodes, uint32_t id);
 
-/* Whether the node may be asked now: it is not being asked, nor left alone. */
+/* Whether the node can be called now: it has no call in flight and is not in
+ * backoff. */
 bool heal_node_is_free(const struct heal_node *node);
 
-/* Whether it is of no use for some time: not known, or left alone after a
- * failure. NULL is allowed. */
+/* Whether the node is unavailable: unknown (`node` is NULL), or in backoff
+ * after a failure. */
 bool heal_node_is_away(const struct heal_node *node);
 
-/* Call the node, which is free. `method` is static. */
+/* Start an RPC to the node, for which heal_node_is_free() must be true.
+ * `method` is a static string. */
 void heal_node_call(struct heal_node *node,
                     const char *method,
                     const ProtobufCMessage *request,
                     const ProtobufCMessageDescriptor *reply_type,
                     int64_t timeout_ms);
 
-/* Whether a call is under way. */
+/* Whether any call is in flight. */
 bool heal_nodes_are_calling(const struct heal_nodes *nodes);
 
-/* Wait until a call has ended, at most HEAL_BUSY_MS. */
+/* Wait until a call completes, for at most HEAL_BUSY_MS. */
 void heal_nodes_wait(struct heal_nodes *nodes);
 
-/* End all calls under way; `answered` does not run. */
+/* Cancel all calls in flight; their `answered` callbacks do not run. */
 void heal_nodes_cancel(struct heal_nodes *nodes);
 
-/* Ask all nodes again, now. */
+/* End the backoff of all nodes, so that they can be called immediately. */
 void heal_nodes_forgive(struct heal_nodes *nodes);

@@ -1,8 +1,8 @@
-/* Which nodes a shard has verified.
+/* Tracks which nodes a shard has verified.
  *
  * A block store draws a random *instance* number each time it is opened, and it
  * is opened again whenever it loses files. An instance is *verified* once the
- * healer has asked it for all blocks that it should hold, and has marked the
+ * healer has queried it for all blocks that it should hold, and has marked the
  * objects that lack some. `gabion status` counts only verified instances as
  * redundancy.
  *
@@ -36,7 +36,7 @@ MUST_CHECK int heal_verify_new(struct rpc_client *rpc,
                                struct heal_verify **ret_verify);
 void heal_verify_free(struct heal_verify *verify); /* NULL is allowed */
 
-/* Follow a map. Errors: those of heal_nodes_set_map() */
+/* Switch to `map`. Errors: those of heal_nodes_set_map() */
 MUST_CHECK int heal_verify_set_map(struct heal_verify *verify,
                                    const struct cluster_map *map);
 
@@ -60,9 +60,9 @@ void heal_verify_skip(struct heal_verify *verify, uint32_t node);
 /* Whether the pass can still verify a node that needs it. */
 bool heal_verify_is_useful(struct heal_verify *verify);
 
-/* The op that publishes what is verified by now, with `has_ended` including
- * what the pass has covered. NULL: nothing is new. Borrowed until the next
- * call. */
+/* Return the op that publishes the instances verified so far. With `has_ended`
+ * it includes those that the pass has covered. Returns NULL if nothing is new.
+ * Borrowed until the next call. */
 Gabion__MarkObjects *heal_verify_news(struct heal_verify *verify,
                                       bool has_ended);
 
@@ -70,5 +70,6 @@ Gabion__MarkObjects *heal_verify_news(struct heal_verify *verify,
 void heal_verify_apply(struct heal_verify *verify,
                        const Gabion__MarkObjects *op);
 
-/* The verified instances, for free(3); none when out of memory. Any thread. */
+/* The verified instances, in an array that the caller releases with free(3);
+ * none when out of memory. Any thread. */
 uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n);

@@ -1,5 +1,6 @@
-/* What the healer does with a portion of objects: find out where their blocks
- * are, and have those that are not at home brought there. For one thread. */
+/* The healer's work on one batch of objects: locate their blocks, and restore
+ * those that are missing from their *home*, the node that the placement assigns
+ * to them. Not thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,45 +12,49 @@
 #include "storaged/meta/jobs/heal_nodes.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
-#define HEAL_PORTION 256u /* objects that are looked at together */
+#define HEAL_PORTION 256u /* objects per batch */
 
-/* Masks have bit i set for block i: that block of each stripe. */
+/* An object of the batch. Bit i of a mask stands for block i of every
+ * stripe. */
 struct heal_object {
     struct meta_stored stored;
-    const uint32_t *list;            /* borrowed: nodes of its partition */
-    uint32_t home;                   /* known to be at home */
-    uint32_t found;                  /* some node has them */
-    uint32_t unsure;                 /* their homes have not answered */
-    uint32_t wanted;                 /* to be restored, not tried yet */
-    uint32_t sources[EC_BLOCKS_MAX]; /* a node that has them; 0 none known */
-    bool is_astray;                  /* the rest of the list is asked, too */
+    const uint32_t *list; /* borrowed: nodes of its partition */
+    uint32_t home;        /* blocks known to be on their home node */
+    uint32_t found;       /* blocks present on some node */
+    uint32_t unsure;      /* blocks whose home node has not replied */
+    uint32_t wanted;      /* blocks to restore, not attempted yet */
+    uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
+    /* not all blocks are on their home: query the list's other nodes too */
+    bool is_astray;
 };
 
 struct heal_work {
     struct heal_nodes *nodes;          /* borrowed */
     uint64_t cluster;                  /* id */
     const struct placement *placement; /* borrowed: of the nodes' map */
-    uint64_t layout;                   /* of that map */
+    uint64_t layout;                   /* layout fingerprint of that map */
     bool (*is_stopping)(void *context);
-    void (*restored)(void *context, uint64_t bytes); /* of blocks, just now */
-    void *context;                                   /* borrowed, for both */
+    /* Progress callback: `bytes` of blocks have just been restored. */
+    void (*restored)(void *context, uint64_t bytes);
+    void *context; /* borrowed, for is_stopping and restored */
     struct heal_object objects[HEAL_PORTION];
     size_t n;
-    bool asks_others; /* the survey has come to nodes that are no homes */
-    uint64_t survey;  /* number of what nodes are being asked */
+    bool asks_others; /* the survey is now querying non-home nodes */
+    uint64_t survey;  /* number of the current round of queries */
 };
 
-/* Where the blocks of the portion's objects are; their `stored` is set. `sync`:
- * what is at home is to be durable, too. Errors: -ECANCELED */
+/* Locate the blocks of the batch's objects, whose `stored` the caller has set.
+ * With `sync`, blocks on their home nodes are also made durable. Errors:
+ * -ECANCELED */
 MUST_CHECK int heal_work_survey(struct heal_work *work, bool sync);
 
-/* Have the blocks that are not at home brought there, as far as nodes are there
- * to do it. Errors: -ECANCELED */
+/* Restore the blocks that are missing from their home nodes, as far as the
+ * required nodes are up. Errors: -ECANCELED */
 MUST_CHECK int heal_work_restore(struct heal_work *work);
 
-/* All blocks of an object. */
+/* The mask of all blocks of an object. */
 uint32_t heal_object_all(const struct heal_object *object);
 
-/* How many blocks are nowhere. What a silent node should have counts as there:
- * whether that node is up is another question. */
+/* The number of blocks found on no node. Blocks assigned to an unresponsive
+ * node count as present: node availability is a separate matter. */
 uint32_t heal_object_lacking(const struct heal_object *object);

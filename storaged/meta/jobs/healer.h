@@ -1,21 +1,22 @@
-/* The healer: sees to it that every block of the shard's objects is at home, on
- * the node that the placement names for it, whether nodes died, came back, were
- * added or lost blocks. Repair and rebalance are one thing to it.
+/* The healer ensures that every block of the shard's objects is on its *home*,
+ * the node that the placement assigns to it, after nodes have died, returned,
+ * been added or lost blocks. Repair and rebalancing are the same operation.
  *
- * One thread, which works only while this replica leads. What is to be done is
- * in the shard's database (apply_repair.c), so that the next leader goes on;
- * two that believe to lead do no harm to one another.
+ * One thread, which works only while this replica is the leader. Pending work
+ * is recorded in the shard's database (apply_repair.c), so the next leader
+ * resumes it. Two replicas that both act as leader do not interfere with each
+ * other.
  *
- *   pass    when the layout of the cluster map is not the one that the shard
- *           works for: ask nodes for all objects which blocks they have, mark
- *           those that are astray. Once a day, and after a node has come back,
- *           too: it may have lost what it had not synced. A node that has
- *           restarted is searched at once (heal_verify.h).
- *   round   go through the marked objects, the most endangered first: tell the
- *           homes of missing blocks to restore them (heal_work.h), settle the
- *           objects that are complete. What cannot be repaired waits for the
- *           next round, with pauses up to HEAL_BACK_OFF_MAX_MS, or until a node
- *           comes back. */
+ *   pass    Query the nodes for the blocks of all objects, and mark the objects
+ *           with missing or misplaced blocks. Runs when the layout of the
+ *           cluster map differs from the shard's target layout, once a day, and
+ *           after a node has returned, since it may have lost unsynced blocks.
+ *           A node that has restarted is scanned at once (heal_verify.h).
+ *   round   Process the marked objects, the most endangered first: request that
+ *           the homes of missing blocks restore them (heal_work.h), and unmark
+ *           ("settle") the objects that are complete. Objects that cannot be
+ *           repaired wait for the next round, which starts after a backoff of
+ *           up to HEAL_BACK_OFF_MAX_MS or when a node returns. */
 #pragma once
 
 #include <stdbool.h>
@@ -31,13 +32,14 @@
 struct healer;
 
 struct healer_config {
-    struct shard *shard;             /* borrowed */
-    struct rpc_client *rpc;          /* borrowed */
-    struct cluster_map *map;         /* counted: the first one */
-    const struct cluster_view *view; /* borrowed: the newest; NULL: `map` is */
-    int64_t (*real_ns)(void);        /* clock of the ops made here */
+    struct shard *shard;     /* borrowed */
+    struct rpc_client *rpc;  /* borrowed */
+    struct cluster_map *map; /* reference-counted: initial map */
+    /* borrowed: provides the newest map; NULL: always use `map` */
+    const struct cluster_view *view;
+    int64_t (*real_ns)(void); /* timestamps the healer's ops */
 
-    /* Whether this replica leads. */
+    /* Returns whether this replica is the leader. */
     bool (*serves)(void *context);
     void *context; /* borrowed, for serves */
 };
@@ -46,15 +48,17 @@ struct healer_config {
 MUST_CHECK int healer_new(const struct healer_config *config,
                           struct healer **ret_healer);
 
-/* Errors: -EAGAIN, -ENOMEM no thread */
+/* Start the thread. Errors: -EAGAIN, -ENOMEM it cannot be created */
 MUST_CHECK int healer_start(struct healer *healer);
 
-/* Before shard_stop(). Gives up calls under way; nodes finish what they have
- * been told. Does nothing when not started. */
+/* Stop the thread and cancel RPCs in flight; nodes still complete the requests
+ * they have received. Call it before shard_stop(). Does nothing if the healer
+ * was not started. */
 void healer_stop(struct healer *healer);
 void healer_free(struct healer *healer); /* NULL is allowed */
 
-/* Objects may have been marked, or the map have changed. Cheap; any thread. */
+/* Signal that objects may have been marked or the map may have changed. Cheap;
+ * any thread. */
 void healer_wake(struct healer *healer);
 
 /* This replica has applied `op`, as leader or follower. Any thread. */
@@ -64,15 +68,15 @@ void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op);
  * visible to every read that begins after this call. Any thread. */
 uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n);
 
-/* Begin a pass now, then a round, whatever the time. The answer is how many
- * passes will have ended when this one has (healer_n_passes()). Any thread.
- */
+/* Start a pass now, regardless of the schedule, followed by a round. Returns
+ * the value that healer_n_passes() will have once that pass has finished. Any
+ * thread. */
 uint64_t healer_look(struct healer *healer);
 
-/* How fast it has been lately, all 0 when idle. Any thread. */
+/* The recent repair rate; both values are 0 when idle. Any thread. */
 void healer_get_speed(struct healer *healer,
                       uint64_t *ret_bytes_per_s,       /* restored */
-                      uint64_t *ret_objects_per_hour); /* settled */
+                      uint64_t *ret_objects_per_hour); /* repaired */
 
-/* Passes over all objects that have ended, ever. Any thread. */
+/* The total number of completed passes over all objects. Any thread. */
 uint64_t healer_n_passes(struct healer *healer);

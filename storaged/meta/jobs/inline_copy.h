@@ -1,5 +1,5 @@
-/* Inline bytes of a file whose policy has changed: a copy that is encrypted, or
- * not any more, as the policy asks for. */
+/* Encrypts or decrypts the inline bytes of a file whose policy has changed, as
+ * the new policy requires. */
 #pragma once
 
 #include <stdint.h>
@@ -9,13 +9,14 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-/* Copy what is inline and not as it should be, from `*offset` of the noted file
- * on, a portion at a time; `*offset` is moved behind it. `*ret_commit` puts the
- * copy into the place of the bytes, if the file is still the same; it is to be
- * freed by gabion__commit_writes__free_unpacked().
+/* Convert the next batch of inline bytes that do not match the policy of the
+ * file in `note`, starting at `*offset`, and advance `*offset` past them.
+ * `*ret_commit` replaces the bytes with the converted copy, provided that the
+ * file has not changed. The caller frees it with
+ * gabion__commit_writes__free_unpacked().
  *
- * Errors: -ENOENT there is nothing more; -ENOKEY; those of meta_read_layout()
- */
+ * Errors: -ENOENT nothing is left to convert; -ENOKEY; those of
+ *                 meta_read_layout() */
 MUST_CHECK int inline_copy_make(struct meta_reader *reader,
                                 const struct meta_note *note,
                                 struct key_ring *keys,

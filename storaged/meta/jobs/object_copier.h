@@ -1,7 +1,7 @@
-/* Makes new objects out of pieces of others. There is one for all shards of a
- * node, which have their stripes copied in turn, so that little memory is
- * taken and programs are not kept waiting: after each stripe that had company
- * it rests for longer than that took. Thread-safe. */
+/* Builds new objects from pieces of existing ones. All shards of a node share
+ * one copier, which copies one stripe at a time to limit memory use and the
+ * delay to clients. If the node served client I/O while a stripe was copied,
+ * the copier then sleeps for longer than the stripe took. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,7 +16,8 @@ struct object_copier;
 struct object_copier_config {
     struct objio *objio; /* borrowed */
 
-    /* Grows with what programs have the node do (block_service_load()). */
+    /* Returns a counter that grows with client I/O on the node
+     * (block_service_load()). */
     uint64_t (*load)(void *context);
     void *context; /* borrowed, for load */
 };
@@ -25,22 +26,22 @@ struct object_copier_config {
 MUST_CHECK int object_copier_new(const struct object_copier_config *config,
                                  struct object_copier **ret_copier);
 
-/* Copies end with -ECANCELED from now on. */
+/* Make current and future copies fail with -ECANCELED. */
 void object_copier_stop(struct object_copier *copier);
 void object_copier_free(struct object_copier *copier); /* NULL is allowed */
 
-/* A copy to be made. */
+/* A copy request. */
 struct object_copy {
     const struct rewrite_plan *plan; /* borrowed: not empty */
-    struct object_id id;             /* of the new object; gets its key */
-    bool makes_room;                 /* see object_writer_make_room() */
+    struct object_id id; /* of the new object; its key number is filled in */
+    bool makes_room;     /* see object_writer_make_room() */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };
 
-/* Copy the plan's pieces, one after the other, to the new object and make it
- * durable. Errors: -ECANCELED; -EIO something cannot be read, now or for good,
- * or a key is missing; those of object_writer_put() and object_writer_sync() */
+/* Concatenate the plan's pieces into the new object and make it durable.
+ * Errors: -ECANCELED; -EIO a piece is temporarily or permanently unreadable, or
+ * a key is missing; those of object_writer_put() and object_writer_sync() */
 MUST_CHECK int object_copier_run(struct object_copier *copier,
                                  struct object_copy *copy,
                                  struct object_info *ret_info);

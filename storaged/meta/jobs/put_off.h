@@ -1,6 +1,6 @@
-/* What has failed and is left alone for a while, so that it neither takes all
- * the time nor holds up others. Of more than PUT_OFF_MAX things the first are
- * tried again sooner. For one thread. */
+/* A backoff set: failed work items are skipped for a while, so that they
+ * neither consume all the time nor delay other items. Beyond PUT_OFF_MAX items,
+ * the oldest are evicted and thus retried sooner. Not thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,13 +9,13 @@
 
 #define PUT_OFF_MAX 256u
 
-/* Zeros: none. */
+/* A zeroed struct is an empty set. */
 struct put_off {
     struct put_off_item {
-        uint64_t key[2]; /* what it is, to the caller */
+        uint64_t key[2]; /* caller-defined identity of the item */
         int64_t until_ms;
     } items[PUT_OFF_MAX];
-    size_t next; /* place for the next one */
+    size_t next; /* index of the slot to fill next */
 };
 
 void put_off_add(struct put_off *put_off,

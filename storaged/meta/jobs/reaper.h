@@ -1,12 +1,12 @@
-/* The keeper of sessions and orphans: expires sessions that have fallen silent
- * and frees unlinked inodes that nobody needs any more.
+/* The reaper expires sessions whose heartbeats have stopped, and frees unlinked
+ * inodes (orphans) that no session needs any more.
  *
- * One thread, which works only while this replica leads. It looks at the
- * orphans when it is woken, at most once per REAPER_PERIOD_MS, and at the
+ * One thread, which works only while this replica is the leader. It scans the
+ * orphans when woken, at most once per REAPER_PERIOD_MS, and checks the
  * sessions when one may have expired.
  *
- * A reaper that finds itself late has not run, and neither has who receives the
- * heartbeats: then all sessions are given a full period again.
+ * If the reaper wakes up late, the process was stalled and could not receive
+ * heartbeats either. All sessions then get a full expiry period again.
  *
  * An orphan is reaped only when every session of the shard has seen its number
  * and none holds it, and no grace period covers it (see sessions.h). */
@@ -26,9 +26,10 @@ struct reaper;
 struct reaper_config {
     struct shard *shard;       /* borrowed */
     struct sessions *sessions; /* borrowed */
-    int64_t (*real_ns)(void);  /* clock of the ops made here */
+    int64_t (*real_ns)(void);  /* timestamps the reaper's ops */
 
-    /* Whether this replica leads, and knows the sessions. */
+    /* Returns whether this replica is the leader and has loaded the
+     * sessions. */
     bool (*serves)(void *context);
     void *context; /* borrowed, for serves */
 };
@@ -37,12 +38,13 @@ struct reaper_config {
 MUST_CHECK int reaper_new(const struct reaper_config *config,
                           struct reaper **ret_reaper);
 
-/* Errors: -EAGAIN, -ENOMEM no thread */
+/* Start the thread. Errors: -EAGAIN, -ENOMEM it cannot be created */
 MUST_CHECK int reaper_start(struct reaper *reaper);
 
-/* Before shard_stop(). Does nothing when not started. */
+/* Stop the thread. Call it before shard_stop(). Does nothing if the reaper was
+ * not started. */
 void reaper_stop(struct reaper *reaper);
 void reaper_free(struct reaper *reaper); /* NULL is allowed */
 
-/* There may be something to reap. Cheap; any thread. */
+/* Signal that there may be something to reap. Cheap; any thread. */
 void reaper_wake(struct reaper *reaper);

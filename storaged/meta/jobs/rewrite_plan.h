@@ -1,5 +1,5 @@
-/* What to copy together into one new object: the rest of objects of which
- * little is live, or the fragments of a file. */
+/* Selects the data to copy into one new object: the live remainder of sparse
+ * (mostly dead) objects, or the fragments of a file. */
 #pragma once
 
 #include <stddef.h>
@@ -8,25 +8,26 @@
 #include "common/err.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-/* The shard stands still for some milliseconds while so many are moved. */
+/* Maximum pieces per plan. Moving this many blocks the shard for a few
+ * milliseconds. */
 #define REWRITE_PIECES_MAX 1024u
 
-/* So many fragments side by side are worth joining. */
+/* Minimum number of adjacent fragments that is worth merging. */
 #define REWRITE_FRAGMENTS_MIN 8u
 
 struct rewrite_plan {
     struct objio_policy policy; /* of the new object */
     uint64_t bytes;             /* in all pieces, at most OBJECT_SIZE_MAX */
     size_t n;
-    struct meta_piece pieces[REWRITE_PIECES_MAX]; /* by ino and offset */
+    struct meta_piece pieces[REWRITE_PIECES_MAX]; /* sorted by ino and offset */
 };
 
-/* Plan to empty `n` objects, at least one. `*ret_n` is how many of them the
- * plan is for: one of another code or realm than the first, or that does not
- * fit in, is
- * left to the next plan with those behind it. Of a single one that is too much
- * a part is planned. `policy` says what an object of its code needs. Errors: as
- * meta_read_on_object() */
+/* Plan to empty `n` objects, at least one. `*ret_n` is the number of objects
+ * that the plan covers. The plan stops at the first object that does not fit,
+ * or whose erasure code or realm differs from that of the first object; it and
+ * the remaining ones are left to the next plan. A single object that is too
+ * large is planned in part. `policy` specifies the requirements for an object
+ * with its erasure code. Errors: those of meta_read_on_object() */
 MUST_CHECK int rewrite_plan_objects(struct meta_reader *reader,
                                     const struct objio_policy *policy,
                                     const struct object_id *ids,
@@ -34,10 +35,11 @@ MUST_CHECK int rewrite_plan_objects(struct meta_reader *reader,
                                     struct rewrite_plan *ret_plan,
                                     size_t *ret_n);
 
-/* Plan for the noted file from `*offset` on, which becomes where to go on from.
- * What other files share is left to them, unless it has another code than
- * `policy` and that is why. An empty plan: there is no more. Errors: as
- * meta_read_pieces() */
+/* Plan the rewrite of the file in `note`, starting at `*offset`, and set
+ * `*offset` to the position at which to resume. Data shared with other files is
+ * skipped, unless the file was noted for its coding and the data's erasure code
+ * differs from `policy`. An empty plan means that nothing is left. Errors:
+ * those of meta_read_pieces() */
 MUST_CHECK int rewrite_plan_file(struct meta_reader *reader,
                                  const struct objio_policy *policy,
                                  const struct meta_note *note,

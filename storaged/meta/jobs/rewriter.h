@@ -1,21 +1,23 @@
-/* The rewriter: moves bytes of files to new objects, so that old ones can go or
- * files lie in fewer pieces.
+/* The rewriter moves file data to new objects, so that old objects can be
+ * deleted or files become less fragmented. It handles:
  *
- *   sparse objects   less than half of them is live, as files were overwritten
- *                    or deleted: the rest moves, and they become garbage. But
- *                    not at once (sparse_objects.h). Full nodes give room for
- *                    it, as it gives back more
- *   noted files      (meta_rewrite.h) have got many small extents, or a policy
- *                    with another code than their objects have. The former are
- *                    joined once the file has been quiet for a while
+ *   sparse objects   Less than half of the object is live, because files were
+ *                    overwritten or deleted. After a delay (sparse_objects.h)
+ *                    the remainder is moved and the object becomes garbage.
+ *                    Full nodes accept the copy, since it frees more space
+ *                    than it takes.
+ *   noted files      Files queued by meta_rewrite.h: they have many small
+ *                    extents, or their policy has a different erasure code
+ *                    than their objects. Small extents are merged once the
+ *                    file has been unmodified for a while.
  *
- * With rewrite_after = 0 there are only files with another policy.
+ * With rewrite_after = 0, only files whose policy has changed are rewritten.
  *
- * One thread, which works only while this replica leads. It claims a number for
- * an object, copies (object_copier.h), syncs, and commits under the condition
- * that the bytes are still where they were (apply_move.c). Killed anywhere, it
- * leaves blocks that nobody has committed, which nodes delete as they do those
- * of mounts; the next leader finds the same work. */
+ * One thread, which works only while this replica is the leader. It claims an
+ * object number, copies the data (object_copier.h), syncs it, and commits on
+ * condition that the extents still refer to the source (apply_move.c). A crash
+ * at any point leaves only uncommitted blocks, which nodes delete like the
+ * uncommitted blocks of mounts. The next leader finds the same work. */
 #pragma once
 
 #include <stdbool.h>
@@ -31,13 +33,14 @@ struct rewriter;
 
 struct rewriter_config {
     struct shard *shard;          /* borrowed */
-    struct data_keys *keys;       /* borrowed: to encrypt with; may be NULL */
-    struct object_copier *copier; /* borrowed; NULL: nothing is done */
-    struct cluster_map *map;      /* counted: the first one */
-    const struct cluster_view *view; /* borrowed: the newest; NULL: `map` is */
-    int64_t (*real_ns)(void);        /* clock of the ops made here */
+    struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
+    struct object_copier *copier; /* borrowed; NULL disables rewriting */
+    struct cluster_map *map;      /* reference-counted: initial map */
+    /* borrowed: provides the newest map; NULL: always use `map` */
+    const struct cluster_view *view;
+    int64_t (*real_ns)(void); /* timestamps the rewriter's ops */
 
-    /* Whether this replica leads. */
+    /* Returns whether this replica is the leader. */
     bool (*serves)(void *context);
     void *context; /* borrowed, for serves */
 };
@@ -46,16 +49,16 @@ struct rewriter_config {
 MUST_CHECK int rewriter_new(const struct rewriter_config *config,
                             struct rewriter **ret_rewriter);
 
-/* Errors: -EAGAIN, -ENOMEM no thread */
+/* Start the thread. Errors: -EAGAIN, -ENOMEM it cannot be created */
 MUST_CHECK int rewriter_start(struct rewriter *rewriter);
 
-/* Before shard_stop(). Gives up what is under way. Does nothing when not
- * started. */
+/* Stop the thread and abort the work in progress. Call it before shard_stop().
+ * Does nothing if the rewriter was not started. */
 void rewriter_stop(struct rewriter *rewriter);
 void rewriter_free(struct rewriter *rewriter); /* NULL is allowed */
 
-/* This replica leads. Cheap; any thread. */
+/* Signal that this replica is the leader. Cheap; any thread. */
 void rewriter_wake(struct rewriter *rewriter);
 
-/* Bytes moved per second lately. Any thread. */
+/* The recent rate, in bytes moved per second. Any thread. */
 uint64_t rewriter_get_speed(struct rewriter *rewriter);

@@ -1,7 +1,8 @@
-/* Since when little has been live of objects, as far as this leader has seen.
+/* Tracks since when objects have been sparse (mostly dead), as observed by this
+ * leader.
  *
- * They are not emptied at once: what is overwritten now will soon be dead
- * altogether. For one thread. */
+ * Sparse objects are not emptied immediately, because an object that is being
+ * overwritten will soon be completely dead. Not thread-safe. */
 #pragma once
 
 #include <stddef.h>
@@ -10,7 +11,8 @@
 #include "common/err.h"
 #include "storaged/meta/query/meta_read_rewrite.h"
 
-/* Objects that are watched at a time; the others come after them. */
+/* Maximum number of objects tracked at a time; further ones are handled
+ * later. */
 #define SPARSE_OBJECTS_MAX 8192u
 
 struct sparse_object {
@@ -18,7 +20,7 @@ struct sparse_object {
     int64_t since_ms; /* in clock_mono_ms() */
 };
 
-/* Ascending by id. Zeros: none. */
+/* Sorted by ascending id. A zeroed struct is an empty set. */
 struct sparse_objects {
     struct sparse_object *items; /* owned */
     size_t n;
@@ -26,14 +28,14 @@ struct sparse_objects {
 
 void sparse_objects_close(struct sparse_objects *objects);
 
-/* Look which there are now. Errors: as meta_read_sparse() */
+/* Refresh the set from the database. Errors: those of meta_read_sparse() */
 MUST_CHECK int sparse_objects_update(struct sparse_objects *objects,
                                      struct meta_reader *reader,
                                      int64_t now_ms);
 
-/* The next at most `n_max` objects from `*index` on that have been sparse since
- * `since_ms` or longer. `*index` is then behind the last of them. Answers how
- * many there are. */
+/* Store in `ret_ids` up to `n_max` objects, starting at `*index`, that have
+ * been sparse since `since_ms` or earlier. Advances `*index` past the last of
+ * them and returns their number. */
 size_t sparse_objects_pick(const struct sparse_objects *objects,
                            int64_t since_ms,
                            size_t n_max,

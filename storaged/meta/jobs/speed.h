@@ -1,10 +1,11 @@
-/* How fast a keeper has been lately. Thread-safe, but for init and close. */
+/* Measures the recent throughput of a background job. Thread-safe, except for
+ * speed_init() and speed_close(). */
 #pragma once
 
 #include <pthread.h>
 #include <stdint.h>
 
-/* What has been done in a stretch of time. */
+/* The work done in one time interval. */
 struct speed_stretch {
     int64_t begin_ms;
     uint64_t bytes;
@@ -20,13 +21,13 @@ struct speed {
 void speed_init(struct speed *speed);
 void speed_close(struct speed *speed);
 
-/* Work begins now, after a time without. */
+/* Record that work starts after an idle period. */
 void speed_begin(struct speed *speed);
 
-/* So much has been done just now. */
+/* Record work that has just completed. */
 void speed_count(struct speed *speed, uint64_t bytes, uint64_t objects);
 
-/* Both are 0 when nothing has been done for a minute. */
+/* The recent rates. Both are 0 after a minute without any work. */
 void speed_get(struct speed *speed,
                uint64_t *ret_bytes_per_s,
                uint64_t *ret_objects_per_hour);
