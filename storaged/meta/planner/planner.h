@@ -1,9 +1,9 @@
-/* Changes the cluster map, which shard 0 keeps: the leader of shard 0 does so
- * when a node announces itself or an administrator asks for it, when a node has
- * been silent for too long, and when blocks or replicas should be on other
- * nodes (map_place.h, map_spread.h). Each change is one SetMap of the next
- * version, so that two leaders cannot undo each other's.
- */
+/* The planner changes the cluster map, which is stored in shard 0. It runs on
+ * the leader of shard 0 and acts when a node announces itself, an administrator
+ * requests a change, a node has been unresponsive for too long, or blocks or
+ * replicas should move to other nodes (map_place.h, map_spread.h). Each change
+ * is one SetMap of the next version, so two leaders cannot undo each other's
+ * changes. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,13 +21,13 @@ struct planner;
 struct planner_config {
     struct shard *shard;    /* borrowed: shard 0 */
     struct rpc_client *rpc; /* borrowed */
-    uint32_t node;          /* this one */
+    uint32_t node;          /* id of this node */
     int64_t (*real_ns)(void);
-    const struct cluster_view *view; /* borrowed; NULL: nothing is done that
-                                        nobody asks for */
-    struct data_keys *keys; /* borrowed: to encrypt with; may be NULL */
+    /* borrowed; NULL: the map is changed only on request */
+    const struct cluster_view *view;
+    struct data_keys *keys; /* borrowed: encryption keys; may be NULL */
 
-    /* Whether this replica leads and serves. */
+    /* Returns whether this replica is the leader and is serving requests. */
     bool (*serves)(void *context);
     void *context; /* borrowed, for serves */
 };
@@ -47,18 +47,18 @@ enum planner_method {
 MUST_CHECK int planner_new(const struct planner_config *config,
                            struct planner **ret_planner);
 
-/* Stopped or never started. NULL is allowed. */
+/* The planner must be stopped, or never have been started. NULL is allowed. */
 void planner_free(struct planner *planner);
 
-/* Errors: -EAGAIN no more threads */
+/* Start the thread. Errors: -EAGAIN it cannot be created */
 MUST_CHECK int planner_start(struct planner *planner);
 
-/* End the thread; requests that wait are answered with EREMCHG. Before
+/* Stop the thread; queued requests fail with EREMCHG. Call it before
  * shard_stop(). NULL is allowed. */
 void planner_stop(struct planner *planner);
 
-/* Serve a request; consumes it. Any thread; does not block. `planner` NULL:
- * this is not shard 0. */
+/* Serve and consume a request. Any thread; does not block. `planner` is NULL on
+ * shards other than shard 0. */
 void planner_serve(struct planner *planner,
                    enum planner_method method,
                    struct rpc_request *rpc);

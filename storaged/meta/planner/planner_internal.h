@@ -1,6 +1,7 @@
-/* What the parts of the planner share. planner.c has its thread and what it
- * does unasked, planner_nodes.c what is asked about nodes, admission.c whom
- * else the cluster lets in. All of it runs on that thread. */
+/* Declarations shared by the planner's files. planner.c has the thread and the
+ * automatic changes, planner_nodes.c the requests about nodes, and admission.c
+ * the admission of clients and joining machines. All of this code runs on the
+ * planner's thread. */
 #pragma once
 
 #include <pthread.h>
@@ -10,49 +11,50 @@
 
 struct planner {
     struct planner_config config;
-    struct keeper *keeper; /* owned */
+    struct keeper *keeper; /* owned: the background thread */
 
-    /* The thread's. */
-    struct seen *seen;        /* owned: one for each node of the last map */
-    size_t n_seen;            /* 0: it has not served lately */
-    uint64_t settled_version; /* of the map in which all is placed */
+    /* Accessed only by the planner's thread. */
+    struct seen *seen; /* owned: one for each node of the last map */
+    size_t n_seen;     /* 0: this replica has not served recently */
+    /* map version that needs no further placement changes */
+    uint64_t settled_version;
 
     pthread_mutex_t lock; /* guards what follows */
-    struct job *jobs;     /* the oldest first */
+    struct job *jobs;     /* queue, oldest first */
     size_t n_jobs;
 };
 
-/* The map that is there; the caller owns a reference. Errors: those of
+/* Read the current map; the caller owns a reference. Errors: those of
  * shard_reader_take() and meta_read_map() */
 int planner_read_map(struct planner *planner, struct cluster_map **ret_map);
 
-/* Make the next map of the one that is there, or say why not; -EALREADY:
- * nothing is to be done. Answers 0 or a negative errno, with words in `msg` if
- * need be. */
+/* Callback that edits the current map into the next one. Returns 0, -EALREADY
+ * if no change is needed, or another negative errno, optionally described in
+ * `msg`. */
 typedef int planner_edit(struct planner *planner,
                          Gabion__ClusterMap *map,
                          const void *context,
                          struct errmsg *msg);
 
-/* Make a change; the edit runs again when somebody else has changed the map
- * meanwhile. Errors: those of the edit, but for -EALREADY; -EREMCHG, -ECANCELED
- * this replica does not lead any more; those of shard_run() */
+/* Change the map with `edit`, which runs again if the map was changed
+ * concurrently. Errors: those of `edit`, except -EALREADY; -EREMCHG, -ECANCELED
+ * this replica is no longer the leader; those of shard_run() */
 int planner_change(struct planner *planner,
                    planner_edit *edit,
                    const void *context,
                    struct errmsg *msg);
 
-/* Answer with what has become of a change. */
+/* Reply to the request with the outcome of a change. */
 void planner_answer(struct rpc_request *rpc,
                     enum planner_method method,
                     int rc,
                     const struct errmsg *msg);
 
-/* Whether the node is there. */
+/* Whether the node is up. */
 bool planner_nodes_is_up(const struct planner *planner, uint32_t node);
 
-/* Declare the node dead; what it had moves. Errors: -ENOENT, those of
- * planner_change() */
+/* Declare the node dead, so that its data moves to other nodes. Errors:
+ * -ENOENT, those of planner_change() */
 int planner_nodes_give_up(struct planner *planner,
                           uint32_t node,
                           struct errmsg *msg);
@@ -62,7 +64,7 @@ int planner_nodes_give_up(struct planner *planner,
 void planner_feature_raise(struct planner *planner,
                            const struct cluster_map *map);
 
-/* Serve a request; consumes it. */
+/* Request handlers. Each one serves and consumes its request. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);
 void planner_nodes_add(struct planner *planner, struct rpc_request *rpc);
 void planner_nodes_declare_dead(struct planner *planner,
