@@ -1,5 +1,5 @@
-/* Whether the database of a shard contradicts itself: the invariants that
- * meta_db_internal.h lists, and SQLite's own. */
+/* Consistency check of a shard's database: the invariants listed in
+ * meta_db_internal.h, and SQLite's own. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,21 +9,21 @@
 #include "common/err.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* Findings that are told in words. */
+/* Maximum number of findings that are described in text. */
 #define META_FINDINGS_MAX 100u
 
 struct meta_findings {
-    char *texts[META_FINDINGS_MAX]; /* owned: a line each */
+    char *texts[META_FINDINGS_MAX]; /* owned: one line each */
     size_t n_texts;
-    uint64_t n; /* of all findings */
+    uint64_t n; /* total number of findings */
 };
 
-/* Check the database as it is at one moment, through a connection of its own;
- * everybody else goes on, but the WAL cannot be started over meanwhile. Takes a
- * time in the order of the database's size; `is_stopping` (called with
- * `context` now and then; may be NULL) ends it. Any thread. On success the
- * caller clears `*ret_findings`. Errors: -ECANCELED; -EIO, -ENOMEM, -EBADMSG
- * not even readable */
+/* Check a snapshot of the database, through a separate connection. Other users
+ * are not blocked, but the WAL cannot be reset meanwhile. The time taken is
+ * proportional to the size of the database. `is_stopping`, which may be NULL,
+ * is polled with `context` and cancels the check. Any thread. On success the
+ * caller clears `*ret_findings`. Errors: -ECANCELED; -EIO, -ENOMEM; -EBADMSG
+ * the database is unreadable */
 MUST_CHECK int meta_check(struct meta_db *db,
                           bool (*is_stopping)(void *context),
                           void *context,

@@ -1,5 +1,5 @@
-/* What looks for contradictions by SQL has in common: meta_check.c and the
- * oracle of the tests for all shards together. */
+/* Helpers for consistency checks written in SQL, shared by meta_check.c and the
+ * tests' oracle, which checks all shards together. */
 #pragma once
 
 #include <sqlite3.h>
@@ -12,8 +12,9 @@
 #define META_IS_REGULAR(mode)   "((" mode ") & 61440 = 32768)"
 #define META_IS_SYMLINK(mode)   "((" mode ") & 61440 = 40960)"
 
-/* Run a query each of whose rows says what is wrong in its one column. Errors:
- * those of SQLite; -ECANCELED interrupted by a progress handler; -ENOMEM */
+/* Run a query that returns one row per violation, with the description in its
+ * only column. Errors: those of SQLite; -ECANCELED interrupted by a progress
+ * handler; -ENOMEM */
 MUST_CHECK int meta_check_rule(sqlite3 *handle,
                                const char *rule,
                                struct meta_findings *findings);

@@ -1,7 +1,7 @@
-/* What leads from a shard to others and back: names here of inodes there,
- * inodes here with names there. Each shard checks by itself what lies within it
- * (meta_check.h); with these lists of all shards the rest can be checked, which
- * `gabion fsck` does. */
+/* Lists a shard's cross-shard references ("crossings"): local names of remote
+ * inodes, and local inodes with remote names. Each shard checks its internal
+ * consistency (meta_check.h); `gabion fsck` checks the rest by comparing these
+ * lists from all shards. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,26 +11,28 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* Entries of a page at most. */
+/* Maximum entries per page. */
 #define META_CROSSINGS_PAGE 4096u
 
 struct meta_crossings;
 
-/* List them as they are at one moment after the call has begun, in a temporary
- * database of SQLite's: of any length without taking memory for it. Takes a
- * time in the order of the shard's size, while everybody else goes on;
- * `is_stopping` (called with `context` now and then; may be NULL) ends it.
- * Any thread. Errors: -ECANCELED; -EIO, -ENOSPC, -ENOMEM, -EBADMSG */
+/* List the references in a snapshot taken after the call has begun. The list is
+ * stored in a temporary SQLite database, so memory use does not depend on its
+ * length. The time taken is proportional to the size of the shard; other users
+ * are not blocked. `is_stopping`, which may be NULL, is polled with `context`
+ * and cancels the call. Any thread. Errors: -ECANCELED; -EIO, -ENOSPC, -ENOMEM,
+ * -EBADMSG */
 MUST_CHECK int meta_crossings_new(struct meta_db *db,
                                   bool (*is_stopping)(void *context),
                                   void *context,
                                   struct meta_crossings **ret_crossings);
 
-/* The database may be closed by then. NULL is allowed. */
+/* May be called after the shard's database has been closed. NULL is allowed. */
 void meta_crossings_free(struct meta_crossings *crossings);
 
-/* The page after `after`, 0: the first; all but `listing` is filled in. One
- * thread at a time. The caller frees `*ret_reply`. Errors: -EIO, -ENOMEM */
+/* Return the page that follows `after` (0: the first page), with all fields set
+ * except `listing`. One thread at a time. The caller frees `*ret_reply`.
+ * Errors: -EIO, -ENOMEM */
 MUST_CHECK int meta_crossings_page(struct meta_crossings *crossings,
                                    uint64_t after,
                                    Gabion__ListCrossingsReply **ret_reply);

@@ -1,10 +1,10 @@
 /* Reads of a metadata shard. Each call sees one consistent state, the last
- * commit. Reply messages are heap-built: free them with
- * protobuf_c_message_free_unpacked(&reply->base, NULL). Logical failure
- * (ENOENT, ENOTDIR, ENODATA, ESTALE...) is the reply's `error`, positive; the
- * function itself fails only when no reply could be built.
+ * commit. Replies are allocated on the heap: free them with
+ * protobuf_c_message_free_unpacked(&reply->base, NULL). A logical failure
+ * (ENOENT, ENOTDIR, ENODATA, ESTALE...) is returned in the reply's `error`, as
+ * a positive errno. The function itself fails only if it cannot build a reply.
  *
- * Errors of all: -EIO, -EBADMSG the database failed; -ENOMEM. */
+ * Errors of all functions: -EIO, -EBADMSG the database failed; -ENOMEM. */
 #pragma once
 
 #include "common/err.h"
@@ -35,32 +35,33 @@ MUST_CHECK int meta_read_layout(struct meta_reader *reader,
 MUST_CHECK int meta_read_stats(struct meta_reader *reader,
                                Gabion__ShardStatsReply **ret_reply);
 
-/* A lease that a read has met: the reply's error is EINPROGRESS. */
+/* A lease that has blocked a read, whose reply has the error EINPROGRESS. */
 struct meta_leased {
-    uint64_t ino;    /* of the directory; 0 none */
+    uint64_t ino;    /* of the directory; 0: none */
     uint64_t holder; /* session */
 };
 
-/* The one that a read with this reader has met since this was last asked. */
+/* The lease that has blocked a read on this reader since the previous call. */
 struct meta_leased meta_reader_leased(struct meta_reader *reader);
 
-/* The cluster map, as shard 0 keeps it; the caller's reference. Errors also:
- * -ENOENT there is none. */
+/* Read the cluster map stored in shard 0; the caller owns a reference.
+ * Additional error: -ENOENT no map is stored. */
 MUST_CHECK int meta_read_map(struct meta_reader *reader,
                              struct cluster_map **ret_map);
 
 /* Call `visit` for each expired session that is in its grace period, with the
- * number of the first orphan made after it expired. Errors also: the first one
- * of `visit` */
+ * number of the first orphan created after it expired. Also fails with the
+ * first error that `visit` returns. */
 MUST_CHECK int meta_read_expired(struct meta_reader *reader,
                                  int (*visit)(void *context,
                                               uint64_t session,
                                               uint64_t next_orphan),
                                  void *context);
 
-/* Unlinked inodes with a number above `after`, ascending, at most `limit`; and
- * for the reaper: objects without live bytes, ascending from the one after
- * `after` (NULL: from the first). */
+/* meta_read_orphans() lists the unlinked inodes with an orphan number above
+ * `after`. meta_read_garbage() lists, for the garbage collector, the objects
+ * without live bytes that follow `after` (NULL: from the first). Each returns
+ * at most `limit` entries, in ascending order. */
 struct meta_orphan {
     uint64_t number;
     uint64_t ino;
@@ -80,17 +81,17 @@ MUST_CHECK int meta_read_garbage(struct meta_reader *reader,
                                  struct meta_garbage *ret_objects,
                                  size_t *ret_n);
 
-/* The next mark that the shard gives out: they count up. */
+/* The next mark number that the shard will assign. Marks increase. */
 MUST_CHECK int meta_read_next_mark(struct meta_reader *reader,
                                    uint64_t *ret_mark);
 
-/* Sessions the shard knows, live or not, ascending; for the expiry keeper. The
- * caller frees the array. */
+/* List the sessions in the database, live or not, in ascending order, for
+ * expiry tracking. The caller frees the array. */
 MUST_CHECK int meta_read_sessions(struct meta_reader *reader,
                                   uint64_t **ret_sessions,
                                   size_t *ret_n);
 
-/* How many locks and exclusive leases the session has. */
+/* Count the locks and exclusive leases that the session holds. */
 MUST_CHECK int meta_read_holdings(struct meta_reader *reader,
                                   uint64_t session,
                                   uint64_t *ret_n);

@@ -1,9 +1,10 @@
-/* What those read of a shard who check all data: its objects, and what refers
- * to them. Conventions as in meta_read.h; the requests have been validated.
+/* Reads for checking all data of a shard: its objects, and the references to
+ * them. The conventions of meta_read.h apply; the requests must have been
+ * validated.
  *
- * No index leads from an object to its extents or from an inode to its names:
- * a call looks through a stretch of all there are, which takes some
- * milliseconds, and says where to go on. */
+ * No index maps an object to its extents or an inode to its names. Each call
+ * therefore scans a range of the whole table, which takes a few milliseconds,
+ * and returns the position at which to resume. */
 #pragma once
 
 #include "common/err.h"
@@ -20,8 +21,8 @@ MUST_CHECK int meta_read_find_names(struct meta_reader *reader,
                                     const Gabion__FindNamesRequest *request,
                                     Gabion__FindNamesReply **ret_reply);
 
-/* Directories of the shard with numbers above `after`, ascending. Errors: -EIO,
- * -EBADMSG */
+/* meta_read_directories() lists the shard's directories with inode numbers
+ * above `after`, in ascending order. Errors: -EIO, -EBADMSG */
 struct meta_directory {
     uint64_t ino;
     uint64_t parent; /* 0: it has been removed */

@@ -1,8 +1,9 @@
-/* What the files that read a shard's database share.
+/* Declarations shared by the files that read a shard's database.
  *
- * A read must not show half of a transaction: what is locked is refused with
- * EINPROGRESS. Whether there are locks at all is known without a query: a read
- * that finds the epoch of the locks free before and after it has met none. */
+ * A read must not expose a partly finished cross-shard transaction, so reading
+ * a locked item fails with EINPROGRESS. The lock epoch (meta_lock.h) avoids a
+ * query in the common case: if it shows no locks both before and after a read,
+ * the read cannot have conflicted with one. */
 #pragma once
 
 #include <stdbool.h>
@@ -63,12 +64,12 @@ enum reader_statement {
 };
 
 struct meta_reader {
-    struct meta_db *db; /* borrowed: only its shard, and the locks' epoch */
+    struct meta_db *db; /* borrowed: only for the shard id and lock epoch */
     struct meta_sql sql;
     struct meta_leased leased; /* see meta_reader_leased() */
 };
 
-/* The statement with the integers bound to its first parameters. */
+/* Return the statement with `values` bound to its first parameters. */
 sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
                                     enum reader_statement which,
                                     const int64_t values[],
@@ -79,37 +80,37 @@ MUST_CHECK int meta_reader_inode(struct meta_reader *reader,
                                  uint64_t ino,
                                  struct meta_inode *ret_inode);
 
-/* A function that fills a reply, or looks for locks in the way of what has been
- * filled in; logical failures go to the reply. */
+/* Callback that fills in a reply, or checks for locks that conflict with the
+ * filled-in reply. It stores logical failures in the reply. */
 typedef int (*reader_body)(struct meta_reader *reader,
                            const void *request,
                            void *reply);
 
-/* Run `body`, and `check` if there may be locks, on one state of the database.
- */
+/* Run `body`, and `check` if locks may exist, on one snapshot of the
+ * database. */
 MUST_CHECK int meta_reader_run(struct meta_reader *reader,
                                reader_body body,
                                reader_body check,
                                const void *request,
                                void *reply);
 
-/* Look for a lock by one of READ_LOCK_*; `name` is for READ_LOCK_NAME. Errors:
- * -EINPROGRESS there is one; those of SQLite */
+/* Check for a lock with one of the READ_LOCK_* statements; `name` is for
+ * READ_LOCK_NAME. Errors: -EINPROGRESS a lock exists; those of SQLite */
 MUST_CHECK int meta_reader_check(struct meta_reader *reader,
                                  enum reader_statement which,
                                  uint64_t ino,
                                  const ProtobufCBinaryData *name);
 
-/* Whether a session other than this one has leased the directory. */
+/* Whether a session other than `session` has leased the directory. */
 bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session);
 
-/* Look for a lease in the way of the session. Errors: -EINPROGRESS, remembered
- * for meta_reader_leased() */
+/* Check for a lease that blocks the session. Errors: -EINPROGRESS; the lease is
+ * then recorded for meta_reader_leased() */
 MUST_CHECK int meta_reader_check_lease(struct meta_reader *reader,
                                        const struct meta_inode *inode,
                                        uint64_t session);
 
-/* The epoch, to be taken before a read, and whether no lock can have been there
- * since. */
+/* Call meta_reader_epoch() before a read. meta_reader_is_free() then returns
+ * true if no lock can have existed since that call. */
 uint64_t meta_reader_epoch(const struct meta_reader *reader);
 bool meta_reader_is_free(const struct meta_reader *reader, uint64_t epoch);

@@ -1,4 +1,5 @@
-/* What a shard's database says of objects that nodes hold blocks of. */
+/* Reads the status ("verdict") that a shard's database gives to objects whose
+ * blocks a node holds. */
 #pragma once
 
 #include <stddef.h>
@@ -9,16 +10,16 @@
 #include "proto/validate.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* The verdicts on `n` objects, and the layout they are about, of one state of
- * the database, the last commit. Errors: -EIO, -EBADMSG the database failed */
+/* Read the verdicts on `n` objects, and the layout to which they apply, from
+ * one snapshot: the last commit. Errors: -EIO, -EBADMSG the database failed */
 MUST_CHECK int meta_read_verdicts(struct meta_reader *reader,
                                   const struct object_id *ids,
                                   size_t n,
                                   uint32_t *ret_verdicts,
                                   uint64_t *ret_layout);
 
-/* Until when blocks of unknown objects are to be kept, since the database comes
- * from a backup (meta_restore.h): nanoseconds since the epoch; 0: it does not.
- * Errors: -EIO, -EBADMSG */
+/* The time, in nanoseconds since the epoch, until which blocks of unknown
+ * objects must be kept because the database was restored from a backup
+ * (meta_restore.h); 0 if it was not. Errors: -EIO, -EBADMSG */
 MUST_CHECK int meta_read_kept_until(struct meta_reader *reader,
                                     int64_t *ret_ns);

@@ -1,7 +1,7 @@
-/* What the healer reads of a shard: its objects, and which of them are marked.
- * Each call sees one state of the database, the last commit.
+/* Reads for the healer: a shard's objects, and which of them are marked for
+ * repair. Each call sees one state of the database, the last commit.
  *
- * Errors of all: -EIO, -EBADMSG the database failed; -ENOMEM. */
+ * Errors of all functions: -EIO, -EBADMSG the database failed; -ENOMEM. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,30 +18,31 @@ struct meta_stored {
     uint32_t k;
     uint32_t m;
     uint32_t unit;
-    bool is_live;   /* else it is garbage */
-    bool is_marked; /* it is to be repaired */
-    int32_t margin; /* marked ones: how many more blocks may be lost */
-    uint64_t mark;  /* of the latest marking; 0: is not marked */
+    bool is_live;   /* false: garbage */
+    bool is_marked; /* marked for repair */
+    int32_t margin; /* if marked: how many more blocks may be lost */
+    uint64_t mark;  /* number of the latest mark; 0: not marked */
 };
 
-/* Live objects, ascending from the one after `after` (NULL: from the first). */
+/* List the live objects that follow `after` (NULL: from the first), in
+ * ascending order. */
 MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  const struct object_id *after,
                                  size_t limit,
                                  struct meta_stored *ret_objects,
                                  size_t *ret_n);
 
-/* Marked objects, the most endangered first, from the one after `after` (NULL:
- * from the first) in this order. */
+/* List the marked objects, the most endangered first, starting with the one
+ * that follows `after` in that order (NULL: from the first). */
 MUST_CHECK int meta_read_repairs(struct meta_reader *reader,
                                  const struct meta_stored *after,
                                  size_t limit,
                                  struct meta_stored *ret_objects,
                                  size_t *ret_n);
 
-/* The layout that the shard works for, 0: none yet; and the pass over all
- * objects that is under way, 0: none, objects that are not marked are at home.
- */
+/* Read the shard's target layout (0: none yet) and the pass over all objects
+ * that is in progress (0: none). When no pass is in progress, all blocks of
+ * unmarked objects are on their assigned nodes. */
 MUST_CHECK int meta_read_place(struct meta_reader *reader,
                                uint64_t *ret_layout,
                                uint64_t *ret_pass);

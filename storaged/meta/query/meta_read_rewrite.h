@@ -1,7 +1,7 @@
-/* What the rewriter reads of a shard. Each call sees one state of the database,
- * the last commit.
+/* Reads for the rewriter. Each call sees one state of the database, the last
+ * commit.
  *
- * Errors of all: -EIO, -EBADMSG the database failed; -ENOMEM. */
+ * Errors of all functions: -EIO, -EBADMSG the database failed; -ENOMEM. */
 #pragma once
 
 #include <stddef.h>
@@ -12,25 +12,27 @@
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
-/* Bytes of a file that lie together in an object, or inline. */
+/* A range of a file that is stored contiguously in an object, or inline. */
 struct meta_piece {
     uint64_t ino;
     uint64_t offset; /* in the file */
     uint64_t length;
     uint64_t object_offset;
-    uint64_t live;             /* bytes of the object, by all files */
+    uint64_t live;             /* live bytes of the object, over all files */
     struct object_info object; /* id.session 0: inline */
 };
 
-/* Objects of which little is live, ascending from the one after `after`. */
+/* List the sparse (mostly dead) objects that follow `after`, in ascending
+ * order. */
 MUST_CHECK int meta_read_sparse(struct meta_reader *reader,
                                 const struct object_id *after,
                                 size_t limit,
                                 struct object_id *ret_ids,
                                 size_t *ret_n);
 
-/* What is live of an object, in no order. Nothing, if that is not little any
- * more: clones count each for itself. So it is less than OBJECT_SIZE_MAX / 2
+/* List the live pieces of an object, in no particular order. The list is empty
+ * if the object is no longer sparse; each clone counts separately toward the
+ * live bytes. The pieces therefore total less than OBJECT_SIZE_MAX / 2
  * bytes. */
 MUST_CHECK int meta_read_on_object(struct meta_reader *reader,
                                    const struct object_id *id,
@@ -38,7 +40,7 @@ MUST_CHECK int meta_read_on_object(struct meta_reader *reader,
                                    struct meta_piece *ret_pieces,
                                    size_t *ret_n);
 
-/* The pieces of a file that begin at `offset` or behind it, in its order. */
+/* List the pieces of a file that begin at or after `offset`, in file order. */
 MUST_CHECK int meta_read_pieces(struct meta_reader *reader,
                                 uint64_t ino,
                                 uint64_t offset,
@@ -46,20 +48,21 @@ MUST_CHECK int meta_read_pieces(struct meta_reader *reader,
                                 struct meta_piece *ret_pieces,
                                 size_t *ret_n);
 
-/* A file that is to be looked at. */
+/* A file that is queued ("noted") for the rewriter. */
 struct meta_note {
     uint64_t ino;
-    uint32_t why;       /* of enum meta_rewrite_why, or'ed */
+    uint32_t why;       /* bitwise OR of enum meta_rewrite_why */
     uint64_t mark;      /* see meta_rewrite_settle() */
-    int64_t changed_ns; /* its ctime; INT64_MIN: it is gone */
+    int64_t changed_ns; /* its ctime; INT64_MIN: the file is deleted */
     uint32_t policy;    /* see common/object/policy.h */
 };
 
-/* The first note of an inode above `ino`. Errors: -ENOENT there is none */
+/* Read the first note with an inode number above `ino`. Errors: -ENOENT there
+ * is none */
 MUST_CHECK int meta_read_note(struct meta_reader *reader,
                               uint64_t ino,
                               struct meta_note *ret_note);
 
-/* The number that ClaimObject would give out next. */
+/* The number that ClaimObject would assign next. */
 MUST_CHECK int meta_read_next_object(struct meta_reader *reader,
                                      uint64_t *ret_number);

@@ -1,5 +1,5 @@
-/* Reads for transactions over several shards. Errors of all: -EIO, -EBADMSG the
- * database failed; -ENOMEM. */
+/* Reads for cross-shard transactions. Errors of all functions: -EIO, -EBADMSG
+ * the database failed; -ENOMEM. */
 #pragma once
 
 #include <stddef.h>
@@ -9,8 +9,8 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* Answer what another shard (or this one) asks: a peek or a status. What must
- * be linearizable, like every read. The caller frees `*ret_reply`. */
+/* Serve a peek or a status query from this or another shard. Like every read,
+ * it must be linearizable. The caller frees `*ret_reply`. */
 MUST_CHECK int meta_read_txn(struct meta_reader *reader,
                              const Gabion__TxnRequest *request,
                              Gabion__TxnReply **ret_reply);
@@ -38,8 +38,8 @@ struct txn_records {
     size_t n_intents;
 };
 
-/* All there are: when the shard's leader is new, and now and then. The caller
- * closes `*ret_records`. */
+/* List all transactions and intents. A new leader calls this at once, and then
+ * periodically. The caller closes `*ret_records`. */
 MUST_CHECK int meta_read_txns(struct meta_reader *reader,
                               struct txn_records *ret_records);
 void txn_records_close(struct txn_records *records);

@@ -11,12 +11,12 @@ struct reader_pool;
 MUST_CHECK int reader_pool_new(struct meta_db *db,
                                struct reader_pool **ret_pool);
 
-/* Every reader has been given back. NULL is allowed. */
+/* All readers must have been returned. NULL is allowed. */
 void reader_pool_free(struct reader_pool *pool);
 
-/* A reader for the caller alone; hand it back with reader_pool_give(). A new
- * one is opened when all are in use: as many as there are threads that read.
- * Errors: -EIO, -ENOMEM */
+/* Take a reader for exclusive use; return it with reader_pool_give(). If all
+ * readers are in use a new one is opened, so the pool grows to the number of
+ * reading threads. Errors: -EIO, -ENOMEM */
 MUST_CHECK int reader_pool_take(struct reader_pool *pool,
                                 struct meta_reader **ret_reader);
 void reader_pool_give(struct reader_pool *pool, struct meta_reader *reader);
