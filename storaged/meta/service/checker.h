@@ -1,7 +1,8 @@
-/* Looks through a shard's whole database on request: checks of it
- * (meta_check.h) and lists of what leads to other shards (meta_crossings.h), in
- * a thread of their own, one at a time. Who wants one begins it and asks until
- * it is done, so no call waits for it; the last result of each kind is kept. */
+/* Scans a shard's whole database on request, for consistency checks
+ * (meta_check.h) and lists of cross-shard references (meta_crossings.h). Scans
+ * run one at a time on a dedicated thread. A client starts a scan and polls
+ * until it is done, so no RPC blocks on it. The last result of each kind is
+ * kept. */
 #pragma once
 
 #include <stdint.h>
@@ -19,12 +20,12 @@ void checker_free(struct checker *checker); /* NULL is allowed */
 /* Start the thread. Errors: -EAGAIN */
 MUST_CHECK int checker_start(struct checker *checker);
 
-/* End the thread, and the check that is under way. */
+/* Stop the thread and cancel the scan in progress. */
 void checker_stop(struct checker *checker);
 
-/* Serve a CheckShard for this cluster; consumes it. */
+/* Serve and consume a CheckShard request for this cluster. */
 void checker_serve(struct checker *checker, struct rpc_request *rpc);
 
-/* Serve a ListCrossings for this cluster; consumes it. Only the leader has
- * lists, so that they are of what the shard is now. */
+/* Serve and consume a ListCrossings request for this cluster. Only the leader
+ * provides lists, so that they reflect the current state of the shard. */
 void checker_serve_list(struct checker *checker, struct rpc_request *rpc);

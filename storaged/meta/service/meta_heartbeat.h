@@ -1,4 +1,5 @@
-/* "/gabion.Meta/Heartbeat": a session lives, and hears of new orphans. */
+/* "/gabion.Meta/Heartbeat": keeps a session alive and reports new orphans to
+ * it. */
 #pragma once
 
 #include <stdint.h>
@@ -8,12 +9,12 @@
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 
-/* Orphans told in one heartbeat. */
+/* Maximum number of orphans in one heartbeat reply. */
 #define META_ORPHANS_MAX 65536u
 
-/* Answer the request, at a leader whose sessions expire after `expiry_ms`.
- * Errors, after which it is still the caller's: -ESTALE the session has
- * expired; -ENOMEM; those of shard_reader_take() and meta_read_orphans() */
+/* Reply to the request, on a leader whose sessions expire after `expiry_ms`.
+ * Errors, after which the caller still owns the request: -ESTALE the session
+ * has expired; -ENOMEM; those of shard_reader_take() and meta_read_orphans() */
 MUST_CHECK int meta_heartbeat_serve(struct shard *shard,
                                     struct sessions *sessions,
                                     int64_t expiry_ms,

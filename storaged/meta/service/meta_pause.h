@@ -1,9 +1,9 @@
-/* Pauses of a shard: "/gabion.Meta/Pause" (proto/metadata.proto).
+/* Pausing a shard: "/gabion.Meta/Pause" (proto/metadata.proto).
  *
- * While it lasts, requests wait in the shard's queue. It ends when its owner
- * says so, when this replica ceases to lead, and by itself: whoever has begun
- * it may have died. Its end is told only after a linearizable read has shown
- * that nobody else has led meanwhile. */
+ * During a pause, requests wait in the shard's queue. The pause ends at its
+ * owner's request, when this replica loses the leadership, or after a timeout,
+ * in case the owner has died. Its end is reported only after a linearizable
+ * read has shown that no other replica has been leader meanwhile. */
 #pragma once
 
 #include "common/err.h"
@@ -15,18 +15,19 @@
 
 struct meta_pause;
 
-/* All borrowed. Errors: -ENOMEM */
+/* `shard` and `txns` are borrowed. Errors: -ENOMEM */
 MUST_CHECK int meta_pause_new(struct shard *shard,
                               struct txn_shard *txns,
                               struct meta_pause **ret_pause);
 
-/* The shard has stopped, and `txns` is gone: no request is under way. NULL is
- * allowed. */
+/* The shard must be stopped and `txns` removed, so that no request is in
+ * progress. NULL is allowed. */
 void meta_pause_free(struct meta_pause *pause);
 
-/* The replica has begun to lead, or ceased to: there is no pause. Any thread.
- */
+/* End any pause, because the replica has gained or lost the leadership. Any
+ * thread. */
 void meta_pause_end(struct meta_pause *pause);
 
-/* Serve a PauseRequest, while this replica leads; consumes it. Any thread. */
+/* Serve and consume a PauseRequest while this replica is the leader. Any
+ * thread. */
 void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc);

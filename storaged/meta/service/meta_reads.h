@@ -1,8 +1,8 @@
-/* The calls of the metadata service that only read: Lookup, GetAttr, ReadDir,
+/* The read-only RPCs of the metadata service: Lookup, GetAttr, ReadDir,
  * ReadLink, GetXattr, GetLayout, FindLock, ListObjects, FindExtents, FindNames,
- * and ShardStats. Reads are linearizable: the leader makes sure that it still
- * is one (shard_read()), then reads from the last commit, which costs
- * microseconds. ShardStats tells of this replica, whether it leads or not. */
+ * and ShardStats. Reads are linearizable: the leader confirms its leadership
+ * (shard_read()), then reads from the last commit, which costs microseconds.
+ * ShardStats describes this replica, whether or not it is the leader. */
 #pragma once
 
 #include <stdint.h>
@@ -18,37 +18,40 @@
 
 #define META_READS_METHODS 11u
 
-/* Most that a reply lists, whatever the request asks for. */
+/* Maximum entries in a reply, regardless of the limit in the request. */
 #define META_DIR_LIMIT    4096u
 #define META_LAYOUT_LIMIT 8192u
 
 struct meta_reads;
 
-/* All are borrowed. By `txns` a read that meets the lock of a transaction
- * or a lease is tried again a little later. Errors: -ENOMEM */
+/* All arguments are borrowed. `txns` schedules the retry of a read that a
+ * transaction's lock or a lease has blocked. Errors: -ENOMEM */
 MUST_CHECK int meta_reads_new(struct shard *shard,
                               struct txn_shard *txns,
                               struct shares *shares,
                               struct share_service *sharing,
                               struct meta_reads **ret_reads);
 
-/* Whose speeds ShardStats tells; borrowed. Before any request. */
+/* Set the background jobs whose rates ShardStats reports; both are borrowed.
+ * Call it before the first request. */
 void meta_reads_set_keepers(struct meta_reads *reads,
                             struct healer *healer,
                             struct rewriter *rewriter);
 
-/* No read is under way any more. NULL is allowed. */
+/* No read may be in progress. NULL is allowed. */
 void meta_reads_free(struct meta_reads *reads);
 
-/* What ShardStats answers, to be freed by the caller. Errors: -EREMCHG the
+/* Build a ShardStats reply, which the caller frees. Errors: -EREMCHG the
  * database is closed; -EIO, -EBADMSG, -ENOMEM */
 MUST_CHECK int meta_reads_get_stats(struct meta_reads *reads,
                                     Gabion__ShardStatsReply **ret_reply);
 
-/* The methods, by place: 0..META_READS_METHODS-1. Static. */
+/* The static description of the method with index `place`,
+ * 0..META_READS_METHODS-1. */
 const struct meta_method *meta_reads_method(size_t place);
 
-/* Serve a request of the method, for this cluster; consumes it. */
+/* Serve and consume a request for this cluster to the method with index
+ * `place`. */
 void meta_reads_serve(struct meta_reads *reads,
                       size_t place,
                       struct rpc_request *rpc);

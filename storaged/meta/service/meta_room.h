@@ -1,8 +1,8 @@
-/* How much more metadata a node takes: the RPC by which nodes ask each other,
- * "/gabion.Raft/Room", its answer and its question.
+/* Client and server of "/gabion.Raft/Room", the RPC with which nodes query each
+ * other's free space for metadata.
  *
- * Order of life: new, the method into an rpc_server, asking, the server's stop,
- * free. Thread-safe. */
+ * Lifecycle: create it, register the method with an rpc_server, make queries,
+ * stop the server, free it. Thread-safe. */
 #pragma once
 
 #include <stddef.h>
@@ -12,21 +12,21 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 
-/* How long to wait for answers. */
+/* How long to wait for replies. */
 #define META_ROOM_ASK_MS 500
 
-/* In place of bytes: the node has not said it. */
+/* Returned instead of a byte count for a node that has not reported one. */
 #define META_ROOM_UNKNOWN UINT64_MAX
 
 struct meta_room;
 
 struct meta_room_config {
-    const char *dir;        /* borrowed by meta_room_new(): of the databases */
-    uint64_t cluster;       /* id */
-    uint64_t reserve;       /* bytes that ops which add something leave free */
+    const char *dir;  /* of the databases; borrowed during meta_room_new() */
+    uint64_t cluster; /* id */
+    uint64_t reserve; /* bytes that space-consuming ops must leave free */
     struct rpc_client *rpc; /* borrowed */
 
-    /* A node's peer, borrowed; NULL when it is not known. */
+    /* Return a node's peer, borrowed, or NULL if it is unknown. */
     struct rpc_peer *(*peer)(void *context, uint32_t node);
     void *context; /* borrowed, for peer */
 };
@@ -39,8 +39,9 @@ void meta_room_free(struct meta_room *room); /* NULL is allowed */
 /* For rpc_server_new(). */
 struct rpc_method meta_room_method(struct meta_room *room);
 
-/* Bytes that each of the `n` nodes still takes, or META_ROOM_UNKNOWN. Asks them
- * at once and waits for META_ROOM_ASK_MS at most. */
+/* Store in `ret_bytes` how many more bytes each of the `n` nodes accepts, or
+ * META_ROOM_UNKNOWN. Queries the nodes in parallel and waits for at most
+ * META_ROOM_ASK_MS. */
 void meta_room_ask(struct meta_room *room,
                    const uint32_t *nodes,
                    size_t n,

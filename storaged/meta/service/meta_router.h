@@ -1,6 +1,6 @@
-/* The metadata services of a node behind one port: requests name their shard
- * and go to its service. A shard that has no replica here is answered for with
- * EREMCHG. Thread-safe. */
+/* Routes the metadata requests that arrive on a node's port to the service of
+ * the shard that they name. A request for a shard without a local replica fails
+ * with EREMCHG. Thread-safe. */
 #pragma once
 
 #include <stddef.h>
@@ -19,13 +19,15 @@ MUST_CHECK int meta_router_new(uint64_t cluster,
                                struct meta_router **ret_router);
 void meta_router_free(struct meta_router *router); /* NULL is allowed */
 
-/* Requests for the shard go to `service`, borrowed, from now on; NULL: to
- * nobody, and no request is being handed to the former service any more. */
+/* Route the shard's requests to `service`, which is borrowed. NULL removes the
+ * route; on return no request is still being dispatched to the former
+ * service. */
 void meta_router_set(struct meta_router *router,
                      uint32_t shard,
                      struct meta_service *service);
 
-/* Call `visit` for each service there is, which stays meanwhile. */
+/* Call `visit` for each registered service, which cannot be removed during the
+ * callback. */
 void meta_router_visit(struct meta_router *router,
                        void (*visit)(void *context,
                                      struct meta_service *service),

@@ -1,23 +1,24 @@
 /* The metadata service of one replica of a shard, "/gabion.Meta/...": its RPC
- * handlers and everything behind them (shard, sessions, reaper, garbage
+ * handlers and the components behind them (shard, sessions, reaper, garbage
  * collector).
  *
- * Only the leader serves, once it has applied what was committed before it and
- * knows the sessions; until then, and on other replicas, requests are answered
- * with EREMCHG. The sessions' liveness is kept in the leader's memory: a new
- * leader gives each of them a full period.
+ * Only the leader serves requests, once it has applied all earlier commits and
+ * loaded the sessions. Until then, and on other replicas, requests fail with
+ * EREMCHG. Session liveness is kept in the leader's memory, so a new leader
+ * gives each session a full expiry period.
  *
- * Order of life: new, start, (requests), stop, free.
+ * Lifecycle: new, start, (requests), stop, free.
  *
- * A session's number is chosen by shard 0 and told in the result of OpenSession
- * (OpResult.ino); what the client put into Op.session does not matter there.
- * Other shards register the number that a session has. An OpenSession comes
- * alone in its Submit.
+ * Shard 0 assigns a session's number and returns it in the result of
+ * OpenSession (OpResult.ino); it ignores the client's Op.session in that op.
+ * Other shards register the number that the session already has. An OpenSession
+ * must be the only op in its Submit.
  *
- * When the filesystem is full, up to the reserve, ops that add something are
- * left to a leader on a node that has room or, when there is none, refused with
- * ENOSPC; those that take away go on, or there would be no way out of it: an
- * SQLite that finds no room stops the replica. */
+ * When only the reserve is free on the filesystem, ops that consume space are
+ * left to a new leader on a node with free space, or fail with ENOSPC if there
+ * is none. Ops that free space continue, since they are the only way to
+ * recover. The reserve is needed because the replica stops if SQLite runs out
+ * of space. */
 #pragma once
 
 #include <stdbool.h>
@@ -42,23 +43,23 @@
 struct meta_service;
 
 struct meta_service_config {
-    /* All but observer, applied, leased, led and context, which are the
-     * service's. */
+    /* The caller sets all fields except observer, applied, leased, led and
+     * context, which the service sets. */
     struct shard_config shard;
-    int64_t expiry_ms;       /* of a silent session; 0: META_EXPIRY_MS */
-    uint64_t reserve;        /* bytes that are left free on the filesystem for
-                                ops that take away */
-    struct txn_runner *txns; /* borrowed: carries ops over several shards */
-    struct rpc_client *rpc;  /* borrowed: to tell nodes of garbage */
-    struct cluster_map *map; /* counted */
+    int64_t expiry_ms; /* session timeout; 0: META_EXPIRY_MS */
+    /* bytes kept free on the filesystem for ops that free space */
+    uint64_t reserve;
+    struct txn_runner *txns;      /* borrowed: runs cross-shard ops */
+    struct rpc_client *rpc;       /* borrowed: to delete garbage on nodes */
+    struct cluster_map *map;      /* reference-counted */
     struct object_copier *copier; /* borrowed: for the rewriter; may be NULL */
-    struct data_keys *keys;       /* borrowed: to encrypt with; may be NULL */
-    uint32_t node;                /* this one */
+    struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
+    uint32_t node;                /* id of this node */
     const struct cluster_view *view; /* borrowed, as in struct planner_config */
 
-    /* Here is the map that shard 0 keeps, maybe a new one: one has been set, or
-     * this replica leads now. On the apply thread; must be short. May be NULL.
-     */
+    /* Called with the map stored in shard 0, which may be new, after a map has
+     * been set or this replica has become the leader. Runs on the apply thread
+     * and must return quickly. May be NULL. */
     void (*map_news)(void *context, struct cluster_map *map);
     void *news_context; /* borrowed, for map_news */
 
@@ -66,36 +67,40 @@ struct meta_service_config {
     bool (*resign)(void *context, uint32_t shard, uint64_t bytes);
     void *resign_context; /* borrowed, for resign */
 
-    int64_t (*mono_ms)(void); /* clock of the sessions; NULL: clock_mono_ms */
-    int64_t (*real_ns)(void); /* clock of own ops; NULL: clock_real_ns */
+    int64_t (*mono_ms)(void); /* session clock; NULL: clock_mono_ms */
+    /* timestamps the service's own ops; NULL: clock_real_ns */
+    int64_t (*real_ns)(void);
 };
 
-/* Errors: -EINVAL an address of the map is not one; -ENOMEM; those of
- * open(2) on the directory; told in `msg` */
+/* Errors, described in `msg`: -EINVAL the map contains an invalid address;
+ * -ENOMEM; those of open(2) on the directory */
 MUST_CHECK int meta_service_new(const struct meta_service_config *config,
                                 struct meta_service **ret_service,
                                 struct errmsg *msg);
 
-/* The methods, by place: 0..META_SERVICE_METHODS-1. Static. */
+/* The static description of the method with index `place`,
+ * 0..META_SERVICE_METHODS-1. */
 const struct meta_method *meta_service_method(size_t place);
 
-/* Serve a request of the method, for this cluster and shard; consumes it. Any
- * thread; does not block. */
+/* Serve and consume a request for this cluster and shard to the method with
+ * index `place`. Any thread; does not block. */
 void meta_service_serve(struct meta_service *service,
                         size_t place,
                         struct rpc_request *rpc);
 
-/* Join the group (shard_start()) and start the threads. Errors: those of
- * shard_start(), -EAGAIN, -ENOMEM, told in `msg`; then stop and free. */
+/* Join the Raft group (shard_start()) and start the threads. Errors, described
+ * in `msg`: those of shard_start(), -EAGAIN, -ENOMEM. After an error the caller
+ * stops and frees the service. */
 MUST_CHECK int meta_service_start(struct meta_service *service,
                                   const struct raft_saved *first,
                                   struct errmsg *msg);
 
-/* No request arrives any more; those that wait end with EREMCHG. */
+/* Stop the service. No more requests may arrive; pending ones fail with
+ * EREMCHG. */
 void meta_service_stop(struct meta_service *service);
 
-/* As meta_service_stop(), and leave the group for good. Errors: as
- * shard_leave() */
+/* Like meta_service_stop(), but also leave the Raft group permanently. Errors:
+ * those of shard_leave() */
 MUST_CHECK int meta_service_leave(struct meta_service *service);
 void meta_service_free(struct meta_service *service); /* NULL is allowed */
 

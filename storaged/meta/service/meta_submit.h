@@ -1,12 +1,12 @@
-/* The metadata service's Submit: checks the ops of mounts, hands them to the
- * shard's log or, when they concern several shards, to its coordinator, and
- * answers.
+/* The Submit RPC of the metadata service. It validates the ops of mounts,
+ * passes them to the shard's log or, if they involve several shards, to its
+ * coordinator, and replies.
  *
- * Apply refuses an op that turns out to concern other shards (EREMOTE), or
- * meets the lock of a transaction or a lease (EINPROGRESS), without keeping
- * that: the op goes on to the coordinator, and the mount sees nothing of it.
- * Those that come after it in the Submit have been refused with it
- * (Op.follows), and go to the log once it is done. */
+ * Apply rejects an op that turns out to involve other shards (EREMOTE), or that
+ * a transaction's lock or a lease blocks (EINPROGRESS), without storing that
+ * result. The op then goes to the coordinator, transparently to the mount. The
+ * later ops of the same Submit were rejected with it (Op.follows), and go to
+ * the log once it has completed. */
 #pragma once
 
 #include <stdbool.h>
@@ -22,18 +22,19 @@
 
 struct meta_submit;
 
-/* All borrowed. */
+/* All pointers are borrowed. */
 struct meta_submit_config {
     struct shard *shard;
     struct sessions *sessions;
     struct space *space; /* of the filesystem that the database is on */
     struct txn_runner *txns;
-    struct recall *recall; /* knows the directories that are not leased now */
+    struct recall *recall; /* tracks directories that must not be leased now */
     struct shares *shares;
-    struct share_service *sharing; /* answers go through it */
+    struct share_service *sharing; /* replies are sent through it */
 
-    /* There is no room for `bytes` more here. Whether another node may have
-     * some, to which this one hands over. Must not block. NULL: none has. */
+    /* Called when this node has no space for `bytes` more. Returns whether
+     * another node may have space, in which case this node transfers the
+     * leadership to it. Must not block. NULL: no other node has space. */
     bool (*resign)(void *context, uint32_t shard, uint64_t bytes);
     void *resign_context; /* for resign */
 };
@@ -42,18 +43,19 @@ struct meta_submit_config {
 MUST_CHECK int meta_submit_new(const struct meta_submit_config *config,
                                struct meta_submit **ret_submit);
 
-/* After shard_stop(): all that is under way is answered when it returns. NULL
- * is allowed. */
+/* Call it after shard_stop(). All requests in progress have completed when it
+ * returns. NULL is allowed. */
 void meta_submit_free(struct meta_submit *submit);
 
-/* Serve a Submit; this replica leads. Consumes the request. */
+/* Serve and consume a Submit request. This replica must be the leader. */
 void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc);
 
-/* Serve a request of another shard's coordinator ("Txn"); consumes it. */
+/* Serve and consume a "Txn" request from another shard's coordinator. */
 void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc);
 
-/* The replica has begun, or ceased, to serve. */
+/* Report that the replica has started or stopped serving as leader. */
 void meta_submit_lead(struct meta_submit *submit, bool leads);
 
-/* For what else meets locks. Borrowed. */
+/* The shard's transaction runner state, for other requests that locks can
+ * block. Borrowed. */
 struct txn_shard *meta_submit_txns(struct meta_submit *submit);

@@ -1,17 +1,16 @@
-/* Leases that others want back: whoever meets one tells it here, and the
- * session that has it hears of it by "AwaitRecall".
+/* Recall of exclusive leases. A request that a lease blocks reports the
+ * conflict here, and the holding session is notified through "AwaitRecall".
  *
- *     op, read ─► lease in the way ─► recall_meet() ─► AwaitRecall's answer
+ *     op, read ─► lease conflict ───► recall_meet() ─► AwaitRecall's reply
  *        ▲                                                      │
- *        └── tries again ◄── lease is gone ◄── GiveLeases ◄── the holder
+ *        └──── retry ◄──── lease released ◄─ GiveLeases ◄── the holder
  *
- * Who waits meets the lease again and again; each time the holder is told once
- * more, so that no answer that gets lost matters. A directory that has been
- * wanted is not leased for a while: those who fight for it work at the shard,
- * side by side.
+ * Each retry of a blocked request notifies the holder again, so a lost reply is
+ * harmless. A contended directory is not leased for a while; the competing
+ * mounts then send their ops to the shard concurrently.
  *
- * In the leader's memory only: the next one hears of it all by itself.
- * Thread-safe; nothing blocks. */
+ * The state is only in the leader's memory; the retries rebuild it on the next
+ * leader. Thread-safe; nothing blocks. */
 #pragma once
 
 #include <stdbool.h>
@@ -22,10 +21,10 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/txn/txn_runner.h"
 
-/* After somebody has met its lease a directory is not leased for so long. */
+/* How long a directory is not leased after a conflict with its lease. */
 #define RECALL_REST_MS 3000
 
-/* Longest time that a request is held. */
+/* Maximum time for which an AwaitRecall request is held. */
 #define RECALL_WAIT_MS_MAX 60000
 
 struct recall;
@@ -33,22 +32,22 @@ struct recall;
 /* Errors: -ENOMEM */
 MUST_CHECK int recall_new(struct recall **ret_recall);
 
-/* No request is held any more: the shard has been removed from the runner.
- * NULL is allowed. */
+/* The shard must have been removed from the transaction runner, so that no
+ * request is still held. NULL is allowed. */
 void recall_free(struct recall *recall);
 
-/* The replica has begun to lead, or ceased to: then all is forgotten, and
- * requests end with EREMCHG. */
+/* Report that the replica has gained or lost the leadership. On a loss all
+ * state is discarded and held requests fail with EREMCHG. */
 void recall_lead(struct recall *recall, bool leads);
 
-/* Somebody has met this lease. */
+/* Report that this lease has blocked a request. */
 void recall_meet(struct recall *recall, const struct meta_leased *leased);
 
-/* Whether somebody has met the lease of the directory a moment ago. */
+/* Whether the directory's lease has blocked a request within RECALL_REST_MS. */
 bool recall_is_wanted(struct recall *recall, uint64_t ino);
 
-/* Serve an AwaitRecall of a session that lives; consumes the request. `txns`
- * keeps the time. */
+/* Serve and consume an AwaitRecall request of a live session. `txns` provides
+ * the timer. */
 void recall_serve(struct recall *recall,
                   struct txn_shard *txns,
                   struct rpc_request *rpc);
