@@ -1,6 +1,6 @@
-/* What a hostile or broken client may pile up at a shard. The leader sees to it
- * before ops go into the log, so requests that are under way together may go
- * beyond a limit. Thread-safe. */
+/* Limits on the resources that a hostile or broken client can accumulate in a
+ * shard. The leader enforces them before ops enter the log, so concurrent
+ * requests may exceed a limit. Thread-safe. */
 #pragma once
 
 #include "common/err.h"
@@ -8,15 +8,16 @@
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 
-/* Sessions of one confined client, and of all other clients together. */
+/* Maximum sessions of one confined client, and of all other clients
+ * together. */
 #define SESSIONS_OF_CLIENT_MAX 256u
 #define SESSIONS_OF_OTHERS_MAX 4096u
 
-/* Locks and exclusive leases of one session: more than a mount has names in
- * leased directories. */
+/* Maximum locks and exclusive leases of one session. It exceeds the number of
+ * names that a mount keeps in leased directories. */
 #define SESSION_HOLDINGS_MAX 300000u
 
-/* Whether the ops, which are valid and of one session, may go on.
+/* Check the ops, which are valid and belong to one session, against the limits.
  * Errors: -EUSERS the client has too many sessions
  *         -ENOLCK the session has too many locks and leases to get more
  *         those of shard_reader_take() */

@@ -1,13 +1,13 @@
-/* Liveness of the sessions of a shard: when each was last heard of, which
- * orphans it has looked at and which unlinked inodes it holds open.
+/* Liveness of the sessions of a shard: when each was last active, which orphans
+ * it has seen, and which unlinked inodes it holds open.
  *
- * In memory only, of the shard's leader. The database says which sessions
- * exist; when a replica begins to lead each of them is added anew, with a full
- * period of grace, having seen nothing: it tells the rest in its next
- * heartbeat. Thread-safe; nothing blocks.
+ * This state is only in the memory of the shard's leader; the database records
+ * which sessions exist. A new leader adds each of them again, with a full
+ * expiry period and no orphans seen. The session's next heartbeat supplies the
+ * rest. Thread-safe; nothing blocks.
  *
- * Why an orphan that a session has seen and does not hold may be reaped: from
- * the moment a mount reports an orphan number it refuses to open that inode
+ * An orphan that a session has seen and does not hold can be reaped safely:
+ * once a mount has reported an orphan number, it refuses to open that inode
  * again, even if its kernel still caches the name.
  *
  * The mount of an expired session may only be paused, so the session gets a
@@ -29,55 +29,58 @@
 
 struct sessions;
 
-/* A session silent for `expiry_ms` expires. `mono_ms` is the clock, normally
- * clock_mono_ms(). Errors: -ENOMEM */
+/* A session expires after `expiry_ms` without activity. `mono_ms` is the clock,
+ * normally clock_mono_ms(). Errors: -ENOMEM */
 MUST_CHECK int sessions_new(int64_t expiry_ms,
                             int64_t (*mono_ms)(void),
                             struct sessions **ret_sessions);
 void sessions_free(struct sessions *sessions); /* NULL is allowed */
 
-/* The session lives from now on. Errors: -ENOMEM; -EEXIST it did already. */
+/* Add a live session. Errors: -ENOMEM; -EEXIST it already exists */
 MUST_CHECK int sessions_add(struct sessions *sessions, uint64_t id);
 
-/* Forget all sessions: others keep them now. */
+/* Remove all sessions, because another replica tracks them now. */
 void sessions_clear(struct sessions *sessions);
 
-/* The session is closed. One that is not known is ignored. */
+/* Remove a closed session. An unknown session is ignored. */
 void sessions_remove(struct sessions *sessions, uint64_t id);
 
-/* How many the confined client has; 0: all others (proto/session_number.h). */
+/* Count the sessions of a confined client or, if `client` is 0, those of all
+ * other clients (proto/session_number.h). */
 size_t sessions_count(struct sessions *sessions, uint32_t client);
 
-/* The session may get so many more locks and leases; and it gets `n` of them.
- * One that is not known is passed over.
- * Errors: -EAGAIN its room is to be set anew; -ENOLCK that has been done within
- *         the last second, and there is none */
+/* sessions_set_room() sets the session's quota: how many more locks and leases
+ * it may acquire. sessions_take_room() deducts `n` from it. An unknown session
+ * is ignored.
+ * Errors: -EAGAIN the quota is too low and must be recomputed; -ENOLCK it is
+ *                 too low and was recomputed within the last second */
 void sessions_set_room(struct sessions *sessions, uint64_t id, uint64_t n);
 MUST_CHECK int sessions_take_room(struct sessions *sessions,
                                   uint64_t id,
                                   uint64_t n);
 
-/* A sign of life. Errors: -ESTALE unknown or expired */
+/* Record activity of the session. Errors: -ESTALE unknown or expired */
 MUST_CHECK int sessions_touch(struct sessions *sessions, uint64_t id);
 
-/* A sign of life with the state of the mount, which replaces the last one: the
- * highest orphan number it has looked at and the `n_held` unlinked inodes that
- * it has open (copied). Errors: -ESTALE unknown or expired; -ENOMEM */
+/* Record activity and replace the mount's reported state: the highest orphan
+ * number that it has seen, and the `n_held` unlinked inodes that it has open
+ * (copied). Errors: -ESTALE unknown or expired; -ENOMEM */
 MUST_CHECK int sessions_heartbeat(struct sessions *sessions,
                                   uint64_t id,
                                   uint64_t orphans_seen,
                                   const uint64_t *held,
                                   size_t n_held);
 
-/* The caller is there, before it expires any. Unless that was said in the last
- * `gap_ms`, this process may have stood still, and nobody could be heard: all
- * living sessions count as heard of just now. The answer is how long ago it was
- * if so, else 0; also 0 for the first time that there are sessions. */
+/* Stall detection; call it before expiring sessions. If the previous call was
+ * more than `gap_ms` ago, this process may have been stalled and unable to
+ * receive heartbeats. All live sessions then count as active now, and the
+ * function returns the milliseconds since the previous call. Otherwise it
+ * returns 0, as it does on the first call at which sessions exist. */
 int64_t sessions_attend(struct sessions *sessions, int64_t gap_ms);
 
-/* Mark the sessions whose time is over and list up to `max` of all so marked,
- * ascending; the answer is their number. A marked session is refused from then
- * on but still counts in the survey, until sessions_remove(). */
+/* Mark the sessions that have timed out. List up to `max` of all marked
+ * sessions, in ascending order, and return their number. A marked session is
+ * rejected from then on, but counts in the survey until sessions_remove(). */
 size_t sessions_expired(struct sessions *sessions,
                         uint64_t *ret_ids,
                         size_t max);
@@ -88,8 +91,8 @@ MUST_CHECK int sessions_begin_grace(struct sessions *sessions,
                                     uint64_t id,
                                     uint64_t next_orphan);
 
-/* The live session `id` belongs to the mount that has lost `previous`. Ignored
- * if these are of different confined clients. */
+/* Record that the live session `id` belongs to the mount that has lost
+ * `previous`. Ignored if the two belong to different confined clients. */
 void sessions_replace(struct sessions *sessions,
                       uint64_t id,
                       uint64_t previous);
@@ -105,7 +108,7 @@ void sessions_end_grace(struct sessions *sessions, uint64_t id);
  * there is no session, live or in its grace period. */
 int64_t sessions_next_expiry_ms(struct sessions *sessions);
 
-/* What all sessions together still need. */
+/* The orphans that the sessions, taken together, still need. */
 struct sessions_survey {
     uint64_t seen_min; /* every session has seen the orphans up to this number;
                           UINT64_MAX without sessions */
@@ -120,7 +123,7 @@ MUST_CHECK int sessions_survey_get(struct sessions *sessions,
                                    struct sessions_survey *ret_survey);
 void sessions_survey_clear(struct sessions_survey *survey);
 
-/* Whether nobody needs the orphan any more. */
+/* Whether the orphan can be reaped because no session needs it. */
 bool sessions_survey_allows(const struct sessions_survey *survey,
                             uint64_t number,
                             uint64_t ino);
