@@ -1,11 +1,12 @@
-/* Gives copies of this node's metadata databases to other nodes:
+/* Serves copies of this node's metadata databases to other nodes:
  * "/gabion.Raft/FetchDatabase" (proto/raft.proto).
  *
- * One per node. Requests queue for its one thread, which makes copies
- * (meta_copy.h), one at a time, and in between answers requests for chunks of
- * those that are there: no poller waits for a disk. A group has one copy at a
- * time, for all who want one; it is made anew when somebody needs more than it
- * has applied, and removed when nobody has asked for it for a while. */
+ * There is one per node. Requests are queued for its single thread, so no
+ * poller blocks on disk I/O. The thread makes one copy at a time (meta_copy.h)
+ * and, between steps, serves chunks of the existing copies. A Raft group has at
+ * most one copy, shared by all requesters. The copy is remade when a requester
+ * needs a higher applied index, and removed after `idle_ms` without
+ * requests. */
 #pragma once
 
 #include <stdint.h>
@@ -17,31 +18,34 @@
 struct copy_source;
 
 struct copy_source_config {
-    const char *dir; /* borrowed by copy_source_new(): where copies are made;
-                        its own, made when missing, and emptied */
+    /* Borrowed during copy_source_new(): a directory used only for the copies.
+     * It is created if missing, and emptied. */
+    const char *dir;
     uint64_t cluster;
     uint64_t reserve; /* bytes of the filesystem that copies leave free */
     int64_t idle_ms;  /* 0: 60000 */
 };
 
-/* Errors, told in `msg`: -EIO, -ENOSPC the directory; -ENOMEM */
+/* Errors, described in `msg`: -EIO, -ENOSPC on the directory; -ENOMEM */
 MUST_CHECK int copy_source_new(const struct copy_source_config *config,
                                struct copy_source **ret_source,
                                struct errmsg *msg);
 
-/* Stopped or never started; all databases removed. NULL is allowed. */
+/* The source must be stopped, or never have been started, and all databases
+ * must have been removed. NULL is allowed. */
 void copy_source_free(struct copy_source *source);
 
 /* Start the thread. Errors: -EAGAIN */
 MUST_CHECK int copy_source_start(struct copy_source *source);
 
-/* Refuse what waits and what comes, end the thread. Does nothing when not
- * started. */
+/* Reject queued and future requests, and stop the thread. Does nothing if the
+ * source was not started. */
 void copy_source_stop(struct copy_source *source);
 
-/* Give copies of the group's database `db`, borrowed until copy_source_remove()
- * has returned; which waits for a moment until the thread has let go of it.
- * Any thread, at any time. Errors: -EEXIST the group is there; -ENOMEM */
+/* Serve copies of the group's database `db`, which is borrowed until
+ * copy_source_remove() returns. That call waits briefly for the thread to
+ * release the database. Any thread, at any time. Errors: -EEXIST the group is
+ * already registered; -ENOMEM */
 MUST_CHECK int copy_source_add(struct copy_source *source,
                                uint32_t group,
                                struct meta_db *db);

@@ -1,5 +1,6 @@
-/* What all messages of the metadata service have in common: a request's first
- * fields are cluster and shard, a reply's are error, detail and leader. */
+/* Helpers for the fields common to all messages of the metadata service. A
+ * request begins with cluster and shard; a reply begins with error, detail and
+ * leader. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,23 +17,23 @@ struct meta_method {
     const ProtobufCMessageDescriptor *reply_type;
 };
 
-/* Whether the request is for this cluster. If not, it has been answered with
- * ESTALE in a reply of type `reply_type`, and is gone; now and then one is
- * logged. */
+/* Whether the request is for this cluster. If not, the function consumes it and
+ * sends ESTALE in a reply of type `reply_type`. Such requests are logged, with
+ * a rate limit. */
 bool meta_request_is_for(struct rpc_request *request,
                          uint64_t cluster,
                          const ProtobufCMessageDescriptor *reply_type);
 
-/* Answer with a reply that has nothing but the error (positive errno) and the
- * detail; NULL: its usual text. Consumes the request. EINVAL, which no mount of
- * ours gets, is logged now and then. */
+/* Send a reply that contains only the error (a positive errno) and the detail;
+ * NULL selects the error's standard text. Consumes the request. EINVAL, which a
+ * Gabion mount never causes, is logged, with a rate limit. */
 void meta_reply_error(struct rpc_request *request,
                       const ProtobufCMessageDescriptor *reply_type,
                       int error,
                       const char *detail);
 
-/* Answer that this replica does not lead: EREMCHG, with the node that is
- * believed to, 0 when none is known. Consumes the request. */
+/* Reply with EREMCHG, since this replica is not the leader, and with the
+ * presumed leader's node, or 0 if none is known. Consumes the request. */
 void meta_reply_not_leader(struct rpc_request *request,
                            const ProtobufCMessageDescriptor *reply_type,
                            uint32_t leader);
