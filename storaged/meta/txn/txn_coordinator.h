@@ -1,20 +1,20 @@
-/* Carries clients' ops that concern several shards to their end, on the leader
- * of the shard that they were sent to.
+/* Coordinates client ops that involve several shards, by two-phase commit. Runs
+ * on the leader of the shard that received the op.
  *
- *     TRY ─ EREMOTE ─► PEEK ─► BEGIN ─► transaction ─► answer
+ *     TRY ─ EREMOTE ─► PEEK ─► BEGIN ─► transaction ─► reply
  *      ▲                                     │
- *      └───────────── WAIT ◄─────────────────┘ EINPROGRESS, EAGAIN, no answer
+ *      └───────────── WAIT ◄─────────────────┘ EINPROGRESS, EAGAIN, no reply
  *
  *     transaction: PREPARE (one part after another, in between WALK) ─► COMMIT
  *                  ─► FINISH ─► FORGET; or ABORT ─► FINISH ─► FORGET
  *
- * No threads, no network, no clock: events come in by the functions below, each
- * with the time; what is to be done goes out through struct txn_host. All calls
- * of one coordinator come from one thread at a time, and never from inside a
- * function of its host.
+ * The coordinator has no threads, network or clock. Events enter through the
+ * functions below, each with the current time, and actions leave through struct
+ * txn_host. One thread at a time may call a coordinator, and never from inside
+ * a callback of its host.
  *
- * Nothing here need survive: what must is in the shard's log. A new leader
- * learns of the transactions of its predecessors from the database. */
+ * All state here is volatile; the durable state is in the shard's log. A new
+ * leader reads its predecessors' transactions from the database. */
 #pragma once
 
 #include <stdbool.h>
@@ -24,37 +24,38 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/query/meta_read_txn.h"
 
-/* How long things may take, in ms. */
-#define TXN_RESEND_MS  500   /* a call without an answer is made again */
-#define TXN_PREPARE_MS 10000 /* a transaction is aborted when not prepared */
-#define TXN_GIVE_UP_MS 20000 /* an op is answered with -ETIMEDOUT */
-#define TXN_LOOK_MS    1000  /* between looks at the database */
-#define TXN_ORPHAN_MS  10000 /* after that a part asks about its transaction */
+/* Timeouts, in milliseconds. */
+#define TXN_RESEND_MS  500   /* resend a request that has no reply */
+#define TXN_PREPARE_MS 10000 /* abort a transaction not yet prepared */
+#define TXN_GIVE_UP_MS 20000 /* fail an op with -ETIMEDOUT */
+#define TXN_LOOK_MS    1000  /* interval between database scans */
+#define TXN_ORPHAN_MS  10000 /* a prepared part queries its status */
 
 struct txn_host {
-    /* Make a request to the leader of a shard, this one included: there an op
-     * is submitted to the log, and answered when it has been applied; other
-     * requests are linearizable reads. The answer comes by
-     * txn_coordinator_reply() with this tag, later. It may come twice, or
-     * never. The request is borrowed until the function returns. */
+    /* Send a request to the leader of a shard, which may be this shard. The
+     * leader submits an op to its log and replies once it is applied; other
+     * requests are linearizable reads. The host delivers the reply later,
+     * through txn_coordinator_reply() with this tag. A reply may arrive twice,
+     * or never. The request is borrowed until the callback returns. */
     void (*call)(void *context,
                  uint64_t tag,
                  uint32_t shard,
                  const Gabion__TxnRequest *request);
 
-    /* The op of that cookie is done: `rc` 0 and its result, borrowed until the
-     * function returns; or -EREMCHG the leadership was lost, -ETIMEDOUT it has
-     * taken too long: it may have been applied or not. Once for each op. */
+    /* Completion callback, called once for each op with its cookie. With `rc`
+     * 0, `result` is borrowed until the callback returns. With -EREMCHG
+     * (leadership was lost) or -ETIMEDOUT, the op may or may not have been
+     * applied. */
     void (*answer)(void *context,
                    void *cookie,
                    int rc,
                    const Gabion__OpResult *result);
 
-    /* The transactions in the database, by meta_read_txns(). Need not be
-     * linearizable. */
+    /* List the transactions in the database, using meta_read_txns(). The read
+     * need not be linearizable. */
     int (*list)(void *context, struct txn_records *ret_records);
 
-    /* Shard that serves an inode. */
+    /* Return the shard that serves an inode. */
     uint32_t (*shard_of)(void *context, uint64_t ino);
 };
 
@@ -66,52 +67,52 @@ MUST_CHECK int txn_coordinator_new(uint32_t shard,
                                    void *context,
                                    struct txn_coordinator **ret_coordinator);
 
-/* No op may be on its way: see txn_coordinator_lose(). NULL is allowed. */
+/* No op may be in progress: see txn_coordinator_lose(). NULL is allowed. */
 void txn_coordinator_free(struct txn_coordinator *coordinator);
 
-/* This replica leads the shard, or does so no more: then all ops are answered
- * with -EREMCHG. A new coordinator does not lead. */
+/* Report that this replica has gained or lost the leadership of the shard. On a
+ * loss all ops complete with -EREMCHG. A new coordinator is not the leader. */
 void txn_coordinator_lead(struct txn_coordinator *coordinator, int64_t now_ms);
 void txn_coordinator_lose(struct txn_coordinator *coordinator);
 
-/* Whether the op is to be given to txn_coordinator_start() rather than to the
- * log. Ops that apply refuses with EREMOTE or EINPROGRESS are to be given, too.
- */
+/* Whether the op must go to txn_coordinator_start() instead of the log. Ops
+ * that apply rejects with EREMOTE or EINPROGRESS must also go there. */
 bool txn_coordinator_wants(const struct txn_coordinator *coordinator,
                            const Gabion__Op *op);
 
-/* Carry an op out, which has been validated. It is copied. `was_refused` is the
- * errno that apply has refused it with, or 0. Errors: -EREMCHG this replica
- * does not lead; -ENOMEM; then it is not answered */
+/* Start executing a validated op, which is copied. `was_refused` is the errno
+ * with which apply has rejected it, or 0. Errors, after which the host's
+ * `answer` is not called: -EREMCHG this replica is not the leader; -ENOMEM */
 MUST_CHECK int txn_coordinator_start(struct txn_coordinator *coordinator,
                                      int64_t now_ms,
                                      const Gabion__Op *op,
                                      int was_refused,
                                      void *cookie);
 
-/* The answer to a call: `rc` 0 and the reply, borrowed; or why there is none:
- * whether the request has been served is not known then. */
+/* Deliver the outcome of a host call: `rc` 0 and the borrowed reply, or an
+ * error, in which case the request may or may not have been served. */
 void txn_coordinator_reply(struct txn_coordinator *coordinator,
                            int64_t now_ms,
                            uint64_t tag,
                            int rc,
                            const Gabion__TxnReply *reply);
 
-/* A lease has ended here: ops that wait for one are tried with the next tick.
- */
+/* Report that a lease of this shard has ended. Ops that wait for a lease are
+ * retried at the next tick. */
 void txn_coordinator_wake(struct txn_coordinator *coordinator, int64_t now_ms);
 
-/* Time has gone on: to be called when txn_coordinator_due() has come, which may
- * change with each of these calls; INT64_MAX: never. */
+/* Call txn_coordinator_tick() when the time returned by txn_coordinator_due()
+ * is reached. Any call to the coordinator may change that time; INT64_MAX means
+ * never. */
 void txn_coordinator_tick(struct txn_coordinator *coordinator, int64_t now_ms);
 int64_t txn_coordinator_due(const struct txn_coordinator *coordinator);
 
-/* For status and tests: ops and transactions on their way. */
+/* For status and tests: the numbers of ops and transactions in progress. */
 size_t txn_coordinator_n_ops(const struct txn_coordinator *coordinator);
 size_t txn_coordinator_n_txns(const struct txn_coordinator *coordinator);
 
-/* Bugs for the simulator to find; 0 in product code. */
-#define TXN_PLANT_EARLY_ANSWER  1u /* answer before the commit */
+/* Injected bugs that the simulator must detect; 0 in product code. */
+#define TXN_PLANT_EARLY_ANSWER  1u /* reply before the commit */
 #define TXN_PLANT_NO_MOVES_LOCK 2u /* move directories without the lock */
-#define TXN_PLANT_NO_WALK       4u /* ... and without walking */
+#define TXN_PLANT_NO_WALK       4u /* move them without the cycle check */
 void txn_coordinator_plant(struct txn_coordinator *coordinator, unsigned bugs);

@@ -1,42 +1,42 @@
-/* What txn_coordinator.c (the outside), txn_carry.c (ops of clients) and
- * txn_run.c (transactions) share. */
+/* Declarations shared by txn_coordinator.c (the public interface), txn_carry.c
+ * (client ops) and txn_run.c (transactions). */
 #pragma once
 
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "storaged/meta/txn/txn_plan.h"
 
-/* How a reply to a shard's op stands. */
-#define TXN_UNKNOWN (-1) /* no answer: ask again */
+/* A return value of txn_reply_error(). */
+#define TXN_UNKNOWN (-1) /* no reply: resend the request */
 
 enum carry_state {
-    CARRY_TRY,   /* as an op of this shard alone */
-    CARRY_PEEK,  /* at what names lead to */
-    CARRY_BEGIN, /* with a plan */
-    CARRY_TXN,   /* the transaction answers */
-    CARRY_WAIT   /* until due, then TRY or PEEK */
+    CARRY_TRY,   /* trying it as a single-shard op */
+    CARRY_PEEK,  /* reading which inodes the names refer to */
+    CARRY_BEGIN, /* beginning the planned transaction */
+    CARRY_TXN,   /* waiting for the transaction's outcome */
+    CARRY_WAIT   /* waiting until due_ms, then TRY or PEEK */
 };
 
-/* An op of a client on its way. */
+/* A client op in progress. */
 struct txn_carry {
     struct txn_carry *next;
     Gabion__Op *op; /* owned */
     void *cookie;   /* the host's */
     enum carry_state state;
-    bool is_remote;     /* has been refused with EREMOTE, or looks like it */
-    bool is_leased;     /* has last met a lease of this shard */
-    uint64_t tag;       /* of the call that is under way; 0 none */
-    int64_t due_ms;     /* of the next attempt */
-    int64_t give_up_ms; /* then it is answered in any case */
+    bool is_remote;     /* rejected with EREMOTE, or expected to be */
+    bool is_leased;     /* last blocked by a lease of this shard */
+    uint64_t tag;       /* of the call in flight; 0: none */
+    int64_t due_ms;     /* time of the next attempt */
+    int64_t give_up_ms; /* deadline for completing the op */
     unsigned attempts;
     struct txn_facts facts;
     struct txn_plan plan;
 };
 
 enum txn_state {
-    TXN_PREPARE, /* part `next` */
-    TXN_WALK,    /* walk `next_walk`, at `walk_ino` */
+    TXN_PREPARE, /* preparing part `next_part` */
+    TXN_WALK,    /* cycle check `next_walk`, at `walk_ino` */
     TXN_COMMIT,
-    TXN_LEARN, /* whether it has been committed */
+    TXN_LEARN, /* finding out whether it has committed */
     TXN_ABORT,
     TXN_FINISH,
     TXN_FORGET,
@@ -48,30 +48,30 @@ struct txn {
     struct txn *next;
     uint64_t number;
     enum txn_state state;
-    struct txn_carry *carry; /* borrowed: it waits for this; NULL none */
+    struct txn_carry *carry; /* borrowed: the waiting op, or NULL */
     uint32_t shards[TXN_PARTS_MAX];
     size_t n_parts;
     size_t last;
-    size_t next_part;         /* to be prepared; those before have been sent */
-    size_t next_walk;         /* of the plan */
-    uint64_t walk_ino;        /* its next directory */
-    bool is_committed;        /* else, in TXN_FINISH, aborted */
-    int error;                /* that the op is refused with; 0 it goes on */
-    Gabion__TxnInode *insert; /* owned: worked out by Begin; or NULL */
-    Gabion__Attr *attrs[TXN_PLACES_MAX + 1]; /* owned: by place */
-    uint64_t tag;                            /* of the call under way; 0 none */
-    uint64_t part_tags[TXN_PARTS_MAX];       /* the same of TXN_FINISH */
+    size_t next_part;  /* next to prepare; earlier parts have been sent */
+    size_t next_walk;  /* index into the plan's walks */
+    uint64_t walk_ino; /* next directory of the walk */
+    bool is_committed; /* false in TXN_FINISH: aborted */
+    int error;         /* errno that fails the op; 0: the op continues */
+    Gabion__TxnInode *insert; /* owned: computed by Begin; or NULL */
+    Gabion__Attr *attrs[TXN_PLACES_MAX + 1]; /* owned: by result position */
+    uint64_t tag;                      /* of the call in flight; 0: none */
+    uint64_t part_tags[TXN_PARTS_MAX]; /* of the TXN_FINISH calls; 0: none */
     bool is_finished[TXN_PARTS_MAX];
-    int64_t due_ms;  /* calls without an answer are made again */
-    int64_t late_ms; /* then it is aborted */
+    int64_t due_ms;  /* when to resend calls that have no reply */
+    int64_t late_ms; /* when to abort the transaction */
 };
 
-/* A part that waits here for another coordinator. */
+/* A part prepared on this shard that waits for another shard's coordinator. */
 struct txn_orphan {
     struct txn_intent intent;
-    int64_t due_ms; /* to ask */
-    uint64_t tag;   /* of the question; 0 none */
-    bool is_seen;   /* in the last look at the database */
+    int64_t due_ms; /* when to query the coordinator */
+    uint64_t tag;   /* of the query in flight; 0: none */
+    bool is_seen;   /* found by the last database scan */
 };
 
 struct txn_coordinator {
@@ -82,7 +82,7 @@ struct txn_coordinator {
     bool is_leading;
     unsigned bugs;
     uint64_t last_tag;
-    int64_t look_ms;            /* of the next look at the database */
+    int64_t look_ms;            /* time of the next database scan */
     struct txn_carry *carries;  /* owned */
     struct txn *txns;           /* owned */
     struct txn_orphan *orphans; /* owned: n_orphans */
@@ -91,7 +91,7 @@ struct txn_coordinator {
 
 /* txn_run.c */
 
-/* Make a call and remember its tag in `*tag`. */
+/* Send a request and store its tag in `*tag`. */
 void txn_call(struct txn_coordinator *c,
               uint64_t *tag,
               uint32_t shard,
@@ -104,7 +104,7 @@ void txn_call_peek(struct txn_coordinator *c,
                    uint64_t *tag,
                    Gabion__TxnPeek *peek);
 
-/* An op of the shard itself. */
+/* Send an op that originates from the shard, not from a client. */
 void txn_call_own(struct txn_coordinator *c,
                   uint64_t *tag,
                   uint32_t shard,
@@ -115,27 +115,30 @@ void txn_call_status(struct txn_coordinator *c,
                      uint32_t shard,
                      uint64_t number);
 
-/* The errno of the op in a reply, 0 or positive; TXN_UNKNOWN when there is no
- * usable answer. */
+/* The errno of the op in a reply, 0 or positive; TXN_UNKNOWN if there is no
+ * usable reply. */
 int txn_reply_error(int rc, const Gabion__TxnReply *reply);
 
-/* The op is answered without waiting for its transaction any longer. */
+/* Detach the op from its transaction, so that it can complete without waiting
+ * for it. A transaction that is still being prepared is aborted. */
 void txn_leave(struct txn_coordinator *c,
                struct txn_carry *carry,
                int64_t now_ms);
 
-/* Begin has given the plan of `carry` a number. */
+/* Run the transaction planned in `carry`, to which Begin has assigned a
+ * number. */
 void txn_run(struct txn_coordinator *c,
              struct txn_carry *carry,
              int64_t now_ms,
              const Gabion__OpResult *begun);
 
-/* Go on with a transaction of an earlier leader. */
+/* Resume a transaction of an earlier leader. */
 void txn_resume(struct txn_coordinator *c,
                 const struct txn_record *record,
                 int64_t now_ms);
 
-/* The answer to the call of the state, or to the finishing of a part. */
+/* txn_reply() handles the reply to the call of the current state;
+ * txn_part_reply() handles the reply to the Finish of part `i`. */
 void txn_reply(struct txn_coordinator *c,
                struct txn *txn,
                int64_t now_ms,
@@ -148,22 +151,22 @@ void txn_part_reply(struct txn_coordinator *c,
                     int error);
 void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms);
 
-/* Free those that are TXN_GONE. */
+/* Free the transactions in state TXN_GONE. */
 void txn_drop_gone(struct txn_coordinator *c);
 
 /* txn_carry.c */
 
-/* Make the next attempt. */
+/* Make the next attempt at the op. */
 void carry_go(struct txn_coordinator *c,
               struct txn_carry *carry,
               int64_t now_ms);
 
-/* Make it a moment later. */
+/* Schedule the next attempt after a short delay. */
 void carry_wait(struct txn_coordinator *c,
                 struct txn_carry *carry,
                 int64_t now_ms);
 
-/* Give the op its answer; it is freed. */
+/* Complete the op with this result, and free `carry`. */
 void carry_answer(struct txn_coordinator *c,
                   struct txn_carry *carry,
                   int rc,

@@ -1,12 +1,13 @@
-/* Runs the coordinators of a node's shards (txn_coordinator.h): one thread, to
- * which everybody hands events; calls to the leaders of other shards go out
- * from it and come back on the server's poller.
+/* Runs the coordinators of a node's shards (txn_coordinator.h) on one thread,
+ * to which other threads post events. That thread sends the RPCs to the leaders
+ * of other shards; their replies arrive on the server's poller.
  *
  *     pollers, apply threads ─► inbox ─► thread: coordinators ─┬─► own shard
  *            ▲                                                  └─► RPC "Txn"
- *            └───────────────────── answers ◄──────────────────────┘
+ *            └───────────────────── replies ◄──────────────────────┘
  *
- * It also tries again, a little later, what has met a lock. */
+ * The runner also retries, after a short delay, requests that a lock has
+ * blocked. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,14 +22,14 @@
 #include "storaged/meta/shard/shard.h"
 
 struct txn_runner;
-struct txn_shard; /* what it has of one shard */
+struct txn_shard; /* the runner's state for one shard */
 
 struct txn_runner_config {
-    struct cluster_map *map; /* counted: shards and their replicas, to begin
-                                with */
-    struct rpc_client *rpc;  /* borrowed */
+    /* reference-counted: initial map of the shards and their replicas */
+    struct cluster_map *map;
+    struct rpc_client *rpc; /* borrowed */
 
-    /* Where a node is; NULL: not known. Any thread. */
+    /* Return the peer of a node, or NULL if it is unknown. Any thread. */
     struct rpc_peer *(*peer)(void *context, uint32_t node);
     void *context; /* borrowed, for peer */
 };
@@ -37,25 +38,28 @@ struct txn_runner_config {
 MUST_CHECK int txn_runner_new(const struct txn_runner_config *config,
                               struct txn_runner **ret_runner);
 
-/* Stopped or never started, all shards removed. NULL is allowed. */
+/* The runner must be stopped, or never have been started, and all shards must
+ * have been removed. NULL is allowed. */
 void txn_runner_free(struct txn_runner *runner);
 
-/* Start the thread; calls come back on `server` (borrowed), which has been
+/* Start the thread. Replies arrive on `server` (borrowed), which has been
  * started or is about to be. Errors: -ENOMEM, -EAGAIN */
 MUST_CHECK int txn_runner_start(struct txn_runner *runner,
                                 struct rpc_server *server);
 
-/* Here is a new map. Any thread. */
+/* Switch to a new cluster map. Any thread. */
 void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map);
 
-/* End calls and the thread. All shards have been removed. Before
- * rpc_server_stop(). Does nothing when not started. */
+/* Cancel the calls and stop the thread. All shards must have been removed. Call
+ * it before rpc_server_stop(). Does nothing if the runner was not started. */
 void txn_runner_stop(struct txn_runner *runner);
 
-/* Coordinate for `shard`, borrowed as its `shares`. `answer` is called once for
- * each op that txn_shard_start() has taken, on the runner's thread: `rc` 0 and
- * the op's result, borrowed; -EREMCHG the lead was lost, -ETIMEDOUT: it may
- * have been applied or not; -ENOMEM. Errors: -ENOMEM */
+/* Add a coordinator for `shard`. `shard` and its shared leases, `shares`, are
+ * borrowed. `answer` is called on the runner's thread, once for each op passed
+ * to txn_shard_start(). Its `rc` is 0, with the op's borrowed result; -EREMCHG
+ * (leadership was lost) or -ETIMEDOUT, in which case the op may or may not have
+ * been applied; or -ENOMEM.
+ * Errors: -ENOMEM */
 MUST_CHECK int txn_runner_add(struct txn_runner *runner,
                               struct shard *shard,
                               struct shares *shares,
@@ -64,42 +68,43 @@ MUST_CHECK int txn_runner_add(struct txn_runner *runner,
                                              const Gabion__OpResult *result),
                               struct txn_shard **ret_shard);
 
-/* End what is under way: all is answered when it returns, also what waits for
- * being tried again. The shard has been stopped, so that its own calls end. */
+/* Remove a shard. On return all its requests have completed, including those
+ * that were waiting for a retry. The shard must have been stopped, so that its
+ * local calls complete. */
 void txn_runner_remove(struct txn_shard *shard);
 
-/* The replica leads, and has applied what was committed before; or ceases to.
- * Any thread. */
+/* Report that the replica is the leader and has applied all earlier commits, or
+ * that it has lost the leadership. Any thread. */
 void txn_shard_lead(struct txn_shard *shard, bool leads);
 
-/* Whether the op, which has not been applied yet, concerns other shards: for
- * txn_shard_start() instead of the log. Any thread. */
+/* Whether the op, which has not been applied yet, involves other shards and
+ * must go to txn_shard_start() instead of the log. Any thread. */
 bool txn_shard_wants(const struct txn_shard *shard, const Gabion__Op *op);
 
-/* Carry an op to its end. `was_refused` is the errno that apply has refused it
- * with, EREMOTE or EINPROGRESS, or 0. The op is borrowed until the answer. Any
- * thread; only queues. */
+/* Queue an op for execution. `was_refused` is the errno with which apply has
+ * rejected it (EREMOTE or EINPROGRESS), or 0. The op is borrowed until the
+ * `answer` callback runs. Any thread. */
 void txn_shard_start(struct txn_shard *shard,
                      const Gabion__Op *op,
                      int was_refused,
                      void *cookie);
 
-/* A lease of the shard has ended: what waits for one is tried at once. Any
- * thread. */
+/* Report that a lease of the shard has ended: requests that wait for a lease
+ * are retried at once. Any thread. */
 void txn_shard_wake(struct txn_shard *shard);
 
-/* Something that is to be done a little later. The caller's memory until `run`
- * is called, on the runner's thread. */
+/* A delayed callback. The caller provides the memory and keeps it valid until
+ * `run` is called, on the runner's thread. */
 struct txn_later {
     void (*run)(struct txn_later *later);
-    bool is_woken;  /* txn_shard_wake() makes it run, too */
-    int64_t due_ms; /* private, as all below */
+    bool is_woken;  /* txn_shard_wake() also triggers it */
+    int64_t due_ms; /* private, like all fields below */
     struct txn_shard *shard;
     struct txn_later *next;
 };
 
-/* Have it run in `delay_ms`, or at once when the shard is removed. Any thread.
- */
+/* Schedule `later` to run in `delay_ms`, or immediately when the shard is
+ * removed. Any thread. */
 void txn_shard_later(struct txn_shard *shard,
                      struct txn_later *later,
                      int64_t delay_ms);
