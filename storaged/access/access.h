@@ -1,5 +1,5 @@
-/* Who may call what of a node: the rpc_guard of its server. Refusals, and what
- * administrators change, are logged: "audit ...". */
+/* Access control for a node's RPC methods: the rpc_guard of its server. Denied
+ * calls and changes made by administrators are logged as "audit ...". */
 #pragma once
 
 #include "common/err.h"
@@ -12,7 +12,7 @@ struct throttle;
 struct access {
     struct map_keeper *maps;   /* borrowed */
     struct throttle *throttle; /* borrowed */
-    struct log_limit refusals; /* zero */
+    struct log_limit refusals; /* zero-initialize */
 };
 
 /* rpc_guard.admit; the context is a struct access. */
@@ -21,22 +21,22 @@ MUST_CHECK int access_admit(void *context,
                             const char *method,
                             struct errmsg *why);
 
-/* Stands before the handler of a method. */
+/* Wraps the handler of a method. */
 struct access_gate {
-    struct access *access; /* borrowed, as the context */
+    struct access *access; /* borrowed, as is `context` */
     rpc_handler *handler;
     void *context;
 };
 
-/* Have each request of the method checked by what its client must keep to
- * (storaged/access/fence.h), and wait if that has limits
- * (storaged/access/throttle.h), before its handler sees it. For servers with an
- * identity. `ret_gate` must live as long as the method; it is not used where no
- * client may call. */
+/* Wrap the handler of `method`. Each request is first authorized against its
+ * client's confinement (storaged/access/fence.h; "fence" means authorization),
+ * then delayed if the client has rate limits (storaged/access/throttle.h). For
+ * servers that have an identity. `ret_gate` must live as long as the method; it
+ * is unused for methods that no client may call. */
 void access_fence(struct access *access,
                   struct rpc_method *method,
                   struct access_gate *ret_gate);
 
-/* Log who wants to change the cluster, if the request would. For whoever is
- * about to do it; what comes of it is logged next. */
+/* If the request would change the cluster, log its caller. The handler calls
+ * this just before it makes the change, and logs the outcome next. */
 void access_log_act(const struct rpc_request *request);

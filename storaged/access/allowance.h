@@ -1,7 +1,7 @@
-/* What a client may do now of one kind: two token buckets, one for calls and
- * one for bytes, which hold what its limits let it do within a second. A call
- * may overdraw them; the next one waits until that is paid for. Pure: the
- * caller has the clock, any that never goes back. */
+/* A client's rate limit for one kind of call: two token buckets, for calls and
+ * for bytes, each holding one second's worth of the limit. A call may overdraw
+ * the buckets; the next call then waits until the deficit is refilled. Pure:
+ * the caller passes the time, from any monotonic clock. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,24 +10,25 @@
 #include "proto/cluster_map.h"
 #include "storaged/access/call_price.h"
 
-/* Zeros: both are full. */
+/* When zero-initialized, both buckets are full. */
 struct allowance {
     int64_t ops_full_ns; /* when the bucket will be full again */
     int64_t bytes_full_ns;
 };
 
-/* How long a call of that price has to wait; 0: not at all. One without bytes
- * does not wait for those that others have taken. */
+/* Return how long a call with this price must wait; 0: no wait. A call without
+ * bytes does not wait for the byte bucket. */
 int64_t allowance_wait_ns(const struct allowance *allowance,
                           const struct call_price *price,
                           int64_t now_ns);
 
-/* Take the price of a call, whether it has to wait or not. None costs more than
- * the client may do in four seconds: mounts give up after half a minute. */
+/* Charge the price of a call, whether or not the call must wait. The charge is
+ * capped at four seconds' worth of the limit, because mounts time out after 30
+ * seconds. */
 void allowance_take(struct allowance *allowance,
                     const struct cluster_limits *limits,
                     const struct call_price *price,
                     int64_t now_ns);
 
-/* Whether both buckets are full: there is nothing to remember. */
+/* Whether both buckets are full, so that the allowance can be discarded. */
 bool allowance_is_full(const struct allowance *allowance, int64_t now_ns);

@@ -1,14 +1,14 @@
-/* What a call of a mount takes from its client's limits. Pure. */
+/* The cost of a mount's call against its client's rate limits. Pure. */
 #pragma once
 
 #include <stdint.h>
 
 #include <protobuf-c/protobuf-c.h>
 
-/* Each kind has an allowance of its own: who writes as fast as he may can read
- * all the same. */
+/* Each kind has its own allowance, so that a client that writes at its limit
+ * can still read. */
 enum call_kind {
-    CALL_NAMES, /* and attributes, locks, small files */
+    CALL_NAMES, /* names, attributes, locks, small files */
     CALL_READ,  /* blocks */
     CALL_WRITE,
     N_CALL_KINDS
@@ -16,15 +16,16 @@ enum call_kind {
 
 struct call_price {
     enum call_kind kind;
-    uint64_t ops; /* 0: it is free, and has no kind */
+    uint64_t ops; /* 0: the call is free, and `kind` is unused */
     uint64_t bytes;
 };
 
-/* The price of a request, whose payload has `payload_size` bytes. Of a message
- * with many changes each counts, and each file that gets bytes. Heartbeats
- * are free, and whatever else keeps a session alive or gives leases back. `k`:
- * data blocks of a stripe. A node sees one block of each stripe, which stands
- * for k times as many bytes of the file. */
+/* Return the price of a request with `payload_size` bytes of payload. In a
+ * batch, each change counts, as does each file that is written. Heartbeats and
+ * other calls that keep a session alive or release leases are free.
+ *
+ * `k` is the number of data blocks per stripe. A node sees one block of each
+ * stripe, so a block is charged as k times its size. */
 struct call_price call_price_of(const ProtobufCMessage *request,
                                 uint64_t payload_size,
                                 uint32_t k);

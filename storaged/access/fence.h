@@ -1,7 +1,10 @@
-/* What a confined client (cluster.proto) may ask for. Its requests name inodes,
- * objects and sessions by numbers that tell whose they are (proto/ino.h,
- * common/object_id.h, proto/session_number.h), so that any node can judge them
- * by the cluster map alone: it reads no database and asks nobody. Pure. */
+/* Authorizes the requests of a confined client (cluster.proto). "Fence" means
+ * authorization here, not fencing of a failed node.
+ *
+ * Inode, object and session numbers encode their owner (proto/ino.h,
+ * common/object_id.h, proto/session_number.h). Any node can therefore authorize
+ * a request from the cluster map alone, without a database read or an RPC.
+ * Pure. */
 #pragma once
 
 #include "common/err.h"
@@ -12,9 +15,10 @@ struct fence {
     const struct cluster_confines *confines; /* borrowed: of the client */
 };
 
-/* Check a request of a method that mounts call. Owners that the client is not
- * to give are replaced in it, and a new session becomes the client's. Errors:
- * -EACCES with the reason in `why` */
+/* Authorize a request to a method that mounts call. Modifies the request: file
+ * owners that the client may not assign are replaced, and a new session is
+ * bound to the client.
+ * Errors: -EACCES with the reason in `why` */
 MUST_CHECK int fence_check(const struct fence *fence,
                            const ProtobufCMessage *request,
                            struct errmsg *why);

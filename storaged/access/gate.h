@@ -1,25 +1,26 @@
-/* A bound on the connections that a process accepts, at all its ports together:
- * half of RLIMIT_NOFILE, so that descriptors are left for its files; and half
- * of that from one address, so that one machine cannot keep the others out. Who
- * is too many is closed before a byte is read, and logged. Thread-safe. */
+/* Limits the connections that a process accepts, over all its ports. The total
+ * is at most half of RLIMIT_NOFILE, which leaves descriptors for files. One
+ * address gets at most half of that, so that one machine cannot lock out the
+ * others. An excess connection is logged and closed before any byte is read.
+ * Thread-safe. */
 #pragma once
 
 #include <sys/socket.h>
 
 #include "common/err.h"
 
-/* However many descriptors there are. A mount has two connections. */
+/* Upper limits regardless of RLIMIT_NOFILE. A mount uses two connections. */
 #define GATE_CONNECTIONS_MAX      16384u
 #define GATE_HOST_CONNECTIONS_MAX 1024u
 
-/* A connection that is closed may count for so long. */
+/* A closed connection may still count against the limits for this long. */
 #define GATE_SWEEP_MS 100
 
-/* As accept4(2) on a `listener` that does not block: the descriptor of the next
- * connection that is within the bounds. The caller owns it, and just closes it.
- *
- * Errors: -EAGAIN there is none, or no descriptor or memory for it; the others
- * of accept4(2) */
+/* Like accept4(2) on a non-blocking `listener`: return the descriptor of the
+ * next connection that is within the limits. The caller owns it and releases it
+ * with a plain close(2).
+ * Errors: -EAGAIN no connection is pending, or no descriptor or memory is
+ *         available for it; the others of accept4(2) */
 MUST_CHECK int gate_accept(int listener,
                            struct sockaddr *ret_address,
                            socklen_t *address_size,

@@ -1,11 +1,12 @@
-/* Keeps a node's certificate fresh, without a restart: the node gets another
- * one from whichever node has the cluster's authority (Renew) when half of the
- * time is over, and takes what an administrator puts in the place of its
- * identity.
+/* A background thread ("keeper") that renews a node's certificate without a
+ * restart. When half of the validity period has passed, it requests a new
+ * certificate (Renew) from the node that has the cluster's certificate
+ * authority. It also reloads the identity file when an administrator replaces
+ * it.
  *
- * /etc is not the node's to write. What it gets goes to `identity.pem` in its
- * data directory; of that and the configured file the one that was made later
- * counts. */
+ * The node cannot write to /etc, so it stores a renewed identity as
+ * `identity.pem` in its data directory. Of that file and the configured one, it
+ * uses the one that was issued later. */
 #pragma once
 
 #include <stdint.h>
@@ -18,21 +19,24 @@ struct identity_keeper;
 struct map_keeper;
 
 struct identity_keeper_config {
-    const char *path;          /* borrowed: the configured file */
-    const char *dir;           /* borrowed by identity_keeper_new(): the data
-                                  directory */
-    struct identity *identity; /* counted: what identity_keeper_load() found */
-    struct map_keeper *maps;   /* borrowed */
-    struct rpc_client *rpc;    /* borrowed */
+    const char *path; /* borrowed: the configured file */
+    const char *dir;  /* borrowed by identity_keeper_new(): the data
+                         directory */
+    /* counted reference: the result of identity_keeper_load() */
+    struct identity *identity;
+    struct map_keeper *maps; /* borrowed */
+    struct rpc_client *rpc;  /* borrowed */
 
-    /* Another identity counts from now on; borrowed. On the keeper's thread. */
+    /* Called on the keeper's thread when a new identity takes effect.
+     * `identity` is borrowed. */
     void (*changed)(void *context, struct identity *identity);
     void *context; /* borrowed, for `changed` */
 };
 
-/* Find the identity of node `id` in the configured file and the data directory.
- * Errors, told in `msg`: those of identity_load() for the configured file;
- * -EINVAL it is somebody else's */
+/* Load the identity of node `id` from the configured file or the data
+ * directory.
+ * Errors, described in `msg`: those of identity_load() for the configured file;
+ * -EINVAL the identity is not that of node `id` */
 MUST_CHECK int identity_keeper_load(const char *path,
                                     const char *dir,
                                     uint32_t id,
@@ -43,9 +47,10 @@ MUST_CHECK int identity_keeper_load(const char *path,
 MUST_CHECK int identity_keeper_new(const struct identity_keeper_config *config,
                                    struct identity_keeper **ret_keeper);
 
-/* Stopped or never started. NULL is allowed. */
+/* The keeper must be stopped or never started. NULL is allowed. */
 void identity_keeper_free(struct identity_keeper *keeper);
 
-/* NULL is allowed in both. Errors: -EAGAIN no more threads */
+/* Start and stop the thread. Both functions accept NULL.
+ * Errors: -EAGAIN no thread could be created */
 MUST_CHECK int identity_keeper_start(struct identity_keeper *keeper);
 void identity_keeper_stop(struct identity_keeper *keeper);

@@ -1,11 +1,11 @@
-/* Has the calls of clients that have limits wait for their turn.
+/* Delays the calls of rate-limited clients.
  *
- *     call ──▶ within the limits ──▶ served at once
- *          ──▶ beyond, by a little ─▶ held, then served
- *          ──▶ beyond that ─────────▶ refused with EAGAIN: come again
+ *   call ──▶ within the limits ──▶ served immediately
+ *        ──▶ slightly over ──────▶ held, then served
+ *        ──▶ far over ───────────▶ rejected with EAGAIN; the client retries
  *
- * Only what is beyond the limits waits, and nobody waits for it: no thread
- * blocks, and no more calls are held than leave room for those of others.
+ * Only calls over the limits wait, and they delay no others: no thread blocks,
+ * and the number of held calls is bounded to leave room for other clients.
  * Thread-safe. */
 #pragma once
 
@@ -13,16 +13,17 @@
 #include "common/rpc/rpc_server.h"
 #include "proto/cluster_map.h"
 
-/* The longest that a call is held. Mounts look for another leader of a shard
- * after a second, and read around a node that takes half a second for a block.
- * Writes have more time: refused, they would go to other nodes, and the cluster
- * had to move them home. Mounts that have limits wait for ten seconds for a
- * node that is behind the others. */
+/* Maximum time that a call is held. A mount tries another shard leader after
+ * one second, and reads from other nodes when a block takes half a second.
+ * Writes are held longer, because a rejected write would go to another node and
+ * the cluster would later have to move the block to its assigned node. A
+ * rate-limited mount waits ten seconds for a node that lags behind the
+ * others. */
 #define THROTTLE_MS       400
 #define THROTTLE_WRITE_MS 8000
 
-/* Calls that are held: of one client, and of all. The server takes 256 of each
- * method at a time. */
+/* Maximum number of held calls, per client and in total. The server accepts 256
+ * concurrent calls per method. */
 #define THROTTLE_CLIENT_MAX 64u
 #define THROTTLE_HELD_MAX   192u
 
@@ -31,16 +32,16 @@ struct throttle;
 /* Errors: -ENOMEM */
 MUST_CHECK int throttle_new(struct throttle **ret_throttle);
 
-/* Errors: -EAGAIN no more threads */
+/* Errors: -EAGAIN no thread could be created */
 MUST_CHECK int throttle_start(struct throttle *throttle);
 
-/* Serve what is held; later calls do not wait. */
+/* Serve all held calls. Later calls are not delayed. */
 void throttle_stop(struct throttle *throttle);
 
-/* Stopped or never started. NULL is allowed. */
+/* The throttle must be stopped or never started. NULL is allowed. */
 void throttle_free(struct throttle *throttle);
 
-/* A call, and what serves it. */
+/* A call and its handler. */
 struct throttle_call {
     uint64_t client; /* id */
     struct cluster_limits limits;
@@ -50,5 +51,6 @@ struct throttle_call {
     void *context; /* borrowed, for the handler */
 };
 
-/* Have the call served when it is its turn; consumes the request. */
+/* Pass the call to its handler once the limits allow it. Takes ownership of the
+ * request. */
 void throttle_pass(struct throttle *throttle, const struct throttle_call *call);
