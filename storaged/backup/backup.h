@@ -1,4 +1,4 @@
-/* Taking a backup of all metadata while the cluster works. */
+/* Online backup of all metadata. */
 #pragma once
 
 #include <stdint.h>
@@ -11,22 +11,23 @@
 struct backup {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* borrowed: the newest */
-    const char *dir;         /* that is to be made (backup_list.h) */
-    FILE *progress;          /* where to show how far it is; NULL: nowhere */
+    const char *dir;         /* the directory to create (backup_list.h) */
+    FILE *progress;          /* receives progress output; NULL: none */
 };
 
-/* What has been taken. */
+/* Describes a completed backup. */
 struct backup_result {
-    int64_t taken_ns; /* the moment that it shows, since the epoch */
+    int64_t taken_ns; /* its point in time, since the epoch */
     uint64_t size;    /* bytes */
-    uint64_t n_found; /* contradictions in the metadata: see gabion fsck */
+    uint64_t n_found; /* metadata inconsistencies: see gabion fsck */
 };
 
-/* Take the backup, whole, checked and durable, or not at all: until then it is
- * called `dir`.partial. Changes over several shards that were under way have
- * happened or not, and no mount is left in it. Errors, told in `msg`: -EEXIST
- * there is something at `dir`; those of backup_point_find() and
- * copy_fetch_run() */
+/* Take a backup atomically. The directory is named `dir`.partial until the
+ * backup is complete, verified and durable. In the backup, each cross-shard
+ * transaction that was in progress is either committed or aborted, and all
+ * mount sessions are closed.
+ * Errors, described in `msg`: -EEXIST `dir` exists; those of
+ * backup_point_find() and copy_fetch_run() */
 MUST_CHECK int backup_take(const struct backup *backup,
                            struct backup_result *ret_result,
                            struct errmsg *msg);
