@@ -1,12 +1,12 @@
-/* Deleting: the part of a block store that gives space back. */
+/* Deletion: the part of a block store that reclaims space. */
 #pragma once
 
 #include "common/err.h"
 
 struct block_store;
 
-/* Unlink segments in which nothing lives. First what they say of deletions must
- * be durable elsewhere: all erasing and the index are synced. While a reader of
- * the index is in the way of that they stay until the next time.
+/* Unlink segments that have no live blocks. The deletions recorded in them must
+ * first be durable elsewhere, so all erasures and the index are synced. If an
+ * index reader blocks that sync, the segments remain until the next call.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_delete_empty_segments(struct block_store *store);

@@ -1,4 +1,4 @@
-/* Reading: what the other parts of a block store need of it. */
+/* Read functions that the other modules of a block store use. */
 #pragma once
 
 #include "common/err.h"
@@ -7,8 +7,8 @@
 
 struct block_store;
 
-/* Read and check the block at a row. Its header is in `*ret_record` then.
- * Errors: -ENOENT its segment is gone; -EBADMSG, -EIO */
+/* Read and verify the block at `row`, and return its header in `*ret_record`.
+ * Errors: -ENOENT its segment no longer exists; -EBADMSG, -EIO */
 MUST_CHECK int block_get_verify_row(struct block_store *store,
                                     const struct index_row *row,
                                     struct record *ret_record);

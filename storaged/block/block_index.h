@@ -1,19 +1,20 @@
-/* The index of a block store: which block lies where. A SQLite database that
- * can be rebuilt from the segments at any time.
+/* The index of a block store: maps each block to its place (segment and
+ * offset). It is a SQLite database that can be rebuilt from the segments at any
+ * time.
  *
- * It knows for each segment up to where it covers it. Below `covered`,
- * everything is on stable storage and every live block is in the index; above
- * it, start-up believes only the segment itself. `covered` is written in the
- * transaction that makes it true.
+ * For each segment the index records an offset, `covered`. Below it, everything
+ * is on stable storage and every live block is in the index. Above it, start-up
+ * trusts only the segment itself. `covered` is written in the same transaction
+ * that makes it true.
  *
- * Writing functions are for one thread at a time (the store's index lock);
- * block_index_lookup(), block_index_list() and block_index_walk() may be called
- * by any thread at any time and see the last commit.
+ * Only one thread at a time may call the writing functions (under the store's
+ * index lock). Any thread may call block_index_lookup(), block_index_list() and
+ * block_index_walk() at any time; they see the last commit.
  *
- * Unless said otherwise errors are -ENOSPC the disk is full; -EBADMSG the index
- * is damaged; -EMFILE a file of it could not be opened, mostly because too many
- * are open; -EIO; -ENOMEM. Never open the file by other means in the same
- * process: POSIX locks would be dropped. */
+ * Unless stated otherwise, the errors are -ENOSPC the disk is full; -EBADMSG
+ * the index is damaged; -EMFILE one of its files could not be opened, usually
+ * because too many are open; -EIO; -ENOMEM. Never open the file by other means
+ * in the same process: that would drop its POSIX locks. */
 #pragma once
 
 #include <stdbool.h>
@@ -29,7 +30,7 @@ struct index_row {
     struct block_key key;
     uint64_t place;  /* see segment.h; not 0 */
     uint32_t length; /* of the payload */
-    bool is_damaged; /* see block_index_mark_damaged(); a new row is not */
+    bool is_damaged; /* see block_index_mark_damaged(); false in a new row */
 };
 
 struct index_segment {
@@ -37,35 +38,37 @@ struct index_segment {
     uint64_t salt;
     uint32_t covered;    /* bytes */
     uint64_t n_live;     /* rows in the segment */
-    uint64_t live_bytes; /* their lengths */
+    uint64_t live_bytes; /* sum of their lengths */
 };
 
-/* Open the index `path`, or make an empty one. One that was not closed
- * properly, or that is small, is checked thoroughly. Errors: also -EBADMSG
- * damaged, or of another format. */
+/* Open the index `path`, or create an empty one. An index that is small or was
+ * not closed cleanly gets a full integrity check.
+ * Errors: also -EBADMSG it is damaged or has another format. */
 MUST_CHECK int block_index_open(const char *path,
                                 struct block_index **ret_index,
                                 struct errmsg *msg);
 
-/* With `clean` the next start may trust the file without checking it. No other
- * call may be under way. NULL is allowed. */
+/* With `clean`, the next start may trust the file without checking it. No other
+ * call may be in progress. NULL is allowed. */
 void block_index_close(struct block_index *index, bool clean);
 
-/* Remove the files of an index that nobody has open, or, with `aside`, move the
- * main one to `path`.damaged. Errors: those of rename(2) and unlink(2). */
+/* Remove the files of an index that is not open. With `aside`, rename the main
+ * file to `path`.damaged instead.
+ * Errors: those of rename(2) and unlink(2). */
 MUST_CHECK int block_index_discard(const char *path, bool aside);
 
 MUST_CHECK int block_index_begin(struct block_index *index);
 MUST_CHECK int block_index_commit(struct block_index *index);
 void block_index_rollback(struct block_index *index);
 
-/* Insert a row, or let it replace that of the same key, which is then in
- * `*ret_old`, else the place there is 0. */
+/* Insert a row, replacing any row with the same key. `*ret_old` is the replaced
+ * row; its place is 0 if there was none. */
 MUST_CHECK int block_index_insert(struct block_index *index,
                                   const struct index_row *row,
                                   struct index_row *ret_old);
 
-/* Remove all rows of an object. `*ret_rows` is the caller's to free. */
+/* Remove all rows of an object and return them. The caller frees
+ * `*ret_rows`. */
 MUST_CHECK int block_index_remove_object(struct block_index *index,
                                          const struct object_id *object,
                                          struct index_row **ret_rows,
@@ -76,11 +79,12 @@ MUST_CHECK int block_index_remove_place(struct block_index *index,
                                         uint64_t place,
                                         struct index_row *ret_row);
 
-/* What lies at the place is damaged, until it is replaced or deleted. */
+/* Mark the block at `place` as damaged, until it is replaced or deleted. */
 MUST_CHECK int block_index_mark_damaged(struct block_index *index,
                                         uint64_t place);
 
-/* Numbers that are to be lost with the index; 0 when never put. */
+/* Store and read a note: a number that is meant to be lost when the index is
+ * lost. A note that was never stored reads as 0. */
 MUST_CHECK int block_index_put_note(struct block_index *index,
                                     uint32_t id,
                                     uint64_t value);
@@ -100,15 +104,15 @@ MUST_CHECK int block_index_count(struct block_index *index,
                                  uint64_t *ret_n,
                                  uint64_t *ret_bytes);
 
-/* The rows next to `place`, below and above; a place of 0 where there is none.
- */
+/* Return the nearest rows below and above `place`. A result's place is 0 if
+ * there is no such row. */
 MUST_CHECK int block_index_neighbours(struct block_index *index,
                                       uint64_t place,
                                       struct index_row *ret_below,
                                       struct index_row *ret_above);
 
-/* Store or replace what is known of a segment; forget it; read all. `*ret_list`
- * is the caller's to free. */
+/* Insert or replace a segment's row, remove it, or list all segment rows. The
+ * caller frees `*ret_list`. */
 MUST_CHECK int block_index_put_segment(struct block_index *index,
                                        const struct index_segment *segment);
 MUST_CHECK int block_index_remove_segment(struct block_index *index,
@@ -117,25 +121,25 @@ MUST_CHECK int block_index_segments(struct block_index *index,
                                     struct index_segment **ret_list,
                                     size_t *ret_n);
 
-/* Make all commits so far durable. Waits some seconds for readers that have
- * begun earlier. Errors: also -EAGAIN they have not ended. */
+/* Make all commits so far durable. Waits a few seconds for readers that started
+ * earlier. Errors: also -EAGAIN those readers have not finished. */
 MUST_CHECK int block_index_sync(struct block_index *index);
 
-/* Errors: also -ENOENT. Any thread. */
+/* Find the row of `key`. Callable from any thread. Errors: also -ENOENT. */
 MUST_CHECK int block_index_lookup(struct block_index *index,
                                   const struct block_key *key,
                                   struct index_row *ret_row);
 
-/* Up to `limit` rows in key order behind `after`, NULL: from the first. Any
- * thread. */
+/* Return up to `limit` rows in key order after `after` (NULL: from the first).
+ * Callable from any thread. */
 MUST_CHECK int block_index_list(struct block_index *index,
                                 const struct block_key *after,
                                 size_t limit,
                                 struct index_row *ret_rows,
                                 size_t *ret_n);
 
-/* Up to `limit` rows in the order of places behind `after`, with `damaged` only
- * those that are marked so. Any thread. */
+/* Return up to `limit` rows in place order after `after`. With `damaged`,
+ * return only rows marked as damaged. Callable from any thread. */
 MUST_CHECK int block_index_walk(struct block_index *index,
                                 uint64_t after,
                                 bool damaged,

@@ -1,4 +1,4 @@
-/* What the writing and the reading side of the block index share
+/* Internals shared by the writing and reading sides of the block index
  * (block_index.c, block_index_read.c). */
 #pragma once
 
@@ -45,7 +45,7 @@ struct block_index {
     struct index_reader *idle;                  /* owned: readers not in use */
 };
 
-/* The errno for what SQLite has answered. */
+/* Convert a SQLite result code to a negative errno. */
 int index_error(int sqlite_rc);
 
 /* Open a connection. */
@@ -56,11 +56,12 @@ void index_bind_key(sqlite3_stmt *statement,
                     const struct block_key *key);
 void index_bind_number(sqlite3_stmt *statement, int at, uint64_t number);
 
-/* The row of a statement that has one. */
+/* Decode the current result row of a statement, which must have one. */
 MUST_CHECK int index_read_row(sqlite3_stmt *statement,
                               struct index_row *ret_row);
 
-/* Run a statement that answers at most one row; the place is 0 without one. */
+/* Run a statement that returns at most one row. Without a row, the place of
+ * `*ret_row` is 0. */
 MUST_CHECK int index_run_row(sqlite3_stmt *statement,
                              struct index_row *ret_row);
 

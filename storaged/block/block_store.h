@@ -1,25 +1,26 @@
 /* The block store of a node: immutable blocks on a local filesystem.
  *
- *   DIR/segments/   append-only segment files: the truth (segment.h, record.h)
- *   DIR/index.db    which block lies where: rebuilt from the segments when it
- *                   is missing or damaged (block_index.h)
+ *   DIR/segments/   append-only segment files, the authoritative data
+ *                   (segment.h, record.h)
+ *   DIR/index.db    maps each block to its place (segment and offset); rebuilt
+ *                   from the segments when missing or damaged (block_index.h)
  *
  * Invariants
- *  1. A put that has returned survives the death of the process; after a
- *     block_store_sync() that began later it survives the loss of power.
- *  2. No read returns bytes of another block or from another place: every read
- *     checks the record's header, and hands out the checksums found in it, by
- *     which the reader checks the bytes.
- *  3. A place in a segment is used once. Deleting only erases.
- *  4. A deletion is a record in the log before anything is erased, so that no
- *     rebuild brings a block back. Like a put it survives the loss of power
- *     after the next sync.
- *  5. A block that moves to another place is on stable storage there before it
- *     is erased at the old one.
- *  6. After a failed write or sync nothing more is written: what the kernel
- *     did with the pages is unknown. Reads go on.
+ * 1. A put that has returned survives a process crash. It survives power loss
+ *    after a block_store_sync() that started later.
+ * 2. No read returns bytes of another block or from another place. Every read
+ *    verifies the record's header and returns the checksums in it, with which
+ *    the reader verifies the bytes.
+ * 3. A place in a segment is used only once. Deletion only erases it.
+ * 4. A deletion is recorded in the log before anything is erased, so that no
+ *    index rebuild resurrects a block. Like a put, it survives power loss after
+ *    the next sync.
+ * 5. A block that is moved is on stable storage at its new place before it is
+ *    erased at the old one.
+ * 6. After a failed write or sync the store writes nothing more, because the
+ *    state of the kernel's pages is unknown. Reads continue.
  *
- * All functions may be called by many threads at once. */
+ * All functions are thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -35,45 +36,49 @@
 struct block_store;
 
 struct block_store_options {
-    const char *dir;       /* borrowed: an existing directory of ours alone */
+    /* borrowed: an existing directory used only by the store */
+    const char *dir;
     uint64_t reserve;      /* bytes of the filesystem that puts leave free */
     uint32_t segment_size; /* bytes, 0: SEGMENT_SIZE_MAX; at least 2 MiB */
     struct disk *disk;     /* borrowed for the life of the store; NULL:
                               disk_system() */
 };
 
-/* Open the store, recovering what the last process left. A damaged index is
- * moved aside and rebuilt; the tail of a put that was cut short is dropped.
- * Errors, told in `msg`: -EINVAL segment_size; -EIO, -ENOSPC, -ENOMEM and
- * others of the filesystem */
+/* Open the store and recover the state that the previous process left. A
+ * damaged index is renamed and rebuilt. The partial record of an interrupted
+ * put is dropped.
+ *
+ * Errors, described in `msg`: -EINVAL invalid segment_size; -EIO, -ENOSPC,
+ * -ENOMEM and others of the filesystem */
 MUST_CHECK int block_store_open(const struct block_store_options *options,
                                 struct block_store **ret_store,
                                 struct errmsg *msg);
 
-/* Sync and close. No other call may be under way. NULL is allowed. */
+/* Sync and close. No other call may be in progress. NULL is allowed. */
 void block_store_close(struct block_store *store);
 
-/* Store a block, after checking it against its checksums. The same key with the
- * same bytes again succeeds; a stored block that is found damaged then is
- * replaced. Nothing of a block that could not be stored is left.
+/* Verify a block against its checksums and store it. Repeating a put with the
+ * same key and bytes succeeds, and replaces the stored block if that is found
+ * damaged. A failed put leaves nothing behind.
+ *
  * Errors: -EINVAL  length not in 1..RECORD_PAYLOAD_MAX or not that of the iov
  *         -EBADMSG the bytes do not match the checksums
- *         -EEXIST  the key is stored with other bytes
- *         -ENOSPC  full up to the reserve
+ *         -EEXIST  the key is stored with different bytes
+ *         -ENOSPC  only the reserve is free
  *         -EIO     the disk failed, now or earlier
  *         -ENOMEM */
 MUST_CHECK int block_store_put(struct block_store *store,
                                const struct block_key *key,
                                const struct block_payload *payload);
 
-/* The same for what lets more be deleted: some of the reserve may be taken for
- * it (see space_take()). */
+/* Like block_store_put(), for a block whose write allows more data to be
+ * deleted. It may use part of the reserve (see space_take()). */
 MUST_CHECK int block_store_put_for_room(struct block_store *store,
                                         const struct block_key *key,
                                         const struct block_payload *payload);
 
-/* A piece of a block: bytes `offset`..`offset + length - 1` of it, which are
- * those of `buf` from its start. */
+/* A range of a block. `buf` starts with the block's bytes `offset`..`offset +
+ * length - 1`. */
 struct block_piece {
     struct buf *buf;       /* owned: buf_unref() it */
     uint32_t block_length; /* of the whole block */
@@ -82,15 +87,15 @@ struct block_piece {
     uint32_t checksums[RECORD_UNITS_MAX]; /* of the units in buf */
 };
 
-/* Read the units of a block that hold `length` bytes (at least 1) from
- * `offset`; cut at the block's end. The bytes have NOT been checked: that is
- * the reader's part. With `cached` only what is in the page cache is read; for
- * what is not there the disk is set to work, so that the call without it waits
- * less.
- * Errors: -EINVAL  `offset` is behind the block's end, or `length` 0
+/* Read the checksum units of a block that contain the `length` bytes (at least
+ * 1) at `offset`, truncated at the block's end. The bytes are NOT verified; the
+ * reader must do that. With `cached`, read only from the page cache. A miss
+ * starts readahead, so that a later call without `cached` waits less.
+ *
+ * Errors: -EINVAL  `offset` is past the block's end, or `length` is 0
  *         -ENOENT  no such block
- *         -EBADMSG its record is damaged or cut off (logged once per block)
- *         -EAGAIN  with `cached`: it would have to wait for the disk
+ *         -EBADMSG its record is damaged or truncated (logged once per block)
+ *         -EAGAIN  with `cached`: the read would block on the disk
  *         -EIO, -ENOMEM */
 MUST_CHECK int block_store_get(struct block_store *store,
                                const struct block_key *key,
@@ -104,16 +109,18 @@ MUST_CHECK int block_store_get(struct block_store *store,
 MUST_CHECK int block_store_verify(struct block_store *store,
                                   const struct block_key *key);
 
-/* Make all puts and deletions that have returned durable. Callers at the same
- * time share one sync. Errors: -EIO the disk failed, now or earlier: blocks put
- * since the last success may be lost. */
+/* Make all puts and deletions that have returned durable. Concurrent callers
+ * share one sync.
+ * Errors: -EIO the disk failed, now or earlier: blocks put since the last
+ *         successful sync may be lost. */
 MUST_CHECK int block_store_sync(struct block_store *store);
 
-/* Forget all blocks of these objects, give back their space, and remove
- * segments without live blocks. Works on a full disk. Objects without blocks
- * are no error. `*ret_n_blocks`, also set on failure, counts those removed.
+/* Delete all blocks of these objects, reclaim their space, and remove segments
+ * without live blocks. Works on a full disk. An object without blocks is not an
+ * error. `*ret_n_blocks` counts the removed blocks and is also set on failure.
+ *
  * Errors: -EINVAL more than BLOCK_STORE_DELETE_MAX objects; -EIO, -ENOSPC,
- * -ENOMEM: some may not be deleted, ask again */
+ *         -ENOMEM some blocks may remain, and the caller should retry */
 #define BLOCK_STORE_DELETE_MAX 4096u
 MUST_CHECK int block_store_delete_objects(struct block_store *store,
                                           const struct object_id *objects,
@@ -122,14 +129,15 @@ MUST_CHECK int block_store_delete_objects(struct block_store *store,
 
 struct block_info {
     struct block_key key;
-    uint64_t place;  /* where it lies now (segment.h): for as long as the store
-                        is open, what is put later gets a greater one */
+    /* current location (segment.h); while the store is open, later puts get
+     * greater places */
+    uint64_t place;
     uint32_t length; /* bytes */
     bool is_damaged; /* see block_store_mark_damaged() */
 };
 
-/* Up to `limit` blocks in key order behind `after`; NULL: from the first. Fewer
- * than `limit`: there are no more.
+/* Return up to `limit` blocks in key order after `after` (NULL: from the
+ * first). Fewer than `limit` means that there are no more.
  * Errors: -EIO, -ENOMEM */
 MUST_CHECK int block_store_list(struct block_store *store,
                                 const struct block_key *after,
@@ -137,9 +145,9 @@ MUST_CHECK int block_store_list(struct block_store *store,
                                 struct block_info *ret_blocks,
                                 size_t *ret_n);
 
-/* Up to `limit` blocks in the order of their places behind `after`, 0: from the
- * first; with `damaged` only those that are marked so. Errors as
- * block_store_list() */
+/* Return up to `limit` blocks in place order after `after` (0: from the first).
+ * With `damaged`, return only blocks marked as damaged.
+ * Errors: -EIO, -ENOMEM */
 MUST_CHECK int block_store_walk(struct block_store *store,
                                 uint64_t after,
                                 bool damaged,
@@ -147,22 +155,26 @@ MUST_CHECK int block_store_walk(struct block_store *store,
                                 struct block_info *ret_blocks,
                                 size_t *ret_n);
 
-/* Where what is put from now on lies, or above it. */
+/* Return a lower bound for the places of all future puts. */
 uint64_t block_store_next_place(struct block_store *store);
 
-/* Grows with each block that is put or read by others than the node itself. */
+/* Return the number of puts and gets so far, including those of repair and
+ * compaction. block_store_check() does not count. */
 uint64_t block_store_activity(const struct block_store *store);
 
-/* Delete these blocks, at most BLOCK_STORE_DELETE_MAX, from their places: what
- * has been put anew since they were listed stays. `*ret_n_blocks`, also set on
- * failure, counts those removed. Errors as block_store_delete_objects() */
+/* Delete these blocks, at most BLOCK_STORE_DELETE_MAX, at their listed places.
+ * A block that has been put again since it was listed remains. `*ret_n_blocks`
+ * counts the removed blocks and is also set on failure.
+ * Errors: those of block_store_delete_objects() */
 MUST_CHECK int block_store_delete_blocks(struct block_store *store,
                                          const struct block_info *blocks,
                                          size_t n,
                                          uint64_t *ret_n_blocks);
 
-/* The same for copies that are surplus by rules which may change. While nobody
- * holds the store, `may` is asked whether they still hold; -EAGAIN: no. */
+/* Like block_store_delete_blocks(), for copies that are surplus under a
+ * placement that may change. Waits until no thread holds the store
+ * (block_store_hold()), then calls `may` to confirm that the placement still
+ * applies. Returns -EAGAIN if `may` returns false. */
 MUST_CHECK int block_store_delete_surplus(struct block_store *store,
                                           const struct block_info *blocks,
                                           size_t n,
@@ -170,40 +182,44 @@ MUST_CHECK int block_store_delete_surplus(struct block_store *store,
                                           void *context,
                                           uint64_t *ret_n_blocks);
 
-/* Whoever tells others that the store has blocks, so that they rely on it by
- * newer rules, holds it from before he looks at the rules until he has looked
- * at the blocks. Any number at a time. */
+/* Take and release a shared lock that excludes block_store_delete_surplus(). A
+ * thread that reports blocks as present to other nodes, which will rely on them
+ * under a newer placement, holds the lock from before it reads the placement
+ * until it has checked the blocks. */
 void block_store_hold(struct block_store *store);
 void block_store_let_go(struct block_store *store);
 
-/* Read a block from the disk itself, not from memory, and check it. Neither
- * takes memory from what others read.
- * Errors: -ENOENT it is not at its place any more; -EBADMSG damaged; -EIO the
- * disk cannot read it; -EMFILE, -ENOMEM nothing is known */
+/* Read a block from the disk and verify it. The block is dropped from the page
+ * cache before and after the read, so that it neither comes from memory nor
+ * displaces other readers' data.
+ * Errors: -ENOENT the block is no longer at its place; -EBADMSG it is damaged;
+ *         -EIO the disk cannot read it; -EMFILE, -ENOMEM its state is
+ *         unknown */
 MUST_CHECK int block_store_check(struct block_store *store,
                                  const struct block_info *block);
 
-/* Remember that a block is damaged, until it is put again or deleted. It can
- * still be read, since its other units may be sound and wanted.
+/* Mark a block as damaged until it is put again or deleted. It stays readable,
+ * because its other checksum units may be intact and needed.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_mark_damaged(struct block_store *store,
                                         const struct block_info *block);
 
-/* Somebody has read a block and found it damaged: check it as
- * block_store_check() does, and mark it if it is so. Errors: those of both */
+/* Handle a reader's report of a damaged block: verify it as block_store_check()
+ * does, and mark it if it is damaged.
+ * Errors: those of block_store_check() and block_store_mark_damaged() */
 MUST_CHECK int block_store_suspect(struct block_store *store,
                                    const struct block_key *key);
 
-/* Give back space that erasing could not, since live blocks lie too close to
- * dead ones: bring some of a segment that is mostly dead to the end of the log.
- * `*ret_bytes` is what was brought there, 0 when nothing is worth it.
+/* Reclaim space that erasing could not free because live blocks are too close
+ * to dead ones: move some blocks of a mostly dead segment to the end of the
+ * log. `*ret_bytes` is the amount moved, 0 if no segment is worth compacting.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_compact(struct block_store *store,
                                    uint64_t *ret_bytes);
 
-/* Numbers that are kept until the index is lost, and with it the marks of
- * damaged blocks; 0 when never put. `id` is the caller's choice, below
- * UINT32_MAX.
+/* Store and read a note: a number that, like the marks of damaged blocks, is
+ * kept until the index is lost. A note that was never stored reads as 0. The
+ * caller chooses `id`, below UINT32_MAX.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_put_note(struct block_store *store,
                                     uint32_t id,
@@ -212,10 +228,10 @@ MUST_CHECK int block_store_get_note(struct block_store *store,
                                     uint32_t id,
                                     uint64_t *ret_value);
 
-/* What has been done since the store was opened. */
+/* Counters since the store was opened. */
 struct block_counts {
-    uint64_t puts;      /* blocks that were stored, or were there already */
-    uint64_t put_bytes; /* of them */
+    uint64_t puts;      /* blocks that were stored or already present */
+    uint64_t put_bytes; /* bytes of those blocks */
     uint64_t gets;      /* reads of blocks or of pieces of them */
     uint64_t get_bytes;
     uint64_t deletes; /* blocks */
@@ -224,12 +240,12 @@ struct block_counts {
 struct block_store_stats {
     uint64_t total;       /* bytes of the filesystem */
     uint64_t available;   /* bytes that puts may still take */
-    uint64_t reserve;     /* bytes that they leave free */
+    uint64_t reserve;     /* bytes that puts leave free */
     uint64_t used;        /* bytes on the disk of segments and index */
     uint64_t filesystem;  /* equal for stores that share one filesystem */
     uint64_t n_blocks;    /* live */
-    uint64_t block_bytes; /* their lengths */
-    uint64_t instance;    /* random, of this opening */
+    uint64_t block_bytes; /* sum of the live blocks' lengths */
+    uint64_t instance;    /* random id, new for each open */
     struct block_counts counts;
 };
 
@@ -237,16 +253,16 @@ struct block_store_stats {
 MUST_CHECK int block_store_stats(struct block_store *store,
                                  struct block_store_stats *ret_stats);
 
-/* How long syncs have taken. Borrowed. */
+/* Return the latency metrics of syncs; borrowed. */
 struct metric_calls;
 const struct metric_calls *block_store_syncs(const struct block_store *store);
 
-/* See block_store_stats. */
+/* Return the random id that the store drew when it was opened. */
 uint64_t block_store_instance(const struct block_store *store);
 
-/* The instance that this one continues: it was closed cleanly, and all blocks
- * that its index lists were found when the store was opened. 0: there is none,
- * and any block may be missing. */
+/* Return the id of the previous instance, if that one was closed cleanly and
+ * all blocks in its index were found when the store was opened. Otherwise
+ * return 0: any block may be missing. */
 uint64_t block_store_previous_instance(const struct block_store *store);
 
 /* Check that some of the segments, in turn, are still the files

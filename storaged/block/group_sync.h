@@ -1,8 +1,8 @@
-/* Group commit: however many threads ask at once, they share one sync.
+/* Group commit: concurrent callers share one sync.
  *
- * A sync that had begun before a caller came does not cover what the caller
- * wrote, so it waits for the next one, which one of those waiting runs for all.
- * Thread-safe. */
+ * A sync that started before a caller arrived does not cover that caller's
+ * writes. The caller therefore waits for the next sync, which one of the
+ * waiting threads runs for all. Thread-safe. */
 #pragma once
 
 #include <pthread.h>
@@ -14,10 +14,10 @@ struct group_sync {
     void *context;             /* borrowed, for run */
     pthread_mutex_t lock;      /* guards what follows */
     pthread_cond_t ended;      /* a sync has ended */
-    bool running;              /* one is under way */
+    bool running;              /* a sync is in progress */
     uint64_t n_begun;
     uint64_t n_ended;
-    int rc; /* of the last that ended */
+    int rc; /* result of the last completed sync */
 };
 
 void group_sync_init(struct group_sync *group,
@@ -25,5 +25,5 @@ void group_sync_init(struct group_sync *group,
                      void *context);
 void group_sync_close(struct group_sync *group);
 
-/* Returns what a `run` that began after the call has returned. */
+/* Wait for a `run` that starts after this call, and return its result. */
 int group_sync_wait(struct group_sync *group);

@@ -1,6 +1,7 @@
-/* The background thread of a block store: moves pending rows to the index in
- * batches, asks the kernel to write out what is put in a stream, and syncs what
- * nobody has asked to sync, so that a restart has little to scan. */
+/* The background thread ("keeper") of a block store. It moves pending rows to
+ * the index in batches, starts kernel writeback during streaming puts, and
+ * syncs data that no client has synced, so that a restart has little to
+ * scan. */
 #pragma once
 
 #include <pthread.h>
@@ -15,24 +16,24 @@ struct index_keeper {
     pthread_t thread;
     bool started;          /* thread runs */
     pthread_mutex_t lock;  /* guards what follows */
-    pthread_cond_t wakeup; /* by the monotonic clock */
+    pthread_cond_t wakeup; /* uses the monotonic clock */
     bool stopping;
-    bool kicked; /* there is something to do now */
+    bool kicked; /* work is waiting */
 };
 
-/* Prepare, without a thread: what comes before index_keeper_start() may kick.
- */
+/* Initialize without starting the thread. The keeper may be woken before
+ * index_keeper_start(). */
 void index_keeper_init(struct index_keeper *keeper);
 
-/* Errors: -EAGAIN, -ENOMEM no thread. */
+/* Errors: -EAGAIN, -ENOMEM no thread could be created. */
 MUST_CHECK int index_keeper_start(struct index_keeper *keeper,
                                   struct block_store *store);
 
-/* End the thread, if there is one, and release. */
+/* Stop the thread, if it runs, and release the keeper's resources. */
 void index_keeper_close(struct index_keeper *keeper);
 
-/* A put has ended: `n_rows` wait for the index, `backlog` bytes for being
- * written out. Cheap. */
+/* Notify the keeper of a completed put: `n_rows` rows are waiting for the
+ * index, and `backlog` bytes for writeback. Cheap. */
 void index_keeper_note(struct index_keeper *keeper,
                        size_t n_rows,
                        uint32_t backlog);

@@ -1,12 +1,16 @@
 /* One transaction on the index of a store. The caller holds the index lock.
  *
- * Every transaction begins by inserting the rows that were pending, so that it
- * sees all blocks; it counts what lives in each segment; at its end it erases
- * what it has killed. Erasing comes before the commit: a crash between the two
- * finds the deletion in the log, above what the index covers, and repeats it;
- * readers tell such places from damage by erasure.h. Erasing comes after all
- * changes: what is erased around a dead record reaches to the next live one,
- * and those must all be known. Tombstones stay until their segment goes. */
+ * A transaction first inserts the pending rows, so that it sees all blocks. It
+ * tracks the live blocks of each segment. At its end it erases the records that
+ * it has deleted.
+ *
+ * Erasing precedes the commit. After a crash between the two, recovery finds
+ * the deletion in the log, above the offset that the index covers, and repeats
+ * it. Readers distinguish such places from damage with erasure.h.
+ *
+ * Erasing follows all changes, because the erased range around a dead record
+ * extends to the next live record, so all live records must be known.
+ * Tombstones remain until their segment is removed. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,7 +25,7 @@ struct block_store;
 
 struct index_tx {
     struct block_store *store; /* borrowed */
-    struct segment **segments; /* owned list, by number */
+    struct segment **segments; /* owned list, sorted by number */
     size_t n_segments;
     struct index_row *pending; /* owned: rows that are inserted */
     size_t n_pending;
@@ -30,17 +34,17 @@ struct index_tx {
     size_t dead_capacity;
 };
 
-/* Errors of all functions: -EIO, -ENOSPC, -ENOMEM. After a failure of another
- * one than index_tx_begin() or index_tx_commit() the caller calls
+/* Errors of all index_tx functions: -EIO, -ENOSPC, -ENOMEM. When a function
+ * other than index_tx_begin() or index_tx_commit() fails, the caller must call
  * index_tx_abort(). */
 MUST_CHECK int index_tx_begin(struct block_store *store, struct index_tx *tx);
 MUST_CHECK int index_tx_commit(struct index_tx *tx);
 void index_tx_abort(struct index_tx *tx);
 
-/* The segment that a place lies in; NULL: none that is known. Borrowed. */
+/* Return the segment with this number, borrowed, or NULL if it is unknown. */
 struct segment *index_tx_segment(const struct index_tx *tx, uint64_t number);
 
-/* Insert a row. That of the same key dies. */
+/* Insert a row. An existing row with the same key is deleted. */
 MUST_CHECK int index_tx_insert(struct index_tx *tx,
                                const struct index_row *row);
 
@@ -49,8 +53,8 @@ MUST_CHECK int index_tx_remove_object(struct index_tx *tx,
                                       const struct object_id *object,
                                       uint64_t *ret_n_blocks);
 
-/* Remove the row of a place, if there is one: `*ret_found`, which may be NULL.
- */
+/* Remove the row at `place`, if any. `*ret_found` reports whether there was
+ * one; `ret_found` may be NULL. */
 MUST_CHECK int index_tx_remove_place(struct index_tx *tx,
                                      uint64_t place,
                                      bool *ret_found);
@@ -60,5 +64,6 @@ MUST_CHECK int index_tx_forget(struct index_tx *tx,
                                struct segment *segment,
                                uint32_t offset);
 
-/* A transaction of nothing but the pending rows. Takes the index lock. */
+/* Run a transaction that only inserts the pending rows. Takes the index
+ * lock. */
 int index_tx_flush(struct block_store *store);

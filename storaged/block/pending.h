@@ -1,7 +1,7 @@
 /* Blocks that are being put, or are stored but not yet in the index.
  *
- * Answers reads until the index can, and makes puts of one key take turns.
- * Thread-safe. */
+ * This table serves lookups until the index has the block, and serializes puts
+ * of the same key. Thread-safe. */
 #pragma once
 
 #include <pthread.h>
@@ -16,9 +16,9 @@
 #define PENDING_BUCKETS 8192u
 
 struct pending_entry {
-    struct index_row row; /* row.place is 0 while there is nothing stored that
-                             the index would not know */
-    bool claimed;         /* a put of this key is under way */
+    /* row.place is 0 unless a stored block is waiting to be indexed */
+    struct index_row row;
+    bool claimed;               /* a put of this key is in progress */
     struct pending_entry *next; /* owned: next of the bucket */
 };
 
@@ -32,35 +32,38 @@ struct pending {
 void pending_init(struct pending *pending);
 void pending_close(struct pending *pending);
 
-/* Begin a put of `key`, waiting for the end of another one. If the key is
- * stored and not yet in the index `*ret_row` says where, else its place is 0.
+/* Begin a put of `key`, first waiting for any other put of that key to end. If
+ * the key is stored but not yet indexed, `*ret_row` is its row; otherwise the
+ * place of `*ret_row` is 0.
  * Errors: -ENOMEM */
 MUST_CHECK int pending_claim(struct pending *pending,
                              const struct block_key *key,
                              struct index_row *ret_row);
 
-/* End a put. `row` tells where the key is stored now; NULL: nothing has
- * changed. Returns the number of rows that wait for the index. */
+/* End a put. `row` is the key's new location, or NULL if nothing has changed.
+ * Returns the number of rows waiting for the index. */
 size_t pending_release(struct pending *pending,
                        const struct block_key *key,
                        const struct index_row *row);
 
-/* Where the key is stored. Errors: -ENOENT not here: ask the index. */
+/* Look up where `key` is stored.
+ * Errors: -ENOENT it is not pending; the caller should query the index. */
 MUST_CHECK int pending_find(struct pending *pending,
                             const struct block_key *key,
                             struct index_row *ret_row);
 
-/* Rows that wait for the index. */
+/* Return the number of rows waiting for the index. */
 size_t pending_count(struct pending *pending);
 
-/* All rows that wait for the index, by place; they stay until
- * pending_drop(). `*ret_rows` is the caller's to free, NULL when there are
- * none. Errors: -ENOMEM */
+/* Return all rows waiting for the index, sorted by place. They stay pending
+ * until pending_drop(). The caller frees `*ret_rows`, which is NULL if there
+ * are none.
+ * Errors: -ENOMEM */
 MUST_CHECK int pending_rows(struct pending *pending,
                             struct index_row **ret_rows,
                             size_t *ret_n);
 
-/* These rows are in the index now. */
+/* Remove rows that are now in the index. */
 void pending_drop(struct pending *pending,
                   const struct index_row *rows,
                   size_t n_rows);

@@ -1,9 +1,11 @@
-/* Where blocks lie that were put or read lately: spares the index. Thread-safe.
+/* Caches the places of recently put or read blocks, to avoid index lookups.
+ * Thread-safe.
  *
- * An entry may be out of date, after a deletion or a replacement, or that of
- * another block: of the key it keeps a few bits. Its place then holds nothing
- * that could be taken for the block, so whoever finds it damaged, or its length
- * impossible, asks the index again. */
+ * An entry may be stale after a deletion or replacement. It may also belong to
+ * another block, because it stores only a few bits of the key. In both cases
+ * its place holds nothing that could pass for the requested block. A reader
+ * that finds the record damaged, or its length impossible, must therefore query
+ * the index. */
 #pragma once
 
 #include <pthread.h>
@@ -21,17 +23,19 @@ struct row_slot {
 };
 
 struct row_cache {
-    struct row_slot *slots;                 /* owned */
-    pthread_mutex_t locks[ROW_CACHE_LOCKS]; /* guard the slots, in turn */
+    struct row_slot *slots; /* owned */
+    /* slot i uses lock i % ROW_CACHE_LOCKS */
+    pthread_mutex_t locks[ROW_CACHE_LOCKS];
 };
 
-/* To be closed also after a failure. Errors: -ENOMEM */
+/* Call row_cache_close() even after a failure. Errors: -ENOMEM */
 MUST_CHECK int row_cache_init(struct row_cache *cache);
 void row_cache_close(struct row_cache *cache);
 
 void row_cache_put(struct row_cache *cache, const struct index_row *row);
 
-/* False: not known. Else `*ret_row` is, most likely, that of the key. */
+/* Returns false on a miss. On a hit, `*ret_row` is probably, but not certainly,
+ * the row of `key`. */
 bool row_cache_find(struct row_cache *cache,
                     const struct block_key *key,
                     struct index_row *ret_row);

@@ -1,5 +1,5 @@
-/* The seam between the block store and the disk: the system calls that a disk
- * can fail. Tests put faults in its place. Thread-safe. */
+/* The interface between the block store and the disk: the system calls that a
+ * disk can fail. Tests replace it to inject faults. Thread-safe. */
 #pragma once
 
 #include <sys/types.h>
@@ -15,8 +15,8 @@ struct disk {
                     off_t offset,
                     int flags);
 
-    /* Start fetching these bytes, so that reads of them need not wait one after
-     * the other: posix_fadvise(2). Only a hint, it may do nothing. */
+    /* Start readahead of this range with posix_fadvise(2), so that several
+     * reads can overlap. This is only a hint and may do nothing. */
     void (*expect)(struct disk *disk, int fd, off_t offset, off_t size);
 
     /* pwritev(2): bytes written or a negative errno. */
@@ -30,5 +30,5 @@ struct disk {
     int (*sync)(struct disk *disk, int fd);
 };
 
-/* The calls of this system. Static. */
+/* Return the implementation that makes the real system calls. Static. */
 struct disk *disk_system(void);

@@ -1,31 +1,32 @@
-/* The records of a segment: what lies on the disk, byte by byte.
+/* The on-disk format of the records in a segment.
  *
- * A record starts at a multiple of RECORD_ALIGN and is a header followed by its
- * payload. All numbers are little-endian:
+ * A record starts at a multiple of RECORD_ALIGN and consists of a header
+ * followed by its payload. All numbers are little-endian:
  *
- *    0  u32      magic "GBRC"
- *    4  u8       format version, 1
- *    5  u8       enum record_type
- *    6  u16      number of checksums, n = ceil(length / 4096)
- *    8  u64      salt of the segment
- *   16  16 bytes object id (block)
- *   32  u32      stripe (block)
- *   36  u32      index (block)
- *   40  u32      length of the payload
- *   44  u32      place in the segment, in units of RECORD_ALIGN
- *   48  u32[n]   CRC32C of each 4 KiB unit of the payload
- *       u32      CRC32C of all of the header before it
+ *     0  u32      magic "GBRC"
+ *     4  u8       format version, 1
+ *     5  u8       enum record_type
+ *     6  u16      number of checksums, n = ceil(length / 4096)
+ *     8  u64      salt of the segment
+ *    16  16 bytes object id (block)
+ *    32  u32      stripe (block)
+ *    36  u32      index (block)
+ *    40  u32      length of the payload
+ *    44  u32      place in the segment, in units of RECORD_ALIGN
+ *    48  u32[n]   CRC32C of each 4 KiB unit of the payload
+ *        u32      CRC32C of all preceding header bytes
  *
- * The salt is random and part of the segment's file name, and the header says
- * where it lies: bytes that a user stores can therefore never pass for a record
- * of ours when a scan looks for the next one behind a damaged header.
+ * The salt is random and part of the segment's file name, and the header
+ * contains its own position. User data therefore cannot pass for a record when
+ * a scan searches for the next one after a damaged header.
  *
- * The payload of a tombstone is a list of object ids, 16 bytes each: all blocks
- * of these objects, wherever they are, are deleted. That of a removal is a list
- * of places, 16 bytes each: the segment's salt and the place (segment.h). The
- * blocks there are deleted; the same blocks at other places are not.
+ * The payload of a tombstone is a list of object ids, 16 bytes each. It deletes
+ * all blocks of these objects, wherever they are stored. The payload of a
+ * removal is a list of places, 16 bytes each: the segment's salt and the place
+ * (segment.h). It deletes the blocks at those places, but not copies of the
+ * same blocks elsewhere.
  *
- * Pure functions. */
+ * All functions are pure. */
 #pragma once
 
 #include <stddef.h>
@@ -62,7 +63,7 @@ void record_removal_decode(const uint8_t bytes[RECORD_REMOVAL_SIZE],
 
 struct record {
     enum record_type type;
-    struct block_key key; /* zero but in a block */
+    struct block_key key; /* zero unless the type is RECORD_BLOCK */
     uint32_t length;      /* of the payload: 1..RECORD_PAYLOAD_MAX */
     uint32_t checksums[RECORD_UNITS_MAX]; /* checksum_units(length) are used */
 };
@@ -84,7 +85,8 @@ static inline uint32_t record_align(uint32_t offset)
     return (offset + RECORD_ALIGN - 1) & ~(RECORD_ALIGN - 1);
 }
 
-/* Bytes from the start of such a record to where the next one may start. */
+/* Bytes from the start of a record with `length` bytes of payload to where the
+ * next record may start. */
 static inline uint32_t record_size(uint32_t length)
 {
     return record_align(record_header_size(length) + length);
@@ -95,13 +97,13 @@ void record_encode(const struct record *record,
                    const struct record_place *place,
                    uint8_t ret_header[RECORD_HEADER_MAX]);
 
-/* Whether a header of that segment may start with these RECORD_HEADER_MIN
- * bytes: a quick look at magic and salt. */
+/* Whether these RECORD_HEADER_MIN bytes could start a header in the segment
+ * with this salt. A fast check of the magic and the salt only. */
 int record_is_likely(const uint8_t *bytes, uint64_t salt);
 
-/* Read a header from the `size` bytes found at a place.
- * Errors: -EBADMSG not a header, a damaged one, one of another place, or cut
- * off. */
+/* Decode a header from the `size` bytes read at `place`.
+ * Errors: -EBADMSG the bytes are not a header, or the header is damaged,
+ *         truncated or belongs to another place. */
 MUST_CHECK int record_decode(const uint8_t *bytes,
                              size_t size,
                              const struct record_place *place,

@@ -1,11 +1,11 @@
 /* One segment file: reading, writing, erasing and finding records.
  *
- * `segments/<number>-<salt>.seg`, both as 16 hexadecimal digits. Records are
- * appended and never overwritten; what is deleted is erased: its bytes are
- * zeroed and whole pages of them are given back. Between records there may be
- * holes, left by puts that failed or were cut short by a crash.
+ * The file is `segments/<number>-<salt>.seg`, each number as 16 hexadecimal
+ * digits. Records are appended and never overwritten. A deleted record is
+ * erased: its bytes are zeroed and its whole pages are deallocated. Puts that
+ * failed or were interrupted by a crash may leave holes between records.
  *
- * The functions here keep no state and may run in any thread on a segment whose
+ * These functions keep no state. Any thread may call them on a segment whose
  * file is open (see segment_set.h, which owns the segments). */
 #pragma once
 
@@ -18,17 +18,17 @@
 #include "storaged/block/segment/disk.h"
 #include "storaged/block/segment/record.h"
 
-/* Most bytes of a segment. */
+/* Maximum size of a segment, in bytes. */
 #define SEGMENT_SIZE_MAX (256u << 20)
 
 /* "<16 digits>-<16 digits>.seg" and NUL. */
 #define SEGMENT_NAME_SIZE 38u
 
-/* At least the page or block of any filesystem. */
+/* An upper bound on the page or block size of any filesystem. */
 #define PAGE_LIMIT 65536u
 
-/* A place in the store: segment and offset in one number; later records have
- * greater places. */
+/* A *place* encodes a segment number and an offset in one integer, with the
+ * offset in the low PLACE_BITS bits. Later records have greater places. */
 #define PLACE_BITS 22u
 
 struct segment {
@@ -39,42 +39,50 @@ struct segment {
     unsigned n_users;   /* guard: the set's lock */
     uint64_t used_at;   /* tick of the last use. Guard: the set's lock */
     uint32_t tail;      /* end of the last reservation. Guard: the set's lock */
-    uint32_t file_size; /* the file has at least so many bytes. Atomic */
-    uint32_t synced;    /* below it all is on stable storage. Guard: the set's
-                           lock */
-    uint32_t written_out; /* below it the kernel was asked to write. Guard: the
-                             set's lock */
-    bool dirty;           /* has changes that no fdatasync has covered. Guard:
-                             the set's lock */
-    bool removed;         /* unlinked; goes with its last user. Guard: the set's
-                             lock */
-    bool unreadable;      /* start-up could not read parts of it: it is not
-                             appended to, not covered further, not unlinked.
-                             Guard: the set's lock */
-    bool measured;        /* allocated is right. Guard: the set's lock */
-    uint64_t allocated;   /* bytes on the disk. Guard: the set's lock */
-    uint32_t settled;     /* below it no put was under way when the open
-                             transaction began. Guard: the index lock */
-    uint32_t stable;      /* the lesser of `settled` and `synced` then. Guard:
-                             the index lock */
-    uint32_t covered;     /* what the index says of itself: see block_index.h.
-                             Guard: the index lock */
-    bool quiet;           /* then nothing was under way, and nothing will be
-                             appended again. Guard: the index lock */
-    bool is_stuck;        /* nothing of it can be moved: what lives there is
-                             damaged. Guard: the index lock */
-    uint64_t n_live;      /* live blocks in the index. Guard: the index lock */
-    uint64_t live_bytes;  /* their payloads. Guard: the index lock */
-    int64_t delta_live;  /* change of n_live by the open transaction. Guard: the
-                            index lock */
-    int64_t delta_bytes; /* and of live_bytes. Guard: the index lock */
+    uint32_t file_size; /* lower bound of the file's size. Atomic */
+    /* everything below this offset is on stable storage. Guard: the set's
+     * lock */
+    uint32_t synced;
+    /* writeback was started below this offset. Guard: the set's lock */
+    uint32_t written_out;
+    bool dirty; /* has changes that no fdatasync has covered. Guard:
+                   the set's lock */
+    /* unlinked; freed when its last user releases it. Guard: the set's lock */
+    bool removed;
+    /* start-up could not read parts of it, so it is not appended to or
+     * unlinked, and `covered` does not advance. Guard: the set's lock */
+    bool unreadable;
+    bool measured;      /* `allocated` is current. Guard: the set's lock */
+    uint64_t allocated; /* bytes on the disk. Guard: the set's lock */
+    /* no put was in progress below this offset when the open transaction began.
+     * Guard: the index lock */
+    uint32_t settled;
+    /* the lesser of `settled` and `synced` when the open transaction began.
+     * Guard: the index lock */
+    uint32_t stable;
+    /* offset up to which the index covers the segment: see block_index.h.
+     * Guard: the index lock */
+    uint32_t covered;
+    /* no put was in progress when the open transaction began, and nothing more
+     * will be appended. Guard: the index lock */
+    bool quiet;
+    /* cannot be compacted, because its live blocks are damaged. Guard: the
+     * index lock */
+    bool is_stuck;
+    uint64_t n_live; /* live blocks in the index. Guard: the index lock */
+    /* payload bytes of the live blocks. Guard: the index lock */
+    uint64_t live_bytes;
+    int64_t delta_live; /* change of n_live by the open transaction. Guard: the
+                           index lock */
+    /* change of live_bytes by the open transaction. Guard: the index lock */
+    int64_t delta_bytes;
 };
 
-/* Bytes to be stored, as they lie in memory. */
+/* The in-memory data of a block to be stored. */
 struct block_payload {
     const struct iovec *iov; /* borrowed */
     size_t n_iov;
-    uint32_t length;           /* sum of the iov's */
+    uint32_t length;           /* sum of the iov lengths */
     const uint32_t *checksums; /* borrowed: checksum_units(length) values */
 };
 
@@ -103,7 +111,8 @@ bool segment_parse_name(const char *name,
                         uint64_t *ret_number,
                         uint64_t *ret_salt);
 
-/* Write a whole record at `offset`. After an error any part of it may be there.
+/* Write a whole record at `offset`. After an error, any part of it may have
+ * been written.
  * Errors: -ENOSPC, -EIO and others of pwritev(2). */
 MUST_CHECK int segment_write(struct disk *disk,
                              const struct segment *segment,
@@ -111,9 +120,10 @@ MUST_CHECK int segment_write(struct disk *disk,
                              const struct record *record,
                              const struct block_payload *payload);
 
-/* Read up to `size` bytes into `iov`, as preadv2(2), going on after short reads
- * unless `flags` has RWF_NOWAIT. Returns bytes read, fewer at the end of the
- * file, or a negative errno; -EAGAIN with RWF_NOWAIT when not all is cached. */
+/* Read into `iov` like preadv2(2), continuing after short reads unless `flags`
+ * has RWF_NOWAIT. Returns the number of bytes read, which is short at the end
+ * of the file, or a negative errno. With RWF_NOWAIT, returns -EAGAIN unless all
+ * the data is cached. */
 ssize_t segment_read(struct disk *disk,
                      const struct segment *segment,
                      uint32_t offset,
@@ -121,8 +131,8 @@ ssize_t segment_read(struct disk *disk,
                      int n_iov,
                      int flags);
 
-/* Read the header at `offset`. Errors: -EBADMSG none is there; -EIO; -EAGAIN as
- * segment_read(). */
+/* Read the header at `offset`.
+ * Errors: -EBADMSG no valid header; -EIO; -EAGAIN as for segment_read(). */
 MUST_CHECK int segment_read_record(struct disk *disk,
                                    const struct segment *segment,
                                    uint32_t offset,
@@ -146,9 +156,9 @@ MUST_CHECK int segment_find_record(struct disk *disk,
                                    uint32_t *ret_offset,
                                    struct record *ret_record);
 
-/* Zero the bytes from..end-1 and give their whole pages back. Where the
- * filesystem cannot punch holes, only the headers are zeroed: that of a record
- * at `from` and any others found behind it.
+/* Zero the bytes from..end-1 and deallocate their whole pages. If the
+ * filesystem cannot punch holes, only headers are zeroed: that of a record at
+ * `from` and any others found after it.
  * Errors: -EIO and others of fallocate(2). */
 MUST_CHECK int segment_erase(struct disk *disk,
                              const struct segment *segment,

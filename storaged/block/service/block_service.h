@@ -1,12 +1,12 @@
-/* The block service of a node, "/gabion.Block/...": its RPC handlers.
+/* The RPC handlers of a node's block service, "/gabion.Block/...".
  *
- * Pollers do not wait for the disk: reads whose bytes are in memory and, while
- * the disk keeps up, puts are served by them; everything else is done by
- * threads of the service. Syncs have one of their own, lists and deletions
- * another, so that puts and gets wait for neither.
+ * Poller threads do not block on the disk. They serve reads of cached data and,
+ * while the disk keeps up, puts. The service's own threads do everything else.
+ * Syncs have a dedicated thread, and lists and deletions share another, so that
+ * neither delays puts and gets.
  *
- * Order of life: new, the methods into an rpc_server, the server's start and
- * stop, free. */
+ * Life cycle: create the service, register its methods with an rpc_server,
+ * start and stop the server, free the service. */
 #pragma once
 
 #include <stddef.h>
@@ -16,33 +16,36 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/block/block_store.h"
 
-/* Threads for puts and gets when nothing else is said. */
+/* Default number of threads for puts and gets. */
 #define BLOCK_SERVICE_THREADS 4u
 
 struct block_service;
 
 struct block_service_options {
     struct block_store *store; /* borrowed for the life of the service */
-    uint64_t cluster;          /* id: requests for another one are refused */
-    uint32_t node;             /* id: told in NodeStats */
-    uint64_t incarnation;      /* of the data directory: likewise */
-    unsigned n_threads;        /* for puts and gets; 0: BLOCK_SERVICE_THREADS */
+    /* id: requests for another cluster are rejected */
+    uint64_t cluster;
+    uint32_t node; /* id: reported in NodeStats */
+    /* of the data directory: reported in NodeStats */
+    uint64_t incarnation;
+    unsigned n_threads; /* for puts and gets; 0: BLOCK_SERVICE_THREADS */
 };
 
 /* Errors: -EAGAIN, -ENOMEM */
 MUST_CHECK int block_service_new(const struct block_service_options *options,
                                  struct block_service **ret_service);
 
-/* The methods, for rpc_server_new(); borrowed. */
+/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
 const struct rpc_method *block_service_methods(struct block_service *service,
                                                size_t *ret_n);
 
-/* Puts, syncs and gets that programs wait for, since the start: a keeper that
- * sees it grow gives way. Any thread. */
+/* Return the number of foreground puts, syncs and gets (those that applications
+ * wait for) since the start. Background work backs off when it increases.
+ * Callable from any thread. */
 uint64_t block_service_load(const struct block_service *service);
 
-/* Tell in NodeStats when the node's certificate expires, in seconds since the
- * epoch. Any thread. */
+/* Set the certificate expiry time that NodeStats reports, in seconds since the
+ * epoch. Callable from any thread. */
 void block_service_set_certificate(struct block_service *service,
                                    int64_t ends_s);
 
@@ -58,5 +61,5 @@ void block_service_on_damage(struct block_service *service,
                              void (*damaged)(void *context),
                              void *context);
 
-/* The server has stopped. NULL is allowed. */
+/* The RPC server must have stopped. NULL is allowed. */
 void block_service_free(struct block_service *service);

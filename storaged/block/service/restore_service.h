@@ -1,15 +1,15 @@
-/* The part of the block service that keeps a node's blocks complete:
- * "/gabion.Block/CheckObjects", which blocks of some objects it has, and
- * "/gabion.Block/RestoreBlocks", which has it fetch or rebuild some. The
- * leaders of shards call both (storaged/meta/jobs/healer.h).
+/* The repair part of a node's block service. "/gabion.Block/CheckObjects"
+ * reports which blocks of given objects the node has.
+ * "/gabion.Block/RestoreBlocks" makes the node fetch or rebuild blocks. Shard
+ * leaders call both methods (storaged/meta/jobs/healer.h).
  *
- * Restored blocks are read from other nodes, checked, stored and synced by
- * threads of the service. They give way to what programs wait for: after each
- * block that had company they rest for longer than it took. Requests beyond
- * RESTORE_REQUESTS_MAX are told EBUSY.
+ * The service's threads read the blocks from other nodes, then verify, store
+ * and sync them. They yield to foreground I/O: after each block that overlapped
+ * with foreground requests, they sleep for longer than the block took. Requests
+ * beyond RESTORE_REQUESTS_MAX fail with EBUSY.
  *
- * Order of life: new, the methods into an rpc_server, stop, the server's stop,
- * free. */
+ * Life cycle: create the service, register its methods with an rpc_server, stop
+ * the service, stop the server, free the service. */
 #pragma once
 
 #include <stddef.h>
@@ -23,38 +23,43 @@
 #include "storaged/block/block_store.h"
 #include "storaged/block/service/block_service.h"
 
-#define RESTORE_THREADS      2u /* restore blocks, one request each */
+#define RESTORE_THREADS      2u /* each serves one request at a time */
 #define RESTORE_REQUESTS_MAX 4u /* being served or waiting */
 
 struct restore_service;
 
 struct restore_options {
-    struct block_store *store;    /* borrowed for the life of the service */
-    struct block_service *blocks; /* borrowed likewise: whose load matters */
-    struct rpc_client *rpc;       /* borrowed likewise */
-    struct cluster_map *map;      /* counted: the first one */
-    struct key_ring *keys;        /* borrowed likewise: for other keepers, who
-                                     must read what is encrypted; may be NULL */
+    struct block_store *store; /* borrowed for the life of the service */
+    /* borrowed for the life of the service: the source of the foreground
+     * load */
+    struct block_service *blocks;
+    struct rpc_client *rpc;  /* borrowed for the life of the service */
+    struct cluster_map *map; /* counted reference: the initial map */
+    /* borrowed for the life of the service: for other background jobs that read
+     * encrypted data; may be NULL */
+    struct key_ring *keys;
 
-    /* The newest map that the node knows, a reference for the caller: the same
-     * by which it deletes surplus copies (storaged/scrub/inventory.h). */
+    /* Return a new reference to the node's newest map. It must be the map by
+     * which the node deletes surplus copies (storaged/scrub/inventory.h). */
     struct cluster_map *(*newest)(void *context);
     void *context; /* borrowed */
 };
 
-/* Errors: -EAGAIN, -ENOMEM; -EINVAL an address of the map is not one */
+/* Errors: -EAGAIN, -ENOMEM; -EINVAL an address in the map is invalid */
 MUST_CHECK int restore_service_new(const struct restore_options *options,
                                    struct restore_service **ret_service);
 
-/* Find other nodes by a newer map. Errors: as restore_service_new() */
+/* Use a newer map to locate other nodes. Errors: those of
+ * restore_service_new() */
 MUST_CHECK int restore_service_set_map(struct restore_service *service,
                                        struct cluster_map *map);
 
-/* For other keepers of the node: reads and writes objects by the newest map, as
- * a node's own work. Borrowed, until restore_service_free(). */
+/* Return an objio for the node's other background jobs. It reads and writes
+ * objects by the newest map, as background I/O. Borrowed until
+ * restore_service_free(). */
 struct objio *restore_service_objio(struct restore_service *service);
 
-/* The methods, for rpc_server_new(); borrowed. */
+/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
 const struct rpc_method *restore_service_methods(
     struct restore_service *service,
     size_t *ret_n);
@@ -62,9 +67,9 @@ const struct rpc_method *restore_service_methods(
 /* Bytes of blocks that have been restored here since the start. */
 uint64_t restore_service_bytes(const struct restore_service *service);
 
-/* Restore no more: requests are answered soon, blocks not yet restored with
- * ECANCELED. */
+/* Stop restoring. Pending requests complete soon, with ECANCELED for the blocks
+ * not yet restored. */
 void restore_service_stop(struct restore_service *service);
 
-/* The server has stopped. NULL is allowed. */
+/* The RPC server must have stopped. NULL is allowed. */
 void restore_service_free(struct restore_service *service);
