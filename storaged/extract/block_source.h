@@ -1,10 +1,9 @@
-/* The blocks in one data directory that no daemon uses: read only, by a copy of
- * the index. Where the index is behind or lost, the segments say what they
- * have.
+/* Read-only access to the blocks of one data directory that no daemon is using,
+ * through a copy of its index. Where the index is out of date or lost, the
+ * segments are scanned.
  *
- * Deletions do not matter here: an object's id is never used twice and its
- * blocks never change, so that whatever is found of one is right. For one
- * thread at a time. */
+ * Deletions are ignored: object ids are never reused and blocks are immutable,
+ * so any block that is found is correct. For one thread at a time. */
 #pragma once
 
 #include <stdint.h>
@@ -14,19 +13,20 @@
 
 struct block_source;
 
-/* `dir` is the data directory; the copy of the index becomes `index`, which is
- * removed by block_source_close(). Errors, told in `msg`: -ENOENT there are no
- * segments; -EIO, -ENOSPC, -ENOMEM and others of the filesystems */
+/* Open the data directory `dir`. The index is copied to the path `index`, which
+ * block_source_close() removes.
+ * Errors, described in `msg`: -ENOENT there are no segments; -EIO, -ENOSPC,
+ * -ENOMEM and others of the filesystems */
 MUST_CHECK int block_source_open(const char *dir,
                                  const char *index,
                                  struct block_source **ret_source,
                                  struct errmsg *msg);
 void block_source_close(struct block_source *source); /* NULL is allowed */
 
-/* Read up to `length` bytes of a block from `offset`, a multiple of
- * CHECKSUM_UNIT, that have passed their checksums; fewer at the block's end.
- * Errors: -ENOENT it is not here; -EBADMSG damaged, also when `offset` is
- * behind its end; -EIO; -ENOMEM */
+/* Read and verify up to `length` bytes of a block from `offset`, a multiple of
+ * CHECKSUM_UNIT. The read is short at the block's end.
+ * Errors: -ENOENT the block is not in this directory; -EBADMSG it is damaged,
+ *         or `offset` is past its end; -EIO; -ENOMEM */
 MUST_CHECK int block_source_get(struct block_source *source,
                                 const struct block_key *key,
                                 uint32_t offset,
@@ -34,12 +34,12 @@ MUST_CHECK int block_source_get(struct block_source *source,
                                 uint8_t *target,
                                 uint32_t *ret_length);
 
-/* The same read will follow soon: have the disk begin with it, while others do
- * the same. */
+/* Start readahead for a block_source_get() with the same arguments, so that
+ * several disks can read in parallel. */
 void block_source_expect(struct block_source *source,
                          const struct block_key *key,
                          uint32_t offset,
                          uint32_t length);
 
-/* Blocks that are known here. */
+/* Return the number of blocks known in this directory. */
 uint64_t block_source_count(const struct block_source *source);

@@ -1,7 +1,7 @@
-/* `gabion extract`: copies files out of nodes' data directories when there is
- * no cluster any more. Any k blocks of each stripe and one replica of each
- * shard are enough. Nothing is written to the data directories: disks that are
- * mounted read-only will do. */
+/* `gabion extract`: copies files out of nodes' data directories when the
+ * cluster no longer exists. Any k blocks of each stripe and one replica of each
+ * shard are sufficient. It writes nothing to the data directories, so the disks
+ * may be mounted read-only. */
 #pragma once
 
 #include <stddef.h>
@@ -16,21 +16,22 @@ struct extract_options {
     size_t n_only;
     const char *keys; /* borrowed: a file with the keys of encrypted files, or
                          NULL */
-    const char *to; /* borrowed: an empty directory, made if it is not there */
+    const char *to;   /* borrowed: an empty directory, created if missing */
 };
 
 enum extract_result {
     EXTRACT_ALL,
-    EXTRACT_PART,  /* something is missing, and was told */
-    EXTRACT_FAILED /* it was given up, as `msg` tells */
+    EXTRACT_PART,  /* some data is missing and was reported */
+    EXTRACT_FAILED /* aborted; `msg` has the reason */
 };
 
-/* What is missing, and at the end the sum, goes to `report`, progress to
- * `progress`, which may be NULL. */
+/* Extract the files. Missing items and a final summary are printed to `report`.
+ * Progress is printed to `progress`, which may be NULL. */
 enum extract_result extract_run(const struct extract_options *options,
                                 FILE *report,
                                 FILE *progress,
                                 struct errmsg *msg);
 
-/* The program, with the words behind --extract; answers its exit status. */
+/* Run the command with the arguments after --extract. Returns the exit
+ * status. */
 int extract_main(int argc, char *const *argv);

@@ -1,5 +1,5 @@
-/* The keys of encrypted files, for gabion extract: from a copy of the file that
- * the nodes had (common/crypto/key_file.h). */
+/* The data encryption keys for gabion extract, read from a copy of the nodes'
+ * key file (common/crypto/key_file.h). */
 #pragma once
 
 #include "common/crypto/key_file.h"
@@ -14,9 +14,10 @@ struct extract_keys {
     struct key_ring *ring; /* owned; NULL: there are no keys */
 };
 
-/* Read the file, and see whether these are the keys that the cluster had, if
- * its metadata can tell. Errors, told in `msg`: those of key_file_read();
- * -EINVAL they are not; -ENOMEM */
+/* Read the key file. If the metadata allows it, verify that these are the
+ * cluster's keys.
+ * Errors, described in `msg`: those of key_file_read(); -EINVAL the keys are
+ * not the cluster's; -ENOMEM */
 MUST_CHECK int extract_keys_open(struct extract_keys *keys,
                                  const char *path,
                                  const struct shard_copies *shards,

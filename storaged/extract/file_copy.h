@@ -1,15 +1,17 @@
-/* Copies of databases: SQLite writes beside the file that it reads, and what is
- * to be extracted from must stay as it is. */
+/* Copies SQLite databases. SQLite creates files next to a database even when it
+ * only reads, and extraction must not modify its source. */
 #pragma once
 
 #include "common/err.h"
 
-/* Copy the SQLite database `from` to `to`, its write-ahead log too. Errors:
- * -ENOENT there is none; those of open(2), read(2) and write(2) */
+/* Copy the SQLite database `from`, with its write-ahead log, to `to`.
+ * Errors: -ENOENT `from` does not exist; those of open(2), read(2) and
+ *         write(2) */
 MUST_CHECK int file_copy_database(const char *from, const char *to);
 
-/* Remove such a copy and all that SQLite has put beside it. */
+/* Remove a database copy and SQLite's auxiliary files for it. */
 void file_copy_remove(const char *path);
 
-/* Remove only what is beside it, when all of that is in the database. */
+/* Remove only the auxiliary files. Their content must already be in the
+ * database. */
 void file_copy_remove_log(const char *path);

@@ -1,5 +1,5 @@
-/* Copies the bytes of a file out of shards and blocks, as far as they are
- * there. */
+/* Copies the data of a file out of shards and blocks, as far as it is
+ * available. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,7 +11,7 @@
 #include "storaged/extract/source_io.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* What it reads from; borrowed. */
+/* The sources to read from; all are borrowed. */
 struct file_data {
     struct objio *objio; /* over `io` */
     struct source_io *io;
@@ -21,17 +21,18 @@ struct file_data {
 
 #define FILE_DATA_STEP (4u << 20)
 
-/* What has come of a file. */
+/* The result of copying one file. */
 struct file_outcome {
     uint64_t n_copied;
-    uint64_t n_lost;     /* bytes that cannot be had; holes in their place */
-    uint64_t first_lost; /* offset of the first one */
-    bool needs_key;      /* they are encrypted, and their key is missing */
+    uint64_t n_lost;     /* unrecoverable bytes, which are left as holes */
+    uint64_t first_lost; /* offset of the first lost byte */
+    bool needs_key;      /* the lost bytes are encrypted with a missing key */
 };
 
-/* Write the bytes of the inode with `attr` to `fd`, an empty file, at their
- * places; holes stay holes. Those of which the shard cannot tell where they are
- * count as lost. Errors: those of write(2); -ENOMEM */
+/* Write the data of the inode with `attr` to `fd`, an empty file, at the
+ * original offsets. Holes are preserved. Ranges whose extents cannot be read
+ * from the shard count as lost.
+ * Errors: those of write(2); -ENOMEM */
 MUST_CHECK int file_data_copy(const struct file_data *data,
                               struct meta_reader *reader,
                               const Gabion__Attr *attr,

@@ -1,4 +1,4 @@
-/* Remembers by inode number where something has been put. */
+/* Maps inode numbers to the paths that they were extracted to. */
 #pragma once
 
 #include <stddef.h>
@@ -18,10 +18,11 @@ struct ino_paths {
     size_t n;
 };
 
-/* The path, borrowed; NULL: there is none. */
+/* Return the path of `ino`, borrowed, or NULL if it has none. */
 const char *ino_paths_get(const struct ino_paths *paths, uint64_t ino);
 
-/* Add one that is not there, by a copy of `path`. Errors: -ENOMEM */
+/* Add `ino`, which must not be present, with a copy of `path`. Errors:
+ * -ENOMEM */
 MUST_CHECK int ino_paths_add(struct ino_paths *paths,
                              uint64_t ino,
                              const char *path);

@@ -1,11 +1,12 @@
-/* The metadata in data directories that no daemon uses, by copies: of each
- * shard the replica that has come the farthest, with all that is in its log.
+/* Reads the metadata of data directories that no daemon is using, through
+ * copies of the databases. For each shard it takes the most up-to-date replica
+ * and applies its whole log.
  *
- * What a majority had is then there, if a majority of the replicas is at hand;
- * with fewer of them the last changes may be missing. A replica that SQLite
- * finds damaged is taken if there is no other, for what can be read of it.
- * Changes over several shards are finished as the shard decided that
- * coordinated them. For one thread at a time. */
+ * If a majority of the replicas is available, the result includes every
+ * committed change. With fewer replicas, the latest changes may be missing. A
+ * replica that SQLite finds damaged is used only if there is no other, as far
+ * as it is readable. Cross-shard transactions are completed as their
+ * coordinating shard decided. For one thread at a time. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,41 +17,44 @@
 #include "proto/validate.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* A replica. */
+/* The copy of one replica. */
 struct shard_copy {
     char *path;                 /* owned: of the copy */
     const char *dir;            /* borrowed: the data directory it is from */
-    struct meta_db *db;         /* owned; NULL: none is at hand */
+    struct meta_db *db;         /* owned; NULL: no replica is available */
     struct meta_reader *reader; /* owned */
     struct meta_shard_id id;
-    uint64_t term;  /* of the last entry; 0: not known, for want of a log
-                       that fits */
+    /* of the last entry; 0: unknown, because there is no matching log */
+    uint64_t term;
     uint64_t index; /* of the last entry */
     bool is_damaged;
 };
 
 struct shard_copies {
-    uint64_t cluster; /* id; 0: of none yet */
+    uint64_t cluster; /* id; 0: not known yet */
     struct shard_copy shards[SHARDS_MAX];
-    uint64_t n_undecided; /* parts of changes whose coordinator is missing; they
-                             are left out */
+    /* transaction parts that are omitted because their coordinator is
+     * missing */
+    uint64_t n_undecided;
 };
 
-/* Zero-initialise `copies`. Add what is in the data directory `dir`, borrowed
- * for the life of the copies; `scratch` is a directory for these, `number` is
- * another one for each call. What cannot be read is logged and passed over.
- * Errors, told in `msg`: -ESTALE of another cluster; -ENOSPC, -ENOMEM */
+/* Add the replicas in the data directory `dir`, which is borrowed for the life
+ * of `copies`. Zero-initialise `copies` before the first call. `scratch` is a
+ * directory for the copies, and `number` must differ in each call. Unreadable
+ * replicas are logged and skipped.
+ * Errors, described in `msg`: -ESTALE `dir` is of another cluster; -ENOSPC,
+ * -ENOMEM */
 MUST_CHECK int shard_copies_add(struct shard_copies *copies,
                                 const char *dir,
                                 const char *scratch,
                                 size_t number,
                                 struct errmsg *msg);
 
-/* After the last one: make them readable, as far as they are sound. Errors:
- * -ENOSPC, -ENOMEM */
+/* Open the copies for reading, as far as they are intact. Call after the last
+ * shard_copies_add(). Errors: -ENOSPC, -ENOMEM */
 MUST_CHECK int shard_copies_finish(struct shard_copies *copies);
 
-/* The reader of the shard that has the inode; NULL: it is missing. */
+/* Return the reader of the inode's shard, or NULL if that shard is missing. */
 struct meta_reader *shard_copies_reader(const struct shard_copies *copies,
                                         uint64_t ino);
 void shard_copies_close(struct shard_copies *copies);

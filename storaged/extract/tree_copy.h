@@ -1,8 +1,9 @@
-/* Copies a tree of names out of the shards into a directory, with modes, owners
- * (as root), times, links and extended attributes, and says what it cannot get.
+/* Copies a directory tree out of the shards into a directory, with modes,
+ * owners (when run as root), times, links and extended attributes, and reports
+ * what it cannot recover.
  *
- * Directories that no way leads to from the root, as a shard is missing, come
- * to lost+found, under their inode numbers. */
+ * Directories that are unreachable from the root because a shard is missing go
+ * to lost+found, named by their inode numbers. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,35 +17,39 @@
 #include "storaged/extract/ino_paths.h"
 #include "storaged/extract/shard_copies.h"
 
-/* Zero-initialise it; the first part is the caller's, all borrowed. */
+/* Zero-initialise it. The caller sets the first group of members; all of those
+ * are borrowed. */
 struct tree_copy {
     const struct shard_copies *shards;
     struct file_data data;
-    char *const *only; /* paths like "/a/b": nothing but these and what is
-                          below; n_only 0: all */
+    /* paths like "/a/b": copy only these subtrees; with n_only 0, copy
+     * everything */
+    char *const *only;
     size_t n_only;
     int to;       /* an empty directory */
-    FILE *report; /* a line for each thing that is missing */
+    FILE *report; /* receives one line per missing item */
     struct progress *progress;
-    uint64_t n_inodes; /* about so many there are */
+    uint64_t n_inodes; /* estimated total */
 
-    bool *found;              /* owned: which of `only` are there */
-    struct timespec times[2]; /* of the root, for futimens(3) when nothing is
-                                 changed in `to` any more */
-    struct ino_paths seen; /* owned: directories, and files with more names */
+    bool *found; /* owned: which paths of `only` exist */
+    /* of the root, for futimens(3) after the last change in `to` */
+    struct timespec times[2];
+    struct ino_paths seen; /* owned: directories and hard-linked files */
     uint64_t n_directories, n_files;
     uint64_t bytes;   /* copied */
-    uint64_t n_part;  /* files of which some bytes are missing */
-    uint64_t n_whole; /* names of which all is missing */
-    uint64_t n_bare;  /* names whose owner, mode, times or extended attributes
-                         the target has not taken */
+    uint64_t n_part;  /* files with some data missing */
+    uint64_t n_whole; /* names that are missing entirely */
+    /* names whose owner, mode, times or extended attributes the target
+     * rejected */
+    uint64_t n_bare;
 };
 
-/* Errors: -ENOSPC, -EIO and others of the target's filesystem, -ENOMEM: it was
- * given up; what is missing in the sources is no error */
+/* Copy the tree. Data missing from the sources is not an error.
+ * Errors, which abort the copy: -ENOSPC, -EIO and others of the target's
+ * filesystem; -ENOMEM */
 MUST_CHECK int tree_copy_run(struct tree_copy *copy);
 void tree_copy_close(struct tree_copy *copy);
 
-/* Whether a path is one of those that are wanted, is below one, or on the way
- * to one. */
+/* Whether `path` is one of the paths in `only`, or a descendant or ancestor of
+ * one. */
 bool tree_copy_is_wanted(char *const *only, size_t n_only, const char *path);
