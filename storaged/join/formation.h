@@ -1,27 +1,27 @@
-/* Founding a cluster: its first nodes agree who they are.
+/* Cluster bootstrap ("formation"): the initial nodes agree on their membership.
  *
- * The nodes of cluster.conf call each other (Hello) until each knows who founds
- * the cluster: a list of all of them, with the incarnations of their data
- * directories, from which the ids of the first replicas of each shard follow.
- * Two different lists would be two clusters, so a list is *agreed* only when
- * all who are in it have *chosen* it, and a data directory chooses once:
+ * The nodes of cluster.conf call each other (Hello) until each has the list of
+ * initial members ("founders") with the incarnations of their data directories.
+ * The ids of each shard's first replicas derive from that list. Two different
+ * lists would create two clusters. A list is therefore *agreed* only when all
+ * its members have *chosen* it, and a data directory chooses only once:
  *
- *              knows all nodes of            knows that all
- *              cluster.conf                  have chosen it
+ *            knows all nodes of            knows that all
+ *            cluster.conf                  have chosen it
  *   WAITING ───────────────────► (chosen) ─────────────────────► FORMED
- *      │  durably                    │  or a peer says that it is agreed
+ *      │  durably                    │  or a peer reports it as agreed
  *      └─────────────────────────────┴──► JOINING
- *        a peer says that a list without this directory is agreed
+ *            a peer reports that a list without this directory is agreed
  *
  * The choice includes whether the first map is placed by host. It is if all
  * founders support that, so that nodes of different releases form one cluster.
  *
- * A node that is JOINING has been given an empty disk, or has come later. It
- * waits until the cluster map says that it has replicas.
+ * A node is JOINING if it was given an empty disk or was added later. It waits
+ * until the cluster map assigns replicas to it.
  *
- * When a disk is lost between the first choice and the agreement, it is never
- * reached; the cluster, which is empty, has to be made anew. The log says so.
- */
+ * If a disk is lost between the first choice and the agreement, agreement is
+ * never reached. The cluster, which is still empty, must then be created again;
+ * a log message explains this. */
 #pragma once
 
 #include <stddef.h>
@@ -40,59 +40,62 @@ enum formation_state {
     FORMATION_JOINING
 };
 
-/* What the founders have agreed on. */
+/* The result that the initial members have agreed on. */
 struct formation_list {
     struct cluster_map *map; /* owned: version 2, with all incarnations and
                                 replica ids */
-    int64_t created_ns;      /* when the last of the data directories was first
-                                used, since the epoch: the cluster's birth */
+    /* the cluster's creation time, since the epoch: when the last of the data
+     * directories was first used */
+    int64_t created_ns;
 };
 
-/* The state is not FORMATION_WAITING any more and durable; `list` is borrowed
- * from the formation. Runs once, on its thread; may block, but not stop the
- * formation. */
+/* Called once, on the formation's thread, when a state other than
+ * FORMATION_WAITING has become durable. `list` is borrowed from the formation.
+ * The callback may block but must not stop the formation. */
 typedef void formation_done(void *context,
                             enum formation_state state,
                             const struct formation_list *list);
 
 struct formation_config {
     const char *dir;      /* borrowed by formation_new(): the data directory */
-    uint32_t node;        /* this one's id */
+    uint32_t node;        /* this node's id */
     uint64_t incarnation; /* of the data directory */
-    int64_t started_ns;   /* when that was first used */
-    struct cluster_map *map; /* counted: as cluster.conf has it */
+    int64_t started_ns;   /* when the data directory was first used */
+    struct cluster_map *map; /* counted reference: built from cluster.conf */
     struct rpc_client *rpc;  /* borrowed */
     formation_done *done;
     void *context; /* borrowed, for done */
 };
 
-/* Read what earlier starts have come to. Errors, told in `msg` in one line:
- * -EBADMSG the file is damaged or of another data directory; -EINVAL a newer
- * format; -EIO and others of open(2); -ENOMEM. */
+/* Create the formation and load the state that earlier runs have saved.
+ * Errors, described in one line in `msg`: -EBADMSG the file is damaged or of
+ * another data directory; -EINVAL it has a newer format; -EIO and others of
+ * open(2); -ENOMEM. */
 MUST_CHECK int formation_new(const struct formation_config *config,
                              struct formation **ret_formation,
                              struct errmsg *msg);
 
-/* Stopped or never started, and no request may be under way. NULL is allowed.
- */
+/* The formation must be stopped or never started, and no request may be in
+ * progress. NULL is allowed. */
 void formation_free(struct formation *formation);
 
-/* When the state is FORMATION_WAITING, start the thread that works for another
- * one; else there is nothing to do, and `done` is not called: ask
- * formation_state(). Errors: -EAGAIN no more threads */
+/* In state FORMATION_WAITING, start the thread that runs the bootstrap
+ * protocol. In any other state, do nothing and never call `done`; the caller
+ * checks formation_state().
+ * Errors: -EAGAIN no thread could be created */
 MUST_CHECK int formation_start(struct formation *formation);
 
-/* End the thread, if there is one. */
+/* Stop the thread, if it runs. */
 void formation_stop(struct formation *formation);
 
-/* Any thread. */
+/* Callable from any thread. */
 enum formation_state formation_state(struct formation *formation);
 
-/* What has been agreed, maybe without this data directory; NULL when
- * FORMATION_WAITING. Borrowed. Any thread. */
+/* Return the agreed list, which may not include this data directory, or NULL in
+ * state FORMATION_WAITING. The list is borrowed. Callable from any thread. */
 const struct formation_list *formation_get_list(struct formation *formation);
 
-/* The methods, for rpc_server_new(); borrowed. Peers that come late need them
- * for as long as the node runs. */
+/* Return the RPC methods for rpc_server_new(); the array is borrowed. They must
+ * be served for as long as the node runs, for peers that start late. */
 const struct rpc_method *formation_methods(struct formation *formation,
                                            size_t *ret_n);

@@ -1,5 +1,6 @@
-/* What a node keeps of the founding of its cluster (see formation.h): the file
- * `formation` of the data directory, and lists of founders. */
+/* A node's persistent record of the cluster bootstrap (see formation.h): the
+ * file `formation` in the data directory, and lists of initial members
+ * ("founders"). */
 #pragma once
 
 #include <stdbool.h>
@@ -9,16 +10,17 @@
 #include "common/err.h"
 #include "proto/cluster_map.h"
 
-/* A founder, and a data directory of this cluster. */
+/* An initial member of the cluster and its data directory. */
 struct founder {
     uint32_t node;
     uint64_t incarnation; /* not 0 */
     int64_t started_ns;
 };
 
-/* A choice of `founders`, one for each node of `map` in its order, with the ids
- * of the first replicas. With `by_host`, blocks and replicas are placed by
- * failure domain (proto/failure_domain.h). NULL when out of memory. Free with
+/* Create a choice from `founders`, which has one element per node of `map`, in
+ * map order. The choice includes the ids of the first replicas. With `by_host`,
+ * blocks and replicas are placed by failure domain (proto/failure_domain.h).
+ * Returns NULL when out of memory. Free the result with
  * gabion__formation__free_unpacked(choice, NULL). */
 Gabion__Formation *formation_choice_new(const struct cluster_map *map,
                                         const struct founder *founders,
@@ -27,18 +29,18 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
 /* A copy, or NULL when out of memory. */
 Gabion__Formation *formation_copy(const Gabion__Formation *formation);
 
-/* Whether what a peer sends is the formation of this cluster, agreed. */
+/* Whether a formation received from a peer is agreed and of this cluster. */
 bool formation_may_join(const Gabion__Formation *formation, uint64_t cluster);
 
-/* Whether a list that a peer sends is one: founders with ascending ids. */
+/* Whether a list received from a peer is valid: founders with ascending ids. */
 bool formation_is_list(Gabion__Founder *const *list, size_t n);
 
-/* Whether the list is the one of the choice. */
+/* Whether `list` equals the list in `choice`. */
 bool formation_is_same(const Gabion__Formation *choice,
                        Gabion__Founder *const *list,
                        size_t n);
 
-/* The place of `node` in the list, NULL when it is not there. */
+/* Return the entry of `node` in the list, or NULL if it has none. */
 const Gabion__Founder *formation_find(Gabion__Founder *const *list,
                                       size_t n,
                                       uint32_t node);
@@ -47,14 +49,16 @@ const Gabion__Founder *formation_find(Gabion__Founder *const *list,
 MUST_CHECK int formation_file_save(const char *dir,
                                    const Gabion__Formation *choice);
 
-/* If there is a choice: the data directory `dir`, a descriptor, is none of the
- * founders' any more. Errors: those of state_file_load(), told in `msg`, and
- * state_file_save() */
+/* If the data directory `dir`, a descriptor, has a saved choice, record that
+ * the directory is no longer an initial member.
+ * Errors: those of state_file_load(), described in `msg`, and of
+ *         state_file_save() */
 MUST_CHECK int formation_file_leave(int dir, struct errmsg *msg);
 
-/* Read the file; `*ret_choice` is NULL when there is none. `self` and the
- * cluster are those of the data directory. Errors: those of state_file_load(),
- * and -EBADMSG when it is of another data directory; told in `msg`. */
+/* Read the file; `*ret_choice` is NULL if it does not exist. `self` and
+ * `cluster` identify the data directory.
+ * Errors, described in `msg`: those of state_file_load(); -EBADMSG the file is
+ * of another data directory */
 MUST_CHECK int formation_file_load(const char *dir,
                                    uint64_t cluster,
                                    const struct founder *self,

@@ -1,10 +1,10 @@
-/* A node that has lost its metadata and still has its blocks: the directory
- * `meta` was removed, or was a disk of its own.
+/* Handles a node that has lost its metadata but still has its blocks: the
+ * directory `meta` was removed, or was on a separate disk.
  *
- * Its replicas have voted and acknowledged, so they must not begin anew as
- * those of a new cluster do. The node gets a new incarnation and takes part as
- * one that has come later: the others give it new replicas, and find its
- * blocks. */
+ * The node's replicas have voted and acknowledged entries, so they must not
+ * restart empty like those of a new cluster. The node gets a new incarnation
+ * and joins like a node that was added later. The other nodes assign it new
+ * replicas and find its blocks. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,16 +12,19 @@
 #include "common/err.h"
 #include "storaged/state/superblock.h"
 
-/* Before anybody has been told of the incarnation: see whether the metadata is
- * lost, and if so do the above. Errors, told in `msg`: of the disk */
+/* Check whether the metadata is lost. If so, give the node a new incarnation
+ * and make it join as a late node. Call before the incarnation is sent to any
+ * peer.
+ * Errors, described in `msg`: those of the disk */
 MUST_CHECK int metadata_lost_heed(struct superblock *superblock,
                                   struct errmsg *msg);
 
-/* There is metadata: from now on it is lost when it is missing. Errors,
- * likewise */
+/* Write a marker file recording that metadata exists. From then on, missing
+ * metadata counts as lost.
+ * Errors, described in `msg`: those of the disk */
 MUST_CHECK int metadata_lost_beware(const struct superblock *superblock,
                                     struct errmsg *msg);
 
-/* Whether the file that records the above exists with the wrong content. It
- * counts nevertheless, and metadata_lost_beware() writes it again. */
+/* Whether the marker file exists but has the wrong content. Such a marker still
+ * counts, and metadata_lost_beware() rewrites it. */
 bool metadata_lost_has_damaged_mark(const struct superblock *superblock);

@@ -1,13 +1,13 @@
-/* The node that has the cluster's authority lets others in: machines that show
- * a join token become nodes (Join), and nodes and clients get certificates that
- * expire later (Renew).
+/* Admits new nodes and renews certificates, on the node that has the cluster's
+ * certificate authority. A machine that presents a join token becomes a node
+ * (Join). Nodes and clients obtain certificates with a later expiry (Renew).
  *
- * Whoever wants to join has no identity yet, so there is a server for them
- * alone, which serves nothing else (proto/join_address.h). A token counts once:
- * shard 0 keeps that in the cluster map (AdmitJoin). Before the cluster is
- * founded there is no shard 0; until then it is this node that remembers, in
- * the file `joins` of its data directory, and tokens from before the founding
- * are void after it. */
+ * A joining machine has no identity yet, so a separate server handles joins and
+ * nothing else (proto/join_address.h). A token is valid once; shard 0 records
+ * its use in the cluster map (AdmitJoin). Before the cluster is bootstrapped,
+ * shard 0 does not exist, so this node records used tokens in the file `joins`
+ * of its data directory. Tokens issued before the bootstrap are invalid after
+ * it. */
 #pragma once
 
 #include <stddef.h>
@@ -23,37 +23,41 @@ struct map_keeper;
 struct registrar;
 
 struct registrar_config {
-    const char *authority;       /* borrowed by registrar_new(): a PEM file */
-    const char *conf;            /* likewise: cluster.conf */
-    const char *keys;            /* likewise: the cluster's keys, or NULL */
-    const char *dir;             /* likewise: the data directory */
-    const char *listen;          /* likewise: where the node listens */
-    struct identity *identity;   /* counted: the node's */
-    struct cluster_map *map;     /* counted: as `conf` has it */
+    const char *authority; /* borrowed by registrar_new(): a PEM file */
+    const char *conf;      /* borrowed by registrar_new(): cluster.conf */
+    /* borrowed by registrar_new(): the cluster's key file, or NULL */
+    const char *keys;
+    /* borrowed by registrar_new(): the data directory */
+    const char *dir;
+    /* borrowed by registrar_new(): the node's listen address */
+    const char *listen;
+    struct identity *identity;   /* counted reference: the node's */
+    struct cluster_map *map;     /* counted reference: built from `conf` */
     struct formation *formation; /* borrowed */
     struct map_keeper *maps;     /* borrowed */
     struct rpc_client *rpc;      /* borrowed */
 };
 
-/* Errors, told in `msg`: those of authority_load() and state_file_load();
- * -EINVAL the node believes in another authority; -ENOMEM */
+/* Errors, described in `msg`: those of authority_load() and state_file_load();
+ * -EINVAL the node trusts a different certificate authority; -ENOMEM */
 MUST_CHECK int registrar_new(const struct registrar_config *config,
                              struct registrar **ret_registrar,
                              struct errmsg *msg);
 
-/* Stopped or never started. NULL is allowed. */
+/* The registrar must be stopped or never started. NULL is allowed. */
 void registrar_free(struct registrar *registrar);
 
-/* Let others join. When that cannot be, as when another program has the port,
- * it is logged: the node has more important things to do. */
+/* Start accepting joins. A failure, such as the port being in use, is only
+ * logged, so that the node keeps serving. */
 void registrar_start(struct registrar *registrar);
 
 /* NULL is allowed. */
 void registrar_stop(struct registrar *registrar);
 
-/* Have those who want to join see another identity. NULL is allowed. */
+/* Present `identity` to joining machines from now on. `registrar` may be
+ * NULL. */
 void registrar_identify(struct registrar *registrar, struct identity *identity);
 
-/* The methods for the node's own server; borrowed. */
+/* Return the RPC methods for the node's main server; the array is borrowed. */
 const struct rpc_method *registrar_methods(struct registrar *registrar,
                                            size_t *ret_n);
