@@ -1,5 +1,5 @@
-/* A node says to the cluster that it is there with a data directory that the
- * cluster map does not know yet. */
+/* A node announces itself to the cluster when the cluster map does not yet list
+ * its data directory. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,21 +10,23 @@
 #include "proto/cluster_map.h"
 
 struct announce {
-    uint32_t node;          /* this one */
-    uint64_t incarnation;   /* of its data directory */
-    const char *address;    /* borrowed: where the others reach it */
-    bool joins;             /* the cluster was founded without the directory:
-                               it may take the place of another one */
-    struct rpc_client *rpc; /* borrowed */
+    uint32_t node;        /* this node's id */
+    uint64_t incarnation; /* of its data directory */
+    const char *address;  /* borrowed: where other nodes reach it */
+    /* the cluster was bootstrapped without this directory, which may replace
+     * another one */
+    bool joins;
+    struct rpc_client *rpc;         /* borrowed */
     bool (*is_over)(void *context); /* as in struct leader_call */
     void *context;                  /* borrowed, for is_over */
-    int told; /* private: the error that the log has told; 0: none */
+    int told; /* private: the last error logged; 0: none */
 };
 
-/* Whether the map knows the node as it is. */
+/* Whether the map lists the node as alive, with its current incarnation and
+ * address. */
 bool announce_is_known(const struct announce *announce,
                        const struct cluster_map *map);
 
-/* Announce it if the map does not know it; trouble is told in the log. Answers
- * whether there is something to try again. May block for some seconds. */
+/* Announce the node unless announce_is_known(). Errors are logged. Returns
+ * whether the caller should retry. May block for a few seconds. */
 bool announce_run(struct announce *announce, const struct cluster_map *map);

@@ -1,13 +1,14 @@
-/* The next step that brings the members of a Raft group to what the cluster map
- * lists. A pure function of what the group's leader sees; whoever leads next
- * goes on from what the group has come to.
+/* Computes the next step that moves a Raft group's membership towards the list
+ * in the cluster map. It is a pure function of the leader's view, so a new
+ * leader continues from the group's current state.
  *
- * Additions come before removals, so that there are never fewer voters than
- * need be, but for replicas that are lost anyway: one whose node has another,
- * listed one (its disk has been wiped), and those that do not answer. Taking
- * such a voter away makes no majority harder to reach, and adding another one
- * before would. No step leaves the group without a majority of voters that are
- * up and have nearly the whole log, and none waits for a node that is down. */
+ * Additions precede removals, so that the group never has fewer voters than
+ * necessary. The exceptions are replicas that are lost anyway: one whose node
+ * has another, listed replica (its disk was wiped), and unresponsive ones.
+ * Removing such a voter does not make a quorum harder to reach, whereas adding
+ * another voter first would. No step leaves the group without a majority of
+ * voters that are up and have nearly the whole log. No step waits for a node
+ * that is down. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,21 +17,21 @@
 #include "proto/cluster_map.h"
 #include "storaged/raft/raft_types.h"
 
-/* What the leader sees. */
+/* The leader's view of the group. */
 struct group_facts {
-    uint64_t self;                   /* the leader: a voter */
-    struct raft_members members;     /* committed */
-    bool keeps_up[RAFT_MEMBERS_MAX]; /* by place among the members: it is up and
-                                        has nearly the whole log */
-    bool is_up[15]; /* by place in the map's list: the node is connected */
+    uint64_t self;               /* the leader: a voter */
+    struct raft_members members; /* committed */
+    /* by index in `members`: the member is up and has nearly the whole log */
+    bool keeps_up[RAFT_MEMBERS_MAX];
+    bool is_up[15]; /* by index in the map's list: the node is connected */
 };
 
 enum group_step_kind {
-    GROUP_STEP_NONE,    /* done, or nothing that can be done now */
-    GROUP_STEP_ADD,     /* `member` as a standby */
-    GROUP_STEP_PROMOTE, /* make it a voter */
+    GROUP_STEP_NONE,    /* done, or no step is possible now */
+    GROUP_STEP_ADD,     /* add `member` as a standby */
+    GROUP_STEP_PROMOTE, /* make `member` a voter */
     GROUP_STEP_REMOVE,
-    GROUP_STEP_TRANSFER /* hand the leadership to it */
+    GROUP_STEP_TRANSFER /* transfer leadership to `member` */
 };
 
 struct group_step {
@@ -39,7 +40,7 @@ struct group_step {
                                   raft_group_set_member() */
 };
 
-/* `shard` has the ids of its replicas. */
+/* Return the next step. `shard` must include the ids of its replicas. */
 struct group_step group_step_next(const struct group_facts *facts,
                                   const struct cluster_shard *shard);
 

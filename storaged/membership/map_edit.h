@@ -1,5 +1,5 @@
-/* Changes of the cluster map, as messages: what the planner makes of the map
- * that is there. Each makes the map the next version. */
+/* The planner's edits of the cluster map, in its protobuf form. Each edit
+ * increments the map's version. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,60 +8,64 @@
 #include "common/err.h"
 #include "proto/cluster_map.h"
 
-/* A node with this data directory is there, at `address`. When the directory is
- * another one than before, all that was in the old one is lost: the node's
- * replicas get new ids. It is not dead any more. Errors: -ENOENT the map has no
- * such node; -EALREADY it says so already; -ENOMEM, -EIO no random numbers: the
- * map is to be thrown away */
+/* Record that the node is up at `address` with this data directory, and no
+ * longer dead. If the directory differs from the previous one, its old content
+ * is lost, and the node's replicas get new ids.
+ * Errors: -ENOENT no such node; -EALREADY nothing would change; -ENOMEM, -EIO
+ *         (no random numbers): the caller must discard the map */
 MUST_CHECK int map_edit_announce(Gabion__ClusterMap *map,
                                  uint32_t node,
                                  uint64_t incarnation,
                                  const char *address);
 
-/* Add a node, without a data directory yet. Errors: -EALREADY it has been added
- * just so and has not come yet; -EEXIST a node has this address; -ENOSPC too
- * many nodes; -ENOMEM */
+/* Add a node that has no data directory yet.
+ * Errors: -EALREADY an identical node was added and has not announced itself
+ *         yet; -EEXIST a node has this address; -ENOSPC too many nodes;
+ *         -ENOMEM */
 MUST_CHECK int map_edit_add_node(Gabion__ClusterMap *map,
                                  const char *address,
                                  uint32_t zone,
                                  uint32_t weight,
                                  uint32_t *ret_node);
 
-/* A join token that was made at `made_ms` has been used: it and all older ones
- * of the node are void. `join` stands for the attempt, not 0. Errors: -ENOENT;
- * -EEXIST it was void already; -EALREADY by the same attempt */
+/* Record the use of a join token issued at `made_ms`. That token and all older
+ * ones for the node become invalid. `join` identifies the attempt and is not 0.
+ * Errors: -ENOENT; -EEXIST the token was already invalid; -EALREADY the same
+ *         attempt has already used it */
 MUST_CHECK int map_edit_admit_join(Gabion__ClusterMap *map,
                                    uint32_t node,
                                    uint64_t made_ms,
                                    uint64_t join);
 
-/* Give a node up: its replicas and blocks are to move (map_spread.h,
- * map_place.h). Errors: -ENOENT; -EALREADY */
+/* Declare a node dead, so that its replicas and blocks are to be moved
+ * (map_spread.h, map_place.h). Errors: -ENOENT; -EALREADY */
 MUST_CHECK int map_edit_declare_dead(Gabion__ClusterMap *map, uint32_t node);
 
-/* All that a node has is to move, or it may have things again. Errors: -ENOENT;
- * -EALREADY */
+/* Start draining a node of its blocks and replicas or, without `drains`, make
+ * it eligible for them again. Errors: -ENOENT; -EALREADY */
 MUST_CHECK int map_edit_drain(Gabion__ClusterMap *map,
                               uint32_t node,
                               bool drains);
 
-/* Give a node another weight, which is valid. Errors: -ENOENT; -EALREADY */
+/* Set a node's weight, which must be valid. Errors: -ENOENT; -EALREADY */
 MUST_CHECK int map_edit_weigh(Gabion__ClusterMap *map,
                               uint32_t node,
                               uint32_t weight);
 
-/* Forget a node, whose id is never given again. The placement may still name
- * it: map_place() is next. Errors: -ENOENT; -EBUSY it shall replicate a shard
- */
+/* Remove a node. Its id is never reused. The placement may still refer to it,
+ * so call map_place() next.
+ * Errors: -ENOENT; -EBUSY the node is assigned a replica of a shard */
 MUST_CHECK int map_edit_remove(Gabion__ClusterMap *map, uint32_t node);
 
-/* The shard has nothing left but the replica `id` on the node: it gets a place,
- * and all others of the shard new ids. Errors: -EINVAL no such shard, or `id`
- * is 0; -ENOENT no such node; -EALREADY; -EIO: the map is to be thrown away */
+/* Record that replica `id` on `node` is the shard's only surviving replica. It
+ * is entered in the shard's list, and all other replicas of the shard get new
+ * ids.
+ * Errors: -EINVAL no such shard, or `id` is 0; -ENOENT no such node; -EALREADY;
+ *         -EIO the caller must discard the map */
 MUST_CHECK int map_edit_reclaim(Gabion__ClusterMap *map,
                                 uint32_t shard,
                                 uint32_t node,
                                 uint64_t id);
 
-/* A new id for a replica. Errors: -EIO */
+/* Generate a new replica id. Errors: -EIO */
 MUST_CHECK int map_edit_new_id(uint64_t *ret_id);

@@ -1,19 +1,20 @@
-/* Which nodes shall have the replicas of the metadata shards when nodes have
- * been added or given up: as few moves as can be, in distinct zones as far as
- * there are zones, to the nodes that have least for their weight.
+/* Assigns the replicas of the metadata shards to nodes after nodes were added
+ * or declared dead. It minimizes moves, uses distinct zones where possible, and
+ * prefers the nodes with the fewest replicas for their weight.
  *
  * A zone here is a failure domain (proto/failure_domain.h). Once the blocks are
- * spread over the domains, replicas also move from a domain that has more than
- * its share to one that was added or has returned. */
+ * spread over the domains, replicas also move from an overloaded domain to one
+ * that was added or has returned. */
 #pragma once
 
 #include "common/err.h"
 #include "proto/cluster_map.h"
 
-/* Move the replicas of nodes that are dead or draining to others, and give each
- * shard as many replicas as it should have (map->replicas), as far as there are
- * nodes that are neither and have a data directory. Without a node to move it
- * to, a replica stays: its node may come back. New replicas get new ids. Makes
- * the map the next version. Errors: -EALREADY nothing is to be done; -ENOMEM,
- * -EIO: the map is to be thrown away */
+/* Move replicas off dead and draining nodes, and bring each shard to
+ * map->replicas replicas, as far as eligible nodes exist. A node is eligible if
+ * it has a data directory and is neither dead nor draining. A replica without a
+ * destination stays, because its node may return. New replicas get new ids.
+ * Increments the map's version.
+ * Errors: -EALREADY nothing would change; -ENOMEM, -EIO the caller must discard
+ *         the map */
 MUST_CHECK int map_spread(Gabion__ClusterMap *map);

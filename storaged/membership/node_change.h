@@ -1,17 +1,17 @@
-/* What an administrator asks of a node: to be drained, to have another share,
- * to go. Pure: changes a map or says why not. */
+/* An administrator's changes to a node: drain, reweight, remove. Pure: modifies
+ * a map or returns the reason why it cannot. */
 #pragma once
 
 #include "common/err.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
-/* Make the next version of the map, in which blocks and replicas have other
- * places if need be. Errors, with the reason in `msg`: -ENOENT no such node;
- * -ENOSPC the others are too few for blocks or replicas; -EBUSY a node that is
- * to go shall still have some; -EINVAL no such change, or the weight is out of
- * range; -EALREADY it is so; -ENOMEM, -EIO. After an error the map is to be
- * thrown away. */
+/* Turn `map` into its next version, reassigning blocks and replicas if
+ * necessary. After an error the caller must discard the map.
+ * Errors, described in `msg`: -ENOENT no such node; -ENOSPC too few other nodes
+ * for the blocks or replicas; -EBUSY the node to remove is still assigned
+ * blocks or replicas; -EINVAL unknown change, or the weight is out of range;
+ * -EALREADY nothing would change; -ENOMEM, -EIO */
 MUST_CHECK int node_change_apply(Gabion__ClusterMap *map,
                                  const Gabion__ChangeNodeRequest *request,
                                  struct errmsg *msg);

@@ -1,4 +1,4 @@
-/* What a node of the cluster still has, by its own account. */
+/* The blocks and replicas that a node still stores, as it reports them. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,15 +13,16 @@ struct node_holdings {
     uint32_t n_replicas; /* of metadata shards */
 };
 
-/* Ask the node, which may take some seconds. Errors: -EHOSTUNREACH, -ETIMEDOUT
- * and others of rpc_call_sync(); those that the node tells; -EINVAL its address
- * is none */
+/* Query the node. May block for a few seconds.
+ * Errors: -EHOSTUNREACH, -ETIMEDOUT and others of rpc_call_sync(); those that
+ *         the node returns; -EINVAL its address is invalid */
 MUST_CHECK int node_holdings_ask(struct rpc_client *rpc,
                                  const struct cluster_map *map,
                                  const struct cluster_node *node,
                                  struct node_holdings *ret_holdings);
 
-/* Whether the leaders of all shards say that every block of every object is at
- * its home: what other nodes have is not needed. May take some seconds. */
+/* Whether all shard leaders report that every block of every object is on its
+ * assigned node ("home"), so that copies on other nodes are not needed. May
+ * block for a few seconds. */
 bool node_holdings_all_is_home(struct rpc_client *rpc,
                                const struct cluster_map *map);

@@ -1,5 +1,5 @@
-/* Brings the members of the Raft groups that this node leads to what the
- * cluster map lists, one step after the other (group_step.h): a thread. */
+/* A thread that changes the membership of the Raft groups that this node leads,
+ * one step at a time (group_step.h), until it matches the cluster map. */
 #pragma once
 
 #include <stdbool.h>
@@ -13,24 +13,26 @@ struct reconciler;
 
 struct reconciler_config {
     struct raft_node *raft; /* borrowed; started */
-    uint32_t node;          /* this one */
+    uint32_t node;          /* this node's id */
 
-    /* The newest map, a reference; and whether a node is connected. */
+    /* `map` returns a new reference to the newest map. `is_up` returns whether
+     * a node is connected. */
     struct cluster_map *(*map)(void *context);
     bool (*is_up)(void *context, uint32_t node);
 
-    /* Whether the shard's replica was recovered and is not in the map yet:
-     * until then the map is not to be followed. */
+    /* Returns nonzero if the shard's replica was recovered and is not in the
+     * map yet. Until it is, the reconciler must not apply the map to that
+     * shard. */
     uint64_t (*recovered)(void *context, uint32_t shard);
-    void *context; /* borrowed, for all of them */
+    void *context; /* borrowed, for the callbacks */
 };
 
 /* Starts its thread. Errors: -ENOMEM, -EAGAIN */
 MUST_CHECK int reconciler_new(const struct reconciler_config *config,
                               struct reconciler **ret_reconciler);
 
-/* Before raft_node_stop(). NULL is allowed. */
+/* Call before raft_node_stop(). NULL is allowed. */
 void reconciler_free(struct reconciler *reconciler);
 
-/* There is a new map. Any thread. */
+/* Notify the thread of a new map. Callable from any thread. */
 void reconciler_wake(struct reconciler *reconciler);

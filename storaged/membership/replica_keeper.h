@@ -1,13 +1,13 @@
-/* Keeps the replicas that this node has to what the cluster map lists: a
- * thread, woken by each new map.
+/* A background thread ("keeper") that makes this node's replicas match the
+ * cluster map. Each new map wakes it.
  *
- * It announces the node when the map does not know its data directory
- * (announce.h); makes the replicas that the map has given to it, which wait for
- * their group's leader to add them (reconciler.h); and forgets those that the
- * map does not list any more, once the leader says that they are not members. A
- * replica that may still be one must not vanish: it holds entries that count,
- * and votes. Ids are never used again, so that a replica that is out is out for
- * good. */
+ * It announces the node if the map does not list its data directory
+ * (announce.h). It creates the replicas that the map assigns to the node; these
+ * wait for their group's leader to add them (reconciler.h). It deletes replicas
+ * that the map no longer lists, once the leader confirms that they are not
+ * members. A replica that may still be a member must not be deleted, because
+ * its entries and votes count towards a quorum. Ids are never reused, so a
+ * removal is permanent. */
 #pragma once
 
 #include <stdbool.h>
@@ -21,17 +21,17 @@
 struct replica_keeper;
 
 struct replica_keeper_config {
-    struct announce announce; /* all but is_over and its context */
+    struct announce announce; /* set all but is_over and its context */
     struct raft_node *raft;   /* borrowed; started */
 
-    /* The newest map, a reference. */
+    /* Return a new reference to the newest map. */
     struct cluster_map *(*map)(void *context);
 
-    /* Whether the shard has a replica here, maybe one that has failed. */
+    /* Whether this node has a replica of the shard, even a failed one. */
     bool (*has)(void *context, uint32_t shard);
 
-    /* Make a new replica, and forget one. Trouble is told in the log; what
-     * failed is tried again. */
+    /* `make` creates a replica and `forget` deletes one. Failures are logged
+     * and retried. */
     void (*make)(void *context, uint32_t shard, uint64_t replica);
     void (*forget)(void *context, uint32_t shard);
 
@@ -39,19 +39,19 @@ struct replica_keeper_config {
      * one. Called where the replica leads. A failure is retried. */
     void (*migrate)(void *context, uint32_t shard, uint32_t feature_level);
 
-    /* The id that the replica was given by recovery (recover.h), 0: none; and
-     * that the map lists it now. */
+    /* `recovered` returns the id that recovery gave the replica (recover.h), or
+     * 0. `reclaimed` is called once the map lists that id. */
     uint64_t (*recovered)(void *context, uint32_t shard);
     void (*reclaimed)(void *context, uint32_t shard);
-    void *context; /* borrowed, for all of them */
+    void *context; /* borrowed, for the callbacks */
 };
 
 /* Starts its thread. Errors: -ENOMEM, -EAGAIN */
 MUST_CHECK int replica_keeper_new(const struct replica_keeper_config *config,
                                   struct replica_keeper **ret_keeper);
 
-/* Before the replicas are stopped. NULL is allowed. */
+/* Call before the replicas are stopped. NULL is allowed. */
 void replica_keeper_free(struct replica_keeper *keeper);
 
-/* There is a new map. Any thread. */
+/* Notify the thread of a new map. Callable from any thread. */
 void replica_keeper_wake(struct replica_keeper *keeper);
