@@ -1,4 +1,5 @@
-/* A group's log in memory: entries first..last without gaps. One thread. */
+/* A Raft group's in-memory log: entries first..last without gaps. For one
+ * thread. */
 #pragma once
 
 #include "storaged/raft/raft_types.h"
@@ -9,8 +10,8 @@ struct entry_list {
     size_t capacity;
     size_t start;
     size_t n;
-    uint64_t first; /* index of the first entry, or that a first would have */
-    uint64_t bytes; /* sizes of all data */
+    uint64_t first; /* index of the first entry; if empty, of the next one */
+    uint64_t bytes; /* total size of the entries' data */
 };
 
 /* An empty list whose first entry will be `first`. */
@@ -20,26 +21,26 @@ void entry_list_close(struct entry_list *list);
 /* Index of the last entry; first - 1 when there is none. */
 uint64_t entry_list_last(const struct entry_list *list);
 
-/* The entry and those behind it up to the last; NULL when it is not here.
- * Borrowed until the list changes. */
+/* Return the entry at `index`, or NULL if it is not in the list. The later
+ * entries follow it contiguously. Borrowed until the list changes. */
 const struct log_entry *entry_list_get(const struct entry_list *list,
                                        uint64_t index);
 
-/* Its term, 0 when it is not here. */
+/* Return the term of the entry at `index`, or 0 if it is not in the list. */
 uint64_t entry_list_term(const struct entry_list *list, uint64_t index);
 
-/* Append a copy of `entry`, whose index is that behind the last; the list takes
- * over the reference to its data unless it fails. Errors: -ENOMEM */
+/* Append a copy of `entry`, whose index must follow the last one. On success
+ * the list takes over the reference to its data. Errors: -ENOMEM */
 MUST_CHECK int entry_list_append(struct entry_list *list,
                                  const struct log_entry *entry);
 
 /* Drop entries >= index. */
 void entry_list_truncate(struct entry_list *list, uint64_t index);
 
-/* Drop entries <= index; at most all that are here. */
+/* Drop entries <= index, which may be beyond the last entry. */
 void entry_list_drop_to(struct entry_list *list, uint64_t index);
 
-/* Drop all; the next one will be `first`. */
+/* Drop all entries. The next entry will have index `first`. */
 void entry_list_restart(struct entry_list *list, uint64_t first);
 
 /* The newest entry of kind ENTRY_CHANGE at or below `index`, or NULL. */

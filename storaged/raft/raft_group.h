@@ -1,29 +1,30 @@
-/* One replica of one Raft group: the state machine of the protocol, without
- * disk, network, clock or threads.
+/* One replica of one Raft group: the protocol state machine, without disk,
+ * network, clock or threads.
  *
- *     submit, receive, tick ─► raft_group ─► persist ─► (log thread, one sync)
- *                                  │  ▲                     │
- *              send, apply, role ◄─┘  └─────── persisted ◄──┘
+ *   submit, receive, tick ─► raft_group ─► persist ─► (log thread, one sync)
+ *                              │  ▲                     │
+ *          send, apply, role ◄─┘  └─────── persisted ◄──┘
  *
- * It is the only user of libraft's raft_step(), and holds the guards that
- * libraft 0.22 needs; raft_group_internal.h lists them. All functions are for
- * one thread, the one that owns the group. Time is passed in, in milliseconds,
- * and must not go back (a clock that does is taken to stand still).
+ * This module is the only caller of libraft's raft_step(). It contains the
+ * workarounds ("guards") that libraft 0.22 needs, which raft_group_internal.h
+ * lists. Only the thread that owns the group may call its functions. The caller
+ * passes the time in milliseconds. Time must not go backwards; if it does, the
+ * clock is treated as stopped.
  *
- * What the group wants done goes out through the functions of struct
- * raft_group_ops, called from within the functions here. They must not call
- * back into the group: they queue.
+ * The group performs I/O through the callbacks in struct raft_group_ops, which
+ * run inside the functions here. Callbacks must not call back into the group;
+ * they only enqueue work.
  *
- * Order of durability: writes have serials and become durable in that order,
- * which the caller tells by raft_group_persisted(). Messages that depend on a
- * term or vote are held back in here until that is durable, so what `send` gets
- * may leave at once. Entries are acknowledged to the leader, and counted by the
- * leader itself, only when they are durable.
+ * Durability order: writes have serial numbers and become durable in that
+ * order, which the caller reports with raft_group_persisted(). The group holds
+ * back messages that depend on a term or vote until that is durable, so a
+ * message passed to `send` may be sent immediately. A follower acknowledges
+ * entries, and a leader counts its own, only once they are durable.
  *
- * A function that says a negative errno other than those it lists as refusals
- * has met something that must not be: the replica has *failed*. From then on
- * every function says the same. The caller stops the replica, tells a person
- * why (raft_group_error()), and may start it again from the disk. */
+ * Each function lists its non-fatal errors as "Refusals". Any other negative
+ * errno is fatal: the replica has *failed*, and every function returns that
+ * errno from then on. The caller then stops the replica, reports the reason to
+ * the operator (raft_group_error()), and may restart it from the disk. */
 #pragma once
 
 #include "proto/raft.pb-c.h"
@@ -38,54 +39,57 @@ enum group_role {
 };
 
 struct raft_group_ops {
-    /* Write to the disk. `write` and what it points to is valid only during the
-     * call; entries may be kept by a reference to their data. */
+    /* Write to the disk. `write` and everything it points to are valid only
+     * during the call. The callee may keep an entry by taking a reference to
+     * its data. */
     void (*persist)(void *context, const struct raft_write *write);
 
-    /* Send to the replica's node, in order. The callee owns the message and
-     * frees it by gabion__raft_message__free_unpacked(). It may be lost, and
-     * must be lost rather than come after a reconnect. */
+    /* Send a message to the replica's node, in order. The callee owns the
+     * message and frees it with gabion__raft_message__free_unpacked(). The
+     * message may be lost, and must be dropped rather than delivered after a
+     * reconnect. */
     void (*send)(void *context, uint32_t node, Gabion__RaftMessage *message);
 
-    /* Apply committed entries, each index once and in order; those of kinds
-     * other than ENTRY_OPS only move the applied index on. They are durable on
-     * a majority, maybe not yet here: the state machine may get ahead of the
-     * own disk's log, and skips what it has applied already. Borrowed; the data
-     * may be kept by a reference. */
+    /* Apply committed entries, each index once and in order. Kinds other than
+     * ENTRY_OPS only advance the applied index. The entries are durable on a
+     * majority, but perhaps not yet locally. The state machine may therefore
+     * get ahead of the local on-disk log, and must skip entries that it has
+     * already applied. The entries are borrowed; the callee may take a
+     * reference to their data. */
     void (*apply)(void *context, const struct log_entry *entries, size_t n);
 
-    /* Replace the state machine by a copy that has applied at least
-     * snapshot->index, fetched from replica `from` on `node`, the leader, or
-     * from any other; then call raft_group_installed(). Until then nothing is
-     * applied. There is no giving up: try again, or restart the replica. */
+    /* Replace the state machine with a copy that has applied at least
+     * snapshot->index, then call raft_group_installed(). The copy may come from
+     * the leader (replica `from` on `node`) or from any other replica. Nothing
+     * is applied in the meantime. An installation cannot be aborted: the callee
+     * must retry or restart the replica. */
     void (*install)(void *context,
                     const struct raft_pointer *snapshot,
                     uint64_t from,
                     uint32_t node);
 
-    /* The role or the term of a leadership has changed. When leadership is
-     * lost, nobody knows what becomes of entries that have been submitted and
-     * not applied. */
+    /* The role, or the term of a leadership, has changed. When leadership is
+     * lost, the outcome of entries that were submitted but not applied is
+     * unknown. */
     void (*role)(void *context, enum group_role role, uint64_t term);
 };
 
-/* Bugs to be planted by tests. */
-#define RAFT_PLANT_EARLY_SEND   1u  /* do not wait for term and vote */
-#define RAFT_PLANT_OLD_APPEND   2u  /* take entries below the compacted log */
-#define RAFT_PLANT_APPLY_BLIND  4u  /* apply while installing */
-#define RAFT_PLANT_NO_SETTLING  8u  /* no early RAFT_CONFIGURATION */
-#define RAFT_PLANT_HASTY_CHANGE 16u /* change members before the no-op */
-#define RAFT_PLANT_STRICT_VOTER                                              \
-    32u                             /* no vote without knowing to be a voter \
-                                     */
-#define RAFT_PLANT_OLD_REFUSAL 128u /* believe refusals of what is stored */
-#define RAFT_PLANT_SAME_TERM   256u /* a lone voter stays in its term */
-#define RAFT_PLANT_HIDDEN_TERM 64u  /* pre-votes do not show a higher term */
+/* Bugs that tests can inject. */
+#define RAFT_PLANT_EARLY_SEND   1u   /* do not wait for term and vote */
+#define RAFT_PLANT_OLD_APPEND   2u   /* accept already compacted entries */
+#define RAFT_PLANT_APPLY_BLIND  4u   /* apply while installing */
+#define RAFT_PLANT_NO_SETTLING  8u   /* no early RAFT_CONFIGURATION */
+#define RAFT_PLANT_HASTY_CHANGE 16u  /* change members before the no-op */
+#define RAFT_PLANT_STRICT_VOTER 32u  /* vote only when known to be a voter */
+#define RAFT_PLANT_OLD_REFUSAL  128u /* accept rejections of stored entries */
+#define RAFT_PLANT_SAME_TERM    256u /* a lone voter stays in its term */
+#define RAFT_PLANT_HIDDEN_TERM  64u  /* pre-votes do not show a higher term */
 
 struct raft_group_config {
     uint32_t group;
-    uint32_t node;         /* where this replica lives */
-    unsigned seed;         /* differs between replicas, or votes are split */
+    uint32_t node; /* the node that hosts this replica */
+    /* must differ between replicas to avoid split votes */
+    unsigned seed;
     unsigned election_ms;  /* 0: 500 */
     unsigned heartbeat_ms; /* 0: 50 */
     unsigned install_ms;   /* until a snapshot is offered again; 0: 1000 */
@@ -93,38 +97,43 @@ struct raft_group_config {
      * the bytes of their data. */
     uint64_t trailing;
     uint64_t trailing_bytes; /* 0: no bound */
-    /* The log may grow to so many bytes while the leader keeps it for a
-     * follower that was sent a snapshot (raft_lag.c). 0: it is not kept */
+    /* Maximum size of the log in bytes while the leader retains it for a
+     * follower that was sent a snapshot (raft_lag.c). 0: the log is not
+     * retained. */
     uint64_t retained_bytes;
-    /* Data in one message, unless a single entry has more. 0: 1 MiB */
+    /* Maximum bytes of data per message, unless a single entry is larger.
+     * 0: 1 MiB */
     uint64_t message_bytes;
-    unsigned plants;                  /* RAFT_PLANT_*; 0 but in tests */
-    const struct raft_group_ops *ops; /* borrowed for good */
+    unsigned plants;                  /* RAFT_PLANT_*; 0 except in tests */
+    const struct raft_group_ops *ops; /* borrowed for the group's life */
     void *context;                    /* borrowed, for ops */
 };
 
-/* Start a replica from what raft_log_load() has found: a state from an earlier
- * life, one made by raft_saved_bootstrap(), or one with nothing but an id,
- * which joins a group: it waits until a leader speaks to it. `saved` stays the
- * caller's; its entries' data is shared. `applied` is the index up to which the
- * state machine has applied; at least snapshot.index.
+/* Start a replica from the result of raft_log_load(). That is the state of an
+ * earlier run, a state from raft_saved_bootstrap(), or only an id. With only an
+ * id, the replica joins a group and waits until a leader contacts it. The
+ * caller keeps ownership of `saved`; the data of its entries is shared.
+ * `applied` is the state machine's applied index, at least snapshot.index.
  *
- * Callbacks may run before it returns. Errors: -EINVAL `saved` contradicts
- * itself, or applied < snapshot.index; -ENOMEM; -EBADMSG libraft refuses. */
+ * Callbacks may run before the function returns.
+ * Errors: -EINVAL `saved` is inconsistent, or applied < snapshot.index;
+ *         -ENOMEM; -EBADMSG libraft rejects the state. */
 MUST_CHECK int raft_group_new(const struct raft_group_config *config,
                               const struct raft_saved *saved,
                               uint64_t applied,
                               uint64_t now_ms,
                               struct raft_group **ret_group);
 
-/* Without callbacks. NULL is allowed. */
+/* Free the group without running any callback. NULL is allowed. */
 void raft_group_free(struct raft_group *group);
 
 /* As leader, append an entry with `data` for the state machine. On success the
- * group has a reference of its own to the data, and the entry has this index
- * and term: when an entry of that index and another term is applied, or a
- * snapshot beyond it installed by another leader, this one may be lost.
- * Refusals: -EAGAIN not the leader, or leadership is being handed over;
+ * group holds its own reference to the data, and `*ret_index` and `*ret_term`
+ * identify the entry. The entry may have been lost if an entry with that index
+ * and another term is applied, or if another leader installs a snapshot beyond
+ * it.
+ *
+ * Refusals: -EAGAIN not the leader, or a leadership transfer is in progress;
  * -EINVAL more than RAFT_DATA_MAX bytes; -ENOMEM */
 MUST_CHECK int raft_group_submit(struct raft_group *group,
                                  uint64_t now_ms,
@@ -132,33 +141,35 @@ MUST_CHECK int raft_group_submit(struct raft_group *group,
                                  uint64_t *ret_index,
                                  uint64_t *ret_term);
 
-/* Take a message, which must have passed raft_message_validate(). One for
- * another group or replica, maybe an earlier life of this one, is ignored. */
+/* Process a message, which must have passed raft_message_validate(). A message
+ * for another group or replica, such as a predecessor of this replica, is
+ * ignored. */
 MUST_CHECK int raft_group_receive(struct raft_group *group,
                                   uint64_t now_ms,
                                   const Gabion__RaftMessage *message);
 
-/* All writes with serials up to `serial` are on stable storage. */
+/* Report that all writes with serials up to `serial` are on stable storage. */
 MUST_CHECK int raft_group_persisted(struct raft_group *group,
                                     uint64_t now_ms,
                                     uint64_t serial);
 
-/* When raft_group_tick() is due; changes with every other call. Calling it
- * early does nothing. */
+/* Return when raft_group_tick() is due. Any other call may change that time. An
+ * early tick does nothing. */
 uint64_t raft_group_timeout_ms(const struct raft_group *group);
 MUST_CHECK int raft_group_tick(struct raft_group *group, uint64_t now_ms);
 
-/* The state machine is durable up to `index`: take that as a snapshot and
- * compact the log. Refusals: -EINVAL nothing that is applied and, in this
- * replica's log, durable, or not newer than the last one; -EBUSY a snapshot is
- * being installed, here or by a follower for which the log is kept; -ENOMEM */
+/* Record a snapshot at `index`, up to which the state machine is durable, and
+ * compact the log.
+ * Refusals: -EINVAL `index` is not applied, not durable in this replica's log,
+ * or not newer than the last snapshot; -EBUSY a snapshot is being installed,
+ * here or on a follower for which the log is retained; -ENOMEM */
 MUST_CHECK int raft_group_snapshot(struct raft_group *group,
                                    uint64_t now_ms,
                                    uint64_t index);
 
-/* What `install` asked for is done, and durable: the state machine has applied
- * up to `applied`. Refusals: -EINVAL nothing was asked for, or not that much is
- * applied. */
+/* Report that the installation requested by `install` is complete and durable,
+ * and that the state machine has applied up to `applied`.
+ * Refusals: -EINVAL no installation was requested, or `applied` is too low. */
 MUST_CHECK int raft_group_installed(struct raft_group *group,
                                     uint64_t now_ms,
                                     uint64_t applied);
@@ -181,21 +192,23 @@ struct raft_group_status {
     uint64_t catch_up_index;
     bool is_voter;               /* by the newest members */
     struct raft_members members; /* the newest, maybe not yet committed */
-    bool are_settled; /* leaders: they are committed, and so is the beginning
-                         of the term: they may be changed */
+    /* leaders only: the membership and the term's first entry are committed, so
+     * the membership may be changed */
+    bool are_settled;
 };
 void raft_group_get_status(const struct raft_group *group,
                            struct raft_group_status *ret_status);
 
-/* As leader, the highest index that is known to be durable on a member, itself
- * included: how far it lags, and what a snapshot should leave to it.
+/* As leader, return a member's match index: the highest index known to be
+ * durable on it. The member may be the leader itself. The index shows how far
+ * the member lags and which entries a snapshot should keep for it.
  * Refusals: -EAGAIN not the leader; -ENOENT no such member. */
 MUST_CHECK int raft_group_get_match(const struct raft_group *group,
                                     uint64_t replica,
                                     uint64_t *ret_index);
 
-/* The current term: the answer to a peer's term check. Must come from here, and
- * after the question has arrived. */
+/* Return the current term. The reply to a peer's term check must use this
+ * value, read after the request has arrived. */
 uint64_t raft_group_term(const struct raft_group *group);
 bool raft_group_is_leader(const struct raft_group *group);
 
@@ -208,14 +221,16 @@ bool raft_group_is_rolled_back(const struct raft_group *group);
 
 /* ------------------------------------------------- reading without the log */
 
-/* A linearizable read: (1) raft_group_read_begin() when it has arrived; (2) ask
- * the other voters for their terms, sending after (1), one question for all
- * reads that wait and all groups; (3) when raft_group_read_check() says 0, wait
- * until the state machine has applied `index`, then read.
+/* A linearizable read has three steps:
+ * 1. Call raft_group_read_begin() after the read has arrived.
+ * 2. Then request the terms of the other voters. One request can cover all
+ *    waiting reads of all groups.
+ * 3. When raft_group_read_check() returns 0, wait until the state machine has
+ *    applied `index`, then read.
  *
- * Sound since no voter's term was above `term` when it answered: so no leader
- * of a higher term was elected before (1), and whatever was acknowledged by
- * then is at or below `index`. */
+ * This is safe because no voter's term was above `term` when it replied. So no
+ * leader of a higher term was elected before step 1, and every change
+ * acknowledged by then is at or below `index`. */
 struct raft_read {
     uint64_t term;
     uint64_t index;
@@ -230,9 +245,9 @@ struct raft_answer {
 MUST_CHECK int raft_group_read_begin(const struct raft_group *group,
                                      struct raft_read *ret_read);
 
-/* Whether the answers so far, at most one of each replica, confirm the read.
- * Refusals: -EINPROGRESS not yet; -EAGAIN they cannot any more: it is not, or
- * was not all the time, the leader. */
+/* Check whether the replies so far, at most one per replica, confirm the read.
+ * Refusals: -EINPROGRESS not yet; -EAGAIN they never will, because this replica
+ * is not the leader or has not been the leader throughout. */
 MUST_CHECK int raft_group_read_check(const struct raft_group *group,
                                      const struct raft_read *read,
                                      const struct raft_answer answers[],
@@ -241,20 +256,22 @@ MUST_CHECK int raft_group_read_check(const struct raft_group *group,
 /* ------------------------------------------------------ changing the members
  */
 
-/* Members change one at a time, by entries. To add a replica: set() as spare or
- * standby, under an id that no replica ever had; raft_group_catch_up() and wait
- * for CATCH_UP_FINISHED; set() as voter. To take one away: remove() it.
+/* Membership changes are log entries and affect one member at a time. To add a
+ * replica, set it as a spare or standby with an id that was never used, call
+ * raft_group_catch_up(), wait for CATCH_UP_FINISHED, and set it as a voter. To
+ * remove one, call raft_group_remove_member().
  *
- * A voter cannot be made a standby, and a leader does not remove itself: it
- * hands over first. Who has the entry that takes its vote away would hold the
- * longest log of all and not stand for election, and libraft has it wait, and
- * the others with it, for the old leader.
+ * A voter cannot be demoted to standby, and a leader must transfer leadership
+ * before it is removed. Otherwise a replica that stores the entry revoking its
+ * own vote could have the longest log yet not stand for election. libraft would
+ * make it, and the others with it, wait for the old leader.
  *
- * `*ret_index` and `*ret_term` are those of the entry. Refusals: -EAGAIN not
- * the leader; -EBUSY another change, a catch-up or the beginning of the
- * leader's term is not yet committed; -EEXIST nothing would change; -ENOENT no
- * such member; -EINVAL id 0, node of a member changed, too many members, a
- * voter's role, or this replica itself; -ENOMEM */
+ * `*ret_index` and `*ret_term` identify the entry.
+ * Refusals: -EAGAIN not the leader; -EBUSY another change or the first entry of
+ * the leader's term is not yet committed, or a catch-up is running; -EEXIST
+ * nothing would change; -ENOENT no such member; -EINVAL the id is 0, there are
+ * too many members, or the change affects a member's node, a voter's role or
+ * this replica itself; -ENOMEM */
 MUST_CHECK int raft_group_set_member(struct raft_group *group,
                                      uint64_t now_ms,
                                      const struct raft_member *member,
@@ -282,10 +299,11 @@ MUST_CHECK int raft_group_catch_up(struct raft_group *group,
 enum catch_up raft_group_catch_up_state(const struct raft_group *group,
                                         uint64_t replica);
 
-/* Hand leadership to a voter (0: to one that has the whole log if any has).
- * Nothing can be submitted until it has worked or an election timeout has
- * passed. Refusals: -EAGAIN not the leader, or a transfer is running; -ENOENT
- * no such voter, or it is this one; -ENOMEM */
+/* Transfer leadership to the voter `replica`. With 0, choose a voter,
+ * preferably one that has the whole log. Submissions are refused until the
+ * transfer succeeds or an election timeout has passed.
+ * Refusals: -EAGAIN not the leader, or a transfer is in progress; -ENOENT no
+ * such voter, or it is this replica; -ENOMEM */
 MUST_CHECK int raft_group_transfer(struct raft_group *group,
                                    uint64_t now_ms,
                                    uint64_t replica);

@@ -1,65 +1,69 @@
-/* What the files of raft_group share: the group, and the guards around
- * raft_step() of libraft 0.22.1 with the reasons for each.
+/* Internals shared by the files of raft_group: the group's state, and the
+ * workarounds ("guards") around raft_step() of libraft 0.22.1, with the reason
+ * for each. To *settle* a membership change is to report it to libraft as
+ * committed (RAFT_CONFIGURATION).
  *
- *   G1  APPEND_ENTRIES that begin below the compacted log, or right behind it
- *       when the term of its last entry is forgotten, are answered as a
- *       heartbeat is: libraft takes entries that it has compacted for new
- *       ones, appends them behind its last, and reads beyond the message;
- *       the others it refuses. (raft_receive.c)
- *   G2  A change of members is delivered alone: libraft records it under the
- *       index of the batch's first new entry. (raft_receive.c)
- *   G3  INSTALL_SNAPSHOT while one is being installed is dropped: libraft
- *       ignores it, but leaks its members. (raft_receive.c)
- *   G4  Before a change is delivered to a follower, the one before it is
- *       settled (RAFT_CONFIGURATION): a leader begins a change only when the
- *       last one is committed, but libraft would remember the one before the
- *       last as what to roll back to. (raft_receive.c)
- *   G5  A leader appends an entry of its own term in any case, and changes
- *       members only when it is committed: libraft appends one only when its
- *       log is longer than what is committed, and never waits for it;
- *       members could then be changed on both sides of an election without
- *       an overlap of majorities. (raft_step.c, raft_change.c)
- *   G6  Entries are reported as persisted only when they are still in the
- *       log as they were written, newer than what was reported, and nothing
- *       is being installed: libraft would count them without looking.
- *       Snapshots are not ahead of them. (raft_group.c)
- *   G7  Nothing is applied while a snapshot is being installed: libraft
- *       raises the commit index all the same. (raft_step.c)
- *   G8  Every committed change of members is settled, also after a restart:
- *       until then libraft would refuse any other. (raft_step.c)
- *   G9  APPEND_ENTRIES and INSTALL_SNAPSHOT of the own term are dropped by a
- *       leader: two leaders of a term are the work of a reused id; libraft
- *       has only an assertion against it. (raft_receive.c)
- *   G10 After each step the log's end must be where libraft believes it.
- *       (raft_step.c)
- *   G11 A timeout in the past is put off by a heartbeat: that of a member
- *       that was made a spare stays there. (raft_group.c)
- *   G12 last_log_index of the answer to a stale leader is not initialised by
- *       libraft; it is zeroed. (raft_step.c)
- *   G13 A replica votes even if its own log does not say yet that it is a
- *       voter (as in section 4.1 of the thesis; the candidate knows who
- *       counts), and forgets a leader that it does not hear of any more.
- *       libraft refuses and waits: a group could be stuck for good when a
- *       leader dies between the commit of a promotion and its arrival.
- *       (raft_step.c, raft_group.c)
- *   G14 A refusal to a candidate of a lower term shows the own term: in pre-
- *       votes libraft hides it, so a replica of a higher term with an older
- *       log would refuse for ever those whom it should elect. (raft_step.c)
- *   G15 A refusal of entries that the leader knows to be stored, late or
- *       doubled, is dropped: libraft might step back behind them and would
- *       then, by an unsigned difference, send that follower nothing for as
- *       long as it leads. (raft_receive.c)
- *   G16 Votes that come when it is no candidate are dropped: libraft looks
- *       at what only a candidate has before it ignores them.
- *       (raft_receive.c)
- *   G17 A lone voter enters a new term before it leads: libraft makes it the
- *       leader of the term that it is in, where it, before a crash, or
- *       another may have led, so that one term could have two entries of one
- *       index. (raft_group.c, raft_receive.c)
- *   G18 A leader tells each follower what it has acknowledged. A follower
- *       whose log ends earlier has been rolled back, and fails: it may have
- *       forgotten votes too, and by G15 it would never catch up.
- *       (raft_step.c, raft_receive.c) */
+ * G1  An APPEND_ENTRIES is answered like a heartbeat if it starts below the
+ *     compacted log, or directly after it when the term of the last compacted
+ *     entry is no longer known. In the first case libraft treats compacted
+ *     entries as new, appends them after its last entry, and reads past the
+ *     end of the message. In the second it rejects them. (raft_receive.c)
+ * G2  A membership change is delivered alone, because libraft records it under
+ *     the index of the batch's first new entry. (raft_receive.c)
+ * G3  An INSTALL_SNAPSHOT that arrives during an installation is dropped.
+ *     libraft ignores it but leaks its members. (raft_receive.c)
+ * G4  Before a change is delivered to a follower, the previous one is settled.
+ *     A leader starts a change only when the previous one is committed, but
+ *     libraft would keep the one before that as its rollback target.
+ *     (raft_receive.c)
+ * G5  A leader always appends an entry of its own term, and changes the
+ *     membership only once that is committed. libraft appends one only when
+ *     its log has uncommitted entries, and never waits for it. Changes before
+ *     and after an election could then have disjoint majorities.
+ *     (raft_step.c, raft_change.c)
+ * G6  Entries are reported as persisted only if they are still in the log as
+ *     written, are newer than those already reported, and no snapshot is being
+ *     installed. libraft would count them without checking. Snapshots never
+ *     run ahead of the persisted entries. (raft_group.c)
+ * G7  Nothing is applied while a snapshot is being installed, although libraft
+ *     still advances the commit index. (raft_step.c)
+ * G8  Every committed membership change is settled, also after a restart.
+ *     Until then libraft would reject any further change. (raft_step.c)
+ * G9  A leader drops APPEND_ENTRIES and INSTALL_SNAPSHOT of its own term. Two
+ *     leaders in one term result from a reused id, and libraft has only an
+ *     assertion against that. (raft_receive.c)
+ * G10 After each step, the log's last index must equal libraft's.
+ *     (raft_step.c)
+ * G11 A timeout in the past is postponed by one heartbeat interval, because
+ *     the timeout of a member that became a spare never advances.
+ *     (raft_group.c)
+ * G12 libraft leaves last_log_index uninitialised in the reply to a stale
+ *     leader, so it is zeroed. (raft_step.c)
+ * G13 A replica votes even if its own log does not yet list it as a voter (as
+ *     in section 4.1 of the Raft thesis; the candidate knows which votes
+ *     count), and forgets a leader that no longer sends to it. libraft refuses
+ *     and waits, so a group could be stuck permanently if a leader dies after
+ *     a promotion commits but before it reaches the promoted replica.
+ *     (raft_step.c, raft_group.c)
+ * G14 A vote denied to a candidate of a lower term carries the voter's own
+ *     term. libraft hides it in pre-votes, so a replica with a higher term and
+ *     an older log would keep rejecting the candidates that it should elect.
+ *     (raft_step.c)
+ * G15 A late or duplicate rejection of entries that the leader knows to be
+ *     stored is dropped. libraft might move back before those entries, and an
+ *     unsigned underflow would then stop it from sending anything to that
+ *     follower for the rest of its leadership. (raft_receive.c)
+ * G16 Votes that arrive when the replica is not a candidate are dropped,
+ *     because libraft reads candidate-only state before it ignores them.
+ *     (raft_receive.c)
+ * G17 A sole voter starts a new term before it leads. libraft makes it leader
+ *     of its current term, in which it (before a crash) or another replica may
+ *     already have led. One term could then have two entries with one index.
+ *     (raft_group.c, raft_receive.c)
+ * G18 A leader sends each follower the index that the follower has
+ *     acknowledged. A follower whose log ends earlier has been rolled back,
+ *     and fails: it may have lost votes too, and by G15 it would never catch
+ *     up. (raft_step.c, raft_receive.c) */
 #pragma once
 
 #include <raft.h>
@@ -87,7 +91,7 @@ struct raft_group {
     struct raft raft; /* libraft's */
     struct raft_group_config config;
     uint64_t replica;
-    struct entry_list log;        /* what libraft believes to be in the log */
+    struct entry_list log;        /* mirrors libraft's view of the log */
     struct raft_pointer snapshot; /* index 0: none */
 
     uint64_t serial;      /* of the last write */
@@ -99,78 +103,80 @@ struct raft_group {
 
     bool installing;
     struct raft_pointer install; /* what is being installed */
-    uint64_t install_applied;    /* of what has been put in place */
+    uint64_t install_applied;    /* applied index of the installed copy */
     uint64_t install_serial;     /* of the write that records it; 0: none yet */
 
     struct laggard laggards[RAFT_MEMBERS_MAX]; /* of the present leadership */
     uint64_t catch_up_index; /* as in struct raft_group_status */
 
-    uint64_t settled;      /* changes up to here are known to libraft */
+    /* libraft knows that changes up to here are committed */
+    uint64_t settled;
     uint64_t delivered;    /* entries up to here have been given to apply */
     uint64_t floor;        /* last index when leadership began */
     bool wants_noop;       /* G5 */
-    bool answers_stale;    /* G12: the message in hand is of a lower term */
-    bool is_asked_to_vote; /* G13: the message in hand asks for a vote */
+    bool answers_stale;    /* G12: the current message is of a lower term */
+    bool is_asked_to_vote; /* G13: the current message requests a vote */
 
-    struct buf *submitting; /* borrowed: data of the entry in hand */
+    struct buf *submitting; /* borrowed: data of the entry being submitted */
     uint64_t now_ms;
     uint64_t ticked_ms; /* last time of raft_group_tick() */
     bool is_busy;       /* inside a function: callbacks must not call */
     int failed;         /* negative errno, 0: no */
-    struct errmsg why;  /* it has failed */
+    struct errmsg why;  /* reason for the failure */
     struct log_limit complaints;
 };
 
-/* The errno of libraft's code. */
+/* Convert a libraft error code to an errno. */
 int group_errno(int code);
 
-/* Fail: remember and say why. Returns rc. */
+/* Mark the group as failed and record the reason. Returns `rc`. */
 int group_fail(struct raft_group *group, int rc, const char *what);
 
-/* Enter and leave a public function. Enter says the error of a group that has
- * failed. */
+/* Called on entry to and exit from each public function. group_enter() returns
+ * the stored error if the group has failed. */
 MUST_CHECK int group_enter(struct raft_group *group, uint64_t now_ms);
 int group_leave(struct raft_group *group, int rc);
 
-/* One raft_step() with all that follows from it. With `refusable` the errors of
- * the step itself are only returned, and do not make the group fail. */
+/* Run one raft_step() and process its updates. With `refusable`, an error of
+ * the step itself is only returned and does not fail the group. */
 MUST_CHECK int group_step(struct raft_group *group,
                           struct raft_event *event,
                           bool refusable);
 
-/* Tell libraft that the change at `index`, which is in the log, is committed.
- */
+/* Report to libraft that the membership change at `index`, which must be in the
+ * log, is committed. */
 MUST_CHECK int group_settle(struct raft_group *group, uint64_t index);
 
-/* What steps have left to do, each by steps of its own. */
+/* Do the work that earlier steps have deferred, each item in further steps. */
 MUST_CHECK int group_follow_up(struct raft_group *group);
 
-/* Append an entry as leader, without following up. Refusals as
- * raft_group_submit(). */
+/* As leader, append an entry without calling group_follow_up(). Refusals: those
+ * of raft_group_submit(). */
 MUST_CHECK int group_append(struct raft_group *group,
                             enum entry_kind kind,
                             struct buf *data);
 
-/* Hand what has been held back to `send`, as far as it may go now. */
+/* Pass to `send` the held messages whose term and vote are now durable. */
 void group_release_held(struct raft_group *group);
 
-/* Whether the members may be changed, and the newest ones are committed. */
+/* Whether the newest membership is committed and may be changed. */
 bool group_is_settled(const struct raft_group *group);
 
 /* Whether this replica is the only voter among `members`. */
 bool group_is_lone(const struct raft_group *group,
                    const struct raft_members *members);
 
-/* The members that libraft goes by: the newest in log or snapshot. */
+/* Return the membership that libraft uses: the newest in the log or
+ * snapshot. */
 void group_members(const struct raft_group *group,
                    struct raft_members *ret_members);
 
 /* ---- raft_lag.c ---- */
 
-/* As leader, a snapshot is being offered to `replica`. */
+/* As leader, record that a snapshot is being offered to `replica`. */
 void group_note_offer(struct raft_group *group, uint64_t replica);
 
-/* A message has been processed. */
+/* Update the state of lagging followers after `message` has been processed. */
 void group_note_progress(struct raft_group *group,
                          const Gabion__RaftMessage *message);
 

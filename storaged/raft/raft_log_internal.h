@@ -1,4 +1,4 @@
-/* What the files of the log store share. */
+/* Internals shared by the files of the Raft log store. */
 #pragma once
 
 #include <sqlite3.h>
@@ -27,7 +27,7 @@ enum log_statement {
 
 struct raft_log {
     struct meta_sql sql; /* owned */
-    bool failed;         /* for good */
+    bool failed;         /* never reset */
     bool in_turn;
     int wal_pages; /* in SQLite's log, after the last commit */
 };

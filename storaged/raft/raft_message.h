@@ -1,8 +1,9 @@
-/* Raft's messages: between libraft's structs and those of proto/raft.proto, and
- * the frames that carry those of many groups.
+/* Converts Raft messages between libraft's structs and proto/raft.proto, and
+ * packs the messages of many groups into frames.
  *
- * Nothing from a peer reaches libraft unchecked: its packages are built without
- * assertions, so that what it "knows" cannot happen goes on silently. */
+ * All input from a peer is validated before it reaches libraft. Packaged builds
+ * of libraft have assertions disabled, so they would not detect a violated
+ * assumption. */
 #pragma once
 
 #include <raft.h>
@@ -16,7 +17,7 @@
 #define RAFT_FRAME_MESSAGES_MAX  4096u
 #define RAFT_NUMBER_MAX          ((uint64_t)INT64_MAX) /* terms, indexes */
 
-/* Who sends, and what the bodies of messages are filled from. */
+/* The sending replica, and the sources of the message bodies. */
 struct raft_sender {
     uint32_t group;
     uint64_t replica;
@@ -25,19 +26,20 @@ struct raft_sender {
     const struct raft_pointer *snapshot; /* borrowed */
 };
 
-/* Encode what libraft wants sent. Of APPEND_ENTRIES and INSTALL_SNAPSHOT it
- * leaves the entries and the members to us: they come from the sender's log and
- * snapshot. On success `*ret_message` is the caller's to free by
- * gabion__raft_message__free_unpacked(), and `*ret_node` the node it is for.
- * Errors: -ENOMEM; -EBADMSG libraft wants to send what the sender does not
- * have: they do not agree any more, the replica must stop. */
+/* Encode a message that libraft wants to send. libraft omits the entries of
+ * APPEND_ENTRIES and the members of INSTALL_SNAPSHOT; they are taken from the
+ * sender's log and snapshot. On success `*ret_node` is the destination, and the
+ * caller frees `*ret_message` with gabion__raft_message__free_unpacked().
+ *
+ * Errors: -ENOMEM; -EBADMSG libraft refers to data that the sender does not
+ *         have: their states have diverged, and the replica must stop. */
 MUST_CHECK int raft_message_encode(const struct raft_sender *sender,
                                    const struct raft_message *message,
                                    Gabion__RaftMessage **ret_message,
                                    uint32_t *ret_node);
 
-/* Check the form of what a peer says: ranges, what must be there, and that the
- * numbers of a message agree. 0 or -EINVAL with the reason in `msg`. */
+/* Validate a peer's message: value ranges, required fields, and consistency
+ * between its numbers. Returns 0, or -EINVAL with the reason in `msg`. */
 MUST_CHECK int raft_message_validate(const Gabion__RaftMessage *message,
                                      struct errmsg *msg);
 
@@ -47,16 +49,17 @@ struct raft_incoming {
     char address[RAFT_ADDRESS_MAX];
 };
 
-/* Decode a message that has passed raft_message_validate(). Of APPEND_ENTRIES
- * only the entries at `skip`..skip+n-1 are taken, with what stands before them
- * as the previous one, so that a message can be delivered in parts. For other
- * types skip and n are 0.
+/* Decode a message that has passed raft_message_validate(). For APPEND_ENTRIES,
+ * only the entries `skip`..skip+n-1 are decoded, with the entry before them as
+ * the previous one, so that a message can be delivered in parts. For other
+ * types, `skip` and `n` are 0.
  *
- * Ownership is that of libraft 0.22: raft_step() takes over the one batch with
- * the data of all entries, or the members of a snapshot; the array of entries
- * stays ours, must live until the update has been handled, and is freed by
- * raft_incoming_close(). What is not given to raft_step() is freed by
- * raft_incoming_discard() instead. Errors: -ENOMEM */
+ * Ownership follows libraft 0.22. raft_step() takes over the single batch that
+ * holds the data of all entries, or the members of a snapshot. The caller keeps
+ * the array of entries until the update has been handled, then frees it with
+ * raft_incoming_close(). A message that is not passed to raft_step() is freed
+ * with raft_incoming_discard() instead.
+ * Errors: -ENOMEM */
 MUST_CHECK int raft_message_decode(const Gabion__RaftMessage *message,
                                    size_t skip,
                                    size_t n,
@@ -64,36 +67,37 @@ MUST_CHECK int raft_message_decode(const Gabion__RaftMessage *message,
 void raft_incoming_close(struct raft_incoming *incoming);
 void raft_incoming_discard(struct raft_incoming *incoming);
 
-/* Entries as libraft takes them: one array and one batch, both from
- * raft_calloc() and raft_malloc(), the data at offsets that are multiples of 8.
- * `*ret_entries` is NULL when n is 0. Errors: -ENOMEM */
+/* Convert entries to libraft's form: one array and one batch, allocated with
+ * raft_calloc() and raft_malloc(), with the data at offsets that are multiples
+ * of 8. `*ret_entries` is NULL when n is 0. Errors: -ENOMEM */
 MUST_CHECK int raft_message_entries(Gabion__RaftEntry *const *entries,
                                     size_t n,
                                     struct raft_entry **ret_entries);
 
-/* Members as libraft takes them; the caller closes it by
- * raft_configuration_close() unless raft_step() takes it over. Errors: -ENOMEM
- */
+/* Convert members to libraft's form. The caller releases `*ret_conf` with
+ * raft_configuration_close() unless raft_step() takes it over.
+ * Errors: -ENOMEM */
 MUST_CHECK int raft_message_members(const struct raft_members *members,
                                     struct raft_configuration *ret_conf);
 
-/* Pack messages, which stay the caller's, into one frame. `*ret_data` has one
- * reference. Errors: -ENOMEM */
+/* Pack messages (borrowed) into one frame. The caller owns the only reference
+ * to `*ret_data`. Errors: -ENOMEM */
 MUST_CHECK int raft_frame_pack(uint64_t cluster,
                                Gabion__RaftMessage *const *messages,
                                size_t n,
                                struct buf **ret_data);
 
-/* Unpack a frame and check all of it. `*ret_frame` is the caller's to free by
- * gabion__raft_frame__free_unpacked(). Errors, told in `msg`: -EBADMSG not a
- * frame; -EINVAL a message has not the right form; -ESTALE another cluster */
+/* Unpack and fully validate a frame. The caller frees `*ret_frame` with
+ * gabion__raft_frame__free_unpacked().
+ * Errors, described in `msg`: -EBADMSG not a frame; -EINVAL a message is
+ * malformed; -ESTALE the frame is of another cluster */
 MUST_CHECK int raft_frame_unpack(const void *bytes,
                                  size_t size,
                                  uint64_t cluster,
                                  Gabion__RaftFrame **ret_frame,
                                  struct errmsg *msg);
 
-/* By what a stream begins. */
+/* The first message of a stream. */
 struct raft_opening {
     uint64_t cluster;
     uint32_t from_node;
@@ -101,13 +105,14 @@ struct raft_opening {
     uint64_t stream; /* its number, raft_peers.c */
 };
 
-/* `*ret_data` has one reference. Errors: -ENOMEM */
+/* Pack an opening. The caller owns the only reference to `*ret_data`.
+ * Errors: -ENOMEM */
 MUST_CHECK int raft_opening_pack(const struct raft_opening *opening,
                                  struct buf **ret_data);
 
-/* Unpack and check what is to be an opening for us, node `node` of `cluster`.
- * Errors, told in `msg`: -EBADMSG it is none; -EINVAL it names no node; -ESTALE
- * another cluster, or meant for another node */
+/* Unpack an opening and check that it is addressed to `node` of `cluster`.
+ * Errors, described in `msg`: -EBADMSG not an opening; -EINVAL it names no
+ * node; -ESTALE it is for another cluster or another node */
 MUST_CHECK int raft_opening_unpack(const void *bytes,
                                    size_t size,
                                    uint64_t cluster,

@@ -1,18 +1,19 @@
-/* What the files of raft_node share.
+/* Internals shared by the files of raft_node.
  *
- *   raft_node.c    life of a node, and what other threads call
+ *   raft_node.c    life cycle, and the functions that other threads call
  *   raft_turn.c    the raft thread: turns, timers, the peers' messages
- *   raft_replica.c one replica on the raft thread: what its group says is
- *                  queued and handed over in order
+ *   raft_replica.c one replica on the raft thread: its group's callbacks are
+ *                  queued and delivered in order
  *   raft_writer.c  the log thread
- *   raft_restart.c adding, taking out, and the thread that starts again
+ *   raft_restart.c adding and removing replicas; the restart thread ("keeper")
  *
- * Locks, none taken while another is held, but for inbox.lock within log_lock:
- *   inbox.lock   what waits for the raft thread
- *   table_lock   which replicas there are, as others see them
- *   writer.lock  the turn between the raft thread and the log thread
- *   log_lock     the log; held while it works
- *   keeper.lock  what waits for the thread that starts replicas again */
+ * Locks. None is taken while another is held, except inbox.lock inside
+ * log_lock:
+ *   inbox.lock   the input queued for the raft thread
+ *   table_lock   the table of replicas, as other threads see it
+ *   writer.lock  the turn passed between the raft thread and the log thread
+ *   log_lock     the log; held during log operations
+ *   keeper.lock  the work queued for the restart thread */
 #pragma once
 
 #include <pthread.h>
@@ -30,13 +31,13 @@
 enum log_item_kind {
     LOG_ITEM_WRITE,
     LOG_ITEM_FORGET, /* erase the group's replica */
-    LOG_ITEM_NOTHING /* only tells when all before it is done */
+    LOG_ITEM_NOTHING /* a barrier: completes after all earlier items */
 };
 
-/* A job that the raft thread runs, once, and tells when it has been done. */
+/* A job that the raft thread runs once and then reports as done. */
 struct node_job {
-    /* Runs on the raft thread. Says whether the job is done, else another one
-     * will call node_job_done(). */
+    /* Runs on the raft thread. Returns whether the job is done; if not, other
+     * code calls node_job_done() later. */
     bool (*run)(struct raft_node *node, struct node_job *job);
     uint32_t group;
     int rc;
@@ -48,15 +49,16 @@ struct node_job {
 struct log_item {
     enum log_item_kind kind;
     uint32_t group;
-    uint64_t life;                /* of the replica, for LOG_ITEM_WRITE */
-    struct node_job *job;         /* borrowed: waits for this; or NULL */
+    uint64_t life; /* of the replica, for LOG_ITEM_WRITE */
+    /* borrowed: the job waiting for this item, or NULL */
+    struct node_job *job;
     struct raft_write write;      /* its pointers are not used */
     struct log_entry *entries;    /* owned, write.n_entries, with their data */
     size_t capacity;              /* of entries */
     struct raft_pointer *pointer; /* owned: write.snapshot; or NULL */
 };
 
-/* What is written by one transaction. */
+/* The items that one transaction writes. */
 struct log_turn {
     struct log_item *items; /* owned */
     size_t n_items;
@@ -70,7 +72,7 @@ struct log_writer {
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t wake;
     pthread_cond_t idle;
-    bool has_turn; /* `turn` is the log thread's */
+    bool has_turn; /* the log thread owns `turn` */
     bool is_ending;
     struct log_turn turn;
     struct metric_calls syncs; /* atomic: turns that have written */
@@ -82,8 +84,8 @@ struct log_writer {
 enum replica_state {
     REPLICA_STARTING, /* in raft_node_add() */
     REPLICA_RUNNING,
-    REPLICA_FAILED,     /* waits for due_ms, and for writes under way */
-    REPLICA_RESTARTING, /* with the keeper */
+    REPLICA_FAILED,     /* waits for due_ms and for writes in flight */
+    REPLICA_RESTARTING, /* handled by the restart thread */
 };
 
 enum handover_kind {
@@ -92,7 +94,8 @@ enum handover_kind {
     HANDOVER_ROLE,
 };
 
-/* What a group has said to its state machine and that has not seen it yet. */
+/* A queued callback from a group that its state machine has not received
+ * yet. */
 struct handover {
     enum handover_kind kind;
     size_t n_entries;             /* apply: the next ones of `entries` */
@@ -110,14 +113,18 @@ struct node_replica {
     void *context;                      /* borrowed, for machine */
     enum replica_state state;
     struct raft_group *raft; /* owned; when it runs */
-    uint64_t life;           /* counts starts; differs from all others' */
-    uint64_t due_ms;         /* runs: of the tick; has failed: of the restart */
-    uint64_t barrier;        /* failed: turn that must be done before */
-    uint64_t stored;         /* all writes up to this serial are durable */
-    uint64_t persisted;      /* up to this the group knows it */
-    int broken;              /* a callback had no memory: negative errno */
-    bool is_touched;         /* has been worked with in this turn */
-    struct node_job *leaving; /* to be taken out once it is not restarting */
+    uint64_t life;           /* id of this start; unique on the node */
+    /* running: time of the next tick; failed: of the restart */
+    uint64_t due_ms;
+    /* failed: the turn that must complete before the restart */
+    uint64_t barrier;
+    uint64_t stored;    /* all writes up to this serial are durable */
+    uint64_t persisted; /* last serial reported to the group as durable */
+    /* negative errno if a callback ran out of memory */
+    int broken;
+    bool is_touched; /* was stepped in this turn */
+    /* removal job that waits for the restart to end */
+    struct node_job *leaving;
 
     struct handover *handovers; /* owned */
     size_t n_handovers;
@@ -127,14 +134,14 @@ struct node_replica {
     size_t entries_capacity;
 
     struct raft_view view;  /* guarded by table_lock */
-    bool has_view;          /* so */
-    bool wants_fail;        /* so */
-    struct errmsg fail_why; /* so */
+    bool has_view;          /* guarded by table_lock */
+    bool wants_fail;        /* guarded by table_lock */
+    struct errmsg fail_why; /* guarded by table_lock */
 
     struct errmsg complaint; /* what was logged last */
     struct log_limit complaints;
 
-    /* While it restarts the keeper's: */
+    /* The restart thread owns these members while the replica restarts. */
     struct node_job restarted; /* its `rc` is that of the restart */
     struct raft_saved saved;
     uint64_t applied;
@@ -145,7 +152,7 @@ struct node_replica {
 /* ---------------------------------------------------------------------- node
  */
 
-/* A peer and what this turn has for it. */
+/* A peer and the messages queued for it in this turn. */
 struct node_peer {
     uint32_t node;
     Gabion__RaftMessage **messages; /* owned */
@@ -165,7 +172,7 @@ struct node_frame {
     struct node_frame *next;
 };
 
-/* What waits for the raft thread. */
+/* The input queued for the raft thread. */
 struct node_input {
     struct node_frame *frames; /* owned */
     struct node_frame **frames_end;
@@ -173,16 +180,16 @@ struct node_input {
     struct raft_submission **submissions_end;
     struct node_job *jobs; /* borrowed */
     struct node_job **jobs_end;
-    bool has_failures; /* some replica wants to fail */
+    bool has_failures; /* some replica has wants_fail set */
     bool has_turn;     /* the log thread is done */
-    bool log_failed;   /* another thread has seen it fail */
+    bool log_failed;   /* another thread has seen the log fail */
 };
 
 struct node_inbox {
     pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t wake;  /* the raft thread */
-    pthread_cond_t done;  /* those who wait for jobs */
-    bool is_waiting;      /* the raft thread, for wake */
+    pthread_cond_t wake;  /* wakes the raft thread */
+    pthread_cond_t done;  /* wakes threads that wait for jobs */
+    bool is_waiting;      /* the raft thread is waiting on `wake` */
     enum node_state state;
     struct node_input input;
 };
@@ -193,8 +200,8 @@ struct log_restarter {
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t wake;
     bool is_ending;
-    bool wants_log;                /* to be opened again */
-    struct node_replica *replicas; /* borrowed: to be started again */
+    bool wants_log;                /* the log must be reopened */
+    struct node_replica *replicas; /* borrowed: to be restarted */
     struct node_replica **replicas_end;
 };
 
@@ -211,97 +218,107 @@ struct raft_node {
     pthread_mutex_t log_lock; /* guards the log */
     struct raft_log *log;     /* owned; NULL: failed, not open again yet */
 
-    pthread_mutex_t table_lock;  /* the raft thread changes the table with the
-                                    lock, and reads it without */
-    pthread_cond_t view_changed; /* some replica's view, with table_lock */
+    pthread_mutex_t table_lock; /* the raft thread changes the table with the
+                                   lock, and reads it without */
+    /* signaled, with table_lock, when a replica's view changes */
+    pthread_cond_t view_changed;
     struct node_replica **replicas; /* owned, by ascending group */
     size_t n_replicas;
     size_t replicas_capacity;
 
-    /* All that follows is the raft thread's. */
+    /* Only the raft thread uses the members below. */
     pthread_t thread;
     uint64_t now_ms;
-    uint64_t next_due_ms; /* no replica is due before; maybe none then */
+    uint64_t next_due_ms; /* lower bound of all replicas' due_ms */
     uint64_t next_life;
-    uint64_t n_turns;         /* handed to the log thread */
-    bool is_writing;          /* the last of them is not done yet */
-    bool log_failed;          /* all is out until it is open again */
-    uint64_t log_due_ms;      /* when to open it again; 0: not now */
+    uint64_t n_turns; /* handed to the log thread */
+    bool is_writing;  /* the last of them is not done yet */
+    /* all replicas are stopped until the log is reopened */
+    bool log_failed;
+    uint64_t log_due_ms;      /* when to reopen the log; 0: not scheduled */
     struct node_job reopened; /* its rc is that of the opening */
     struct log_limit log_complaints;
-    struct log_limit open_complaints; /* the keeper's */
+    struct log_limit open_complaints; /* used by the restart thread */
     struct log_turn gathering;        /* for the next turn of the log thread */
     struct node_peer *peers;          /* owned */
     size_t n_peers;
-    struct node_job *finished; /* to be told at the end of the turn */
+    /* jobs to report as done at the end of the turn */
+    struct node_job *finished;
 };
 
-/* Why replicas fail when the log does: it is said once, not by each. */
+/* The failure reason of replicas when the log fails. It is logged once, not for
+ * each replica. */
 #define NODE_LOG_HAS_FAILED "the Raft log has failed"
 
 /* raft_node.c */
 
-/* Put a job into the inbox and wait until it is done; runs it at once when the
- * node has not been started. Answers its rc, -ECANCELED after a stop. */
+/* Put a job into the inbox and wait until it is done. If the node has not been
+ * started, run the job directly. Returns the job's rc, or -ECANCELED after a
+ * stop. */
 int node_run_job(struct raft_node *node, struct node_job *job);
-/* The same without waiting; dropped after a stop. */
+/* Put a job into the inbox without waiting. After a stop the job is dropped. */
 void node_post_job(struct raft_node *node, struct node_job *job);
-/* The job is done with `rc`, which is told at the end of the turn. Raft thread.
- */
+/* Complete a job with `rc`. Its waiter is notified at the end of the turn. Raft
+ * thread only. */
 void node_job_done(struct raft_node *node, struct node_job *job, int rc);
 /* Wake the raft thread, if it waits. inbox.lock is held. */
 void node_wake_locked(struct raft_node *node);
-/* Tell the raft thread that the log has failed. log_lock is held: so it is
- * heard of before the log is open again. */
+/* Notify the raft thread that the log has failed. The caller holds log_lock, so
+ * the notification arrives before the log is reopened. */
 void node_tell_log_failed(struct raft_node *node);
 void node_input_init(struct node_input *input);
-/* Make room for one more in the owned array. Errors: -ENOMEM */
+/* Make room for one more element in an owned array. Errors: -ENOMEM */
 MUST_CHECK int node_grow(void *array, size_t n, size_t *capacity, size_t size);
 
 /* raft_turn.c */
 void *node_raft_thread(void *arg);
-/* A group's message for another node; takes it over. */
+/* Queue a group's message for another node, and take ownership of it. */
 void node_queue_message(struct raft_node *node,
                         uint32_t peer,
                         Gabion__RaftMessage *message);
-/* The log thread is done: tell those concerned. */
+/* Process the turn that the log thread has finished, and notify its replicas
+ * and jobs. */
 void node_take_turn(struct raft_node *node);
-/* Take all replicas out, and have the log opened again later. */
+/* Stop all replicas and schedule the reopening of the log. */
 void node_log_failed(struct raft_node *node);
-/* Tell those who wait of the jobs that are done. */
+/* Wake the threads that wait for finished jobs. */
 void node_tell_finished(struct raft_node *node);
-/* Write what is in hand. The raft thread has ended. */
+/* Finish the pending writes. The raft thread must have exited. */
 void node_finish_writing(struct raft_node *node);
-/* End what waits in the inbox with -ECANCELED. The raft thread has ended. */
+/* Fail all input in the inbox with -ECANCELED. The raft thread must have
+ * exited. */
 void node_cancel_input(struct raft_node *node);
-/* The replica is due at its due_ms. */
+/* Schedule the raft thread's timer for the replica's due_ms. */
 void node_note_due(const struct node_replica *replica);
 
-/* raft_replica.c: on the raft thread, or before there is one. */
+/* raft_replica.c: called on the raft thread, or before it starts. */
 
-/* By its group; NULL when there is none. */
+/* Return the replica of `group`, or NULL if there is none. */
 struct node_replica *node_find(struct raft_node *node, uint32_t group);
-/* Start the group from what has been loaded. Errors, told in `msg`: those of
- * raft_group_new(). */
+/* Start the group from the loaded state.
+ * Errors, described in `msg`: those of raft_group_new() */
 MUST_CHECK int replica_begin(struct node_replica *replica,
                              const struct raft_saved *saved,
                              uint64_t applied,
                              struct errmsg *msg);
-/* After each call of the group: an errno that is no refusal fails it. */
+/* Call after each raft_group call, with its result. An errno that is not a
+ * refusal (raft_group.h) fails the replica. */
 void replica_after(struct node_replica *replica, int rc);
-/* Publish the view, and hand to the state machine what waits. */
+/* Publish the view and deliver the queued callbacks to the state machine. */
 void replica_hand_over(struct node_replica *replica);
-/* Take it out; it will be started again. */
+/* Stop the replica after a failure. It will be restarted. */
 void replica_fail(struct node_replica *replica, const char *why);
-/* It does not run, has said why, and will be started again. */
+/* Mark a replica that is not running as failed, log the reason, and schedule
+ * its restart. Does not notify the state machine. */
 void replica_wait(struct node_replica *replica, const char *why);
-/* Free the group and what waits; without a word to the state machine. */
+/* Free the group and the queued callbacks without notifying the state
+ * machine. */
 void replica_halt(struct node_replica *replica);
 void replica_free(struct node_replica *replica);
 
 /* raft_writer.c */
 MUST_CHECK int writer_start(struct raft_node *node);
-/* End the thread, which has nothing to do. */
+/* Stop the log thread, which must be idle. */
 void writer_stop(struct raft_node *node);
 /* Add to the turn that is being gathered. Raft thread. Errors: -ENOMEM */
 MUST_CHECK int writer_add(struct node_replica *replica,
@@ -309,11 +326,11 @@ MUST_CHECK int writer_add(struct node_replica *replica,
 MUST_CHECK int writer_add_job(struct raft_node *node,
                               enum log_item_kind kind,
                               struct node_job *job);
-/* Drop what a replica wants written and the log thread has not yet. */
+/* Drop a replica's writes that have not been passed to the log thread yet. */
 void writer_purge(struct raft_node *node, uint64_t life);
-/* Give the log thread what has been gathered, unless it is at work. */
+/* Pass the gathered turn to the log thread, unless that thread is busy. */
 void writer_hand_over(struct raft_node *node);
-/* Take back the turn that is done, writer.turn, which is to be cleared. */
+/* Take back the finished turn, writer.turn. The caller must clear it. */
 void writer_take(struct raft_node *node);
 void log_turn_clear(struct log_turn *turn);
 void log_turn_free(struct log_turn *turn);
@@ -321,6 +338,6 @@ void log_turn_free(struct log_turn *turn);
 /* raft_restart.c */
 MUST_CHECK int restarter_start(struct raft_node *node);
 void restarter_stop(struct raft_node *node);
-/* Have the replica, which has failed, started again. Raft thread. */
+/* Request the restart of a failed replica. Raft thread only. */
 void restarter_restart(struct node_replica *replica);
 void restarter_open_log(struct raft_node *node);

@@ -1,11 +1,11 @@
-/* The other nodes, as Raft talks with them: one ordered stream of frames to
- * each, and those that come from each.
+/* The Raft transport: one ordered stream of frames to each other node, and one
+ * from each.
  *
- * A stream begins with an opening (proto/raft.proto), by which the receiver
- * knows the sender and that it is the one meant. Of each sender only the newest
- * stream is heard: once it has been opened nothing of an older one is delivered
- * any more, however late its connection breaks. Raft bears that frames are
- * lost, which they are when a peer is down, silent or slow. */
+ * A stream begins with an opening message (proto/raft.proto) that identifies
+ * the sender and the intended receiver. Only each sender's newest stream is
+ * accepted. Once it is open, nothing more from an older stream is delivered,
+ * however late that connection breaks. Frames are lost when a peer is down,
+ * unresponsive or slow; Raft tolerates that. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,53 +18,55 @@
 #include "proto/cluster_map.h"
 #include "proto/raft.pb-c.h"
 
-/* A frame has no more messages than fit here, unless it has only one. */
+/* Maximum size of a frame, unless it holds a single message. */
 #define RAFT_PEERS_FRAME_SIZE (1u << 20)
 
 struct raft_peers;
 
 struct raft_peers_config {
     uint64_t cluster;
-    uint32_t node;             /* this one */
+    uint32_t node;             /* this node's id */
     struct rpc_client *client; /* borrowed; outlives the peers */
 
-    /* A frame has come, checked by raft_frame_unpack(), all of whose messages
-     * are from the node that sent it. It is the callback's to free. On a poller
-     * thread, one frame at a time: it must only queue. */
+    /* Receives a frame that raft_frame_unpack() has validated and whose
+     * messages are all from the sending node. The callback must free the frame.
+     * It runs on a poller thread, one frame at a time, and must only
+     * enqueue. */
     void (*receive)(void *context, Gabion__RaftFrame *frame);
     void *context; /* borrowed, for receive */
 };
 
-/* Errors: -ENOMEM; -EAGAIN no thread */
+/* Errors: -ENOMEM; -EAGAIN no thread could be created */
 MUST_CHECK int raft_peers_new(const struct raft_peers_config *config,
                               struct raft_peers **ret_peers);
 
-/* Hear the others: serve their streams. Before rpc_server_start().
+/* Accept incoming streams on `server`. Call before rpc_server_start().
  * Errors: those of rpc_server_add_stream() */
 MUST_CHECK int raft_peers_serve(struct raft_peers *peers,
                                 struct rpc_server *server);
 
-/* Connect to the nodes of `map`, borrowed, and to no others. May be called
- * again at any time, from any thread: only what has changed is connected anew,
- * and nothing after raft_peers_stop(). Errors, the other nodes being connected
- * nevertheless: -ENOMEM; -EINVAL an address that is none */
+/* Connect to exactly the nodes of `map` (borrowed). May be called again at any
+ * time, from any thread. Only peers that have changed are reconnected, and none
+ * after raft_peers_stop().
+ * Errors, after which the other nodes are still connected: -ENOMEM; -EINVAL an
+ * address is invalid */
 MUST_CHECK int raft_peers_set_map(struct raft_peers *peers,
                                   const struct cluster_map *map);
 
-/* Send messages, borrowed, to a node, in order, in as many frames as it takes;
- * or drop them: the node is not connected, not in the map, or too slow. Any
- * thread; does not block. */
+/* Send messages (borrowed) to a node, in order, in as many frames as needed.
+ * They are dropped if the node is not connected, not in the map, or too slow.
+ * Does not block. Callable from any thread. */
 void raft_peers_send(struct raft_peers *peers,
                      uint32_t node,
                      Gabion__RaftMessage *const *messages,
                      size_t n);
 
-/* Whether there is a connection to send to the node by. */
+/* Whether the outgoing connection to the node is up. */
 bool raft_peers_is_up(struct raft_peers *peers, uint32_t node);
 
-/* Disconnect. Once it has returned nothing is received any more, and what is
- * sent is dropped. Before or after rpc_server_stop(). */
+/* Disconnect. After it returns, nothing is received and sent messages are
+ * dropped. May be called before or after rpc_server_stop(). */
 void raft_peers_stop(struct raft_peers *peers);
 
-/* Stopped, and after rpc_server_stop(). NULL is allowed. */
+/* Call after raft_peers_stop() and rpc_server_stop(). NULL is allowed. */
 void raft_peers_free(struct raft_peers *peers);

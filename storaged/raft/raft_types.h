@@ -1,9 +1,9 @@
-/* What the log store, the messages and the groups of Raft speak of: entries,
- * members, snapshot pointers, and what a replica keeps on disk.
+/* Types shared by the Raft log store, messages and groups: entries, members,
+ * snapshot pointers, and a replica's persistent state.
  *
- * A *group* is one shard's set of replicas. A *replica* has a random id that is
- * never used again, not even after its disk has been wiped: it stands for one
- * memory of votes and entries. */
+ * A *group* is one shard's set of replicas. A *replica* has a random id that
+ * identifies one history of votes and entries. The id is never reused, not even
+ * after the replica's disk has been wiped. */
 #pragma once
 
 #include <stdbool.h>
@@ -19,28 +19,29 @@
 /* Numbered as libraft does; the numbers are on disk and on the wire. */
 enum entry_kind {
     ENTRY_OPS = 1, /* for the state machine */
-    ENTRY_NOOP,    /* says that a leader's term has begun */
-    ENTRY_CHANGE,  /* the members from here on, see raft_members.h */
+    ENTRY_NOOP,    /* marks the start of a leader's term */
+    ENTRY_CHANGE,  /* a new membership, see raft_members.h */
 };
 
 struct log_entry {
     uint64_t index; /* from 1 */
-    uint64_t term;  /* from 1, never falling with the index */
+    uint64_t term;  /* from 1; never decreases as the index grows */
     enum entry_kind kind;
-    struct buf *data; /* counted; nobody writes to it any more */
-    uint64_t serial;  /* private to raft_group: of the write that stores it */
+    struct buf *data; /* counted reference; immutable */
+    /* private to raft_group: serial of the write that stores the entry */
+    uint64_t serial;
 };
 
 /* Numbered as libraft does. */
 enum member_role {
-    MEMBER_STANDBY, /* gets the log, has no vote */
+    MEMBER_STANDBY, /* receives the log, has no vote */
     MEMBER_VOTER,
-    MEMBER_SPARE, /* only known */
+    MEMBER_SPARE, /* receives no log, has no vote */
 };
 
 struct raft_member {
     uint64_t id;   /* of the replica, not 0 */
-    uint32_t node; /* where it lives */
+    uint32_t node; /* the node that hosts it */
     enum member_role role;
 };
 
@@ -49,8 +50,8 @@ struct raft_members {
     size_t n;
 };
 
-/* A snapshot is a pointer: the state machine's own database is durable up to
- * and with `index`. */
+/* A snapshot is only a pointer: the state machine's own database is durable up
+ * to and including `index`. */
 struct raft_pointer {
     uint64_t index; /* 0: there is none */
     uint64_t term;  /* of the entry `index` */
@@ -58,10 +59,10 @@ struct raft_pointer {
     struct raft_members members; /* as of `index`, from entry members_index */
 };
 
-/* All that a replica keeps on disk besides its state machine. Entries follow
- * one another; the first one is 1 without a snapshot, at most
- * snapshot.index + 1 with one, and the last one is at least snapshot.index
- * unless there are no entries. */
+/* A replica's persistent state, apart from its state machine. The entries are
+ * consecutive. The first has index 1 without a snapshot, and at most
+ * snapshot.index + 1 with one. The last, if any, has at least
+ * snapshot.index. */
 struct raft_saved {
     uint64_t replica;
     uint64_t term; /* 0: nothing has happened yet */
@@ -71,13 +72,13 @@ struct raft_saved {
     size_t n_entries;
 };
 
-/* Drops entries to the last one stored. */
+/* A value for `drop_to` that drops all stored entries. */
 #define RAFT_WHOLE_LOG UINT64_MAX
 
-/* What a replica wants written, in this order and all or nothing. Writes of a
- * group become durable in the order of their serials. */
+/* A write that a replica requests. Its parts are applied atomically, in the
+ * order of the members. A group's writes become durable in serial order. */
 struct raft_write {
-    uint64_t serial; /* from 1, one after the other */
+    uint64_t serial; /* consecutive, from 1 */
     bool has_vote;   /* term and vote change */
     uint64_t term;
     uint64_t vote;
@@ -85,21 +86,22 @@ struct raft_write {
     const struct log_entry *entries; /* then append these; borrowed */
     size_t n_entries;
     const struct raft_pointer *snapshot; /* not NULL: replace; borrowed */
-    uint64_t drop_to; /* with a snapshot: forget entries <= drop_to */
+    uint64_t drop_to; /* with a snapshot: drop entries <= drop_to */
 };
 
-/* Check what has been read against the rules above. 0 or -EBADMSG, with what is
- * wrong in `msg`. */
+/* Validate a loaded state against the rules of struct raft_saved. Returns 0, or
+ * -EBADMSG with the reason in `msg`. */
 MUST_CHECK int raft_saved_check(const struct raft_saved *saved,
                                 struct errmsg *msg);
 
 /* Free entries; zeroes `saved`. */
 void raft_saved_close(struct raft_saved *saved);
 
-/* The first state of each replica of a new group, equal but for the id: term 1
- * and, as entry 1, the members, of which at least one is a voter. It must be
- * written by the caller (raft_log_add()) before the group starts. Errors:
- * -EINVAL no voter; -ENOMEM */
+/* Create the initial state of a replica of a new group: term 1, with the
+ * members as entry 1. It is identical on all replicas except for the id. At
+ * least one member must be a voter. The caller must write it (raft_log_add())
+ * before the group starts.
+ * Errors: -EINVAL no voter; -ENOMEM */
 MUST_CHECK int raft_saved_bootstrap(uint64_t replica,
                                     const struct raft_members *members,
                                     struct raft_saved *ret_saved);
