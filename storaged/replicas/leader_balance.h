@@ -1,12 +1,11 @@
-/* Says which replica should lead: a replica that leads hands over
- *
- * - to the one that the cluster map prefers, as soon as that is there and has
- *   the whole log and room on its disk. Without it leaders gather on the node
- *   that was there first;
- * - to any other, when this node has no room for what is to be added and a
- *   majority of the replicas has. With less than that the disks of the others
- *   would fill up, too, until nothing could be committed: not even what makes
- *   room. */
+/* Balances shard leadership over the nodes. A leader transfers leadership
+ * - to the replica that the cluster map prefers, as soon as that replica is up
+ *   and has the whole log and free disk space. Otherwise all leaders would
+ *   accumulate on the node that started first;
+ * - to any other replica, when this node has no space for new metadata and a
+ *   majority of the replicas has. With less than a majority, the other disks
+ *   would fill up too, until nothing could be committed, not even operations
+ *   that free space. */
 #pragma once
 
 #include <stdbool.h>
@@ -19,14 +18,15 @@
 
 #define LEADER_BALANCE_PERIOD_MS 1000
 
-/* Room that a node must have to be handed the lead for want of room elsewhere,
- * and to be given back the lead as the preferred one: more, so that leadership
- * does not go to and fro about a full disk. */
+/* Free space that a node needs to take over from a leader whose disk is full
+ * (ROOM), and to regain leadership as the preferred replica (ROOM_BACK). The
+ * second is larger, so that leadership does not flap when a disk is nearly
+ * full. */
 #define LEADER_BALANCE_ROOM      ((uint64_t)1 << 20)
 #define LEADER_BALANCE_ROOM_BACK ((uint64_t)4 << 20)
 
-/* For how long a lead that is to be handed over for want of room is worth
- * waiting for; and how long it is believed that too few have room. */
+/* RESIGN_MS: how long to wait for a transfer caused by lack of space.
+ * REFUSE_MS: how long to cache the result that too few replicas have space. */
 #define LEADER_BALANCE_RESIGN_MS 5000
 #define LEADER_BALANCE_REFUSE_MS 5000
 
@@ -34,40 +34,41 @@ struct leader_balance;
 
 struct leader_balance_config {
     struct raft_node *raft; /* borrowed */
-    uint32_t node;          /* this one */
+    uint32_t node;          /* this node's id */
 
-    /* The newest map, a reference; and whether a node is connected. */
+    /* `map` returns a new reference to the newest map. `is_up` returns whether
+     * a node is connected. */
     struct cluster_map *(*map)(void *context);
     bool (*is_up)(void *context, uint32_t node);
 
-    /* Bytes of metadata that each of the nodes still takes, or
-     * META_ROOM_UNKNOWN. May block for a moment. */
+    /* Query how many more bytes of metadata each node can store;
+     * META_ROOM_UNKNOWN if that is unknown. May block briefly. */
     void (*ask_room)(void *context,
                      const uint32_t *nodes,
                      size_t n,
                      uint64_t *ret_bytes);
-    void *context; /* borrowed, for all */
+    void *context; /* borrowed, for the callbacks */
 };
 
 /* Errors: -ENOMEM */
 MUST_CHECK int leader_balance_new(const struct leader_balance_config *config,
                                   struct leader_balance **ret_balance);
 
-/* Start its thread, after raft_node_start(). Errors: -EAGAIN */
+/* Start the thread, after raft_node_start(). Errors: -EAGAIN */
 MUST_CHECK int leader_balance_start(struct leader_balance *balance);
 
-/* End the thread, before raft_node_stop(). Does nothing when it was never
+/* Stop the thread, before raft_node_stop(). Does nothing if it was never
  * started. */
 void leader_balance_stop(struct leader_balance *balance);
 
-/* Stopped. NULL is allowed. */
+/* The thread must be stopped. NULL is allowed. */
 void leader_balance_free(struct leader_balance *balance);
 
-/* This node, which leads the shard, has no room for `bytes` of metadata more.
- * Returns whether another one may be made the leader: who wants to add them
- * should ask again, for as long as it is not known that too few have room, but
- * not for ever. False: too few have room, it seems. Any thread, also before the
- * start and after the stop; does not block. */
+/* Request a leadership transfer because this node, the shard's leader, has no
+ * space for `bytes` more of metadata. Returns true if a transfer may still
+ * happen; the client should then retry its operation. Returns false if too few
+ * replicas appear to have space, or the transfer is overdue. Does not block.
+ * Callable from any thread, even before the start and after the stop. */
 bool leader_balance_resign(struct leader_balance *balance,
                            uint32_t shard,
                            uint64_t bytes);

@@ -1,5 +1,5 @@
-/* What the files of a node's metadata share: metadata.c (parts and life),
- * metadata_replicas.c (the replicas of shards). */
+/* Internals shared by metadata.c (components and life cycle) and
+ * metadata_replicas.c (the shard replicas). */
 #pragma once
 
 #include <pthread.h>
@@ -19,52 +19,57 @@
 
 #define METADATA_METHODS_MAX 48u
 
-/* The replica of one shard. Changed by metadata_open() and metadata_close(),
- * and between them by the replica keeper alone. */
+/* The replica of one shard. metadata_open() and metadata_close() modify it;
+ * between them, only the replica_keeper thread does. */
 struct metadata_replica {
     struct meta_service *service; /* owned; NULL: there is none */
-    uint64_t recovered; /* atomic: its id by recovery (recover.h); 0: none */
-    bool is_stuck; /* it is not, or may be not, erased from the log: nothing is
-                      put in its place */
+    /* atomic: the id that recovery gave it (recover.h); 0: none */
+    uint64_t recovered;
+    /* its removal from the log failed or may have failed, so no new replica may
+     * replace it */
+    bool is_stuck;
 };
 
-/* In the order of their making; released in reverse. */
+/* The members are listed in order of creation and released in reverse. */
 struct metadata {
-    struct metadata_config config; /* map counted: the first one known; its
-                                      strings are the owned ones here */
-    char *dir;                     /* owned */
-    char *address;                 /* owned; NULL: not given */
-    struct meta_router *router;    /* owned */
-    struct raft_peers *peers;      /* owned */
-    struct read_check *reads;      /* owned */
-    struct copy_source *copies;    /* owned */
-    struct txn_runner *txns;       /* owned */
-    struct meta_room *room;        /* owned */
-    struct task_pool *appliers;    /* owned */
-    struct task_pool *keepers;     /* owned */
-    struct task_pool *installers;  /* owned */
-    struct raft_node *raft;        /* owned; atomic: set once it takes frames */
+    /* `map` is a reference to the initial map; the strings point to the owned
+     * copies below */
+    struct metadata_config config;
+    char *dir;                    /* owned */
+    char *address;                /* owned; NULL: not given */
+    struct meta_router *router;   /* owned */
+    struct raft_peers *peers;     /* owned */
+    struct read_check *reads;     /* owned */
+    struct copy_source *copies;   /* owned */
+    struct txn_runner *txns;      /* owned */
+    struct meta_room *room;       /* owned */
+    struct task_pool *appliers;   /* owned */
+    struct task_pool *keepers;    /* owned */
+    struct task_pool *installers; /* owned */
+    /* owned; atomic: set once it accepts frames */
+    struct raft_node *raft;
     struct leader_balance *balance; /* owned; when open */
     struct shard_host host;
-    struct metadata_founding founding; /* map counted; when open */
+    struct metadata_founding founding; /* holds a map reference; when open */
     struct metadata_replica replicas[META_SHARDS_MAX];
     struct cluster_view view; /* for the planner */
-    bool is_started;          /* peers and reads */
+    bool is_started;          /* `peers` and `reads` are started */
     struct rpc_method methods[METADATA_METHODS_MAX];
     size_t n_methods;
 
-    pthread_mutex_t lock;          /* guards what follows */
-    struct cluster_map *map;       /* counted: the newest */
-    struct reconciler *reconciler; /* owned; when open, as what follows */
+    pthread_mutex_t lock;    /* guards what follows */
+    struct cluster_map *map; /* counted reference: the newest map */
+    /* owned; it and replica_keeper exist only when open */
+    struct reconciler *reconciler;
     struct replica_keeper
         *replica_keeper; /* owned; NULL: without incarnation */
 };
 
-/* The newest map; a reference. */
+/* Return a new reference to the newest map. */
 struct cluster_map *metadata_get_map(struct metadata *metadata);
 
-/* A node's peer, for which there is a connection by the newest map; NULL when
- * the node is not known. */
+/* Return the RPC peer of a node according to the newest map, or NULL if the
+ * node is unknown. */
 struct rpc_peer *metadata_find_peer(void *context, uint32_t node);
 
 /* shard_config.fetch; the context is the metadata. */
@@ -72,13 +77,14 @@ int metadata_fetch(void *context,
                    const struct shard_fetch *fetch,
                    struct errmsg *msg);
 
-/* Open all replicas that the log has. Errors: those of meta_service_start(),
- * -EBADMSG; told in `msg` */
+/* Open all replicas in the Raft log.
+ * Errors, described in `msg`: those of meta_service_start(); -EBADMSG */
 MUST_CHECK int metadata_replicas_open(struct metadata *metadata,
                                       struct errmsg *msg);
 void metadata_replicas_close(struct metadata *metadata);
 
-/* As in struct replica_keeper_config; the context is the metadata. */
+/* The callbacks of struct replica_keeper_config; the context is the
+ * metadata. */
 bool metadata_replica_has(void *context, uint32_t shard);
 void metadata_replica_make(void *context, uint32_t shard, uint64_t id);
 void metadata_replica_forget(void *context, uint32_t shard);

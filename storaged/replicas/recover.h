@@ -1,14 +1,16 @@
-/* Recovery by hand of shards that have lost most of their replicas for good.
+/* Manual recovery of shards that have permanently lost a majority of their
+ * replicas.
  *
- * A group without a majority never works again by itself: what its majority has
- * acknowledged may be on the lost disks only. An administrator who has given
- * them up makes one of the replicas that are left the only member of its group:
- * under a new id, at a much higher term, with all of its log. What it does not
- * have is lost, so that it should be the one with the longest log; numbers that
- * were given there do not come again (meta_restore.h). The other
- * replicas are void, and are made anew from this one when the node runs again:
- * a file `recovered-SHARD` beside the log says so until the cluster map does.
- */
+ * A group without a quorum never recovers automatically, because acknowledged
+ * entries may exist only on the lost disks. An administrator who accepts that
+ * loss makes one surviving replica the only member of its group, with a new id,
+ * a much higher term and its whole log. Entries that it lacks are lost, so it
+ * should be the replica with the longest log. Ids allocated in the lost entries
+ * are not reused (meta_restore.h).
+ *
+ * The other replicas become invalid and are recreated from this one when the
+ * node runs again. A file `recovered-SHARD` next to the log records the
+ * recovery until the cluster map reflects it. */
 #pragma once
 
 #include <stdint.h>
@@ -17,23 +19,23 @@
 #include "common/err.h"
 
 struct recover {
-    const char *dir; /* of the log: the directory meta */
+    const char *dir; /* the directory `meta`, which holds the log */
     uint64_t cluster;
     uint32_t node;
-    const char *shards; /* NULL: only say what is there; "all", or numbers with
-                           commas between them */
-    FILE *file;         /* where to say it */
+    /* "all", or comma-separated numbers; NULL: only list the replicas */
+    const char *shards;
+    FILE *file; /* receives the output */
 };
 
-/* The node does not run (superblock_open()). Errors, told in `msg`: -EINVAL
- * `shards` is no list; -ENOENT it names one that has no replica here, and
- * nothing has been changed; those of raft_log_open(), raft_log_load() and
- * raft_log_write() */
+/* Run the recovery. The node must not be running (superblock_open()).
+ * Errors, described in `msg`: -EINVAL `shards` is malformed; -ENOENT it names a
+ * shard without a replica here, and nothing was changed; those of
+ * raft_log_open(), raft_log_load() and raft_log_write() */
 MUST_CHECK int recover_run(const struct recover *recover, struct errmsg *msg);
 
-/* The id that a replica was given by recovery and that the cluster map does not
- * list yet; 0: it was not recovered. */
+/* Return the id that recovery gave the shard's replica, while the cluster map
+ * does not list it yet; 0: the replica was not recovered. */
 uint64_t recover_get(const char *dir, uint32_t shard);
 
-/* The map lists it. */
+/* Clear the record of the recovery, once the cluster map lists the new id. */
 void recover_done(const char *dir, uint32_t shard);
