@@ -1,5 +1,6 @@
-/* A node looks after its own disk: the scrubber finds what is damaged, the
- * inventory what is not needed; "/gabion.Block/Scrub" tells of both. */
+/* Runs a node's background disk maintenance. The scrubber finds damaged blocks
+ * and the inventory finds unneeded ones. "/gabion.Block/Scrub" reports on
+ * both. */
 #pragma once
 
 #include <stddef.h>
@@ -23,7 +24,7 @@ struct caretaker_config {
     struct rpc_client *rpc;        /* borrowed */
     struct map_keeper *maps;       /* borrowed */
     uint64_t cluster;              /* id */
-    uint32_t node;                 /* this one */
+    uint32_t node;                 /* this node's id */
     struct db_scrubber *databases; /* borrowed or NULL: started here */
 };
 
@@ -31,20 +32,23 @@ struct caretaker_config {
 MUST_CHECK int caretaker_new(const struct caretaker_config *config,
                              struct caretaker **ret_caretaker);
 
-/* Stopped or never started; no request is under way. NULL is allowed. */
+/* The caretaker must be stopped or never started, and no request may be in
+ * progress. NULL is allowed. */
 void caretaker_free(struct caretaker *caretaker);
 
-/* Errors: -EAGAIN no more threads; then caretaker_stop() */
+/* After a failure, call caretaker_stop().
+ * Errors: -EAGAIN no thread could be created */
 MUST_CHECK int caretaker_start(struct caretaker *caretaker);
 
 /* Does nothing when not started. */
 void caretaker_stop(struct caretaker *caretaker);
 
-/* What both have done. Any thread. */
+/* Return the statistics of the scrubber and the inventory. Callable from any
+ * thread. */
 void caretaker_get_stats(struct caretaker *caretaker,
                          struct scrub_state *ret_scrub,
                          struct inventory_stats *ret_inventory);
 
-/* The methods, for rpc_server_new(); borrowed. */
+/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
 const struct rpc_method *caretaker_methods(struct caretaker *caretaker,
                                            size_t *ret_n);

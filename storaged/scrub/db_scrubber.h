@@ -19,7 +19,7 @@ struct db_scrubber;
 MUST_CHECK int db_scrubber_new(const char *data,
                                struct db_scrubber **ret_scrubber);
 
-/* Stopped or never started. NULL is allowed. */
+/* The scrubber must be stopped or never started. NULL is allowed. */
 void db_scrubber_free(struct db_scrubber *scrubber);
 
 /* `view` is borrowed; only its map is used. Errors: -EAGAIN no more threads */

@@ -31,7 +31,7 @@
 /* Zero-initialize it and set `node`. Any thread may read `n_held`; the other
  * members are private. */
 struct deletion_guard {
-    uint32_t node; /* this one */
+    uint32_t node; /* this node's id */
 
     int64_t window_ms;  /* when the window began */
     uint64_t n_deleted; /* in the window, and not exempted by the alarm's end */

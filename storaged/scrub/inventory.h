@@ -1,22 +1,23 @@
-/* The inventory of a node: asks the shards about the blocks that it holds, and
- * deletes those that nobody needs.
+/* Garbage collection of a node's blocks. The inventory queries the shards about
+ * the blocks that the node stores, and deletes two kinds:
  *
- *   orphans   of objects that were never committed, or are long forgotten: once
- *             the shard has refused the object
- * (storaged/meta/apply/apply_refuse.c) surplus   copies that belong elsewhere:
- * once the shard says that all blocks of the object are at home, by the layout
- * of this node's own map
+ *   orphans   blocks of objects that were never committed or were deleted long
+ *             ago, once the shard has refused the object
+ *             (storaged/meta/apply/apply_refuse.c)
+ *   surplus   copies that belong on other nodes, once the shard reports that
+ *             all blocks of the object are on their assigned nodes, under the
+ *             layout of this node's own map
  *
- * Whatever is in doubt stays and is asked about again. Blocks are taken in the
- * order of their places, which is that of their age: each is looked at when it
- * is `orphan_after` old, so that a mount had all the time to commit it, and
- * once more only while its object is not settled, or when the layout changes.
- * How old a place is is known since the start of the process: clocks that jump,
- * and times when the node was down, make no block older.
+ * A block without a definite verdict is kept and queried again. Blocks are
+ * visited in place order, which is their order of age. Each is checked when it
+ * is `orphan_after` old, so that a mount has had enough time to commit it. It
+ * is checked again only while its object is not settled (complete on its
+ * assigned nodes), or when the layout changes. Age is measured only since the
+ * process started, so clock jumps and downtime make no block older.
  *
- * Damaged blocks (block_store_mark_damaged()) are reported to their shards, as
- * long as those believe all to be well. At the end of a pass segments that are
- * mostly dead are compacted. */
+ * Damaged blocks (block_store_mark_damaged()) are reported to their shards for
+ * as long as those consider the object healthy. At the end of a pass, mostly
+ * dead segments are compacted. */
 #pragma once
 
 #include <stdint.h>
@@ -31,7 +32,7 @@ struct inventory;
 struct inventory_config {
     struct block_store *store;       /* borrowed */
     struct rpc_client *rpc;          /* borrowed */
-    uint32_t node;                   /* this one */
+    uint32_t node;                   /* this node's id */
     const struct cluster_view *view; /* borrowed; only its map is used */
 };
 
@@ -39,16 +40,16 @@ struct inventory_config {
 MUST_CHECK int inventory_new(const struct inventory_config *config,
                              struct inventory **ret_inventory);
 
-/* Stopped or never started. NULL is allowed. */
+/* The inventory must be stopped or never started. NULL is allowed. */
 void inventory_free(struct inventory *inventory);
 
-/* Errors: -EAGAIN no more threads */
+/* Errors: -EAGAIN no thread could be created */
 MUST_CHECK int inventory_start(struct inventory *inventory);
 
 /* Does nothing when not started. */
 void inventory_stop(struct inventory *inventory);
 
-/* There is news of damage. Any thread. */
+/* Notify the inventory of newly found damage. Callable from any thread. */
 void inventory_wake(struct inventory *inventory);
 
 /* End the mass-deletion alarm (deletion_guard.h). Any thread. */
@@ -57,9 +58,9 @@ void inventory_allow_deletion(struct inventory *inventory);
 /* The number of blocks that the alarm holds back, borrowed for any thread. */
 const _Atomic uint64_t *inventory_held_orphans(struct inventory *inventory);
 
-/* Since the start. */
+/* Counters since the start. */
 struct inventory_stats {
-    uint64_t n_orphans; /* blocks deleted, as the next ones */
+    uint64_t n_orphans; /* deleted blocks, as is n_surplus */
     uint64_t n_surplus;
     uint64_t n_reported;     /* damaged blocks that a shard did not know of */
     uint64_t n_held_orphans; /* now, by the mass-deletion alarm */

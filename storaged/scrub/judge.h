@@ -1,4 +1,4 @@
-/* Asks the shards what has become of objects (JudgeObjects). */
+/* Queries the shards for the state ("verdict") of objects (JudgeObjects). */
 #pragma once
 
 #include <stdbool.h>
@@ -11,26 +11,26 @@
 #include "proto/cluster_map.h"
 #include "proto/validate.h"
 
-/* An object in question, and the answer. */
+/* An object to query, and the shard's reply. */
 struct judged {
     struct object_id id;
-    bool is_old;      /* see HeldObject of metadata.proto, as the next one */
-    uint32_t damaged; /* blocks */
-    enum object_verdict verdict; /* 0: no answer */
-    uint64_t layout;             /* that the answer is about */
+    bool is_old;                 /* see HeldObject in metadata.proto */
+    uint32_t damaged;            /* number of its blocks found damaged */
+    enum object_verdict verdict; /* 0: no reply */
+    uint64_t layout;             /* the layout that the verdict refers to */
 };
 
-/* All borrowed. */
+/* The parameters of a query. All pointers are borrowed. */
 struct judge {
     struct rpc_client *rpc;
     const struct cluster_map *map;
-    bool (*is_over)(void *context); /* whether to give up */
+    bool (*is_over)(void *context); /* returns true to abort */
     void *context;                  /* for is_over */
 };
 
-/* Ask about `n` objects, no two of which are equal; they are put in order of
- * their shards. Blocks for some seconds when shards do not answer: their
- * objects are then without a verdict. Errors: -ENOMEM; -ECANCELED it is over */
+/* Query `n` distinct objects. The array is sorted by shard. Blocks for a few
+ * seconds if a shard does not reply; its objects then have no verdict.
+ * Errors: -ENOMEM; -ECANCELED `is_over` returned true */
 MUST_CHECK int judge_objects(const struct judge *judge,
                              struct judged *objects,
                              size_t n);
