@@ -1,4 +1,4 @@
-/* What a node knows of its cluster at any time. */
+/* Callbacks that return a node's current view of its cluster. */
 #pragma once
 
 #include <stdbool.h>
@@ -7,10 +7,10 @@
 #include "proto/cluster_map.h"
 
 struct cluster_view {
-    /* The newest map; a reference for the caller. */
+    /* Return a new reference to the newest map. */
     struct cluster_map *(*map)(void *context);
 
     /* Whether another node is connected. */
     bool (*is_up)(void *context, uint32_t node);
-    void *context; /* borrowed, for both */
+    void *context; /* borrowed, for the callbacks */
 };

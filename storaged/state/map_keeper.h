@@ -1,10 +1,11 @@
-/* The newest cluster map that a node knows: one for all of the node's parts.
+/* Holds the newest cluster map that a node knows, for all of its components.
  *
- * It comes from cluster.conf or, saved in the data directory (file `map`), from
- * an earlier life; then from the formation and from shard 0's replica, if one
- * is here (map_keeper_offer()), and from the other nodes, which a thread asks
- * all the time. Versions only grow. Listeners hear of each new map, and
- * questions of other nodes and mounts wait here for one. */
+ * The initial map comes from cluster.conf, or from the file `map` that an
+ * earlier run saved in the data directory. Newer maps come from the bootstrap
+ * and from a local replica of shard 0 (map_keeper_offer()), and from the other
+ * nodes, which a thread polls continuously. The version only increases.
+ * Listeners are notified of each new map, and long-poll requests from other
+ * nodes and mounts wait here for one. */
 #pragma once
 
 #include <stdint.h>
@@ -20,47 +21,52 @@ struct map_keeper;
 
 struct map_keeper_config {
     const char *dir; /* borrowed by map_keeper_new(): the data directory */
-    uint32_t node;   /* this one's id */
-    struct cluster_map *map; /* counted: as cluster.conf has it */
+    uint32_t node;   /* this node's id */
+    struct cluster_map *map; /* counted reference: built from cluster.conf */
     struct rpc_client *rpc;  /* borrowed */
 };
 
-/* A saved map that is damaged is told in the log and left out: it is only there
- * to find the others. Errors, told in `msg`: -EBADMSG it is of another cluster;
- * -EINVAL a newer format; -EIO and others of open(2); -ENOMEM */
+/* Create the keeper. A damaged saved map is logged and ignored, because it only
+ * serves to locate the other nodes.
+ * Errors, described in `msg`: -EBADMSG the saved map is of another cluster;
+ * -EINVAL it has a newer format; -EIO and others of open(2); -ENOMEM */
 MUST_CHECK int map_keeper_new(const struct map_keeper_config *config,
                               struct map_keeper **ret_keeper,
                               struct errmsg *msg);
 
-/* Stopped or never started. NULL is allowed. */
+/* The keeper must be stopped or never started. NULL is allowed. */
 void map_keeper_free(struct map_keeper *keeper);
 
-/* Be told of each new map, in order, maybe without some in between. On the
- * keeper's thread; may block for a while. Before map_keeper_start(), at most
- * MAP_LISTENERS_MAX. `context` is borrowed, the map too. */
+/* Register a listener for new maps. It receives them in order but may miss
+ * intermediate versions. It runs on the keeper's thread and may block for a
+ * while. Register at most MAP_LISTENERS_MAX, before map_keeper_start().
+ * `context` and the map are borrowed. */
 typedef void map_listener(void *context, struct cluster_map *map);
 void map_keeper_listen(struct map_keeper *keeper,
                        map_listener *listener,
                        void *context);
 
-/* Start the threads. Errors: -EAGAIN no more threads */
+/* Start the threads. Errors: -EAGAIN no thread could be created */
 MUST_CHECK int map_keeper_start(struct map_keeper *keeper);
 
-/* End the threads and all waits; later ones end at once. Does nothing when
- * stopped already. */
+/* Stop the threads and complete all waits. Later waits complete immediately.
+ * Does nothing if already stopped. */
 void map_keeper_stop(struct map_keeper *keeper);
 
-/* The newest map: a reference for the caller. Any thread. */
+/* Return a new reference to the newest map. Callable from any thread. */
 struct cluster_map *map_keeper_get(struct map_keeper *keeper);
 
-/* Here is a map, maybe a newer one (of this cluster; counted). Any thread; does
- * not block for the disk. */
+/* Offer a map of this cluster. If it is newer, the keeper takes a reference and
+ * adopts it. Does not block on the disk. Callable from any thread. */
 void map_keeper_offer(struct map_keeper *keeper, struct cluster_map *map);
 
-/* A wait for a map newer than `known`. The caller's memory, kept until `done`
- * has run: exactly once, when there is one, at `deadline_ms` (clock_mono_ms()),
- * at the end, or at once when too many wait, with the newest map (borrowed). On
- * the keeper's thread, or before map_keeper_wait() returns; must be short. */
+/* A wait for a map with a version above `known`. The caller provides the memory
+ * and keeps it valid until `done` has run.
+ *
+ * `done` runs exactly once, with the newest map (borrowed): when a newer map
+ * exists, at `deadline_ms` (clock_mono_ms()), when the keeper stops, or
+ * immediately if there are too many waits. It runs on the keeper's thread or
+ * before map_keeper_wait() returns, and must be short. */
 struct map_wait {
     uint64_t known;
     int64_t deadline_ms;

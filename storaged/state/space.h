@@ -1,5 +1,5 @@
-/* Space of the filesystem below a directory: how much puts may still take, and
- * whether two nodes share it. Thread-safe. */
+/* Free space of the filesystem that holds a directory: how much puts may still
+ * use, and whether two nodes share the filesystem. Thread-safe. */
 #pragma once
 
 #include <pthread.h>
@@ -12,26 +12,28 @@ struct space {
     int fd;               /* borrowed: a directory of the filesystem */
     uint64_t reserve;     /* bytes that are kept free of blocks */
     pthread_mutex_t lock; /* guards what follows */
-    uint64_t budget;      /* bytes that may be taken before asking again */
-    int64_t asked_ms;     /* when the filesystem was last asked */
+    uint64_t budget;      /* bytes that may be used before the next query */
+    int64_t asked_ms;     /* when the filesystem was last queried */
 };
 
 struct space_figures {
     uint64_t total;     /* bytes of the filesystem */
     uint64_t available; /* bytes that puts may still take */
-    uint64_t spare;     /* bytes that what makes room may still take */
+    uint64_t spare;     /* bytes still available to writes that free space */
 };
 
-/* `fd` must stay open. To be closed also after a failure. Errors: -EIO and
- * others of fstatvfs(3). */
+/* `fd` must stay open. Call space_close() even after a failure.
+ * Errors: -EIO and others of fstatvfs(3). */
 MUST_CHECK int space_init(struct space *space, int fd, uint64_t reserve);
 void space_close(struct space *space);
 
-/* Ask for room for `size` bytes. Approximate: the filesystem is asked several
- * times a second. `makes_room`: what is written lets more be deleted, so that a
- * quarter of the reserve may be taken for it; without that nobody could get out
- * of a full disk by deleting parts of objects. Metadata has the second quarter
- * to itself. Errors: -ENOSPC; -EIO and others of fstatvfs(3). */
+/* Request space for `size` bytes. The accounting is approximate: the filesystem
+ * is queried several times a second.
+ *
+ * `makes_room` means that the write allows more data to be deleted, so it may
+ * use a quarter of the reserve. Otherwise deleting parts of objects could not
+ * free a full disk. The second quarter is for metadata only.
+ * Errors: -ENOSPC; -EIO and others of fstatvfs(3). */
 MUST_CHECK int space_take(struct space *space, uint64_t size, bool makes_room);
 
 /* Errors: -EIO and others of fstatvfs(3). */

@@ -1,9 +1,9 @@
-/* Small files of a data directory that are whole or absent, whatever happens
- * while they are written: a new version takes its place by rename(2), when it
- * is on the disk. Messages in them have a checksum.
+/* Small files in a data directory that are replaced atomically: a new version
+ * is synced and then moved into place with rename(2). Stored messages have a
+ * checksum.
  *
- * `dir` is always a descriptor of the directory, `name` the file's name in it.
- * One writer of a file at a time. */
+ * `dir` is always a descriptor of the directory, and `name` the file's name in
+ * it. A file may have only one writer at a time. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,29 +16,30 @@
 /* Longest name, without NUL. */
 #define STATE_FILE_NAME_MAX 250u
 
-/* No message in a file is larger. */
+/* Maximum size of a message in a file. */
 #define STATE_FILE_SIZE_MAX (64u << 20)
 
-/* Put these bytes there, durably. On failure the file is as it was, or (only
- * when the disk fails at the very end) has the new content.
- * Errors: of open(2), write(2), fsync(2), rename(2). */
+/* Replace the file's content durably. On failure the file is unchanged, or has
+ * the new content if the disk failed in the very last step.
+ * Errors: those of open(2), write(2), fsync(2), rename(2). */
 MUST_CHECK int state_file_put(int dir,
                               const char *name,
                               const void *data,
                               size_t size);
 
-/* Put a message there, with its checksum. Errors likewise, -ENOMEM */
+/* Store a message with its checksum.
+ * Errors: those of state_file_put(); -ENOMEM */
 MUST_CHECK int state_file_save(int dir,
                                const char *name,
                                const ProtobufCMessage *message);
 
-/* Get it back: `*ret_message` is of `type` and ends with
- * protobuf_c_message_free_unpacked(message, NULL). `msg` says what is wrong
- * with the file, without its name.
+/* Load a message of `type`. The caller frees `*ret_message` with
+ * protobuf_c_message_free_unpacked(message, NULL). On failure `msg` describes
+ * the problem without naming the file.
  *
- * Errors: -ENOENT there is none
+ * Errors: -ENOENT   the file does not exist
  *         -EBADMSG  it is not what state_file_save() has written
- *         -EINVAL   a newer format
+ *         -EINVAL   it has a newer format
  *         -EIO and others of open(2), read(2); -ENOMEM */
 MUST_CHECK int state_file_load(int dir,
                                const char *name,
@@ -47,5 +48,6 @@ MUST_CHECK int state_file_load(int dir,
                                struct errmsg *msg);
 
 /* Whether this result of state_file_load() means that the file is damaged. A
- * newer format does: the superblock would have kept this version out. */
+ * newer format counts as damage, because the superblock would have stopped this
+ * release from opening a newer directory. */
 bool state_file_is_damage(int rc);

@@ -1,8 +1,8 @@
-/* Whose data directory this is: the file `superblock` says which node of which
- * cluster owns it, the lock on the file `lock` that no other process uses it.
+/* Ownership of a data directory. The file `superblock` records which node of
+ * which cluster owns it. A lock on the file `lock` keeps other processes out.
  *
- * Each data directory has an *incarnation*, a random number of its own: it
- * tells a node that kept its data from one that was given an empty disk. */
+ * Each data directory has an *incarnation*, a random number that distinguishes
+ * a node that kept its data from one that was given an empty disk. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,15 +18,15 @@
 
 struct superblock;
 
-/* Take the data directory `dir` for this node. A directory that is empty (but
- * for lost+found) becomes the node's: the superblock is made durable before
- * this returns.
+/* Lock the data directory `dir` for this node. An empty directory (ignoring
+ * lost+found) is initialized for the node; its superblock is durable before the
+ * function returns.
  *
- * Errors, told in `msg` in one line:
+ * Errors, described in one line in `msg`:
  *   -ENOENT, -ENOTDIR, -EACCES ...  the directory cannot be used
- *   -ENOTEMPTY  it has no superblock, but something else
+ *   -ENOTEMPTY  it has no superblock but is not empty
  *   -EBUSY      another process uses it; its pid is in `msg`
- *   -ESTALE     it is of another cluster or another node
+ *   -ESTALE     it belongs to another cluster or another node
  *   -EINVAL     its format is above SUPERBLOCK_FORMAT_MAX or below
  *               SUPERBLOCK_FORMAT_BASE
  *   -EBADMSG    the superblock is damaged
@@ -37,7 +37,7 @@ MUST_CHECK int superblock_open(const char *dir,
                                struct superblock **ret_superblock,
                                struct errmsg *msg);
 
-/* What a rebuilt superblock shall say. */
+/* The content of a rebuilt superblock. */
 struct superblock_identity {
     uint64_t cluster;
     uint32_t node;
@@ -45,7 +45,8 @@ struct superblock_identity {
     int64_t started_ns;
 };
 
-/* Take the data directory `dir`, whatever is in it, and replace its superblock.
+/* Lock the data directory `dir`, regardless of its content, and replace its
+ * superblock.
  * Errors: those of superblock_open() that do not depend on the content */
 MUST_CHECK int superblock_rebuild(const char *dir,
                                   const struct superblock_identity *identity,
@@ -56,10 +57,10 @@ MUST_CHECK int superblock_rebuild(const char *dir,
  * written last. Any thread. */
 bool superblock_has_changed(struct superblock *superblock);
 
-/* For those who read the data directory `dir` and must not write there: keep
- * any daemon out of it while `*ret_lock` is open, which the caller closes; -1:
- * it has no lock, as a copy may not. Errors, told in `msg`: -EBUSY it is in use
- */
+/* Lock the data directory `dir` without writing to it, for read-only tools. No
+ * daemon can use the directory until the caller closes `*ret_lock`. `*ret_lock`
+ * is -1 if there is no lock file, as may be the case in a copy.
+ * Errors, described in `msg`: -EBUSY the directory is in use */
 MUST_CHECK int superblock_keep_out(const char *dir,
                                    int *ret_lock,
                                    struct errmsg *msg);
@@ -67,14 +68,15 @@ MUST_CHECK int superblock_keep_out(const char *dir,
 /* The directory's incarnation, never 0. */
 uint64_t superblock_incarnation(const struct superblock *superblock);
 
-/* When the directory became the node's: clock_real_ns(). */
+/* When the directory was initialized for the node, by clock_real_ns(). */
 int64_t superblock_started_ns(const struct superblock *superblock);
 
 /* The data directory, borrowed: a descriptor. */
 int superblock_directory(const struct superblock *superblock);
 
-/* Draw another incarnation, durably: what the others know of the old one does
- * not count for this directory any more. Errors: those of state_file_put() */
+/* Durably assign a new random incarnation, so that what other nodes know about
+ * the old one no longer applies to this directory.
+ * Errors: those of state_file_put() */
 MUST_CHECK int superblock_renew(struct superblock *superblock);
 
 /* Raise the format durably, so that a release that does not support
@@ -87,5 +89,5 @@ MUST_CHECK int superblock_require_level(struct superblock *superblock,
 /* The feature level that the directory requires. Any thread. */
 uint32_t superblock_level(struct superblock *superblock);
 
-/* Give up the lock. NULL is allowed. */
+/* Release the lock. NULL is allowed. */
 void superblock_close(struct superblock *superblock);
