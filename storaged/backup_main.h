@@ -1,9 +1,10 @@
-/* The command lines of `gabion backup` and `gabion restore`: exit statuses. */
+/* Entry points of `gabion backup` and `gabion restore`. Each returns the exit
+ * status. */
 #pragma once
 
-/* "DIR IDENTITY NODE...": as `gabion backup` hands them over; no identity is
- * "". */
+/* `argv` is "DIR IDENTITY NODE...", as `gabion backup` passes it. An empty
+ * IDENTITY means none. */
 int backup_main(int argc, char *const *argv);
 
-/* What follows `gabion restore`. */
+/* `argv` holds the arguments that follow `gabion restore`. */
 int restore_main(int argc, char *const *argv);

@@ -1,5 +1,6 @@
-/* The cluster service, "/gabion.Cluster/...": tells who asks what the cluster
- * map is, at once or when there is a new one, and keys of encrypted data. */
+/* The cluster service, "/gabion.Cluster/...". It returns the cluster map,
+ * either immediately or once a newer one exists, and the keys for encrypted
+ * data. */
 #pragma once
 
 #include <stddef.h>
@@ -11,17 +12,17 @@
 
 struct cluster_service;
 
-/* `maps` and `keys` are borrowed; `maps` is stopped before the server. Errors:
- * -ENOMEM */
+/* `maps` and `keys` are borrowed. Stop `maps` before the RPC server.
+ * Errors: -ENOMEM */
 MUST_CHECK int cluster_service_new(uint64_t cluster,
                                    struct map_keeper *maps,
                                    struct data_keys *keys,
                                    struct cluster_service **ret_service);
 
-/* No request may be under way. NULL is allowed. */
+/* No request may be in progress. NULL is allowed. */
 void cluster_service_free(struct cluster_service *service);
 
-/* The methods, for rpc_server_new(); borrowed. */
+/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
 const struct rpc_method *cluster_service_methods(
     struct cluster_service *service,
     size_t *ret_n);

@@ -1,4 +1,4 @@
-/* What gabion-storaged is told: command line and storaged.conf. */
+/* The options of gabion-storaged: its command line and storaged.conf. */
 #pragma once
 
 #include <stdbool.h>
@@ -19,10 +19,12 @@ enum daemon_action {
 struct daemon_command {
     enum daemon_action action;
     const char *config; /* RUN, RECOVER: storaged.conf; borrowed from argv */
-    const char *shards; /* RECOVER: which ones, NULL: only look; likewise */
+    /* RECOVER: the shards to recover; NULL: only list them. Borrowed from
+     * argv. */
+    const char *shards;
 };
 
-/* Understand the command line. Errors: -EINVAL, told in `msg`. */
+/* Parse the command line. Errors: -EINVAL, described in `msg`. */
 MUST_CHECK int daemon_command_parse(int argc,
                                     char *const *argv,
                                     struct daemon_command *ret_command,
@@ -31,26 +33,27 @@ MUST_CHECK int daemon_command_parse(int argc,
 /* The text of --help; static. */
 const char *daemon_usage(void);
 
-/* That of `gabion recover`, which is --recover here; static. */
+/* The help text of `gabion recover`, which runs this program with --recover;
+ * static. */
 const char *daemon_recover_usage(void);
 
 /* storaged.conf:
  *
  *   [node]
- *   id = 3                          of this node, as in cluster.conf
- *   data = /var/lib/gabion/data     directory of this node alone
+ *   id = 3                          this node's id, as in cluster.conf
+ *   data = /var/lib/gabion/data     directory used only by this node
  *   cluster = /etc/gabion/cluster.conf
- *   identity = /etc/gabion/node.pem who it is to the others; none: plain text,
- *                                   on loopback only
+ *   identity = /etc/gabion/node.pem the node's certificate and key; none: plain
+ *                                   text, on loopback only
  *   authority = /etc/gabion/authority.pem
- *                                   on the node that lets others in: the
- *                                   cluster's authority
- *   keys = /etc/gabion/data.key     with what data is encrypted; default: none
+ *                                   the cluster's certificate authority, on the
+ *                                   node that admits new nodes
+ *   keys = /etc/gabion/data.key     data encryption keys; default: none
  *   listen = 0.0.0.0:7703           default: the node's address in cluster.conf
- *   reserve = 1G                    kept free on the disk
+ *   reserve = 1G                    disk space to keep free
  *   disk_timeout = 20s              I/O that takes longer fails the node;
  *                                   0: no limit
- *   metrics = 127.0.0.1:17703       for Prometheus; no: nowhere; default: see
+ *   metrics = 127.0.0.1:17703       for Prometheus; no: disabled; default: see
  *                                   daemon_metrics_address()
  *   log_level = info                error, warn, info or debug */
 struct daemon_options {
@@ -58,8 +61,8 @@ struct daemon_options {
     char *data;        /* owned */
     char *cluster;     /* owned */
     bool has_identity; /* `identity` has been set */
-    char *identity;    /* owned: a file; NULL, if set: none */
-    char *authority;   /* owned: a file; NULL: this node lets nobody in */
+    char *identity;    /* owned: a path; NULL with has_identity: plain text */
+    char *authority;   /* owned: a path; NULL: this node admits no new nodes */
     char *keys;       /* owned: a file (common/crypto/key_file.h); NULL: none */
     char *listen;     /* owned; NULL: the node's address */
     uint64_t reserve; /* bytes, or NODE_RESERVE_DEFAULT of node.h */
@@ -67,23 +70,25 @@ struct daemon_options {
     char *mount_record; /* owned: the file of health/mount_record.h, which is
                            $GABION_MOUNT_RECORD, or else beside storaged.conf */
     bool has_metrics;   /* `metrics` has been set */
-    char *metrics;      /* owned; NULL, if set: nowhere */
+    char *metrics;      /* owned; NULL with has_metrics: disabled */
     enum log_level log_level;
 };
 
-/* Read the file into `*ret_options`, which is always set and wants
- * daemon_options_clear(). Errors: those of config_read(), also -EINVAL for a
- * key that is missing; told in `msg`. */
+/* Read the file into `*ret_options`. The result is set even on failure and must
+ * be released with daemon_options_clear().
+ * Errors, described in `msg`: those of config_read(); -EINVAL a required key is
+ * missing */
 MUST_CHECK int daemon_options_read(const char *path,
                                    struct daemon_options *ret_options,
                                    struct errmsg *msg);
 
 void daemon_options_clear(struct daemon_options *options);
 
-/* Where the metrics of a node are served, whose own port is `port`: as set, or
- * else on loopback, 10000 above (or, where there is no such port, below), so
- * that the nodes of one machine do not meet. `*ret_address` is the caller's to
- * free; NULL: nowhere. Errors: -ENOMEM */
+/* Return the metrics address of a node whose RPC port is `port`. It is the
+ * configured address, if any. The default is loopback at `port` + 10000 (or -
+ * 10000 if that is out of range), so that nodes on one machine do not collide.
+ * The caller frees `*ret_address`; NULL means that metrics are disabled.
+ * Errors: -ENOMEM */
 MUST_CHECK int daemon_metrics_address(const struct daemon_options *options,
                                       int port,
                                       char **ret_address);

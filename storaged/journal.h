@@ -1,17 +1,21 @@
-/* Log lines as entries of systemd's journal, with fields to search by:
+/* Sends log lines to the systemd journal as entries with searchable fields. The
+ * line
  *
  *   block damaged node=3 error="No data"
  *
- * is the MESSAGE, and gives GABION_EVENT=block damaged, GABION_NODE=3 and
- * GABION_ERROR=No data. By that prefix no name or path in a line can pose as a
- * field of the journal's own (systemd.journal-fields(7)). Thread-safe. */
+ * becomes the MESSAGE and yields GABION_EVENT=block damaged, GABION_NODE=3 and
+ * GABION_ERROR=No data. The prefix prevents a name or path in a line from
+ * spoofing one of the journal's own fields (systemd.journal-fields(7)).
+ * Thread-safe. */
 #pragma once
 
 #include "common/err.h"
 
-/* Further pairs of a line are in its MESSAGE only. */
+/* Maximum key=value pairs that become fields. Further pairs appear only in the
+ * MESSAGE. */
 #define JOURNAL_PAIRS_MAX 24u
 
-/* A log_sender (common/log.h). Errors: -ENOENT, -EACCES journald's socket is
- * out of reach; -ENOMEM; those of sd_journal_sendv(3) */
+/* A log_sender (common/log.h).
+ * Errors: -ENOENT, -EACCES journald's socket is not accessible; -ENOMEM; those
+ *         of sd_journal_sendv(3) */
 MUST_CHECK int journal_send(int priority, const char *message);

@@ -1,8 +1,8 @@
-/* A storage node: blocks, metadata and the cluster service, on one data
- * directory behind one port.
+/* A storage node: the block, metadata and cluster services, on one data
+ * directory and one port.
  *
- * No process-wide state: a test may run a whole cluster in one process. The
- * functions of one node are called by one thread at a time. */
+ * There is no process-wide state, so a test can run a whole cluster in one
+ * process. Only one thread at a time may call the functions of a node. */
 #pragma once
 
 #include <stdint.h>
@@ -13,59 +13,64 @@
 #include "proto/cluster_map.h"
 #include "storaged/health/data_watch.h"
 
-/* `reserve`: 1 GiB or 1 % of the filesystem, whichever is smaller. */
+/* Default `reserve`: 1 GiB or 1 % of the filesystem, whichever is smaller. */
 #define NODE_RESERVE_DEFAULT UINT64_MAX
 
 struct node_config {
-    uint32_t id;        /* a node of the map */
-    const char *data;   /* borrowed by node_new: the data directory */
-    const char *listen; /* borrowed likewise: "host:port", port 0 picks one;
-                           NULL: the node's address in the map */
-    uint64_t reserve;   /* bytes that puts leave free on the filesystem */
-    struct cluster_map *map;   /* counted */
-    struct identity *identity; /* counted: this node's. NULL: plain text, on
-                                  loopback only */
+    uint32_t id;      /* a node of the map */
+    const char *data; /* borrowed by node_new: the data directory */
+    /* borrowed by node_new(): "host:port", where port 0 picks a free one; NULL:
+     * the node's address in the map */
+    const char *listen;
+    uint64_t reserve;        /* bytes that puts leave free on the filesystem */
+    struct cluster_map *map; /* counted reference */
+    /* counted reference: this node's identity; NULL: plain text, on loopback
+     * only */
+    struct identity *identity;
     const char *identity_path; /* borrowed: the file of the identity, which may
                                   be replaced while the node runs; or NULL */
-    const char *authority;     /* borrowed by node_new(): the PEM file of the
-                                  cluster's authority, if this node lets others in;
-                                  NULL: it does not */
-    const char *conf;          /* likewise: cluster.conf, for these others */
-    const char *keys;          /* likewise: the file with the cluster's keys for
-                                  encrypted data; NULL: there is none */
+    /* borrowed by node_new(): the PEM file of the cluster's certificate
+     * authority; NULL: this node admits no new nodes */
+    const char *authority;
+    /* borrowed by node_new(): cluster.conf, for joining nodes */
+    const char *conf;
+    /* borrowed by node_new(): the file with the cluster's data encryption keys;
+     * NULL: none */
+    const char *keys;
 };
 
 struct node;
 
-/* Take the data directory, recover what is in it, bind the port. Nothing is
- * served before node_start().
+/* Lock the data directory, recover its contents and bind the port. The node
+ * serves no request before node_start().
  *
- * Errors, told in `msg` in one line: -EINVAL the node is not in the map; those
- * of data_repair_open(), block_store_open(), meta_db_open(), rpc_server_new()
- */
+ * Errors, described in one line in `msg`: -EINVAL the node is not in the map;
+ * those of data_repair_open(), block_store_open(), meta_db_open(),
+ * rpc_server_new() */
 MUST_CHECK int node_new(const struct node_config *config,
                         struct node **ret_node,
                         struct errmsg *msg);
 
-/* Serve. A node of a cluster that has not been founded serves blocks, and
- * metadata once it is. Errors, told in `msg`: -EAGAIN, -ENOMEM, those of
- * metadata_open(); then node_stop() and node_free(). */
+/* Start serving. Until the cluster is bootstrapped, the node serves blocks but
+ * no metadata. After a failure, call node_stop() and node_free().
+ * Errors, described in `msg`: -EAGAIN, -ENOMEM, those of metadata_open() */
 MUST_CHECK int node_start(struct node *node, struct errmsg *msg);
 
-/* The port bound. */
+/* Return the port that the node has bound. */
 int node_port(const struct node *node);
 
-/* Write all that the node counts to a page of common/metrics.h. May wait for
- * the disk. Between node_start() and node_stop(); any thread. */
+/* Write all of the node's metrics to `page` (common/metrics.h). May block on
+ * the disk. Callable from any thread between node_start() and node_stop(). */
 void node_write_metrics(struct node *node, FILE *page);
 
-/* Check the data directory: see data_watch_check(). Between node_start() and
- * node_stop(); one thread at a time, which may be any. */
+/* Check the data directory: see data_watch_check(). Callable between
+ * node_start() and node_stop() from any thread, but only one at a time. */
 enum data_fault node_check(struct node *node, struct errmsg *msg);
 
-/* Finish what is being served, sync, stop serving. Does nothing when not
- * started. */
+/* Finish the requests in progress, sync, and stop serving. Does nothing if the
+ * node is not started. */
 void node_stop(struct node *node);
 
-/* Stopped or never started. Gives up the data directory. NULL is allowed. */
+/* Free a node that is stopped or was never started, and unlock its data
+ * directory. NULL is allowed. */
 void node_free(struct node *node);

@@ -1,4 +1,4 @@
-/* What a node tells Prometheus, but for its metadata
+/* A node's Prometheus metrics, except those of its metadata
  * (storaged/replicas/metadata.h). */
 #pragma once
 
@@ -11,7 +11,7 @@
 #include "storaged/block/service/restore_service.h"
 #include "storaged/scrub/caretaker.h"
 
-/* All borrowed. */
+/* The sources of the metrics. All pointers are borrowed. */
 struct node_metrics {
     uint32_t node; /* id */
     struct block_store *store;
@@ -21,5 +21,5 @@ struct node_metrics {
     const struct rpc_client *rpc;
 };
 
-/* Write a page of common/metrics.h. May wait for the disk. */
+/* Write the metrics to `page` (common/metrics.h). May block on the disk. */
 void node_metrics_write(const struct node_metrics *metrics, FILE *page);

@@ -1,14 +1,14 @@
-/* Tells systemd how its service does, by the protocol of sd_notify(3). All of
- * it does nothing when nobody has asked: the environment then lacks
- * NOTIFY_SOCKET, or WATCHDOG_USEC. Nobody may change the environment
- * meanwhile. */
+/* Reports the service's state to systemd with the sd_notify(3) protocol. The
+ * functions do nothing unless systemd has set NOTIFY_SOCKET or WATCHDOG_USEC,
+ * respectively. No thread may modify the environment during a call. */
 #pragma once
 
 #include <stdint.h>
 
-/* Say a line such as "READY=1", "STOPPING=1", "WATCHDOG=1". One that cannot be
- * delivered is logged. Any thread. */
+/* Send a line such as "READY=1", "STOPPING=1" or "WATCHDOG=1". A delivery
+ * failure is logged. Callable from any thread. */
 void notify_send(const char *state);
 
-/* How often "WATCHDOG=1" is wanted, with time to spare; 0: never. */
+/* Return the interval for sending "WATCHDOG=1", including a safety margin; 0:
+ * the watchdog is disabled. */
 int64_t notify_watchdog_ms(void);
