@@ -13,14 +13,15 @@
 
 /* One node. */
 struct node_status {
-    uint32_t id;
     const char *address; /* borrowed from the map */
-    bool up;             /* it replied, as the expected node */
+    uint32_t id;
+    bool up; /* it replied, as the expected node */
     /* Its data directory is unknown to the map, so its previous blocks are
      * lost. */
     bool is_new;
     bool is_unverified;    /* up, but some shard has not checked its blocks
                               since it started */
+    bool has_clock;        /* it reported its time */
     struct errmsg trouble; /* why it is not up */
     uint64_t total;        /* bytes of its filesystem */
     uint64_t available;    /* bytes that may still be stored */
@@ -31,7 +32,6 @@ struct node_status {
     uint64_t put_bytes;         /* block bytes stored by this process */
     uint64_t get_bytes;         /* block bytes read by this process */
     uint64_t n_held_orphans;    /* by a mass-deletion alarm; 0: no alarm */
-    bool has_clock;             /* it reported its time */
     int64_t ahead_ms;           /* its clock minus the local clock */
     int64_t ahead_error_ms;     /* uncertainty of ahead_ms */
     int64_t certificate_ends_s; /* since the epoch; 0: not known, or none */
@@ -74,11 +74,11 @@ enum status_health {
 /* One metadata shard. */
 struct shard_status {
     uint32_t id;
+    enum status_health health;
     struct replica_status replicas[15]; /* the preferred leader first */
     size_t n_replicas;
     size_t n_up;
     const struct replica_status *leader; /* one of `replicas`, or NULL */
-    enum status_health health;
 };
 
 /* The state of block repair, summed over all shards. */

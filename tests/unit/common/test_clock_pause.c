@@ -20,7 +20,7 @@ static void be_paused(void)
     ck_assert_int_ge(child, 0);
     if (child == 0) {
         (void)kill(self, SIGSTOP);
-        (void)sleep(PAUSE_MS / 1000);
+        (void)usleep(PAUSE_MS * 1000);
         (void)kill(self, SIGCONT);
         _exit(0);
     }

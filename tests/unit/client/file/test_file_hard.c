@@ -24,14 +24,14 @@ static pthread_t begin_outage(enum file_fake_mode mode)
 }
 
 static const struct {
-    enum file_fake_mode mode;
     size_t size;
+    enum file_fake_mode mode;
     bool is_committed; /* before the outage */
 } outages[] = {
-    { FAKE_GONE, 2 * MIB, false },
-    { FAKE_NOSYNC, 2 * MIB, false },
-    { FAKE_NOSYNC, 30000, false },
-    { FAKE_NOSYNC, 2 * MIB, true },
+    { (size_t)2 * MIB, FAKE_GONE, false },
+    { (size_t)2 * MIB, FAKE_NOSYNC, false },
+    { 30000, FAKE_NOSYNC, false },
+    { (size_t)2 * MIB, FAKE_NOSYNC, true },
 };
 
 START_TEST(fsync_waits_until_the_data_is_durable)

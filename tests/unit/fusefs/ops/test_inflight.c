@@ -106,16 +106,16 @@ END_TEST
 
 /* A request that follows an abandoned one on node 5. */
 static const struct {
-    uint32_t abandoned;
     struct inflight_request next;
+    uint32_t abandoned;
     bool must_wait;
 } orders[] = {
-    { FUSE_WRITE, { 2, FUSE_WRITE, CALLER_RUNNING, { 5 } }, true },
-    { FUSE_SETATTR, { 2, FUSE_GETATTR, CALLER_RUNNING, { 5 } }, true },
-    { FUSE_UNLINK, { 2, FUSE_RENAME, CALLER_RUNNING, { 9, 5 } }, true },
-    { FUSE_READ, { 2, FUSE_RELEASE, CALLER_UNKNOWN, { 5 } }, true },
-    { FUSE_READ, { 2, FUSE_WRITE, CALLER_RUNNING, { 5 } }, false },
-    { FUSE_WRITE, { 2, FUSE_WRITE, CALLER_RUNNING, { 9 } }, false },
+    { { 2, FUSE_WRITE, CALLER_RUNNING, { 5 } }, FUSE_WRITE, true },
+    { { 2, FUSE_GETATTR, CALLER_RUNNING, { 5 } }, FUSE_SETATTR, true },
+    { { 2, FUSE_RENAME, CALLER_RUNNING, { 9, 5 } }, FUSE_UNLINK, true },
+    { { 2, FUSE_RELEASE, CALLER_UNKNOWN, { 5 } }, FUSE_READ, true },
+    { { 2, FUSE_WRITE, CALLER_RUNNING, { 5 } }, FUSE_READ, false },
+    { { 2, FUSE_WRITE, CALLER_RUNNING, { 9 } }, FUSE_WRITE, false },
 };
 
 static atomic_bool has_entered;
