@@ -460,7 +460,8 @@ static bool run_replica(const struct fuzz_input *first)
             rc = live();
         }
     }
-    if (rc != 0 && (rc != -EBADMSG || raft_group_error(r.group)[0] == '\0')) {
+    if (rc != 0 && ((rc != -EBADMSG && !raft_group_is_rolled_back(r.group)) ||
+                    raft_group_error(r.group)[0] == '\0')) {
         is_ok = fuzz_fail("stops with %d without a word", rc);
     } else if (r.is_bad) {
         is_ok = fuzz_fail("writes or applies nonsense");

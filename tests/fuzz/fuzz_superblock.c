@@ -56,10 +56,12 @@ static bool is_documented(int rc)
 static bool check(const char *text, int wanted)
 {
     static const char start[] =
-        "format = 2\ncluster = 0123456789abcdef\nnode = 3\nincarnation = ";
+        "\ncluster = 0123456789abcdef\nnode = 3\nincarnation = ";
     struct superblock *superblock = NULL;
     struct errmsg msg = { "" };
-    bool is_ours = strncmp(text, start, strlen(start)) == 0;
+    bool is_ours = (strncmp(text, "format = 2", 10) == 0 ||
+                    strncmp(text, "format = 3", 10) == 0) &&
+                   strncmp(text + 10, start, strlen(start)) == 0;
     int rc;
 
     if (!write_text(text)) {
