@@ -452,7 +452,8 @@ static int file_new(const char *path,
     /* The clock keeps generations growing when a seal has been lost. */
     file->generation = (uint64_t)clock_real_ns();
     file->path = strdup(path);
-    if (asprintf(&file->wal_path, "%s-wal", path) < 0) {
+    if (file->path == NULL ||
+        asprintf(&file->wal_path, "%s-wal", file->path) < 0) {
         file->wal_path = NULL;
     }
     file->fd = open(path, O_RDONLY | O_CLOEXEC);
