@@ -28,10 +28,10 @@ static const struct {
     enum file_fake_mode mode;
     bool is_committed; /* before the outage */
 } outages[] = {
-    { (size_t)2 * MIB, FAKE_GONE, false },
-    { (size_t)2 * MIB, FAKE_NOSYNC, false },
+    { (size_t)2 << 20, FAKE_GONE, false },
+    { (size_t)2 << 20, FAKE_NOSYNC, false },
     { 30000, FAKE_NOSYNC, false },
-    { (size_t)2 * MIB, FAKE_NOSYNC, true },
+    { (size_t)2 << 20, FAKE_NOSYNC, true },
 };
 
 START_TEST(fsync_waits_until_the_data_is_durable)
