@@ -96,8 +96,8 @@ static struct metrics_http *start_metrics(struct node *node,
     return http;
 }
 
-/* keeper_step. A node that holds a lock for ever cannot say what it counts, and
- * systemd, if told to, starts it anew. */
+/* keeper_step. A deadlocked node cannot collect its metrics, so systemd's
+ * watchdog, if enabled, restarts it. */
 static int64_t give_sign_of_life(void *context)
 {
     int64_t period_ms = notify_watchdog_ms();

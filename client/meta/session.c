@@ -99,8 +99,8 @@ static bool is_commit(const Gabion__Op *op)
 }
 
 /* Give the ops their places in the session at the shard. `*ret_attached` false:
- * the session is not known there (any more). Errors: -ETIMEDOUT so many are
- * under way that there is none; -EIO a commit is bound to another session */
+ * the session is not known there (any more). Errors: -ETIMEDOUT too many ops
+ * are in flight; -EIO a commit is bound to another session */
 static int begin_ops(struct session *session,
                      struct meta_submission *submission,
                      int64_t deadline_ms,

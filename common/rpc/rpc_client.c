@@ -80,7 +80,7 @@ static bool is_reconnecting(const struct rpc_client *client)
  * poll; a keeper beside them would catch their events and have to wake them,
  * which doubles the cost of a small call. So the keeper naps nearly all of the
  * time: pings have seconds, and who waits for a connection polls. It polls for
- * a moment between its naps, unless somebody has waited since the last one.
+ * a moment between its naps, unless a caller has waited since the last one.
  *
  * Calls to an unreachable peer are the exception: they fail without polling,
  * and a connection attempt that nobody polls times out. So for RECONNECT_MS

@@ -96,8 +96,8 @@ static int wait_for_turn(fuse_req_t req,
     return turn.rc;
 }
 
-/* Know where the file ends now that nobody else moves that. What is pending
- * here goes first: the commit tells of the file as well. */
+/* Find the end of the file, now that no other mount can move it. Pending writes
+ * are committed first, because the commit also returns the attributes. */
 static int find_end(struct client *client,
                     const struct append_turn *turn,
                     const struct file_lock_view *view)

@@ -51,7 +51,8 @@ static bool has_blocks(const struct superblock *superblock)
     return found;
 }
 
-/* In this order: whoever is killed in between does it all again. */
+/* The order matters: after a crash in between, the next start repeats it all.
+ */
 int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
 {
     int rc;
