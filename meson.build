@@ -32,6 +32,7 @@ sqlite3 = dependency('sqlite3', version: '>= 3.40')
 openssl = dependency('openssl', version: '>= 3.0')
 systemd = dependency('libsystemd')
 inih = dependency('inih')
+jansson = dependency('jansson', version: '>= 2.11')
 microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
 # Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.
 raft_why = '''libraft 0.15 (Debian 12) may lose acknowledged metadata: its leaders

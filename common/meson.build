@@ -3,6 +3,7 @@ common_sources = files(
   'buf.c',
   'checksum.c',
   'clock.c',
+  'command_line.c',
   'config.c',
   'err.c',
   'fd_io.c',

@@ -15,7 +15,7 @@ subdir('util')
 subdir('status')
 subdir('fsck')
 
-ctl_lib = static_library('ctl', ctl_sources, dependencies: proto)
-ctl = declare_dependency(link_with: ctl_lib, dependencies: proto)
+ctl_lib = static_library('ctl', ctl_sources, dependencies: [proto, jansson])
+ctl = declare_dependency(link_with: ctl_lib, dependencies: [proto, jansson])
 ctl_program = executable('gabion', 'main.c', dependencies: ctl,
   c_args: version_arg, install: true)

@@ -29,6 +29,7 @@ unit_tests = {
   'common/test_buf.c': [],
   'common/test_checksum.c': [],
   'common/test_clock_pause.c': [],
+  'common/test_command_line.c': [],
   'common/test_config.c': [],
   'common/test_err.c': [],
   'common/test_log.c': [],
