@@ -2,8 +2,120 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+/* A NULL `offset` selects the file position. */
+static int write_loop(int fd,
+                      const char *data,
+                      size_t size,
+                      const uint64_t *offset)
+{
+    for (size_t done = 0; done < size;) {
+        ssize_t n = offset == NULL ? write(fd, data + done, size - done)
+                                   : pwrite(fd, data + done, size - done,
+                                            (off_t)(*offset + done));
+
+        if (n > 0) {
+            done += (size_t)n;
+        } else if (n == 0) {
+            return -EIO;
+        } else if (errno != EINTR) {
+            return -errno;
+        }
+    }
+    return 0;
+}
+
+int fd_write_all(int fd, const void *data, size_t size)
+{
+    return write_loop(fd, data, size, NULL);
+}
+
+int fd_pwrite_all(int fd, const void *data, size_t size, uint64_t offset)
+{
+    return write_loop(fd, data, size, &offset);
+}
+
+/* A NULL `offset` selects the file position. */
+static ssize_t read_loop(int fd,
+                         char *data,
+                         size_t size,
+                         const uint64_t *offset)
+{
+    size_t done = 0;
+
+    while (done < size) {
+        ssize_t n = offset == NULL ? read(fd, data + done, size - done)
+                                   : pread(fd, data + done, size - done,
+                                           (off_t)(*offset + done));
+
+        if (n > 0) {
+            done += (size_t)n;
+        } else if (n == 0) {
+            break;
+        } else if (errno != EINTR) {
+            return -errno;
+        }
+    }
+    return (ssize_t)done;
+}
+
+ssize_t fd_read_all(int fd, void *data, size_t size)
+{
+    return read_loop(fd, data, size, NULL);
+}
+
+ssize_t fd_pread_all(int fd, void *data, size_t size, uint64_t offset)
+{
+    return read_loop(fd, data, size, &offset);
+}
+
+static int write_synced(int dir,
+                        const char *name,
+                        const void *data,
+                        size_t size)
+{
+    int fd = openat(dir, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
+    int rc;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    rc = fd_write_all(fd, data, size);
+    if (rc == 0 && fsync(fd) != 0) {
+        rc = -errno;
+    }
+    if (close(fd) != 0 && rc == 0) {
+        rc = -errno;
+    }
+    return rc;
+}
+
+int fd_replace_file(int dir, const char *name, const void *data, size_t size)
+{
+    char temp[PATH_MAX];
+    int rc;
+
+    if (snprintf(temp, sizeof temp, "%s.tmp", name) >= (int)sizeof temp) {
+        return -ENAMETOOLONG;
+    }
+    rc = write_synced(dir, temp, data, size);
+    if (rc == 0 && renameat(dir, temp, dir, name) != 0) {
+        rc = -errno;
+    }
+    if (rc != 0) {
+        (void)unlinkat(dir, temp, 0);
+        return rc;
+    }
+    if (dir == AT_FDCWD) {
+        return fd_sync_parent(name);
+    }
+    return fsync(dir) == 0 ? 0 : -errno;
+}
 
 int fd_open_parent(const char *path)
 {
@@ -21,4 +133,17 @@ int fd_open_parent(const char *path)
     }
     free(directory);
     return fd;
+}
+
+int fd_sync_parent(const char *path)
+{
+    int fd = fd_open_parent(path);
+    int rc;
+
+    if (fd < 0) {
+        return fd;
+    }
+    rc = fsync(fd) == 0 ? 0 : -errno;
+    (void)close(fd);
+    return rc;
 }

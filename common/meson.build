@@ -1,5 +1,6 @@
 common_sources = files(
   'acl.c',
+  'array.c',
   'buf.c',
   'checksum.c',
   'clock.c',
@@ -7,6 +8,7 @@ common_sources = files(
   'config.c',
   'err.c',
   'fd_io.c',
+  'hash_table.c',
   'log.c',
   'metrics.c',
   'metrics_http.c',

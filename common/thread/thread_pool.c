@@ -1,0 +1,242 @@
+/* Each thread waits on its own condition variable, so that a job or a task
+ * wakes exactly one thread. */
+#include "common/thread/thread_pool.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+struct pool_thread {
+    struct thread_pool *pool; /* borrowed */
+    pthread_t id;
+    pthread_cond_t wake;
+    bool is_idle;                  /* waiting, and not signalled yet */
+    TAILQ_HEAD(, pool_task) tasks; /* borrowed: posted tasks, oldest first */
+};
+
+struct thread_pool {
+    const char *name;         /* borrowed */
+    unsigned n_threads;       /* started */
+    pthread_mutex_t lock;     /* guards the fields below, and all tasks */
+    pthread_cond_t task_done; /* a run of a task has ended */
+    STAILQ_HEAD(, pool_job) queues[THREAD_POOL_QUEUES]; /* borrowed */
+    unsigned next_queue;                                /* served first */
+    bool is_stopping;
+    struct pool_thread threads[];
+};
+
+static void wake_locked(struct pool_thread *thread)
+{
+    thread->is_idle = false;
+    (void)pthread_cond_signal(&thread->wake);
+}
+
+/* Run one job, without the lock. Returns false if none is queued. */
+static bool run_job_locked(struct thread_pool *pool)
+{
+    for (unsigned i = 0; i < THREAD_POOL_QUEUES; i++) {
+        unsigned queue = pool->next_queue;
+        struct pool_job *job = STAILQ_FIRST(&pool->queues[queue]);
+
+        pool->next_queue = (queue + 1) % THREAD_POOL_QUEUES;
+        if (job != NULL) {
+            STAILQ_REMOVE_HEAD(&pool->queues[queue], link);
+            (void)pthread_mutex_unlock(&pool->lock);
+            job->run(job);
+            (void)pthread_mutex_lock(&pool->lock);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void dequeue_locked(struct pool_task *task)
+{
+    TAILQ_REMOVE(&task->thread->tasks, task, link);
+    task->is_posted = false;
+}
+
+/* Run the first task that is due, without the lock. If none is due, wait until
+ * one is or the thread is woken. */
+static void run_task_or_wait_locked(struct pool_thread *thread)
+{
+    struct thread_pool *pool = thread->pool;
+    struct pool_task *task = TAILQ_FIRST(&thread->tasks);
+    int64_t now_ms = task != NULL ? clock_mono_ms() : 0;
+    int64_t next_ms = INT64_MAX;
+
+    for (; task != NULL && task->due_ms > now_ms;
+         task = TAILQ_NEXT(task, link)) {
+        next_ms = task->due_ms < next_ms ? task->due_ms : next_ms;
+    }
+    if (task == NULL) {
+        thread->is_idle = true;
+        (void)clock_cond_wait(&thread->wake, &pool->lock, next_ms);
+        thread->is_idle = false;
+        return;
+    }
+    dequeue_locked(task);
+    task->is_running = true;
+    (void)pthread_mutex_unlock(&pool->lock);
+    task->run(task);
+    (void)pthread_mutex_lock(&pool->lock);
+    task->is_running = false;
+    (void)pthread_cond_broadcast(&pool->task_done);
+}
+
+static void *run_thread(void *context)
+{
+    struct pool_thread *thread = context;
+    struct thread_pool *pool = thread->pool;
+
+    (void)pthread_setname_np(pthread_self(), pool->name);
+    (void)pthread_mutex_lock(&pool->lock);
+    for (;;) {
+        if (run_job_locked(pool)) {
+            continue;
+        }
+        if (pool->is_stopping) {
+            break;
+        }
+        run_task_or_wait_locked(thread);
+    }
+    (void)pthread_mutex_unlock(&pool->lock);
+    return NULL;
+}
+
+int thread_pool_new(const char *name,
+                    unsigned n_threads,
+                    struct thread_pool **ret_pool)
+{
+    struct thread_pool *pool;
+
+    if (n_threads == 0) {
+        return -EINVAL;
+    }
+    pool = calloc(1, sizeof *pool + n_threads * sizeof pool->threads[0]);
+    if (pool == NULL) {
+        return -ENOMEM;
+    }
+    pool->name = name;
+    (void)pthread_mutex_init(&pool->lock, NULL);
+    (void)pthread_cond_init(&pool->task_done, NULL);
+    for (unsigned i = 0; i < THREAD_POOL_QUEUES; i++) {
+        STAILQ_INIT(&pool->queues[i]);
+    }
+    for (; pool->n_threads < n_threads; pool->n_threads++) {
+        struct pool_thread *thread = &pool->threads[pool->n_threads];
+
+        thread->pool = pool;
+        clock_cond_init(&thread->wake);
+        TAILQ_INIT(&thread->tasks);
+        if (pthread_create(&thread->id, NULL, run_thread, thread) != 0) {
+            thread_pool_free(pool);
+            return -EAGAIN;
+        }
+    }
+    *ret_pool = pool;
+    return 0;
+}
+
+void thread_pool_free(struct thread_pool *pool)
+{
+    if (pool == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&pool->lock);
+    pool->is_stopping = true;
+    for (unsigned i = 0; i < pool->n_threads; i++) {
+        assert(TAILQ_EMPTY(&pool->threads[i].tasks));
+        wake_locked(&pool->threads[i]);
+    }
+    (void)pthread_mutex_unlock(&pool->lock);
+    for (unsigned i = 0; i < pool->n_threads; i++) {
+        (void)pthread_join(pool->threads[i].id, NULL);
+        (void)pthread_cond_destroy(&pool->threads[i].wake);
+    }
+    (void)pthread_cond_destroy(&pool->task_done);
+    (void)pthread_mutex_destroy(&pool->lock);
+    free(pool);
+}
+
+unsigned thread_pool_size(const struct thread_pool *pool)
+{
+    return pool->n_threads;
+}
+
+void thread_pool_submit(struct thread_pool *pool, struct pool_job *job)
+{
+    thread_pool_submit_to(pool, job, 0);
+}
+
+void thread_pool_submit_to(struct thread_pool *pool,
+                           struct pool_job *job,
+                           unsigned queue)
+{
+    assert(queue < THREAD_POOL_QUEUES);
+    (void)pthread_mutex_lock(&pool->lock);
+    STAILQ_INSERT_TAIL(&pool->queues[queue], job, link);
+    for (unsigned i = 0; i < pool->n_threads; i++) {
+        if (pool->threads[i].is_idle) {
+            wake_locked(&pool->threads[i]);
+            break;
+        }
+    }
+    (void)pthread_mutex_unlock(&pool->lock);
+}
+
+void pool_task_init(struct pool_task *task,
+                    struct thread_pool *pool,
+                    unsigned number,
+                    void (*run)(struct pool_task *task))
+{
+    *task = (struct pool_task){ .run = run,
+                                .thread =
+                                    &pool->threads[number % pool->n_threads] };
+}
+
+static void post(struct pool_task *task, int64_t due_ms)
+{
+    struct pool_thread *thread = task->thread;
+
+    (void)pthread_mutex_lock(&thread->pool->lock);
+    if (!task->is_posted || due_ms < task->due_ms) {
+        task->due_ms = due_ms;
+        wake_locked(thread);
+    }
+    if (!task->is_posted) {
+        task->is_posted = true;
+        TAILQ_INSERT_TAIL(&thread->tasks, task, link);
+    }
+    (void)pthread_mutex_unlock(&thread->pool->lock);
+}
+
+void pool_task_post(struct pool_task *task)
+{
+    post(task, 0);
+}
+
+void pool_task_post_later(struct pool_task *task, int64_t ms)
+{
+    post(task, clock_mono_ms() + ms);
+}
+
+void pool_task_cancel(struct pool_task *task)
+{
+    struct thread_pool *pool = task->thread->pool;
+
+    assert(!pthread_equal(pthread_self(), task->thread->id));
+    (void)pthread_mutex_lock(&pool->lock);
+    while (task->is_posted || task->is_running) {
+        if (task->is_posted) {
+            dequeue_locked(task);
+        }
+        if (task->is_running) {
+            (void)pthread_cond_wait(&pool->task_done, &pool->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&pool->lock);
+}
