@@ -1,4 +1,5 @@
-/* Tasks on their threads. */
+/* Jobs and tasks of the thread pool. */
+#include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdbool.h>
@@ -7,17 +8,17 @@
 
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/thread/task_pool.h"
+#include "common/thread/thread_pool.h"
 #include "tests/run_suite.h"
 
 #define TASKS   16u
 #define POSTS   1000u
 #define THREADS 4u
 
-static struct task_pool *pool;
+static struct thread_pool *pool;
 
 struct counted {
-    struct task task;
+    struct pool_task task;
     sem_t entered; /* posted by each run */
     sem_t go;      /* awaited by each run, if `held` */
     bool held;
@@ -27,7 +28,7 @@ struct counted {
     unsigned posts;     /* of itself, still to come */
 };
 
-static void run(struct task *task)
+static void run(struct pool_task *task)
 {
     struct counted *c = CONTAINER_OF(task, struct counted, task);
 
@@ -42,7 +43,7 @@ static void run(struct task *task)
     }
     if (c->posts > 0) {
         c->posts--;
-        task_post(task);
+        pool_task_post(task);
     }
     (void)__atomic_sub_fetch(&c->n_inside, 1, __ATOMIC_SEQ_CST);
 }
@@ -52,7 +53,7 @@ static void init(struct counted *c, unsigned number)
     *c = (struct counted){ 0 };
     (void)sem_init(&c->entered, 0, 0);
     (void)sem_init(&c->go, 0, 0);
-    task_init(&c->task, pool, number, run);
+    pool_task_init(&c->task, pool, number, run);
 }
 
 static unsigned n_runs(struct counted *c)
@@ -68,13 +69,13 @@ static void wait_for(sem_t *sem)
 
 static void setup(void)
 {
-    ck_assert_int_eq(task_pool_new(2, &pool), 0);
+    ck_assert_int_eq(thread_pool_new("test", 2, &pool), 0);
 }
 
 static void teardown(void)
 {
-    task_pool_free(pool);
-    task_pool_free(NULL);
+    thread_pool_free(pool);
+    thread_pool_free(NULL);
 }
 
 START_TEST(a_task_waits_for_the_earliest_of_its_times)
@@ -85,16 +86,16 @@ START_TEST(a_task_waits_for_the_earliest_of_its_times)
 
     init(&late, 0);
     init(&soon, 0);
-    task_post_later(&late.task, 3600000);
-    task_post_later(&soon.task, 20);
-    task_post_later(&soon.task, 3600000);
+    pool_task_post_later(&late.task, 3600000);
+    pool_task_post_later(&soon.task, 20);
+    pool_task_post_later(&soon.task, 3600000);
     wait_for(&soon.entered);
     ck_assert_int_ge(clock_mono_ms(), before_ms + 20);
     ck_assert_uint_eq(n_runs(&late), 0);
-    task_post(&late.task);
+    pool_task_post(&late.task);
     wait_for(&late.entered);
-    task_cancel(&late.task);
-    task_cancel(&soon.task);
+    pool_task_cancel(&late.task);
+    pool_task_cancel(&soon.task);
 }
 END_TEST
 
@@ -106,17 +107,17 @@ START_TEST(what_is_posted_while_it_waits_runs_once)
     init(&first, 0);
     init(&second, 2); /* of the same thread */
     first.held = true;
-    task_post(&first.task);
+    pool_task_post(&first.task);
     wait_for(&first.entered);
     for (unsigned i = 0; i < POSTS; i++) {
-        task_post(&second.task);
+        pool_task_post(&second.task);
     }
     ck_assert_uint_eq(n_runs(&second), 0);
     (void)sem_post(&first.go);
     wait_for(&second.entered);
-    task_cancel(&second.task);
+    pool_task_cancel(&second.task);
     ck_assert_uint_eq(n_runs(&second), 1);
-    task_cancel(&first.task);
+    pool_task_cancel(&first.task);
 }
 END_TEST
 
@@ -126,13 +127,13 @@ START_TEST(what_is_posted_while_it_runs_runs_again)
 
     init(&c, 0);
     c.held = true;
-    task_post(&c.task);
+    pool_task_post(&c.task);
     wait_for(&c.entered);
-    task_post(&c.task);
+    pool_task_post(&c.task);
     (void)sem_post(&c.go);
     wait_for(&c.entered);
     (void)sem_post(&c.go);
-    task_cancel(&c.task);
+    pool_task_cancel(&c.task);
     ck_assert_uint_eq(n_runs(&c), 2);
 }
 END_TEST
@@ -145,13 +146,13 @@ START_TEST(threads_do_not_wait_for_one_another)
     init(&first, 0);
     init(&other, 1);
     first.held = true;
-    task_post(&first.task);
+    pool_task_post(&first.task);
     wait_for(&first.entered);
-    task_post(&other.task);
+    pool_task_post(&other.task);
     wait_for(&other.entered);
     (void)sem_post(&first.go);
-    task_cancel(&first.task);
-    task_cancel(&other.task);
+    pool_task_cancel(&first.task);
+    pool_task_cancel(&other.task);
 }
 END_TEST
 
@@ -161,9 +162,9 @@ START_TEST(a_task_that_posts_itself_can_be_cancelled)
 
     init(&c, 1);
     c.posts = UINT32_MAX;
-    task_post(&c.task);
+    pool_task_post(&c.task);
     wait_for(&c.entered);
-    task_cancel(&c.task);
+    pool_task_cancel(&c.task);
     ck_assert_uint_eq(__atomic_load_n(&c.n_inside, __ATOMIC_SEQ_CST), 0);
 }
 END_TEST
@@ -173,7 +174,7 @@ static void *post_many(void *context)
     struct counted *tasks = context;
 
     for (unsigned i = 0; i < POSTS; i++) {
-        task_post(&tasks[i % TASKS].task);
+        pool_task_post(&tasks[i % TASKS].task);
     }
     return NULL;
 }
@@ -195,16 +196,111 @@ START_TEST(no_task_runs_beside_itself)
     }
     for (unsigned i = 0; i < TASKS; i++) {
         wait_for(&tasks[i].entered);
-        task_cancel(&tasks[i].task);
+        pool_task_cancel(&tasks[i].task);
         ck_assert(!tasks[i].has_met_other);
     }
 }
 END_TEST
 
+struct named_job {
+    struct pool_job job;
+    char name;
+    unsigned n_repeats; /* how often it submits itself again */
+};
+
+static char job_order[16];
+static size_t n_jobs_run;
+static sem_t job_entered;
+static sem_t job_go;
+
+static void record(struct pool_job *job)
+{
+    struct named_job *named = CONTAINER_OF(job, struct named_job, job);
+
+    job_order[n_jobs_run++] = named->name;
+    if (named->n_repeats > 0) {
+        named->n_repeats--;
+        thread_pool_submit(pool, job);
+    }
+}
+
+static void block(struct pool_job *job)
+{
+    (void)job;
+    (void)sem_post(&job_entered);
+    wait_for(&job_go);
+}
+
+/* Replace the pool by one of `n_threads`, and block each thread in a job. */
+static void block_threads(struct pool_job *jobs, unsigned n_threads)
+{
+    thread_pool_free(pool);
+    ck_assert_int_eq(thread_pool_new("test", n_threads, &pool), 0);
+    ck_assert_uint_eq(thread_pool_size(pool), n_threads);
+    n_jobs_run = 0;
+    (void)sem_init(&job_entered, 0, 0);
+    (void)sem_init(&job_go, 0, 0);
+    for (unsigned i = 0; i < n_threads; i++) {
+        jobs[i].run = block;
+        thread_pool_submit(pool, &jobs[i]);
+    }
+    for (unsigned i = 0; i < n_threads; i++) {
+        wait_for(&job_entered);
+    }
+}
+
+static void drain(unsigned n_threads)
+{
+    for (unsigned i = 0; i < n_threads; i++) {
+        (void)sem_post(&job_go);
+    }
+    thread_pool_free(pool);
+    pool = NULL;
+    job_order[n_jobs_run] = '\0';
+}
+
+START_TEST(jobs_use_every_thread)
+{
+    struct pool_job jobs[THREADS];
+
+    block_threads(jobs, THREADS);
+    drain(THREADS);
+    ck_assert_int_eq(thread_pool_new("test", 0, &pool), -EINVAL);
+}
+END_TEST
+
+START_TEST(the_queues_alternate_and_keep_their_order)
+{
+    static const char names[] = "abcdXY";
+    struct named_job jobs[sizeof names - 1];
+    struct pool_job blocker;
+
+    block_threads(&blocker, 1);
+    for (unsigned i = 0; i < sizeof names - 1; i++) {
+        jobs[i] = (struct named_job){ .job.run = record, .name = names[i] };
+        thread_pool_submit_to(pool, &jobs[i].job, i < 4 ? 0 : 1);
+    }
+    drain(1);
+    ck_assert_str_eq(job_order, "XaYbcd");
+}
+END_TEST
+
+START_TEST(free_runs_the_jobs_that_jobs_submit)
+{
+    struct named_job job = { .job.run = record, .name = 'a', .n_repeats = 3 };
+    struct pool_job blocker;
+
+    block_threads(&blocker, 1);
+    thread_pool_submit(pool, &job.job);
+    drain(1);
+    ck_assert_str_eq(job_order, "aaaa");
+}
+END_TEST
+
 int main(void)
 {
-    Suite *suite = suite_create("task_pool");
-    TCase *tcase = tcase_create("task_pool");
+    Suite *suite = suite_create("thread_pool");
+    TCase *tcase = tcase_create("thread_pool");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, a_task_waits_for_the_earliest_of_its_times);
@@ -213,6 +309,9 @@ int main(void)
     tcase_add_test(tcase, threads_do_not_wait_for_one_another);
     tcase_add_test(tcase, a_task_that_posts_itself_can_be_cancelled);
     tcase_add_test(tcase, no_task_runs_beside_itself);
+    tcase_add_test(tcase, jobs_use_every_thread);
+    tcase_add_test(tcase, the_queues_alternate_and_keep_their_order);
+    tcase_add_test(tcase, free_runs_the_jobs_that_jobs_submit);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
