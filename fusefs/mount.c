@@ -19,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/clock_pause.h"
 #include "common/log.h"
 #include "common/metrics.h"
@@ -42,6 +43,9 @@
 #define UNKNOWN_CALLER_MS 10000
 
 #define READAHEAD_KIB 1024u
+
+/* The pause between two attempts to mount, with retry=. */
+#define RETRY_PAUSE_S 1
 
 /* How often the main thread is told that it is over. */
 #define WAKE_MS 50
@@ -496,17 +500,66 @@ static int serve(struct mount *mount)
     return rc < 0 ? rc : 0;
 }
 
+static int connect_once(struct mount *mount, struct errmsg *msg)
+{
+    const struct client_config config = options_client_config(mount->options);
+
+    msg->text[0] = '\0';
+    return client_new(&config, ops_is_interrupted, &mount->ops.client, msg);
+}
+
+/* Whether the error may only mean that the nodes are not up, or have no quorum.
+ */
+static bool is_transient(int rc)
+{
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN;
+}
+
+/* Another mount command may have succeeded while this one was waiting. Files
+ * that have appeared in the directory are no reason to fail. */
+static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
+{
+    char *path = NULL;
+    int rc = mountpoint_check(mount->mountpoint, true, &path, msg);
+
+    free(path);
+    return rc;
+}
+
+/* The mount command keeps running between the attempts. If it exited, as with
+ * NFS's `bg`, systemd would fail the mount unit and kill this process. */
+static int connect_with_retry(struct mount *mount, struct errmsg *msg)
+{
+    const struct timespec pause = { .tv_sec = RETRY_PAUSE_S };
+    int64_t start_ms = clock_mono_ms();
+    struct errmsg logged = { "" };
+    int rc = connect_once(mount, msg);
+
+    while (is_transient(rc) &&
+           clock_mono_ms() - start_ms < mount->options->retry_ms) {
+        if (strcmp(msg->text, logged.text) != 0) {
+            logged = *msg;
+            log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
+                     mount->mountpoint, msg->text);
+        }
+        (void)nanosleep(&pause, NULL);
+        rc = connect_once(mount, msg);
+    }
+    return rc == 0 && mount->options->retry_ms > 0
+               ? recheck_mountpoint(mount, msg)
+               : rc;
+}
+
 /* Connect to the cluster, then mount. */
 static int begin(struct mount *mount, struct errmsg *msg)
 {
-    const struct client_config config = options_client_config(mount->options);
     int rc = clock_skip_pauses();
 
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         return rc;
     }
-    rc = client_new(&config, ops_is_interrupted, &mount->ops.client, msg);
+    rc = connect_with_retry(mount, msg);
     return rc == 0 ? attach(mount, msg) : rc;
 }
 

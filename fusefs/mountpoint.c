@@ -185,10 +185,9 @@ static int check_directory(const char *given,
 
     if (mountpoint_find(path, &mount) == 0 &&
         strcmp(mount.type, FUSE_TYPE) == 0) {
-        errmsg_set(msg,
-                   "mountpoint %s: a Gabion filesystem is mounted there "
-                   "already",
-                   given);
+        errmsg_set(
+            msg, "mountpoint %s: a Gabion filesystem is already mounted there",
+            given);
         return -EBUSY;
     }
     if (lstat(path, &stat) != 0) {

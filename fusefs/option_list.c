@@ -10,6 +10,7 @@
 #include "common/config.h"
 #include "common/metrics_http.h"
 
+#define MINUTE_MS        60000
 #define TIMEOUT_MIN_MS   1000
 #define WRITEBACK_MIN_MS 100
 #define WRITEBACK_MAX_MS 60000
@@ -79,6 +80,28 @@ static int set_timeout(void *field, const char *value, struct errmsg *msg)
         rc = -EINVAL;
     }
     return rc;
+}
+
+/* A bare number counts minutes, as in nfs(5). */
+static int set_retry(void *field, const char *value, struct errmsg *msg)
+{
+    int64_t *ms = field;
+    uint64_t minutes;
+
+    if (strcmp(value, "infinity") == 0) {
+        *ms = INT64_MAX;
+    } else if (config_parse_uint(value, 0, CONFIG_DURATION_MS_MAX / MINUTE_MS,
+                                 &minutes) == 0) {
+        *ms = (int64_t)minutes * MINUTE_MS;
+    } else if (value[strspn(value, "0123456789.")] == '\0' ||
+               config_parse_duration(value, ms) != 0) {
+        errmsg_set(msg,
+                   "'%s' is not a number of minutes, a time such as 30s, or "
+                   "'infinity'",
+                   value);
+        return -EINVAL;
+    }
+    return 0;
 }
 
 static int set_writeback_time(void *field,
@@ -216,6 +239,7 @@ static const struct option_spec {
     { "timeout", FORM_VALUE, set_timeout, FIELD(timeout_ms) },
     { "hard", FORM_EITHER, set_bool, FIELD(hard) },
     { "soft", FORM_FLAG, set_false, FIELD(hard) },
+    { "retry", FORM_VALUE, set_retry, FIELD(retry_ms) },
     { "leases", FORM_EITHER, set_bool, FIELD(leases) },
     { "identity", FORM_VALUE, set_path, FIELD(identity) },
     { "cache_size", FORM_VALUE, set_cache_size, FIELD(cache_size) },

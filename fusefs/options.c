@@ -28,6 +28,7 @@
 
 CLIENT_OPTION(timeout)
 CLIENT_OPTION(hard)
+CLIENT_OPTION(retry)
 CLIENT_OPTION(leases)
 CLIENT_OPTION(identity)
 CLIENT_OPTION(cache_size)
@@ -43,6 +44,7 @@ CLIENT_OPTION(metrics)
 static const struct config_key config_keys[] = {
     { "client", "timeout", set_timeout },
     { "client", "hard", set_hard },
+    { "client", "retry", set_retry },
     { "client", "leases", set_leases },
     { "client", "identity", set_identity },
     { "client", "cache_size", set_cache_size },

@@ -34,14 +34,15 @@ struct options {
     char *mount_flags; /* owned: options for the kernel, comma-separated; may
                           be "" */
 
-    int64_t timeout_ms;        /* after which a call fails */
-    bool hard;                 /* calls wait until interrupted */
-    bool leases;               /* directories are leased: see leases.h */
-    int64_t writeback_ms;      /* maximum age of dirty data */
-    uint64_t cache_size;       /* bytes of memory for file data */
-    int64_t attr_ms;           /* kernel attribute cache timeout */
-    int64_t entry_ms;          /* name cache timeout, even without a lease */
-    int64_t negative_ms;       /* cache timeout for failed lookups */
+    int64_t timeout_ms;   /* after which a call fails */
+    bool hard;            /* calls wait until interrupted */
+    int64_t retry_ms;     /* how long to retry mounting; INT64_MAX: no limit */
+    bool leases;          /* directories are leased: see leases.h */
+    int64_t writeback_ms; /* maximum age of dirty data */
+    uint64_t cache_size;  /* bytes of memory for file data */
+    int64_t attr_ms;      /* kernel attribute cache timeout */
+    int64_t entry_ms;     /* name cache timeout, even without a lease */
+    int64_t negative_ms;  /* cache timeout for failed lookups */
     bool legacy_inode_numbers; /* st_ino is the stored number */
     enum log_level log_level;
     enum option_atime atime;

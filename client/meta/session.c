@@ -643,7 +643,9 @@ int session_open(const struct session_config *config,
     }
     rc = open_new(session, &number);
     if (rc != 0) {
-        errmsg_set(msg, "the metadata service does not register this mount: %s",
+        errmsg_set(msg,
+                   "cannot open a session: %s; run 'gabion status' to check "
+                   "that the metadata shards have a quorum",
                    err_text(rc));
         free_session(session);
         return rc;

@@ -36,6 +36,15 @@ has_failed() {
     inside systemctl --failed --no-legend --plain | cut -d' ' -f1
 }
 
+# wait_inside COMMAND...: until it succeeds in the machine, for two minutes at most
+wait_inside() {
+    local end=$((SECONDS + 120))
+    until inside "$@" >"$work/said" 2>&1; do
+        [ $SECONDS -lt $end ] || return 1
+        sleep 0.5
+    done
+}
+
 # write_unsaved NAME: a service that keeps the file open, and nobody saves it. Another
 # file is closed; a copy is on the machine's disk.
 write_unsaved() {
@@ -55,7 +64,7 @@ gabion cluster create /etc/gabion host1
 systemctl enable --now gabion-storaged@1
 until gabion status; do sleep 0.5; done
 gabion client add web /etc/gabion/web.pem --authority /etc/gabion/authority.pem
-echo "host1:/ /mnt/gabion gabion identity=/etc/gabion/web.pem,_netdev,nofail,writeback_time=60s,timeout=10s 0 0" >>/etc/fstab
+echo "host1:/ /mnt/gabion gabion identity=/etc/gabion/web.pem,_netdev,nofail,retry=infinity,x-systemd.mount-timeout=infinity,writeback_time=60s,timeout=10s 0 0" >>/etc/fstab
 systemctl daemon-reload
 systemctl start mnt-gabion.mount' >"$work/said" 2>&1 || fail "making a cluster"
 
@@ -75,13 +84,16 @@ inside cmp /srv/closed /mnt/gabion/closed || fail "what was copied before the sh
 echo "no node at boot"
 inside systemctl disable gabion-storaged@1 2>/dev/null
 power_off 60
-start=$SECONDS
-boot
-echo "  boot took $((SECONDS - start)) s"
-[ "$(has_failed)" = mnt-gabion.mount ] || fail "failed: $(has_failed)"
-inside systemctl is-active --quiet multi-user.target || fail "the machine has not booted"
+power_on
+wait_inside systemctl is-active multi-user.target || fail "the machine has not booted"
+wait_inside journalctl --boot --unit=mnt-gabion.mount --grep="retrying.*host1" || fail "the mount logs no reason"
+[ "$(inside systemctl show --value --property=TimeoutUSec mnt-gabion.mount)" = infinity ] || fail "systemd will abort the mount"
+code=0
+inside timeout 60 mount -o retry=0,timeout=1s /mnt/gabion >"$work/said" 2>&1 || code=$?
+grep -q host1 "$work/said" && [ $code -eq 32 ] || fail "retry=0 does not override fstab: exit code $code"
 inside systemctl enable --now gabion-storaged@1 2>/dev/null
-inside mount /mnt/gabion || fail "no mount when the node is back"
+wait_inside systemctl is-active mnt-gabion.mount || fail "no mount when the node is back"
+[ -z "$(has_failed)" ] || fail "failed: $(has_failed)"
 
 echo "a node that hangs at shutdown"
 write_unsaved second

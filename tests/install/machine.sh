@@ -22,10 +22,14 @@ fail() {
     exit 1
 }
 
-# Until all is started that starts, or has failed.
-boot() {
+power_on() {
     "$top/tests/install/container.sh" "$root" >"$work/console" 2>&1 &
     container=$!
+}
+
+# Until all is started that starts, or has failed.
+boot() {
+    power_on
     local end=$((SECONDS + 120))
     until inside systemctl is-system-running --wait >"$work/said" 2>&1 || grep -qx degraded "$work/said"; do
         kill -0 "$container" || fail "no container: $(cat "$work/console")"

@@ -9,7 +9,7 @@ foreach t : [['tree', 900], ['rewrite', 1200], ['grow', 1200], ['controller', 90
              ['failover', 600], ['model', 600], ['policy', 600], ['encrypted', 600], ['space', 600], ['isolated', 300],
              ['disk', 300], ['wiped', 300], ['outage', 300], ['locks', 300], ['fencing', 300], ['trouble', 300], ['full', 300],
              ['dead_disk', 300], ['lost_blocks', 300],
-             ['fsck', 300], ['extract', 300], ['fstab', 300], ['posix', 300], ['basic', 120], ['metrics', 120],
+             ['fsck', 300], ['extract', 300], ['fstab', 300], ['late_servers', 300], ['posix', 300], ['basic', 120], ['metrics', 120],
              ['identities', 180], ['refusals', 300], ['pages', 300], ['wire', 180], ['join', 180], ['confined', 180], ['backup', 600], ['shares', 600],
              ['orphans', 300], ['waits', 300], ['unmount', 180], ['domains', 600], ['hostname', 300], ['restore_twice', 400],
              ['deaths', 600], ['cold', 400], ['handles', 300], ['interrupted', 600], ['applications', 600], ['coherence', 900]]

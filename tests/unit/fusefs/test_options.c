@@ -138,6 +138,32 @@ START_TEST(own_options_are_taken)
 }
 END_TEST
 
+static const struct {
+    const char *list;
+    int64_t retry_ms;
+} retries[] = {
+    { "defaults", 0 },
+    { "retry=2", 120000 },
+    { "retry=30s", 30000 },
+    { "retry=infinity", INT64_MAX },
+    { "retry=infinity,retry=0", 0 },
+};
+
+START_TEST(retry_is_in_minutes_unless_it_has_a_unit)
+{
+    char line[128];
+    struct options options;
+    struct errmsg msg;
+
+    (void)snprintf(line, sizeof line, "mount.gabion a:/ /mnt -o %s",
+                   retries[_i].list);
+    ck_assert_int_eq(parse(line, &options, &msg), 0);
+    ck_assert_int_eq(options.retry_ms, retries[_i].retry_ms);
+    ck_assert(!options.hard);
+    options_clear(&options);
+}
+END_TEST
+
 /* The daemon leaves the directory, and looks at the file again. */
 START_TEST(an_identity_is_found_from_everywhere)
 {
@@ -272,6 +298,9 @@ static const struct {
     { "gabion-fusefs a:/ /mnt -o timeout=1ms", "timeout" },
     { "gabion-fusefs a:/ /mnt -o writeback_time=1h", "writeback_time" },
     { "gabion-fusefs a:/ /mnt -o hard=perhaps", "hard" },
+    { "gabion-fusefs a:/ /mnt -o retry=always", "'always'" },
+    { "gabion-fusefs a:/ /mnt -o retry=1.5", "'1.5'" },
+    { "gabion-fusefs a:/ /mnt -o retry=999999999", "'999999999'" },
     { "gabion-fusefs a:/ /mnt -o ro=1", "'ro'" },
     { "gabion-fusefs a:/ /mnt -o nosuid=1", "'nosuid'" },
     { "gabion-fusefs a:/ /mnt -o log_level=loud", "log_level" },
@@ -408,6 +437,8 @@ int main(void)
     tcase_add_loop_test(tcase, source_is_split_or_refused, 0, LENGTH(sources));
     tcase_add_test(tcase, defaults_are_as_documented);
     tcase_add_test(tcase, own_options_are_taken);
+    tcase_add_loop_test(tcase, retry_is_in_minutes_unless_it_has_a_unit, 0,
+                        LENGTH(retries));
     tcase_add_test(tcase, an_identity_is_found_from_everywhere);
     tcase_add_test(tcase, the_last_word_on_access_times_counts);
     tcase_add_loop_test(tcase, conventional_options_are_accepted, 0,
