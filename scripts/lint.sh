@@ -26,7 +26,7 @@ git ls-files -co --exclude-standard scripts tests .ci | xargs grep -lE '^#!/bin/
     xargs shellcheck -x -S warning
 echo "lint: python"
 python_files | xargs -r flake8
-python_files | sed '/^tests\//d' | xargs -r -n 1 mypy --strict --no-error-summary --cache-dir=/dev/null
+python_files | sed '/^tests\//d' | xargs -r mypy --strict --scripts-are-modules --no-error-summary --cache-dir=/dev/null
 
 dir=build-lint
 [ -f $dir/build.ninja ] || CC=clang meson setup $dir -Dbuildtype=debug >/dev/null

@@ -1,0 +1,69 @@
+"""The results of a run, as a Markdown table and as a chart."""
+import statistics
+import subprocess
+from pathlib import Path
+
+from benchmark.workloads import Row
+
+COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73")
+
+
+def rounded(rate: float) -> str:
+    """Three significant digits."""
+    return f"{float(f'{rate:.3g}'):,.10g}"
+
+
+class Results:
+    def __init__(self, systems: list[str]) -> None:
+        self.systems = systems
+        self.units: dict[str, str] = {}
+        self.rates: dict[tuple[str, str], list[float]] = {}
+
+    def add(self, system: str, row: Row) -> None:
+        self.units[row.name] = row.unit
+        self.rates.setdefault((row.name, system), []).append(row.rate)
+
+    def median(self, name: str, system: str) -> float:
+        return statistics.median(self.rates[name, system])
+
+    def cell(self, name: str, system: str) -> str:
+        rates = self.rates[name, system]
+        spread = f" ({rounded(min(rates))}–{rounded(max(rates))})" if len(rates) > 1 else ""
+        return rounded(self.median(name, system)) + spread
+
+    def table(self) -> str:
+        """The median of the rounds, and their range."""
+        lines = [["workload", "unit", *self.systems], ["---", "---"] + ["--:"] * len(self.systems)]
+        for name, unit in self.units.items():
+            lines.append([name, unit, *(self.cell(name, system) for system in self.systems)])
+        return "\n".join("| " + " | ".join(line) + " |" for line in lines)
+
+    def write_chart(self, path: Path) -> None:
+        """An SVG bar chart of the medians. Each row is scaled to its fastest system."""
+        script = [
+            f"set terminal svg size 760,{70 + 17 * len(self.units) * (len(self.systems) + 1)} "
+            "font 'sans-serif,12' background 'white' noenhanced",
+            "unset border; unset xtics; set ytics scale 0 nomirror; set xrange [0:1.2]",
+            f"set yrange [{len(self.units) - 0.5}:-0.5]; set style fill solid noborder",
+            "set key above left Left reverse samplen 1",
+            "set title 'Longer is faster. Each row is scaled to its fastest system.'",
+        ]
+        height = 1 / (len(self.systems) + 1)
+        plots = []
+        for i, system in enumerate(self.systems):
+            script.append(f"$bars{i} << END")
+            for j, (name, unit) in enumerate(self.units.items()):
+                rate = self.median(name, system)
+                length = rate / max(self.median(name, other) for other in self.systems)
+                script.append(f'{length} {j + (i + 1) * height - 0.5} "{rounded(rate)} {unit}"')
+            script.append("END")
+            plots += [
+                f"$bars{i} using ($1/2):2:($1/2):({height * 0.45}) with boxxyerror "
+                f"linecolor '{COLOURS[i]}' title '{system}'",
+                f"$bars{i} using 1:2:3 with labels left offset 0.4,0 font ',10' notitle",
+            ]
+        labels = ", ".join(f'"{name}" {j}' for j, name in enumerate(self.units))
+        script += [f"set ytics ({labels})", "plot " + ", ".join(plots)]
+        svg = subprocess.run(["gnuplot"], input="\n".join(script), text=True, check=True,
+                             stdout=subprocess.PIPE).stdout
+        path.write_text(svg)

@@ -1,0 +1,143 @@
+"""The filesystems under test. Each keeps its state in one directory.
+
+All of them run in the network, mount and pid namespaces that scripts/bench creates.
+"""
+import abc
+import os
+import shlex
+import subprocess
+import time
+from pathlib import Path
+
+TOP = Path(__file__).resolve().parents[2]
+
+
+def run(*command: object) -> str:
+    """Run a command and return its output. Raise CalledProcessError if it fails."""
+    words = [str(word) for word in command]
+    return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def run_until_it_works(*command: object, seconds: float = 60) -> None:
+    deadline = time.monotonic() + seconds
+    while subprocess.run([str(word) for word in command], capture_output=True).returncode != 0:
+        if time.monotonic() > deadline:
+            run(*command)  # shows the error
+            return
+        time.sleep(0.3)
+
+
+class System(abc.ABC):
+    def __init__(self, name: str, directory: Path) -> None:
+        self.name = name
+        self.directory = directory
+        self.mountpoint = directory / "mnt"
+
+    @abc.abstractmethod
+    def start(self) -> None:
+        """Create an empty filesystem and start its servers."""
+
+    @abc.abstractmethod
+    def mount(self) -> None:
+        """Mount the filesystem on self.mountpoint."""
+
+    def unmount(self) -> None:
+        run_until_it_works("umount", self.mountpoint)
+
+    @abc.abstractmethod
+    def stop(self) -> None:
+        """Stop the servers."""
+
+    def drop_caches(self) -> None:
+        """Empty the client's caches by mounting again, and then the kernel's."""
+        self.unmount()
+        self.mount()
+        os.sync()
+        Path("/proc/sys/vm/drop_caches").write_text("3")
+
+
+class Gabion(System):
+    """Six nodes with the default 4+2 policy, without TLS."""
+
+    def __init__(self, name: str, directory: Path, build: Path) -> None:
+        super().__init__(name, directory)
+        self.build = build
+
+    def cluster(self, *arguments: object) -> None:
+        run(TOP / "scripts/dev-cluster", "--build", self.build, "--dir", self.directory / "cluster",
+            *arguments)
+
+    def start(self) -> None:
+        self.cluster("up")
+        run_until_it_works(self.build / "ctl/gabion", "status", "--cluster", "127.0.0.1:7701")
+
+    def mount(self) -> None:
+        self.cluster("mount", self.mountpoint)
+
+    def unmount(self) -> None:
+        self.cluster("umount", self.mountpoint)
+
+    def stop(self) -> None:
+        self.cluster("down")
+
+
+class Gluster(System):
+    """A dispersed 4+2 volume on six bricks, with default options."""
+
+    ADDRESS = "10.99.0.1"  # GlusterFS refuses bricks on 127.0.0.0/8
+    STATE = ("/var/lib/glusterd", "/var/log/glusterfs", "/run/gluster")
+
+    def start(self) -> None:
+        run("ip", "address", "replace", f"{self.ADDRESS}/32", "dev", "lo")
+        for path in self.STATE:  # hide the state of any GlusterFS that this machine runs
+            private = self.directory / Path(path).name
+            private.mkdir()
+            os.makedirs(path, exist_ok=True)
+            run("mount", "--bind", private, path)
+        config = self.directory / "glusterd.vol"
+        config.write_text(
+            "volume management\n type mgmt/glusterd\n option transport-type socket\n"
+            " option working-directory /var/lib/glusterd\n"
+            f" option glusterd-sockfile {self.directory}/socket\n"
+            f" option transport.socket.bind-address {self.ADDRESS}\nend-volume\n")
+        self.daemon = subprocess.Popen(["glusterd", "--no-daemon", "-f", config])
+        run_until_it_works(*self.volume("list"))
+        bricks = [f"{self.ADDRESS}:{self.directory}/brick{i}" for i in range(6)]
+        run(*self.volume("create", "bench", "disperse", "6", "redundancy", "2", *bricks, "force"))
+        run(*self.volume("start", "bench"))
+
+    def volume(self, *arguments: str) -> list[str]:
+        return ["gluster", "--mode=script", f"--glusterd-sock={self.directory}/socket", "volume",
+                *arguments]
+
+    def mount(self) -> None:
+        run("mount", "-t", "glusterfs", f"{self.ADDRESS}:/bench", self.mountpoint)
+        run_until_it_works("stat", self.mountpoint)
+
+    def stop(self) -> None:
+        run(*self.volume("stop", "bench", "force"))
+        self.daemon.terminate()
+        self.daemon.wait()
+        run("umount", "--lazy", *self.STATE)
+
+
+class Passthrough(System):
+    """libfuse's example that mirrors a local directory: the cost of FUSE alone."""
+
+    SOURCE = Path("/usr/share/doc/libfuse3-dev/examples/passthrough_ll.c")
+
+    def start(self) -> None:
+        (self.directory / "data").mkdir()
+        flags = shlex.split(run("pkg-config", "--cflags", "--libs", "fuse3"))
+        run("gcc", "-O2", "-o", self.directory / "passthrough_ll", self.SOURCE, *flags)
+
+    def mount(self) -> None:
+        # Without these settings glibc returns each read buffer to the kernel, which makes cold
+        # reads several times as expensive. The program keeps a descriptor for every inode.
+        run("env", "MALLOC_TRIM_THRESHOLD_=268435456", "MALLOC_TOP_PAD_=16777216",
+            "MALLOC_MMAP_THRESHOLD_=33554432", self.directory / "passthrough_ll", "-o",
+            f"source={self.directory}/data,cache=auto,timeout=1,default_permissions",
+            self.mountpoint)
+
+    def stop(self) -> None:
+        pass
