@@ -152,7 +152,7 @@ END_TEST
 struct churner {
     pthread_t thread;
     unsigned number;
-    unsigned n; /* files created */
+    unsigned n; /* files created; atomic */
 };
 
 /* Create files, and rename every other one. Each op is sent until it is
@@ -164,7 +164,7 @@ static void *churn(void *context)
     char name[32];
     char new_name[32];
 
-    for (; !__atomic_load_n(&is_over, __ATOMIC_SEQ_CST); churner->n++) {
+    while (!__atomic_load_n(&is_over, __ATOMIC_SEQ_CST)) {
         (void)snprintf(name, sizeof name, "c%u-%u", churner->number,
                        churner->n);
         (void)snprintf(new_name, sizeof new_name, "r%u-%u", churner->number,
@@ -173,8 +173,22 @@ static void *churn(void *context)
         if (churner->n % 2 == 1) {
             ck_assert_int_eq(mount_rename(&mount, name, new_name), 0);
         }
+        (void)__atomic_add_fetch(&churner->n, 1, __ATOMIC_SEQ_CST);
     }
     return NULL;
+}
+
+/* Wait until each churner has created another file, so that the next change of
+ * leader interrupts ops in flight however slow the machine is. */
+static void wait_for_progress(struct churner *churners)
+{
+    for (unsigned i = 0; i < MOUNTS; i++) {
+        unsigned n = __atomic_load_n(&churners[i].n, __ATOMIC_SEQ_CST);
+
+        while (__atomic_load_n(&churners[i].n, __ATOMIC_SEQ_CST) == n) {
+            pause_ms(5);
+        }
+    }
 }
 
 static void check_files(const struct churner *churner)
@@ -196,7 +210,6 @@ static void check_files(const struct churner *churner)
 START_TEST(each_op_is_done_once_while_leaders_come_and_go)
 {
     struct churner churners[MOUNTS];
-    int64_t end_ms;
     unsigned n = 0;
 
     metadata_world_init(&world, NULL, 3, 1);
@@ -210,10 +223,11 @@ START_TEST(each_op_is_done_once_while_leaders_come_and_go)
         ck_assert_int_eq(
             pthread_create(&churners[i].thread, NULL, churn, &churners[i]), 0);
     }
-    end_ms = clock_mono_ms() + 10000;
-    while (clock_mono_ms() < end_ms) {
-        uint32_t leader = metadata_world_leader(&world, 0);
+    for (unsigned round = 0; round < 8; round++) {
+        uint32_t leader;
 
+        wait_for_progress(churners);
+        leader = metadata_world_leader(&world, 0);
         metadata_world_stop(&world, leader);
         (void)metadata_world_leader(&world, 0);
         pause_ms(300);
