@@ -38,8 +38,10 @@ documented storaged/daemon_options.c node gabion-storaged.conf.5
 documented fusefs/options.c client gabion-client.conf.5
 
 # Mount options that are Gabion's own, or mean something to it.
-for option in $(sed -n 's/^ *{ "\([a-z_]*\)", FORM_\(FLAG\|VALUE\|EITHER\), .*/\1/p' "$top/fusefs/options.c"); do
-    case $option in soft | async | noatime | remount | rw) continue ;; esac
+options=$(sed -n 's/^ *{ "\([a-z_]*\)", FORM_\(FLAG\|VALUE\|EITHER\), .*/\1/p' "$top/fusefs/option_list.c")
+[ -n "$options" ] || fail "no mount options in fusefs/option_list.c"
+for option in $options; do
+    case $option in soft | async | *atime | remount | rw) continue ;; esac
     gabion-fusefs --help | grep -Eq "(^  |, | )$option\b" || fail "gabion-fusefs --help does not tell of '$option'"
 done
 

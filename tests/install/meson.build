@@ -1,3 +1,7 @@
 test('packages', files('packages.sh'), suite: 'packages', timeout: 1200)
 test('boot', files('boot.sh'), args: [meson.project_build_root()], suite: 'packages', timeout: 600)
+foreach release : ['bookworm', 'trixie']
+  test('readme_' + release, files('readme.sh'), args: ['--debian', release], suite: 'packages', timeout: 1800)
+endforeach
+test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 180)
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
