@@ -3,6 +3,8 @@ check = declare_dependency(dependencies: check,
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 everything = [storaged, fusefs, client, ctl, proto, common, grpc, inih, isal, jerasure]
 
+add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'))
+
 subdir('unit')
 subdir('cluster')
 subdir('fuzz')

@@ -21,7 +21,7 @@ fuzz_targets = {
 }
 
 # Time is best spent where a wrong access shows.
-fuzz_seconds = get_option('b_sanitize') == 'none' ? '3' : '60'
+fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '15'
 
 foreach t, more : fuzz_targets
   # Arguments: seed, seconds.

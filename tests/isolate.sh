@@ -1,0 +1,19 @@
+#!/bin/bash
+# Run one test in a network and a mount namespace of its own, so that tests that run side by side
+# cannot take each other's ports or keep each other's mounts alive. Its /tmp is in memory, so that
+# they do not wait for each other's disk syncs.
+#
+#   isolate.sh COMMAND...
+set -eu
+
+if [ "${1:-}" != --inside ]; then
+    unshare --net --mount true 2>/dev/null || exec "$@" # not root
+    exec unshare --net --mount "$0" --inside "$@"
+fi
+shift
+ip link set lo up
+case "$(realpath "$0") $(pwd -P)/" in
+/tmp/* | *" /tmp/"*) ;; # a new /tmp would hide the test itself
+*) mount -t tmpfs tmpfs /tmp ;;
+esac
+exec "$@"
