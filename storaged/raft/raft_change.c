@@ -53,12 +53,12 @@ static int check_changeable(const struct raft_group *group)
     if (group->raft.state != RAFT_LEADER) {
         return -EAGAIN;
     }
-    if ((group->config.plants & RAFT_PLANT_HASTY_CHANGE) == 0 &&
+    if (GUARD(G5) &&
         entry_list_term(&group->log, commit) !=
             raft_current_term(&group->raft) &&
         !(commit == group->snapshot.index &&
           group->snapshot.term == raft_current_term(&group->raft))) {
-        return -EBUSY; /* G5 */
+        return -EBUSY;
     }
     return 0;
 }

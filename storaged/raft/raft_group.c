@@ -111,8 +111,7 @@ static bool starts_alone(const struct raft_group *group,
             0) {
         return false;
     }
-    return group_is_lone(group, &members) &&
-           (group->config.plants & RAFT_PLANT_SAME_TERM) == 0;
+    return group_is_lone(group, &members) && GUARD(G17);
 }
 
 /* The RAFT_START event. */
@@ -296,8 +295,7 @@ static void forget_leader(struct raft_group *group)
 {
     struct raft *raft = &group->raft;
 
-    if ((group->config.plants & RAFT_PLANT_STRICT_VOTER) == 0 &&
-        raft->follower_state.current_leader.address != NULL) {
+    if (raft->follower_state.current_leader.address != NULL && GUARD(G13)) {
         raft_free(raft->follower_state.current_leader.address);
         raft->follower_state.current_leader.address = NULL;
         raft->follower_state.current_leader.id = 0;
@@ -312,8 +310,7 @@ static void enter_next_term(struct raft_group *group)
 
     group_members(group, &members);
     if (!group_is_lone(group, &members) || group->installing ||
-        raft->last_stored < entry_list_last(&group->log) ||
-        (group->config.plants & RAFT_PLANT_SAME_TERM) != 0) {
+        raft->last_stored < entry_list_last(&group->log) || !GUARD(G17)) {
         return;
     }
     write_next_term(group, raft->current_term);

@@ -74,17 +74,6 @@ struct raft_group_ops {
     void (*role)(void *context, enum group_role role, uint64_t term);
 };
 
-/* Bugs that tests can inject. */
-#define RAFT_PLANT_EARLY_SEND   1u   /* do not wait for term and vote */
-#define RAFT_PLANT_OLD_APPEND   2u   /* accept already compacted entries */
-#define RAFT_PLANT_APPLY_BLIND  4u   /* apply while installing */
-#define RAFT_PLANT_NO_SETTLING  8u   /* no early RAFT_CONFIGURATION */
-#define RAFT_PLANT_HASTY_CHANGE 16u  /* change members before the no-op */
-#define RAFT_PLANT_STRICT_VOTER 32u  /* vote only when known to be a voter */
-#define RAFT_PLANT_OLD_REFUSAL  128u /* accept rejections of stored entries */
-#define RAFT_PLANT_SAME_TERM    256u /* a lone voter stays in its term */
-#define RAFT_PLANT_HIDDEN_TERM  64u  /* pre-votes do not show a higher term */
-
 struct raft_group_config {
     uint32_t group;
     uint32_t node; /* the node that hosts this replica */
@@ -104,7 +93,6 @@ struct raft_group_config {
     /* Maximum bytes of data per message, unless a single entry is larger.
      * 0: 1 MiB */
     uint64_t message_bytes;
-    unsigned plants;                  /* RAFT_PLANT_*; 0 except in tests */
     const struct raft_group_ops *ops; /* borrowed for the group's life */
     void *context;                    /* borrowed, for ops */
 };

@@ -63,7 +63,9 @@
  * G18 A leader sends each follower the index that the follower has
  *     acknowledged. A follower whose log ends earlier has been rolled back,
  *     and fails: it may have lost votes too, and by G15 it would never catch
- *     up. (raft_step.c, raft_receive.c) */
+ *     up. (raft_step.c, raft_receive.c)
+ * G19 Messages are held back until the term and vote are durable. libraft asks
+ *     for them to be sent in the same step. (raft_step.c) */
 #pragma once
 
 #include <raft.h>
@@ -73,6 +75,13 @@
 #include "storaged/raft/raft_group.h"
 #include "storaged/raft/raft_members.h"
 #include "storaged/raft/raft_message.h"
+
+/* Marks the condition of a guard. It is the constant true in the programs.
+ * Tests compile the sources again with their own definition, to disable a guard
+ * and show that they detect the resulting bug. */
+#ifndef GUARD
+#define GUARD(name) true
+#endif
 
 /* A message that waits for a vote to be durable. */
 struct held {

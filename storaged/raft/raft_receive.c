@@ -27,8 +27,8 @@ static int settle_before(struct raft_group *group,
     uint64_t pending = group->raft.configuration_uncommitted_index;
     uint64_t index = append->prev_log_index + 1;
 
-    if ((group->config.plants & RAFT_PLANT_NO_SETTLING) != 0 ||
-        append->n_entries == 0 || append->entries[0].type != RAFT_CHANGE ||
+    if (!GUARD(G4) || append->n_entries == 0 ||
+        append->entries[0].type != RAFT_CHANGE ||
         append->term < raft_current_term(&group->raft) || pending == 0 ||
         pending >= index || group->installing ||
         known_term(group, append->prev_log_index) != append->prev_log_term ||
@@ -48,8 +48,7 @@ static bool is_fresh(const struct raft_group *group,
     raft_index match;
 
     if (result->rejected == 0 ||
-        result->term != raft_current_term(&group->raft) ||
-        (group->config.plants & RAFT_PLANT_OLD_REFUSAL) != 0 ||
+        result->term != raft_current_term(&group->raft) || !GUARD(G15) ||
         raft_match_index(&group->raft, from, &match) != 0) {
         return true;
     }
@@ -151,7 +150,7 @@ static int receive_entries(struct raft_group *group,
         size_t n = part_of(append, skip);
 
         if (is_compacted_at(group, append->prev_log_index + skip) &&
-            (group->config.plants & RAFT_PLANT_OLD_APPEND) == 0) { /* G1 */
+            GUARD(G1)) {
             skip += n;
             continue;
         }

@@ -91,8 +91,7 @@ static void show_term(const struct raft_group *group,
 
     if (message->type == RAFT_REQUEST_VOTE_RESULT && result->pre_vote &&
         !result->vote_granted &&
-        result->term < raft_current_term(&group->raft) &&
-        (group->config.plants & RAFT_PLANT_HIDDEN_TERM) == 0) {
+        result->term < raft_current_term(&group->raft) && GUARD(G14)) {
         result->term = raft_current_term(&group->raft);
     }
 }
@@ -120,9 +119,8 @@ static int send_whole(struct raft_group *group,
         raft_match_index(&group->raft, message->server_id, &match) == 0) {
         out->append_entries->match_index = match; /* G18 */
     }
-    if (group->vote_serial <= group->persisted ||
-        (group->config.plants & RAFT_PLANT_EARLY_SEND) != 0) {
-        assert(group->n_held == 0 || group->config.plants != 0);
+    if (group->vote_serial <= group->persisted || !GUARD(G19)) {
+        assert(group->n_held == 0);
         group->config.ops->send(group->config.context, node, out);
         return 0;
     }
@@ -344,8 +342,7 @@ static int deliver(struct raft_group *group)
     uint64_t end = committed_here(group);
     const struct log_entry *entries;
 
-    if (group->installing &&
-        (group->config.plants & RAFT_PLANT_APPLY_BLIND) == 0) { /* G7 */
+    if (group->installing && GUARD(G7)) {
         return 0;
     }
     if (commit <= group->delivered) {
@@ -392,8 +389,7 @@ static bool is_unwitting_voter(struct raft_group *group,
 {
     return event->type == RAFT_RECEIVE && group->is_asked_to_vote &&
            raft_state(&group->raft) == RAFT_FOLLOWER &&
-           raft_role(&group->raft) != RAFT_VOTER &&
-           (group->config.plants & RAFT_PLANT_STRICT_VOTER) == 0;
+           raft_role(&group->raft) != RAFT_VOTER && GUARD(G13);
 }
 
 /* raft_step() with members of whom this replica is a voter. A follower that is

@@ -144,8 +144,8 @@ unit_tests = {
     'lib/metadata_world.c', 'lib/cut_links.c'],
   'storaged/meta/shard/test_shard_store.c': ['lib/shard_world.c'],
   'storaged/meta/txn/test_txn_plan.c': [],
-  'storaged/raft/test_raft_change.c': ['lib/group_world.c'],
-  'storaged/raft/test_raft_group.c': ['lib/group_world.c'],
+  'storaged/raft/test_raft_change.c': ['lib/group_world.c', 'sim/raft/raft_plants.c'],
+  'storaged/raft/test_raft_group.c': ['lib/group_world.c', 'sim/raft/raft_plants.c'],
   'storaged/raft/test_raft_lag.c': ['lib/group_world.c'],
   'storaged/raft/test_raft_log.c': [],
   'storaged/raft/test_raft_message.c': [],
@@ -178,11 +178,13 @@ unit_tests = {
     'sim/mount/calls_sim.c', 'sim/mount/shards_sim.c', 'sim/mount/shares_sim.c',
     'sim/mount/thread_sim.c'],
   '../sim/raft/test_raft_sim.c': ['sim/raft/raft_sim.c', 'sim/raft/raft_sim_node.c',
-    'sim/raft/raft_sim_load.c', 'sim/raft/raft_sim_check.c', 'sim/raft/raft_sim_log.c'],
+    'sim/raft/raft_sim_load.c', 'sim/raft/raft_sim_check.c', 'sim/raft/raft_sim_log.c',
+    'sim/raft/raft_plants.c'],
   '../sim/shard/test_shard_sim.c': ['lib/cluster_oracle.c', 'sim/shard/shard_sim.c',
     'sim/shard/shard_sim_raft.c', 'sim/shard/shard_sim_host.c', 'sim/shard/shard_sim_node.c',
     'sim/shard/shard_sim_txn.c', 'sim/shard/shard_sim_client.c', 'sim/shard/shard_sim_ops.c',
     'sim/shard/shard_sim_check.c', 'sim/shard/shard_sim_judge.c', 'sim/shard/shard_sim_reads.c',
+    'sim/shard/shard_sim_plants.c',
     'lib/meta_model.c', 'lib/meta_model_bytes.c', 'lib/meta_model_leases.c', 'lib/model_errors.c'],
 }
 
@@ -208,7 +210,8 @@ wrapped = {
     'cluster_client_new', 'map_watch_new', 'meta_call_run', 'meta_call_scatter', 'rpc_client_free',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot'],
   'replica_divergence': ['rpc_call_start'],
-  'shard_sim': ['apply_entry', 'meta_db_checkpoint', 'meta_db_sync', 'raft_group_snapshot'],
+  'shard_sim': ['apply_entry', 'meta_db_checkpoint', 'meta_db_sync', 'raft_group_snapshot',
+                'txn_plan', 'txn_run'],
   'tree_copy': ['fchownat'],
   'wal_reset': ['sqlite3_wal_checkpoint_v2'],
 }
@@ -217,6 +220,14 @@ wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 
 # What several tests share is compiled once.
 shared_objects = {}
+
+# With raft_plants.c come copies of the Raft sources in which guards can be disabled.
+raft_plants = static_library('raft_plants', '../sim/raft/raft_plants.c',
+  '../../storaged/raft/raft_change.c', '../../storaged/raft/raft_group.c',
+  '../../storaged/raft/raft_receive.c', '../../storaged/raft/raft_step.c',
+  c_args: ['-include', 'tests/sim/raft/raft_plants.h'], dependencies: everything,
+  build_by_default: false)
+shared_objects += { 'sim/raft/raft_plants.c': raft_plants.extract_all_objects(recursive: false) }
 
 # For tests that read files in data/.
 source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())

@@ -49,24 +49,6 @@ static void begin(struct txn_coordinator *c, struct txn_carry *carry)
     txn_call_op(c, &carry->tag, c->shard, &begin);
 }
 
-/* TXN_PLANT_NO_MOVES_LOCK: leave the part out, and walk before anything else is
- * locked that would do instead. */
-static void forget_lock(struct txn_plan *plan)
-{
-    if (plan->last == 0) {
-        return;
-    }
-    plan->n_parts--;
-    plan->walk_before = 1;
-    for (size_t i = plan->last; i < plan->n_parts; i++) {
-        plan->parts[i] = plan->parts[i + 1];
-        for (size_t j = 0; j < plan->parts[i].n; j++) {
-            plan->parts[i].pointers[j] = &plan->parts[i].steps[j];
-        }
-    }
-    plan->last = 0;
-}
-
 static void look(struct txn_coordinator *c, struct txn_carry *carry)
 {
     Gabion__TxnPeek peek;
@@ -82,9 +64,6 @@ static void look(struct txn_coordinator *c, struct txn_carry *carry)
         try_alone(c, carry);
         break;
     case TXN_IS_PLANNED:
-        if ((c->bugs & TXN_PLANT_NO_MOVES_LOCK) != 0) {
-            forget_lock(&carry->plan);
-        }
         begin(c, carry);
         break;
     }

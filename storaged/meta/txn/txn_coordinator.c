@@ -360,8 +360,3 @@ size_t txn_coordinator_n_txns(const struct txn_coordinator *c)
     }
     return n;
 }
-
-void txn_coordinator_plant(struct txn_coordinator *c, unsigned bugs)
-{
-    c->bugs = bugs;
-}

@@ -110,9 +110,3 @@ int64_t txn_coordinator_due(const struct txn_coordinator *coordinator);
 /* For status and tests: the numbers of ops and transactions in progress. */
 size_t txn_coordinator_n_ops(const struct txn_coordinator *coordinator);
 size_t txn_coordinator_n_txns(const struct txn_coordinator *coordinator);
-
-/* Injected bugs that the simulator must detect; 0 in product code. */
-#define TXN_PLANT_EARLY_ANSWER  1u /* reply before the commit */
-#define TXN_PLANT_NO_MOVES_LOCK 2u /* move directories without the lock */
-#define TXN_PLANT_NO_WALK       4u /* move them without the cycle check */
-void txn_coordinator_plant(struct txn_coordinator *coordinator, unsigned bugs);

@@ -80,7 +80,6 @@ struct txn_coordinator {
     void *context;               /* borrowed */
     struct txn_map map;
     bool is_leading;
-    unsigned bugs;
     uint64_t last_tag;
     int64_t look_ms;            /* time of the next database scan */
     struct txn_carry *carries;  /* owned */

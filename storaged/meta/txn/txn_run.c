@@ -324,9 +324,8 @@ static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 static void go_on(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 {
     const struct txn_plan *plan = &txn->carry->plan;
-    size_t n_walks = (c->bugs & TXN_PLANT_NO_WALK) != 0 ? 0 : plan->n_walks;
 
-    if (txn->next_part == plan->walk_before && txn->next_walk < n_walks) {
+    if (txn->next_part == plan->walk_before && txn->next_walk < plan->n_walks) {
         txn->walk_ino = plan->walks[txn->next_walk].from;
         txn->state = TXN_WALK;
     } else if (txn->next_part < txn->n_parts) {
@@ -621,10 +620,6 @@ void txn_run(struct txn_coordinator *c,
     if (plan->insert != 0 && txn->insert == NULL) {
         abort_txn(c, txn, 0, now_ms);
         return;
-    }
-    if ((c->bugs & TXN_PLANT_EARLY_ANSWER) != 0) {
-        c->host->answer(c->context, carry->cookie, 0, begun);
-        carry->cookie = NULL;
     }
     go_on(c, txn, now_ms);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/raft/raft_plants.h"
 #include "tests/sim/raft/raft_sim_world.h"
 
 static void *checked(void *memory)
@@ -470,13 +471,13 @@ void sim_node_boot(struct sim_node *node)
         .trailing = sim_below(world, 30),
         .trailing_bytes = sim_one_in(world, 2) ? 200 : 0,
         .message_bytes = sim_one_in(world, 2) ? 60 : 0,
-        .plants = world->options.group_plants,
         .ops = &group_ops,
         .context = node,
     };
     struct errmsg msg = { "" };
     int rc;
 
+    raft_plants = world->options.group_plants;
     sim_log_compare(node);
     saved.entries =
         copy_entries(entry_list_get(&disk->log, disk->log.first), disk->log.n);

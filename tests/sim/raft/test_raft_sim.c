@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "storaged/raft/raft_group.h"
 #include "tests/run_suite.h"
+#include "tests/sim/raft/raft_plants.h"
 #include "tests/sim/raft/raft_sim.h"
 
 #define FAULTS_MS 30000u

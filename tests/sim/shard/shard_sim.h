@@ -47,6 +47,11 @@
 #define SIM_PLANT_NO_COMMIT       256u /* transactions end without a commit */
 #define SIM_PLANT_LOST_LOCKS      512u /* a new leader knows no locks */
 
+/* Bugs of the transaction coordinator (shard_sim_plants.c). */
+#define TXN_PLANT_EARLY_ANSWER  1u /* reply before the commit */
+#define TXN_PLANT_NO_MOVES_LOCK 2u /* move directories without the lock */
+#define TXN_PLANT_NO_WALK       4u /* move them without the cycle check */
+
 #define SIM_SHARDS_MAX 3u
 
 struct sim_options {

@@ -303,8 +303,6 @@ void sim_txn_open(struct sim_replica *replica)
                             &replica->coordinator) != 0) {
         abort();
     }
-    txn_coordinator_plant(replica->coordinator,
-                          sim_world->options.coordinator_plants);
 }
 
 bool sim_txn_rests(const struct sim_replica *replica)

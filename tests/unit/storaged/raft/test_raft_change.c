@@ -8,6 +8,7 @@
 
 #include "tests/lib/group_world.h"
 #include "tests/run_suite.h"
+#include "tests/sim/raft/raft_plants.h"
 
 static int set_role(uint64_t id, enum member_role role)
 {
@@ -47,12 +48,24 @@ END_TEST
 
 START_TEST(without_settling_roll_back_goes_too_far)
 {
-    config.plants = RAFT_PLANT_NO_SETTLING;
+    raft_plants = RAFT_PLANT_NO_SETTLING;
     bootstrap(3);
     append(12, (struct append){ 2, 1, 1, 1 }, "4");
     append(12, (struct append){ 2, 2, 2, 1 }, "5");
     append(13, (struct append){ 3, 2, 2, 1 }, "o");
     ck_assert_uint_eq(status().members.n, 3);
+    raft_plants = 0;
+}
+END_TEST
+
+START_TEST(without_g5_leader_changes_members_too_early)
+{
+    raft_plants = RAFT_PLANT_HASTY_CHANGE;
+    bootstrap(3);
+    elect();
+    persist();
+    ck_assert_int_eq(set_role(14, MEMBER_STANDBY), 0);
+    raft_plants = 0;
 }
 END_TEST
 
@@ -248,6 +261,7 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, roll_back_goes_to_the_change_before);
     tcase_add_test(tcase, without_settling_roll_back_goes_too_far);
     tcase_add_test(tcase, leader_begins_its_term_before_changes);
+    tcase_add_test(tcase, without_g5_leader_changes_members_too_early);
     tcase_add_test(tcase, changes_are_settled_after_a_restart);
     tcase_add_test(tcase, timeout_moves_on_whoever_is_a_spare);
     tcase_add_test(tcase, joiner_that_is_a_voter_without_knowing_votes);

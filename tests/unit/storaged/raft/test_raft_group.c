@@ -8,6 +8,7 @@
 
 #include "tests/lib/group_world.h"
 #include "tests/run_suite.h"
+#include "tests/sim/raft/raft_plants.h"
 
 static void offer_snapshot(uint64_t from, uint64_t term, uint64_t index)
 {
@@ -423,6 +424,19 @@ START_TEST(refused_candidate_learns_of_a_higher_term)
 }
 END_TEST
 
+START_TEST(without_g14_candidate_misses_the_higher_term)
+{
+    raft_plants = RAFT_PLANT_HIDDEN_TERM;
+    bootstrap(3);
+    ask_for_vote(12, 12, 1, false);
+    persist();
+    forget_sent();
+    ask_for_vote(13, 8, 1, true);
+    ck_assert_uint_lt(got.sent[0]->request_vote_result->term, 12);
+    raft_plants = 0;
+}
+END_TEST
+
 static void refuse(uint64_t from, uint64_t rejected, uint64_t last)
 {
     Gabion__RaftMessage message = GABION__RAFT_MESSAGE__INIT;
@@ -464,7 +478,7 @@ START_TEST(late_refusal_does_not_starve_a_follower)
 {
     uint64_t index = 0;
 
-    config.plants = _i == 0 ? 0 : RAFT_PLANT_OLD_REFUSAL;
+    raft_plants = _i == 0 ? 0 : RAFT_PLANT_OLD_REFUSAL;
     lead();
     acknowledge(13, 2);
     ck_assert_uint_eq(entries_sent(), 0); /* 12 is silent: probed */
@@ -475,6 +489,7 @@ START_TEST(late_refusal_does_not_starve_a_follower)
     } else {
         ck_assert_uint_eq(entries_sent(), 0);
     }
+    raft_plants = 0;
 }
 END_TEST
 
@@ -557,6 +572,7 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, stale_leader_is_told_no_nonsense);
     tcase_add_test(tcase, lone_voter_leads_in_a_new_term_after_a_restart);
     tcase_add_test(tcase, refused_candidate_learns_of_a_higher_term);
+    tcase_add_test(tcase, without_g14_candidate_misses_the_higher_term);
     tcase_add_loop_test(tcase, late_refusal_does_not_starve_a_follower, 0, 2);
     tcase_add_test(tcase, read_is_confirmed_by_a_majority_in_the_term);
     tcase_add_test(tcase, read_waits_for_all_that_was_acknowledged);

@@ -1,0 +1,3 @@
+#include "tests/sim/raft/raft_plants.h"
+
+unsigned raft_plants;
