@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/command_line.h"
 #include "common/config.h"
 #include "common/object/policy.h"
 #include "common/rpc_address.h"
@@ -17,8 +18,10 @@
 #define WEIGHT_DEFAULT 100u
 #define WEIGHT_MAX     1000000u
 
-/* The address that the first `length` bytes of `text` are, to be freed; without
- * a port it is that of nodes by default. `what` names it in `msg`. */
+/* ------------------------------------------------------------------- values */
+
+/* Parse the first `length` bytes of `text` as an address, adding the default
+ * port if it has none. The caller frees it. `what` labels it in `msg`. */
 static int parse_address(const char *what,
                          const char *text,
                          size_t length,
@@ -39,12 +42,11 @@ static int parse_address(const char *what,
         }
         free(address);
     }
-    errmsg_set(msg, "%s: '%.*s' is not an address like host:port", what,
+    errmsg_set(msg, "%s: invalid address '%.*s': expected HOST[:PORT]", what,
                (int)length, text);
     return -EINVAL;
 }
 
-/* `what` has named it. */
 static int add_seed(struct arguments *arguments,
                     const char *what,
                     const char *text,
@@ -89,178 +91,18 @@ static int parse_number(const char *what,
 {
     uint64_t number;
 
-    if (text == NULL || config_parse_uint(text, min, max, &number) != 0) {
-        errmsg_set(msg, "%s needs a number of %" PRIu32 "..%" PRIu32, what, min,
-                   max);
+    if (config_parse_uint(text, min, max, &number) != 0) {
+        errmsg_set(msg,
+                   "invalid %s '%s': expected a number from %" PRIu32
+                   " to %" PRIu32,
+                   what, text, min, max);
         return -EINVAL;
     }
     *ret_number = (uint32_t)number;
     return 0;
 }
 
-/* Whether the command is about a node that is there. */
-static bool needs_node(enum command command)
-{
-    return command == COMMAND_NODE_TOKEN || command == COMMAND_NODE_DEAD ||
-           command == COMMAND_NODE_DRAIN || command == COMMAND_NODE_WEIGHT ||
-           command == COMMAND_NODE_REMOVE;
-}
-
-/* Take a word of "policy PATH [POLICY]". */
-static int take_policy(struct arguments *arguments,
-                       const char *word,
-                       struct errmsg *msg)
-{
-    bool is_encrypted;
-    uint32_t k;
-    uint32_t m;
-
-    if (arguments->path == NULL) {
-        arguments->path = word;
-        return 0;
-    }
-    arguments->policy = word;
-    return policy_parse_choice(word, &k, &m, &is_encrypted, msg);
-}
-
-/* Take a word of "identity ROLE FILE". */
-static int take_identity(struct arguments *arguments,
-                         const char *word,
-                         struct errmsg *msg)
-{
-    if (arguments->role.name[0] != '\0' || arguments->role.id != 0) {
-        arguments->path = word;
-        return 0;
-    }
-    if (role_parse(word, &arguments->role) != 0 ||
-        arguments->role.kind == ROLE_CLIENT) {
-        errmsg_set(msg, "'%s' is neither node/ID nor admin/NAME", word);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-/* Whether the command makes an identity for a client. */
-static bool makes_client(enum command command)
-{
-    return command == COMMAND_CLIENT_ADD || command == COMMAND_CLIENT_RENEW;
-}
-
-static bool names_client(enum command command)
-{
-    return makes_client(command) || command == COMMAND_CLIENT_REMOVE ||
-           command == COMMAND_CLIENT_LIMIT;
-}
-
-static int check_client(const char *name, struct errmsg *msg)
-{
-    if (!role_is_name(name)) {
-        errmsg_set(msg,
-                   "'%s' is no name for a client: up to %d letters, digits and "
-                   "-_.",
-                   name, ROLE_NAME_SIZE - 1);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-/* Take a word of "node join HOST... TOKEN": no token is an address, and the
- * other way round, so that their order does not matter. */
-static int take_join(struct arguments *arguments,
-                     const char *word,
-                     struct errmsg *msg)
-{
-    struct join_token token;
-
-    if (arguments->token == NULL && join_token_parse(word, &token, NULL) == 0) {
-        arguments->token = word;
-        return 0;
-    }
-    return add_seed(arguments, "node join", word, strlen(word), msg);
-}
-
-/* Take a word that is no option: a path, a policy, a node, or a weight. */
-static int take_word(struct arguments *arguments,
-                     const char *word,
-                     struct errmsg *msg)
-{
-    if (arguments->command == COMMAND_POLICY && arguments->policy == NULL) {
-        return take_policy(arguments, word, msg);
-    }
-    if (arguments->command == COMMAND_IDENTITY && arguments->path == NULL) {
-        return take_identity(arguments, word, msg);
-    }
-    if (names_client(arguments->command) && arguments->client == NULL) {
-        arguments->client = word;
-        return check_client(word, msg);
-    }
-    if ((makes_client(arguments->command) ||
-         arguments->command == COMMAND_BACKUP) &&
-        arguments->path == NULL) {
-        arguments->path = word;
-        return 0;
-    }
-    if (arguments->command == COMMAND_CLUSTER_CREATE) {
-        if (arguments->path != NULL) {
-            return add_seed(arguments, "cluster create", word, strlen(word),
-                            msg);
-        }
-        arguments->path = word;
-        return 0;
-    }
-    if (arguments->command == COMMAND_NODE_JOIN) {
-        return take_join(arguments, word, msg);
-    }
-    if (arguments->command == COMMAND_NODE_ADD && arguments->address == NULL) {
-        return parse_address("node add", word, strlen(word),
-                             &arguments->address, msg);
-    }
-    if (needs_node(arguments->command) && arguments->node == 0) {
-        return parse_number("the id of a node", word, 1, UINT16_MAX,
-                            &arguments->node, msg);
-    }
-    if (arguments->command == COMMAND_NODE_WEIGHT && arguments->weight == 0) {
-        return parse_number("the weight of a node", word, 1, WEIGHT_MAX,
-                            &arguments->weight, msg);
-    }
-    errmsg_set(msg, "unknown argument '%s': see gabion --help", word);
-    return -EINVAL;
-}
-
-/* Take an option that is there or not. False: it is none of this command. */
-static bool take_flag(struct arguments *arguments, const char *word)
-{
-    const struct {
-        const char *word;
-        enum command command;
-        bool *flag;
-    } flags[] = {
-        { "--metadata", COMMAND_FSCK, &arguments->metadata },
-        { "--quick", COMMAND_FSCK, &arguments->quick },
-        { "--now", COMMAND_SCRUB, &arguments->now },
-        { "--allow-deletion", COMMAND_SCRUB, &arguments->allow_deletion },
-        { "--now", COMMAND_REPAIR, &arguments->now },
-        { "--once", COMMAND_TOP, &arguments->once },
-        { "--cancel", COMMAND_NODE_DRAIN, &arguments->cancel },
-        { "-R", COMMAND_POLICY, &arguments->below },
-    };
-
-    if (strcmp(word, "--json") == 0 && arguments->command != COMMAND_TOP &&
-        arguments->command != COMMAND_BACKUP) {
-        arguments->json = true;
-        return true;
-    }
-    for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
-        if (strcmp(word, flags[i].word) == 0 &&
-            arguments->command == flags[i].command) {
-            *flags[i].flag = true;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Errors: -EINVAL, -ENOMEM */
+/* Store the value of --path without redundant slashes. */
 static int parse_subtree(const char *path,
                          struct arguments *arguments,
                          struct errmsg *msg)
@@ -279,8 +121,8 @@ static int parse_subtree(const char *path,
         if (path[0] != '/' || (n == 1 && name[0] == '.') ||
             (n == 2 && name[0] == '.' && name[1] == '.')) {
             errmsg_set(msg,
-                       "--path '%s': give the way from the top of the "
-                       "filesystem, like /home/ann",
+                       "invalid --path '%s': expected an absolute path without "
+                       ". or .., such as /home/ann",
                        path);
             return -EINVAL;
         }
@@ -294,267 +136,202 @@ static int parse_subtree(const char *path,
     return 0;
 }
 
-/* One of the words, by its place in the list that ends with NULL. */
-static int parse_choice(const char *option,
-                        const char *word,
-                        const char *const *words,
-                        uint32_t *ret_place,
+/* Parse a choice between two words. */
+static int parse_either(const char *option,
+                        const char *text,
+                        const char *first,
+                        const char *second,
+                        bool *ret_is_second,
                         struct errmsg *msg)
 {
-    for (uint32_t i = 0; words[i] != NULL; i++) {
-        if (strcmp(words[i], word) == 0) {
-            *ret_place = i;
-            return 0;
-        }
-    }
-    errmsg_set(msg, "%s is %s or %s, not '%s'", option, words[0], words[1],
-               word);
-    return -EINVAL;
-}
-
-/* Take an option that confines a new client. `*ret_rc` is what came of it;
- * false: it is another one. */
-static bool take_confines(int argc,
-                          char *const *argv,
-                          int *i,
-                          struct arguments *arguments,
-                          int *ret_rc,
-                          struct errmsg *msg)
-{
-    static const char *const modes[] = { "rw", "ro", NULL };
-    static const char *const squashes[] = { "root", "all", NULL };
-    const char *value = config_option_value(argc, argv, i, "--path");
-    uint32_t place = 0;
-
-    if (value != NULL) {
-        *ret_rc = parse_subtree(value, arguments, msg);
-        return true;
-    }
-    value = config_option_value(argc, argv, i, "--mode");
-    if (value != NULL) {
-        *ret_rc = parse_choice("--mode", value, modes, &place, msg);
-        arguments->read_only = place == 1;
-        return true;
-    }
-    value = config_option_value(argc, argv, i, "--squash");
-    if (value != NULL) {
-        *ret_rc = parse_choice("--squash", value, squashes, &place, msg);
-        arguments->squash = place + 1;
-        return true;
-    }
-    return false;
-}
-
-/* Likewise one of client limit. */
-static bool take_limit(int argc,
-                       char *const *argv,
-                       int *i,
-                       struct arguments *arguments,
-                       int *ret_rc,
-                       struct errmsg *msg)
-{
-    const char *value = config_option_value(argc, argv, i, "--ops");
-    uint64_t number = 0;
-
-    if (value != NULL) {
-        *ret_rc = config_parse_uint(value, 0, UINT32_MAX, &number);
-        if (*ret_rc != 0 || (number != 0 && number < CLIENT_OPS_MIN)) {
-            errmsg_set(msg, "--ops needs a number from %u, or 0 for no limit",
-                       CLIENT_OPS_MIN);
-            *ret_rc = -EINVAL;
-        }
-        arguments->sets_ops = true;
-        arguments->ops = (uint32_t)number;
-        return true;
-    }
-    value = config_option_value(argc, argv, i, "--bytes");
-    if (value != NULL) {
-        *ret_rc = config_parse_size(value, &number);
-        if (*ret_rc != 0 || (number != 0 && (number < CLIENT_BYTES_MIN ||
-                                             number > CLIENT_BYTES_MAX))) {
-            errmsg_set(msg, "--bytes needs a size from 1M, such as 20M, or 0 "
-                            "for no limit");
-            *ret_rc = -EINVAL;
-        }
-        arguments->sets_bytes = true;
-        arguments->bytes = number;
-        return true;
-    }
-    return false;
-}
-
-/* Take an option of a command, or another word; `*i` moves to its last one. */
-static int take_option(int argc,
-                       char *const *argv,
-                       int *i,
-                       struct arguments *arguments,
-                       struct errmsg *msg)
-{
-    const char *word = argv[*i];
-    const char *value = config_option_value(argc, argv, i, "--cluster");
-    int rc = 0;
-
-    if (value != NULL) {
-        return add_seeds(arguments, value, msg);
-    }
-    value = config_option_value(argc, argv, i, "--identity");
-    if (value != NULL) {
-        arguments->identity = value;
-        return 0;
-    }
-    if (arguments->command == COMMAND_IDENTITY ||
-        arguments->command == COMMAND_NODE_TOKEN ||
-        makes_client(arguments->command)) {
-        value = config_option_value(argc, argv, i, "--authority");
-        if (value != NULL) {
-            arguments->authority = value;
-            return 0;
-        }
-    }
-    if (arguments->command == COMMAND_NODE_TOKEN) {
-        value = config_option_value(argc, argv, i, "--valid");
-        if (value != NULL) {
-            return parse_number("--valid", value, 1, JOIN_TOKEN_VALID_S_MAX,
-                                &arguments->valid_s, msg);
-        }
-    }
-    if (arguments->command == COMMAND_NODE_JOIN) {
-        value = config_option_value(argc, argv, i, "--dir");
-        if (value != NULL) {
-            arguments->path = value;
-            return 0;
-        }
-    }
-    if (arguments->command == COMMAND_CLIENT_ADD &&
-        take_confines(argc, argv, i, arguments, &rc, msg)) {
-        return rc;
-    }
-    if (arguments->command == COMMAND_CLIENT_LIMIT &&
-        take_limit(argc, argv, i, arguments, &rc, msg)) {
-        return rc;
-    }
-    if (arguments->command == COMMAND_NODE_ADD) {
-        value = config_option_value(argc, argv, i, "--zone");
-        if (value != NULL) {
-            return parse_number("--zone", value, 0, UINT32_MAX,
-                                &arguments->zone, msg);
-        }
-        value = config_option_value(argc, argv, i, "--weight");
-        if (value != NULL) {
-            return parse_number("--weight", value, 1, WEIGHT_MAX,
-                                &arguments->weight, msg);
-        }
-    }
-    if (take_flag(arguments, word)) {
-        return 0;
-    }
-    if (word[0] == '-') {
-        errmsg_set(msg, "unknown option '%s': see gabion --help", word);
+    *ret_is_second = strcmp(text, second) == 0;
+    if (!*ret_is_second && strcmp(text, first) != 0) {
+        errmsg_set(msg, "invalid %s '%s': expected %s or %s", option, text,
+                   first, second);
         return -EINVAL;
     }
-    return take_word(arguments, word, msg);
+    return 0;
 }
 
-struct command_name {
-    const char *group; /* the word before, or "" */
+static int parse_ops(const char *text, uint32_t *ret_ops, struct errmsg *msg)
+{
+    uint64_t ops;
+
+    if (config_parse_uint(text, 0, UINT32_MAX, &ops) != 0 ||
+        (ops != 0 && ops < CLIENT_OPS_MIN)) {
+        errmsg_set(
+            msg, "invalid --ops '%s': expected at least %u, or 0 for no limit",
+            text, CLIENT_OPS_MIN);
+        return -EINVAL;
+    }
+    *ret_ops = (uint32_t)ops;
+    return 0;
+}
+
+static int parse_bytes(const char *text,
+                       uint64_t *ret_bytes,
+                       struct errmsg *msg)
+{
+    uint64_t bytes;
+
+    if (config_parse_size(text, &bytes) != 0 ||
+        (bytes != 0 &&
+         (bytes < CLIENT_BYTES_MIN || bytes > CLIENT_BYTES_MAX))) {
+        errmsg_set(msg,
+                   "invalid --bytes '%s': expected a size from 1M to 1024T, or "
+                   "0 for no limit",
+                   text);
+        return -EINVAL;
+    }
+    *ret_bytes = bytes;
+    return 0;
+}
+
+static int parse_role(const char *text,
+                      struct role *ret_role,
+                      struct errmsg *msg)
+{
+    if (role_parse(text, ret_role) != 0 || ret_role->kind == ROLE_CLIENT) {
+        errmsg_set(msg, "invalid role '%s': expected node/ID or admin/NAME",
+                   text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int check_client_name(const char *name, struct errmsg *msg)
+{
+    if (!role_is_name(name)) {
+        errmsg_set(msg,
+                   "invalid client name '%s': use up to %d letters, digits, "
+                   "'-', '_' and '.'",
+                   name, ROLE_NAME_SIZE - 1);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+static int check_policy(const char *text, struct errmsg *msg)
+{
+    bool is_encrypted;
+    uint32_t k;
+    uint32_t m;
+
+    return policy_parse_choice(text, &k, &m, &is_encrypted, msg);
+}
+
+/* ----------------------------------------------------------------- commands */
+
+enum operand {
+    ARG_NONE,
+    ARG_PATH,
+    ARG_FILE,
+    ARG_DIR,
+    ARG_CLIENT,
+    ARG_ROLE,
+    ARG_ADDRESS,
+    ARG_NODE,
+    ARG_WEIGHT,
+    ARG_POLICY,    /* optional */
+    ARG_ADDRESSES, /* one or more */
+    ARG_JOIN,      /* a token and addresses, in any order */
+};
+
+/* For the message that an operand is missing. */
+static const char *const operand_names[] = {
+    [ARG_PATH] = "a path on a Gabion mount",
+    [ARG_FILE] = "the name of the identity file to create",
+    [ARG_DIR] = "the name of the directory to create",
+    [ARG_CLIENT] = "the client name",
+    [ARG_ROLE] = "the role, node/ID or admin/NAME",
+    [ARG_ADDRESS] = "the address of the new node",
+    [ARG_NODE] = "the node id",
+    [ARG_WEIGHT] = "the weight",
+    [ARG_ADDRESSES] = "the addresses of all nodes",
+    [ARG_JOIN] = "a join token and the address of a node",
+};
+
+#define OPERANDS_MAX 2u
+
+struct syntax {
+    const char *group; /* the first of two words, or "" */
     const char *word;
     enum command command;
+    enum operand operands[OPERANDS_MAX];
 };
 
-static const struct command_name names[] = {
-    { "", "version", COMMAND_VERSION },
-    { "", "--version", COMMAND_VERSION },
-    { "", "status", COMMAND_STATUS },
-    { "", "top", COMMAND_TOP },
-    { "", "df", COMMAND_DF },
-    { "", "fsck", COMMAND_FSCK },
-    { "", "scrub", COMMAND_SCRUB },
-    { "", "repair", COMMAND_REPAIR },
-    { "", "rebalance", COMMAND_REPAIR },
-    { "", "policy", COMMAND_POLICY },
-    { "", "recover", COMMAND_RECOVER },
-    { "", "extract", COMMAND_EXTRACT },
-    { "", "backup", COMMAND_BACKUP },
-    { "", "restore", COMMAND_RESTORE },
-    { "", "identity", COMMAND_IDENTITY },
-    { "cluster", "create", COMMAND_CLUSTER_CREATE },
-    { "cluster", "spread", COMMAND_CLUSTER_SPREAD },
-    { "client", "list", COMMAND_CLIENT_LIST },
-    { "client", "add", COMMAND_CLIENT_ADD },
-    { "client", "renew", COMMAND_CLIENT_RENEW },
-    { "client", "limit", COMMAND_CLIENT_LIMIT },
-    { "client", "remove", COMMAND_CLIENT_REMOVE },
-    { "node", "list", COMMAND_NODE_LIST },
-    { "node", "token", COMMAND_NODE_TOKEN },
-    { "node", "join", COMMAND_NODE_JOIN },
-    { "node", "add", COMMAND_NODE_ADD },
-    { "node", "dead", COMMAND_NODE_DEAD },
-    { "node", "drain", COMMAND_NODE_DRAIN },
-    { "node", "remove", COMMAND_NODE_REMOVE },
-    { "node", "weight", COMMAND_NODE_WEIGHT },
+static const struct syntax commands[] = {
+    { "", "version", COMMAND_VERSION, { ARG_NONE } },
+    { "", "--version", COMMAND_VERSION, { ARG_NONE } },
+    { "", "status", COMMAND_STATUS, { ARG_NONE } },
+    { "", "top", COMMAND_TOP, { ARG_NONE } },
+    { "", "df", COMMAND_DF, { ARG_NONE } },
+    { "", "fsck", COMMAND_FSCK, { ARG_NONE } },
+    { "", "scrub", COMMAND_SCRUB, { ARG_NONE } },
+    { "", "repair", COMMAND_REPAIR, { ARG_NONE } },
+    { "", "rebalance", COMMAND_REPAIR, { ARG_NONE } },
+    { "", "policy", COMMAND_POLICY, { ARG_PATH, ARG_POLICY } },
+    { "", "recover", COMMAND_RECOVER, { ARG_NONE } },
+    { "", "extract", COMMAND_EXTRACT, { ARG_NONE } },
+    { "", "backup", COMMAND_BACKUP, { ARG_DIR } },
+    { "", "restore", COMMAND_RESTORE, { ARG_NONE } },
+    { "", "identity", COMMAND_IDENTITY, { ARG_ROLE, ARG_FILE } },
+    { "cluster", "create", COMMAND_CLUSTER_CREATE, { ARG_DIR, ARG_ADDRESSES } },
+    { "cluster", "spread", COMMAND_CLUSTER_SPREAD, { ARG_NONE } },
+    { "client", "list", COMMAND_CLIENT_LIST, { ARG_NONE } },
+    { "client", "add", COMMAND_CLIENT_ADD, { ARG_CLIENT, ARG_FILE } },
+    { "client", "renew", COMMAND_CLIENT_RENEW, { ARG_CLIENT, ARG_FILE } },
+    { "client", "limit", COMMAND_CLIENT_LIMIT, { ARG_CLIENT } },
+    { "client", "remove", COMMAND_CLIENT_REMOVE, { ARG_CLIENT } },
+    { "node", "list", COMMAND_NODE_LIST, { ARG_NONE } },
+    { "node", "token", COMMAND_NODE_TOKEN, { ARG_NODE } },
+    { "node", "join", COMMAND_NODE_JOIN, { ARG_JOIN, ARG_JOIN } },
+    { "node", "add", COMMAND_NODE_ADD, { ARG_ADDRESS } },
+    { "node", "dead", COMMAND_NODE_DEAD, { ARG_NODE } },
+    { "node", "drain", COMMAND_NODE_DRAIN, { ARG_NODE } },
+    { "node", "remove", COMMAND_NODE_REMOVE, { ARG_NODE } },
+    { "node", "weight", COMMAND_NODE_WEIGHT, { ARG_NODE, ARG_WEIGHT } },
 };
 
-/* The command of this name, or, for a NULL `word`, the first one of the group;
- * NULL: there is none. */
-static const struct command_name *find_name(const char *group, const char *word)
+/* Find a command or, if `word` is NULL, the first one of the group. Returns
+ * NULL if there is none. */
+static const struct syntax *find_command(const char *group, const char *word)
 {
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(names[i].group, group) == 0 &&
-            (word == NULL || strcmp(names[i].word, word) == 0)) {
-            return &names[i];
+    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
+        if (strcmp(commands[i].group, group) == 0 &&
+            (word == NULL || strcmp(commands[i].word, word) == 0)) {
+            return &commands[i];
         }
     }
     return NULL;
 }
 
-/* The command that begins the words, of which it has `*ret_n`. */
-static int find_command(int argc,
-                        char *const *argv,
-                        enum command *ret_command,
-                        int *ret_n,
-                        struct errmsg *msg)
+/* Find the command that argv[1] and, for a group, argv[2] name. Returns NULL
+ * after an error. */
+static const struct syntax *parse_command(int argc,
+                                          char *const *argv,
+                                          struct errmsg *msg)
 {
-    bool is_group = *argv[1] != '\0' && find_name(argv[1], NULL) != NULL;
-    const char *word = is_group ? argv[argc > 2 ? 2 : 1] : argv[1];
-    const struct command_name *name = find_name(is_group ? argv[1] : "", word);
+    bool is_group = *argv[1] != '\0' && find_command(argv[1], NULL) != NULL;
+    const struct syntax *syntax;
 
-    if (name == NULL && is_group) {
-        errmsg_set(msg, "%s what? see gabion %s --help", argv[1], argv[1]);
-        return -EINVAL;
+    if (is_group && argc == 2) {
+        errmsg_set(msg, "missing subcommand: see gabion %s --help", argv[1]);
+        return NULL;
     }
-    if (name == NULL) {
-        errmsg_set(msg, "unknown command '%s': see gabion --help", word);
-        return -EINVAL;
+    syntax =
+        is_group ? find_command(argv[1], argv[2]) : find_command("", argv[1]);
+    if (syntax == NULL && is_group) {
+        errmsg_set(msg, "unknown subcommand '%s': see gabion %s --help",
+                   argv[2], argv[1]);
+    } else if (syntax == NULL) {
+        errmsg_set(msg, "unknown command '%s': see gabion --help", argv[1]);
     }
-    *ret_command = name->command;
-    *ret_n = is_group ? 2 : 1;
-    return 0;
+    return syntax;
 }
 
-/* Whether the command is gabion-storaged's, as are its arguments. */
-static bool is_offline(enum command command)
-{
-    return command == COMMAND_RECOVER || command == COMMAND_EXTRACT ||
-           command == COMMAND_RESTORE;
-}
-
-/* Whether help is wanted: "help", or "--help" anywhere behind a command that
- * understands its words here. */
-static bool wants_help(int argc, char *const *argv)
-{
-    if (strcmp(argv[1], "help") == 0) {
-        return true;
-    }
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The command that "help COMMAND" or "COMMAND --help" is about. */
-static int take_topic(int argc,
+/* Parse "help [COMMAND]" or "[COMMAND] --help". */
+static int parse_help(int argc,
                       char *const *argv,
                       struct arguments *arguments,
                       struct errmsg *msg)
@@ -562,137 +339,288 @@ static int take_topic(int argc,
     const char *topic = strcmp(argv[1], "help") != 0 ? argv[1]
                         : argc > 2                   ? argv[2]
                                                      : "";
-    const struct command_name *name = find_name("", topic);
+    const struct syntax *syntax = find_command("", topic);
 
     arguments->command = COMMAND_HELP;
     if (topic[0] == '-' || topic[0] == '\0') {
         return 0;
     }
-    if (name == NULL) {
-        name = find_name(topic, NULL);
+    if (syntax == NULL) {
+        syntax = find_command(topic, NULL);
     }
-    if (name == NULL) {
+    if (syntax == NULL) {
         errmsg_set(msg, "unknown command '%s': see gabion --help", topic);
         return -EINVAL;
     }
-    arguments->about = name->command;
+    arguments->about = syntax->command;
     return 0;
 }
 
-static int check_policy(const struct arguments *arguments, struct errmsg *msg)
+/* ------------------------------------------------------------------ options */
+
+/* Sets of commands. */
+#define IN(name) (UINT32_C(1) << COMMAND_##name)
+#define IN_ALL   UINT32_MAX
+#define NEED_AUTHORITY \
+    (IN(IDENTITY) | IN(NODE_TOKEN) | IN(CLIENT_ADD) | IN(CLIENT_RENEW))
+#define NEED_NO_CLUSTER                                         \
+    (IN(VERSION) | IN(POLICY) | IN(IDENTITY) | IN(NODE_TOKEN) | \
+     IN(NODE_JOIN) | IN(CLUSTER_CREATE))
+
+static bool is_in(enum command command, uint32_t set)
 {
-    if (arguments->path == NULL ||
-        (arguments->below && arguments->policy == NULL)) {
-        errmsg_set(msg, arguments->path == NULL
-                            ? "policy of what? give a path on a mount"
-                            : "-R needs a policy to set");
-        return -EINVAL;
-    }
-    return 0;
+    return (set >> command & 1) != 0;
 }
 
-static int check_creation(const struct arguments *arguments, struct errmsg *msg)
+/* The keys only connect this table to take_option(). -R is the only short
+ * option. */
+static const struct {
+    const char *name;
+    int key;
+    bool has_value;
+    uint32_t commands;
+} options[] = {
+    { "cluster", 'c', true, IN_ALL },
+    { "identity", 'i', true, IN_ALL },
+    { "json", 'j', false, IN_ALL & ~(IN(TOP) | IN(BACKUP)) },
+    { "authority", 'a', true, NEED_AUTHORITY },
+    { "verbose", 'v', false, IN(STATUS) },
+    { "once", '1', false, IN(TOP) },
+    { "metadata", 'M', false, IN(FSCK) },
+    { "quick", 'q', false, IN(FSCK) },
+    { "now", 'n', false, IN(SCRUB) | IN(REPAIR) },
+    { "allow-deletion", 'D', false, IN(SCRUB) },
+    { "zone", 'z', true, IN(NODE_ADD) },
+    { "weight", 'w', true, IN(NODE_ADD) },
+    { "cancel", 'C', false, IN(NODE_DRAIN) },
+    { "valid", 'V', true, IN(NODE_TOKEN) },
+    { "dir", 'd', true, IN(NODE_JOIN) },
+    { "path", 'p', true, IN(CLIENT_ADD) },
+    { "mode", 'm', true, IN(CLIENT_ADD) },
+    { "squash", 's', true, IN(CLIENT_ADD) },
+    { "ops", 'o', true, IN(CLIENT_LIMIT) },
+    { "bytes", 'b', true, IN(CLIENT_LIMIT) },
+};
+
+#define N_OPTIONS (sizeof options / sizeof *options)
+
+static void take_flag(struct arguments *arguments, int key)
 {
-    if (arguments->command == COMMAND_CLUSTER_CREATE &&
-        (arguments->path == NULL || arguments->n_seeds == 0)) {
-        errmsg_set(msg, "cluster create needs a new directory, and the "
-                        "addresses of all nodes");
-        return -EINVAL;
-    }
-    if (arguments->command == COMMAND_IDENTITY &&
-        (arguments->path == NULL || arguments->authority == NULL)) {
-        errmsg_set(msg, "identity needs a role, a new file, and --authority");
-        return -EINVAL;
-    }
-    if (arguments->command == COMMAND_NODE_TOKEN &&
-        (arguments->node == 0 || arguments->authority == NULL)) {
-        errmsg_set(msg, "node token needs the id of a node, and --authority");
-        return -EINVAL;
-    }
-    if (arguments->command == COMMAND_NODE_JOIN &&
-        (arguments->token == NULL || arguments->n_seeds == 0)) {
-        errmsg_set(msg, "node join needs the node that lets others in, and a "
-                        "join token, all of it");
-        return -EINVAL;
-    }
-    return 0;
+    arguments->json |= key == 'j';
+    arguments->verbose |= key == 'v';
+    arguments->once |= key == '1';
+    arguments->metadata |= key == 'M';
+    arguments->quick |= key == 'q';
+    arguments->now |= key == 'n';
+    arguments->allow_deletion |= key == 'D';
+    arguments->cancel |= key == 'C';
+    arguments->below |= key == 'R';
 }
 
-/* Whoever has one cluster need not name it each time. */
-static int find_cluster(struct arguments *arguments, struct errmsg *msg)
+static int take_option(struct arguments *arguments,
+                       int key,
+                       const char *value,
+                       struct errmsg *msg)
 {
-    const char *known = getenv("GABION_CLUSTER"); /* NOLINT: one thread */
-    const char *who = getenv("GABION_IDENTITY");  /* NOLINT: likewise */
+    bool is_all;
+    int rc;
 
-    if (arguments->identity == NULL && who != NULL && *who != '\0') {
-        arguments->identity = who;
+    switch (key) {
+    case 'c':
+        return add_seeds(arguments, value, msg);
+    case 'i':
+        arguments->identity = value;
+        return 0;
+    case 'a':
+        arguments->authority = value;
+        return 0;
+    case 'z':
+        return parse_number("--zone", value, 0, UINT32_MAX, &arguments->zone,
+                            msg);
+    case 'w':
+        return parse_number("--weight", value, 1, WEIGHT_MAX,
+                            &arguments->weight, msg);
+    case 'V':
+        return parse_number("--valid", value, 1, JOIN_TOKEN_VALID_S_MAX,
+                            &arguments->valid_s, msg);
+    case 'd':
+        arguments->path = value;
+        return 0;
+    case 'p':
+        return parse_subtree(value, arguments, msg);
+    case 'm':
+        return parse_either("--mode", value, "rw", "ro", &arguments->read_only,
+                            msg);
+    case 's':
+        rc = parse_either("--squash", value, "root", "all", &is_all, msg);
+        arguments->squash =
+            is_all ? GABION__SQUASH__SQUASH_ALL : GABION__SQUASH__SQUASH_ROOT;
+        return rc;
+    case 'o':
+        arguments->sets_ops = true;
+        return parse_ops(value, &arguments->ops, msg);
+    case 'b':
+        arguments->sets_bytes = true;
+        return parse_bytes(value, &arguments->bytes, msg);
+    default:
+        take_flag(arguments, key);
+        return 0;
+    }
+}
+
+/* ----------------------------------------------------------------- operands */
+
+/* The kind of a command's operand number `index`. */
+static enum operand operand_at(const struct syntax *syntax, size_t index)
+{
+    enum operand last = syntax->operands[OPERANDS_MAX - 1];
+
+    if (index < OPERANDS_MAX) {
+        return syntax->operands[index];
+    }
+    return last == ARG_ADDRESSES || last == ARG_JOIN ? last : ARG_NONE;
+}
+
+static int take_operand(struct arguments *arguments,
+                        enum operand operand,
+                        const char *word,
+                        struct errmsg *msg)
+{
+    struct join_token token;
+
+    /* "-" does not stand for standard output here, so do not create it. */
+    switch (strcmp(word, "-") != 0 ? operand : ARG_NONE) {
+    case ARG_PATH:
+    case ARG_FILE:
+    case ARG_DIR:
+        arguments->path = word;
+        return 0;
+    case ARG_CLIENT:
+        arguments->client = word;
+        return check_client_name(word, msg);
+    case ARG_ROLE:
+        return parse_role(word, &arguments->role, msg);
+    case ARG_ADDRESS:
+        return parse_address("node add", word, strlen(word),
+                             &arguments->address, msg);
+    case ARG_NODE:
+        return parse_number("node id", word, 1, UINT16_MAX, &arguments->node,
+                            msg);
+    case ARG_WEIGHT:
+        return parse_number("weight", word, 1, WEIGHT_MAX, &arguments->weight,
+                            msg);
+    case ARG_POLICY:
+        arguments->policy = word;
+        return check_policy(word, msg);
+    case ARG_ADDRESSES:
+        return add_seed(arguments, "cluster create", word, strlen(word), msg);
+    case ARG_JOIN:
+        if (arguments->token == NULL &&
+            join_token_parse(word, &token, NULL) == 0) {
+            arguments->token = word;
+            return 0;
+        }
+        return add_seed(arguments, "node join", word, strlen(word), msg);
+    default:
+        errmsg_set(msg, "unexpected argument '%s': see --help", word);
+        return -EINVAL;
+    }
+}
+
+/* Whether the command line may end before an operand of this kind. --cluster
+ * can supply the addresses. */
+static bool is_optional(const struct arguments *arguments, enum operand operand)
+{
+    if (operand == ARG_ADDRESSES || operand == ARG_JOIN) {
+        return arguments->n_seeds > 0 &&
+               (operand == ARG_ADDRESSES || arguments->token != NULL);
+    }
+    return operand == ARG_NONE || operand == ARG_POLICY;
+}
+
+/* --------------------------------------------------------- the command line */
+
+/* Parse what follows the command, whose last word is argv[0]. */
+static int parse_words(const struct syntax *syntax,
+                       int argc,
+                       char *const *argv,
+                       struct arguments *arguments,
+                       struct errmsg *msg)
+{
+    struct option allowed[N_OPTIONS + 1] = { 0 };
+    struct command_line line;
+    size_t n_operands = 0;
+    enum operand next = operand_at(syntax, 0);
+    int key;
+
+    for (size_t i = 0, n = 0; i < N_OPTIONS; i++) {
+        if (is_in(syntax->command, options[i].commands)) {
+            allowed[n++] =
+                (struct option){ options[i].name,
+                                 options[i].has_value ? required_argument
+                                                      : no_argument,
+                                 NULL, options[i].key };
+        }
+    }
+    command_line_init(&line, argc, argv,
+                      syntax->command == COMMAND_POLICY ? "R" : "", allowed);
+    while ((key = command_line_next(&line, msg)) > 0) {
+        int rc;
+
+        if (key == COMMAND_LINE_OPERAND) {
+            rc = take_operand(arguments, next, line.value, msg);
+            next = operand_at(syntax, ++n_operands);
+        } else {
+            rc = take_option(arguments, key, line.value, msg);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    if (key == 0 && !is_optional(arguments, next)) {
+        errmsg_set(msg, "missing argument: %s", operand_names[next]);
+        return -EINVAL;
+    }
+    return key;
+}
+
+/* Check the options that require or exclude something else. */
+static int check_options(const struct arguments *arguments, struct errmsg *msg)
+{
+    const char *error = NULL;
+
+    if (is_in(arguments->command, NEED_AUTHORITY) &&
+        arguments->authority == NULL) {
+        error = "missing --authority FILE: give the cluster's authority.pem";
+    } else if (arguments->metadata && arguments->quick) {
+        error = "--metadata and --quick cannot be combined";
+    } else if (arguments->below && arguments->policy == NULL) {
+        error = "-R needs a policy to set";
+    } else {
+        return 0;
+    }
+    errmsg_set(msg, "%s", error);
+    return -EINVAL;
+}
+
+/* Take the defaults for --cluster and --identity from the environment. */
+static int read_environment(struct arguments *arguments, struct errmsg *msg)
+{
+    const char *cluster = getenv("GABION_CLUSTER");   /* NOLINT: one thread */
+    const char *identity = getenv("GABION_IDENTITY"); /* NOLINT: one thread */
+
+    if (arguments->identity == NULL && identity != NULL && *identity != '\0') {
+        arguments->identity = identity;
     }
     if (arguments->n_seeds > 0) {
         return 0;
     }
-    if (known == NULL || *known == '\0') {
-        errmsg_set(msg, "which cluster? give --cluster host:port of a node, or "
+    if (cluster == NULL || *cluster == '\0') {
+        errmsg_set(msg, "no cluster specified: give --cluster HOST[:PORT], or "
                         "set GABION_CLUSTER");
         return -EINVAL;
     }
-    return add_seeds(arguments, known, msg);
-}
-
-/* Whether nothing is missing. */
-static int check_arguments(const struct arguments *arguments,
-                           struct errmsg *msg)
-{
-    if (arguments->metadata && arguments->quick) {
-        errmsg_set(msg, "--metadata checks no data, --quick is about data");
-        return -EINVAL;
-    }
-    if (makes_client(arguments->command) &&
-        (arguments->path == NULL || arguments->authority == NULL)) {
-        errmsg_set(msg, "that needs a name, a new file, and --authority");
-        return -EINVAL;
-    }
-    if (arguments->command == COMMAND_BACKUP && arguments->path == NULL) {
-        errmsg_set(msg, "backup needs the name of a new directory");
-        return -EINVAL;
-    }
-    if (names_client(arguments->command) && arguments->client == NULL) {
-        errmsg_set(msg, "which client? give its name");
-        return -EINVAL;
-    }
-    if (arguments->command == COMMAND_NODE_ADD && arguments->address == NULL) {
-        errmsg_set(msg, "node add needs the address of the new node");
-        return -EINVAL;
-    }
-    if (needs_node(arguments->command) && arguments->node == 0) {
-        errmsg_set(msg, "which node? give the id of a node");
-        return -EINVAL;
-    }
-    if (arguments->command == COMMAND_NODE_WEIGHT && arguments->weight == 0) {
-        errmsg_set(msg, "node weight needs the id of a node and a weight");
-        return -EINVAL;
-    }
-    return 0;
-}
-
-/* Find what has not been given, or say that it is missing. */
-static int complete(struct arguments *arguments, struct errmsg *msg)
-{
-    int rc;
-
-    switch (arguments->command) {
-    case COMMAND_VERSION:
-        return 0;
-    case COMMAND_POLICY:
-        return check_policy(arguments, msg);
-    case COMMAND_IDENTITY:
-    case COMMAND_NODE_TOKEN:
-    case COMMAND_NODE_JOIN:
-    case COMMAND_CLUSTER_CREATE:
-        return check_creation(arguments, msg);
-    default:
-        rc = find_cluster(arguments, msg);
-        return rc == 0 ? check_arguments(arguments, msg) : rc;
-    }
+    return add_seeds(arguments, cluster, msg);
 }
 
 int arguments_parse(int argc,
@@ -700,30 +628,36 @@ int arguments_parse(int argc,
                     struct arguments *ret_arguments,
                     struct errmsg *msg)
 {
-    int n = 0;
+    const struct syntax *syntax;
+    int n_words;
     int rc;
 
-    memset(ret_arguments, 0, sizeof *ret_arguments);
+    *ret_arguments = (struct arguments){ .valid_s = JOIN_VALID_S };
     if (argc < 2) {
-        errmsg_set(msg, "what shall be done? see gabion --help");
+        errmsg_set(msg, "missing command: see gabion --help");
         return -EINVAL;
     }
-    if (wants_help(argc, argv)) {
-        return take_topic(argc, argv, ret_arguments, msg);
+    if (strcmp(argv[1], "help") == 0 || command_line_has_help(argc, argv)) {
+        return parse_help(argc, argv, ret_arguments, msg);
     }
-    rc = find_command(argc, argv, &ret_arguments->command, &n, msg);
-    if (rc == 0 && is_offline(ret_arguments->command)) {
-        return 0;
+    syntax = parse_command(argc, argv, msg);
+    if (syntax == NULL) {
+        return -EINVAL;
     }
-    if (ret_arguments->command == COMMAND_NODE_ADD) {
-        ret_arguments->weight = WEIGHT_DEFAULT;
+    ret_arguments->command = syntax->command;
+    ret_arguments->weight =
+        syntax->command == COMMAND_NODE_ADD ? WEIGHT_DEFAULT : 0;
+    if (is_in(syntax->command, IN(RECOVER) | IN(EXTRACT) | IN(RESTORE))) {
+        return 0; /* gabion-storaged parses the rest */
     }
-    ret_arguments->valid_s = JOIN_VALID_S;
-    for (int i = n + 1; i < argc && rc == 0; i++) {
-        rc = take_option(argc, argv, &i, ret_arguments, msg);
-    }
+    n_words = syntax->group[0] != '\0' ? 2 : 1;
+    rc =
+        parse_words(syntax, argc - n_words, argv + n_words, ret_arguments, msg);
     if (rc == 0) {
-        rc = complete(ret_arguments, msg);
+        rc = check_options(ret_arguments, msg);
+    }
+    if (rc == 0 && !is_in(syntax->command, NEED_NO_CLUSTER)) {
+        rc = read_environment(ret_arguments, msg);
     }
     if (rc == -ENOMEM) {
         errmsg_set(msg, "%s", err_text(rc));

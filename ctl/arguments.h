@@ -48,6 +48,7 @@ struct arguments {
     size_t n_seeds;
     bool json;             /* print JSON */
     enum command about;    /* help: the topic; COMMAND_HELP: all commands */
+    bool verbose;          /* status: list all shards */
     bool metadata;         /* fsck: check only the metadata */
     bool quick;            /* fsck: check only that blocks exist */
     bool allow_deletion;   /* scrub: end mass-deletion alarms */
@@ -74,8 +75,8 @@ struct arguments {
     const char *path;
     const char *policy; /* policy: borrowed, validated; NULL: show it */
     bool below;         /* policy: apply recursively */
-    /* node add. node weight also uses `weight`, where 0 means not given. */
-    uint32_t zone, weight;
+    uint32_t zone;      /* node add */
+    uint32_t weight;    /* node add, node weight */
 };
 
 /* Parse the command line. `*ret_arguments` is always set, and the caller
