@@ -13,8 +13,8 @@
 #include "ctl/util/map_change.h"
 #include "proto/ino.h"
 
-/* Ask for a change of the client `role`, which fills in the request.
- * `*ret_number`: of a confined client */
+/* Complete `request` for the client `role` and send it. `*ret_number` is the
+ * number of a confined client. */
 static int send_change(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        const struct role *role,
@@ -44,7 +44,8 @@ static int send_change(struct rpc_client *rpc,
     return rc;
 }
 
-/* `role->id` 0: remove it. `confines`, which may be NULL, gets the number. */
+/* Add or update a client, or remove it if `role->id` is 0. `confines`, which
+ * may be NULL, receives the client's number. */
 static int change_client(struct rpc_client *rpc,
                          const struct cluster_map *map,
                          const struct role *role,
@@ -64,7 +65,7 @@ static int change_client(struct rpc_client *rpc,
     return rc;
 }
 
-/* Errors: -ENOENT, told in `msg` */
+/* Errors: -ENOENT, described in `msg` */
 static int find_client(const struct cluster_map *map,
                        const char *name,
                        const struct cluster_mounter **ret_client,
@@ -77,7 +78,7 @@ static int find_client(const struct cluster_map *map,
             return 0;
         }
     }
-    errmsg_set(msg, "there is no client %s", name);
+    errmsg_set(msg, "client '%s' does not exist: see gabion client list", name);
     return -ENOENT;
 }
 
@@ -98,7 +99,7 @@ static void choose_id(const struct client_new *client, struct role *role)
     role->id |= is_confined(client) ? CLUSTER_CONFINED_BITS : 0;
 }
 
-/* Make the directory that the client, which is known by now, is to have. */
+/* Create a registered client's directory, and record it in the map. */
 static int make_directory(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct role *role,
@@ -115,17 +116,18 @@ static int make_directory(struct rpc_client *rpc,
     return rc;
 }
 
-/* The cluster gives the client a number, which the directory then has, too. Who
- * dies in between leaves a client that can do nothing. */
-static int introduce(struct rpc_client *rpc,
-                     const struct cluster_map *map,
-                     const struct client_new *client,
-                     const struct role *role,
-                     struct realm_place *place,
-                     struct errmsg *msg)
+/* Register the client, then create its directory, which needs the number that
+ * the cluster assigns. A crash in between leaves a client without any access.
+ */
+static int register_client(struct rpc_client *rpc,
+                           const struct cluster_map *map,
+                           const struct client_new *client,
+                           const struct role *role,
+                           struct realm_place *place,
+                           struct errmsg *msg)
 {
     Gabion__Confines confines;
-    struct role nobody = *role;
+    struct role removal = *role;
     struct errmsg other;
     int rc;
 
@@ -141,16 +143,17 @@ static int introduce(struct rpc_client *rpc,
         return rc;
     }
     rc = make_directory(rpc, map, role, place, &confines, msg);
-    nobody.id = 0;
-    if (rc != 0 && change_client(rpc, map, &nobody, NULL, &other) != 0) {
-        log_warn("a client was left that can do nothing, remove it client=%s",
+    removal.id = 0;
+    if (rc != 0 && change_client(rpc, map, &removal, NULL, &other) != 0) {
+        log_warn("cannot undo a failed client add, run gabion client remove "
+                 "client=%s",
                  role->name);
     }
     return rc;
 }
 
-/* The file comes first: should this end in between, nobody has been added whose
- * identity is nowhere. */
+/* The identity file is written first, so that an interruption cannot leave a
+ * client without one. */
 int client_add(struct rpc_client *rpc,
                const struct cluster_map *map,
                const struct client_new *client,
@@ -171,7 +174,7 @@ int client_add(struct rpc_client *rpc,
     if (rc != 0) {
         return rc;
     }
-    rc = introduce(rpc, map, client, &role, &place, msg);
+    rc = register_client(rpc, map, client, &role, &place, msg);
     if (rc != 0) {
         (void)unlink(client->file);
     }
@@ -236,7 +239,7 @@ int client_limit(struct rpc_client *rpc,
     return send_change(rpc, map, &role, &request, &number, msg);
 }
 
-/* As --bytes takes it: "20M". */
+/* Print a size in the syntax of --bytes, such as "20M". */
 static void print_size(uint64_t bytes, FILE *file)
 {
     static const char units[] = "\0KMGT";
@@ -252,7 +255,7 @@ static void print_size(uint64_t bytes, FILE *file)
     }
 }
 
-/* Those that it has, each behind a space. */
+/* Print the limits that are set, each after a space. */
 static void print_limits(const struct cluster_limits *limits, FILE *file)
 {
     if (limits->ops != 0) {
@@ -272,7 +275,7 @@ static const char *const squashes[] = {
     [GABION__SQUASH__SQUASH_ALL] = "all",
 };
 
-/* For people: its name, and what it must keep to. */
+/* Print a line with the client's name and restrictions. */
 static void print_client(const struct cluster_mounter *client, FILE *file)
 {
     const struct cluster_confines *confines = &client->confines;
@@ -288,43 +291,38 @@ static void print_client(const struct cluster_mounter *client, FILE *file)
     (void)fputc('\n', file);
 }
 
-static void print_json(const struct cluster_mounter *client, FILE *file)
+static json_t *client_json(const struct cluster_mounter *client)
 {
     const struct cluster_confines *confines = &client->confines;
+    bool has_path = confines->number != 0 && confines->path[0] != '\0';
+    json_t *object = json_object();
 
-    (void)fprintf(file, "{\"name\":\"%s\",\"path\":", client->name);
-    json_print_string(confines->number != 0 && confines->path[0] != '\0'
-                          ? confines->path
-                          : "/",
-                      file);
-    (void)fprintf(file,
-                  ",\"mode\":\"%s\",\"squash\":\"%s\",\"ops\":%" PRIu32
-                  ",\"bytes\":%" PRIu64 "}",
-                  confines->is_read_only ? "ro" : "rw",
-                  squashes[confines->squash], client->limits.ops,
-                  client->limits.bytes);
+    json_put(&object, "name", json_text(client->name));
+    json_put(&object, "path", json_text(has_path ? confines->path : "/"));
+    json_put(&object, "mode", json_text(confines->is_read_only ? "ro" : "rw"));
+    json_put(&object, "squash", json_text(squashes[confines->squash]));
+    json_put(&object, "ops", json_uint(client->limits.ops));
+    json_put(&object, "bytes", json_uint(client->limits.bytes));
+    return object;
 }
 
 void client_list(const struct cluster_map *map, bool json, FILE *file)
 {
-    const char *separator = "";
+    json_t *clients = json ? json_array() : NULL;
 
-    (void)fputs(json ? "{\"clients\":[" : "", file);
     for (size_t i = 0; i < map->n_clients; i++) {
-        const struct cluster_mounter *client = &map->clients[i];
-
-        if (client->is_removed) {
+        if (map->clients[i].is_removed) {
             continue;
         }
         if (json) {
-            (void)fputs(separator, file);
-            print_json(client, file);
-            separator = ",";
+            json_append(&clients, client_json(&map->clients[i]));
         } else {
-            print_client(client, file);
+            print_client(&map->clients[i], file);
         }
     }
-    (void)fputs(json ? "]}\n" : "", file);
+    if (json) {
+        json_print(json_pack("{s:o}", "clients", clients), file);
+    }
 }
 
 int client_show(const struct cluster_map *map,
@@ -337,8 +335,7 @@ int client_show(const struct cluster_map *map,
     int rc = find_client(map, name, &client, msg);
 
     if (rc == 0 && json) {
-        print_json(client, file);
-        (void)fputc('\n', file);
+        json_print(client_json(client), file);
     } else if (rc == 0) {
         print_client(client, file);
     }

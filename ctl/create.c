@@ -13,7 +13,7 @@
 #include "ctl/node_files.h"
 #include "proto/cluster_map.h"
 
-/* The default policy, ec:4+2, needs so many nodes. */
+/* The default policy, ec:4+2, needs this many nodes. */
 #define CODED_NODES_MIN 6u
 #define COPIES_MAX      3u
 
@@ -59,7 +59,7 @@ static int write_conf(const char *dir,
     }
     if (file == NULL || fclose(file) != 0) {
         rc = -errno;
-        errmsg_set(msg, "%s: cannot be written: %s", path, err_text(rc));
+        errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
         return rc;
     }
     rc = cluster_map_load(path, &map, msg);
@@ -69,7 +69,8 @@ static int write_conf(const char *dir,
 
 /* --------------------------------------------------------------- identities */
 
-/* Make an identity in the directory. `for_service`: of its node. */
+/* Issue an identity in `dir`. `for_service`: the node's service must read it.
+ */
 static int issue(const struct authority *authority,
                  const struct role *role,
                  const char *dir,
@@ -86,7 +87,7 @@ static int issue(const struct authority *authority,
     return rc == 0 && for_service ? node_files_entrust(path, msg) : rc;
 }
 
-/* The keys by which data can be encrypted. */
+/* Create the keys for encryption at rest. */
 static int create_keys(const char *dir, struct errmsg *msg)
 {
     char path[NODE_FILES_PATH_SIZE];
@@ -98,7 +99,7 @@ static int create_keys(const char *dir, struct errmsg *msg)
     return rc == 0 ? node_files_entrust(path, msg) : rc;
 }
 
-/* The authority, an administrator, and the first node, which has the authority.
+/* Create the authority and the identities of an administrator and of node 1.
  */
 static int issue_first(const char *dir, const char *path, struct errmsg *msg)
 {
@@ -123,7 +124,7 @@ static int issue_first(const char *dir, const char *path, struct errmsg *msg)
     return rc == 0 ? node_files_put_conf(dir, 1, true, msg) : rc;
 }
 
-/* How the other machines become nodes. */
+/* Print a join command for each other node. */
 static int print_joins(const char *authority,
                        char *const *addresses,
                        size_t n,
@@ -134,9 +135,8 @@ static int print_joins(const char *authority,
     int rc = 0;
 
     if (n > 1) {
-        (void)fprintf(file,
-                      "\nThen, within a day, on each of the others what is "
-                      "said here for it:\n");
+        (void)fprintf(file, "\nWithin a day, run the command shown below on "
+                            "each of the other machines:\n");
     }
     for (size_t i = 1; i < n && rc == 0; i++) {
         rc = join_make_token(authority, (uint32_t)i + 1, JOIN_VALID_S, token,
@@ -156,20 +156,19 @@ static int print_next_steps(const char *dir,
 {
     int rc;
 
-    (void)fprintf(
-        file,
-        "A new cluster is in %s. This machine is its node 1, and lets "
-        "the others in. Start it:\n"
-        "\n"
-        "    systemctl enable --now gabion-storaged@1\n",
-        dir);
+    (void)fprintf(file,
+                  "Created a cluster in %s. This machine is node 1. Start it:\n"
+                  "\n"
+                  "    systemctl enable --now gabion-storaged@1\n",
+                  dir);
     rc = print_joins(authority, addresses, n, file, msg);
     (void)fprintf(
         file,
         "\n"
-        "Look after it with GABION_IDENTITY=%s/admin.pem. Whoever has "
-        "%s\ncan be anybody: guard it, and keep a copy. Without a copy of\n"
-        "%s/" NODE_FILES_KEYS " encrypted data is lost when all nodes are.\n",
+        "To administer the cluster, set GABION_IDENTITY=%s/admin.pem.\n"
+        "Back up these files and keep them secret:\n\n"
+        "    %s can issue any identity\n"
+        "    %s/" NODE_FILES_KEYS " is needed to read encrypted data\n",
         dir, authority, dir);
     return rc;
 }
@@ -184,7 +183,7 @@ int create_cluster(const char *dir,
     int rc = mkdir(dir, 0755) == 0 || errno == EEXIST ? 0 : -errno;
 
     if (rc != 0) {
-        errmsg_set(msg, "%s: cannot be made: %s", dir, err_text(rc));
+        errmsg_set(msg, "cannot create %s: %s", dir, err_text(rc));
         return rc;
     }
     rc = node_files_path(dir, "authority.pem", authority, msg);

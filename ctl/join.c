@@ -16,7 +16,7 @@
 #include "proto/cluster_client.h"
 #include "proto/join_address.h"
 
-/* The cluster may have to choose a leader first. */
+/* The cluster may have to elect a leader first. */
 #define CALL_MS 20000
 
 int join_make_token(const char *authority,
@@ -36,16 +36,16 @@ int join_make_token(const char *authority,
     return rc;
 }
 
-/* --------------------------------------------------------------------- ask */
+/* ----------------------------------------------------------------- request */
 
-/* Ask the cluster, in which `rpc` believes. `*ret_reply` is to be freed.
- * Errors: those of the call; those that the cluster tells */
-static int ask(struct rpc_client *rpc,
-               const char *address,
-               const char *token,
-               const struct key_request *key,
-               Gabion__JoinReply **ret_reply,
-               struct errmsg *msg)
+/* Send the join request. `rpc` trusts the cluster's authority. The caller frees
+ * `*ret_reply`. Errors: those of the call and of the reply */
+static int send_request(struct rpc_client *rpc,
+                        const char *address,
+                        const char *token,
+                        const struct key_request *key,
+                        Gabion__JoinReply **ret_reply,
+                        struct errmsg *msg)
 {
     Gabion__JoinRequest request;
     struct rpc_call call = { .method = "/gabion.Cluster/Join",
@@ -70,7 +70,7 @@ static int ask(struct rpc_client *rpc,
     free(request.token);
     free(request.certificate);
     if (rc != 0) {
-        errmsg_set(msg, "%s does not answer: %s", address, err_text(rc));
+        errmsg_set(msg, "%s is unreachable: %s", address, err_text(rc));
         rpc_call_clear(&call);
         return rc == -ENOMEM ? rc : -EHOSTUNREACH;
     }
@@ -78,7 +78,7 @@ static int ask(struct rpc_client *rpc,
     rpc_call_clear(&call);
     if (reply->error != 0) {
         rc = reply->error > 0 && reply->error < 4096 ? -reply->error : -EPROTO;
-        errmsg_set(msg, "%s refuses: %s", address,
+        errmsg_set(msg, "%s refused the join: %s", address,
                    reply->detail[0] != '\0' ? reply->detail : err_text(rc));
         gabion__join_reply__free_unpacked(reply, NULL);
         return rc;
@@ -87,33 +87,33 @@ static int ask(struct rpc_client *rpc,
     return 0;
 }
 
-/* Find out whom to believe, and ask him. */
-static int ask_host(const char *host,
-                    const struct join_token *token,
-                    const char *text,
-                    const struct key_request *key,
-                    Gabion__JoinReply **ret_reply,
-                    struct errmsg *msg)
+/* Verify the host's authority against the token, then send the request. */
+static int join_host(const char *host,
+                     const struct join_token *token,
+                     const char *text,
+                     const struct key_request *key,
+                     Gabion__JoinReply **ret_reply,
+                     struct errmsg *msg)
 {
-    struct identity *nameless = NULL;
+    struct identity *anonymous = NULL;
     struct rpc_client *rpc = NULL;
     char *address = NULL;
     int rc = join_address(host, &address);
 
     if (rc == 0) {
-        rc = first_contact(address, token->fingerprint, &nameless, msg);
+        rc = first_contact(address, token->fingerprint, &anonymous, msg);
     }
     if (rc == 0) {
         rc = rpc_client_new(true, &rpc);
     }
     if (rc == 0) {
-        rc = rpc_client_identify(rpc, nameless);
+        rc = rpc_client_identify(rpc, anonymous);
     }
     if (rc == 0) {
-        rc = ask(rpc, address, text, key, ret_reply, msg);
+        rc = send_request(rpc, address, text, key, ret_reply, msg);
     }
     rpc_client_free(rpc);
-    identity_unref(nameless);
+    identity_unref(anonymous);
     free(address);
     return rc;
 }
@@ -137,8 +137,8 @@ static int put_cluster_conf(const char *dir,
         rc = cluster_map_load(path, &map, msg);
         if (rc == 0 && map->id != reply->cluster) {
             errmsg_set(msg,
-                       "%s is of another cluster: move it away, or give "
-                       "--dir, and make another token",
+                       "%s belongs to another cluster: move it away or give "
+                       "--dir, and create a new token",
                        path);
             rc = -EEXIST;
         }
@@ -151,8 +151,8 @@ static int put_cluster_conf(const char *dir,
     return node_files_put(path, reply->conf, msg);
 }
 
-/* The keys of encrypted data, if the cluster has some. Those that are there
- * stay: nobody else may have them. */
+/* Write the cluster's encryption keys, if it has any. Existing keys are never
+ * overwritten, because they may be the only copy. */
 static int put_keys(const char *dir,
                     const Gabion__JoinReply *reply,
                     struct errmsg *msg)
@@ -165,11 +165,11 @@ static int put_keys(const char *dir,
     }
     rc = key_file_save(path, reply->keys, msg);
     if (rc == -EEXIST) {
-        errmsg_set(msg,
-                   "%s has keys that the cluster does not have, and may be the "
-                   "only copy: move it away, or give --dir, and make another "
-                   "token",
-                   path);
+        errmsg_set(
+            msg,
+            "%s has keys that the cluster does not have, and may be the "
+            "only copy: move it away or give --dir, and create a new token",
+            path);
     }
     return rc == 0 ? node_files_entrust(path, msg) : rc;
 }
@@ -202,7 +202,7 @@ static int put_files(const char *dir,
 
 /* -------------------------------------------------------------------- join */
 
-/* What can be known before the token is used up. */
+/* Check what can fail locally, before the token is used up. */
 static int check(const char *text,
                  const char *dir,
                  struct join_token *ret_token,
@@ -212,7 +212,7 @@ static int check(const char *text,
 
     if (rc == 0 && access(dir, W_OK) != 0) {
         rc = -errno;
-        errmsg_set(msg, "%s: cannot be written to: %s", dir, err_text(rc));
+        errmsg_set(msg, "cannot write to %s: %s", dir, err_text(rc));
     }
     return rc;
 }
@@ -237,7 +237,7 @@ int join_cluster(const char *text,
     }
     rc = -EHOSTUNREACH;
     for (size_t i = 0; i < n_hosts && rc == -EHOSTUNREACH; i++) {
-        rc = ask_host(hosts[i], &token, text, key, &reply, msg);
+        rc = join_host(hosts[i], &token, text, key, &reply, msg);
     }
     if (reply != NULL) {
         rc = put_files(dir, token.node, key, reply, msg);
@@ -247,8 +247,8 @@ int join_cluster(const char *text,
     key_request_free(key);
     if (rc == 0) {
         (void)fprintf(file,
-                      "This machine has the identity of node %" PRIu32
-                      ", in %s. Start it:\n"
+                      "This machine is now node %" PRIu32
+                      ", with its files in %s. Start it:\n"
                       "\n"
                       "    systemctl enable --now gabion-storaged@%" PRIu32
                       "\n",

@@ -28,12 +28,12 @@
 #define STATS_TIMEOUT_MS 3000
 #define ELECTION_MS      3000
 
-/* Exit statuses, as --help tells them. */
+/* Exit statuses, as documented in --help. */
 enum {
     EXIT_HEALTHY = 0,
     EXIT_DEGRADED = 1,
     EXIT_AT_RISK = 2,
-    EXIT_NO_ANSWER = 2, /* for all we know, at risk */
+    EXIT_UNREACHABLE = 2, /* unknown health counts as at risk */
     EXIT_USAGE = 3,
 };
 
@@ -43,42 +43,40 @@ static int fail(int status, const char *reason)
     return status;
 }
 
-/* Print what has been collected; the reader may have gone. */
-static int print(const struct cluster_status *status, bool json)
+/* Flush the output and return `status`, unless the output cannot be written. */
+static int flush_output(int status)
+{
+    if (fflush(stdout) != 0 || ferror(stdout) != 0) {
+        return fail(EXIT_UNREACHABLE, "cannot write to standard output");
+    }
+    return status;
+}
+
+static int run_status(struct rpc_client *rpc,
+                      struct cluster_map *map,
+                      const struct arguments *arguments)
 {
     static const int exits[] = { [HEALTH_GOOD] = EXIT_HEALTHY,
                                  [HEALTH_DEGRADED] = EXIT_DEGRADED,
                                  [HEALTH_AT_RISK] = EXIT_AT_RISK };
-
-    if (json) {
-        status_print_json(status, stdout);
-    } else {
-        status_print(status, stdout);
-    }
-    if (fflush(stdout) != 0) {
-        return fail(EXIT_NO_ANSWER, "the answer could not be written");
-    }
-    return exits[status->health];
-}
-
-static int show_status(struct rpc_client *rpc,
-                       struct cluster_map *map,
-                       bool json)
-{
     struct cluster_status status;
     int rc = status_collect_settled(rpc, map, STATS_TIMEOUT_MS, ELECTION_MS,
                                     &status);
-    int exit_status;
 
     if (rc != 0) {
-        return fail(EXIT_NO_ANSWER, err_text(rc));
+        return fail(EXIT_UNREACHABLE, err_text(rc));
     }
-    exit_status = print(&status, json);
+    if (arguments->json) {
+        status_print_json(&status, stdout);
+    } else {
+        status_print(&status, arguments->verbose, stdout);
+    }
+    rc = exits[status.health];
     status_clear(&status);
-    return exit_status;
+    return flush_output(rc);
 }
 
-/* Where progress is shown: not among what a program collects. */
+/* Where to show progress: nowhere if a script may be capturing JSON. */
 static FILE *progress_file(const struct arguments *arguments)
 {
     return isatty(STDERR_FILENO) == 1 || !arguments->json ? stderr : NULL;
@@ -90,7 +88,7 @@ static int run_fsck(struct rpc_client *rpc,
 {
     static const int exits[] = { [FSCK_SOUND] = EXIT_HEALTHY,
                                  [FSCK_FINDINGS] = EXIT_DEGRADED,
-                                 [FSCK_INCOMPLETE] = EXIT_NO_ANSWER,
+                                 [FSCK_INCOMPLETE] = EXIT_UNREACHABLE,
                                  [FSCK_LOST] = EXIT_AT_RISK };
     struct fsck_options options = { .metadata = arguments->metadata,
                                     .quick = arguments->quick,
@@ -98,10 +96,7 @@ static int run_fsck(struct rpc_client *rpc,
     enum fsck_result result =
         fsck_run(rpc, map, &options, progress_file(arguments), stdout);
 
-    if (fflush(stdout) != 0) {
-        return fail(EXIT_NO_ANSWER, "the answer could not be written");
-    }
-    return exits[result];
+    return flush_output(exits[result]);
 }
 
 static int run_scrub(struct rpc_client *rpc,
@@ -110,17 +105,14 @@ static int run_scrub(struct rpc_client *rpc,
 {
     static const int exits[] = { [SCRUB_SOUND] = EXIT_HEALTHY,
                                  [SCRUB_DAMAGED] = EXIT_DEGRADED,
-                                 [SCRUB_INCOMPLETE] = EXIT_NO_ANSWER };
+                                 [SCRUB_INCOMPLETE] = EXIT_UNREACHABLE };
     const struct scrub_options options = { arguments->now,
                                            arguments->allow_deletion,
                                            arguments->json };
     enum scrub_result result =
         scrub_nodes(rpc, map, &options, progress_file(arguments), stdout);
 
-    if (fflush(stdout) != 0) {
-        return fail(EXIT_NO_ANSWER, "the answer could not be written");
-    }
-    return exits[result];
+    return flush_output(exits[result]);
 }
 
 static int run_healing(struct rpc_client *rpc,
@@ -135,25 +127,19 @@ static int run_healing(struct rpc_client *rpc,
     enum healing_result result = healing_watch(
         rpc, map, &options, progress_file(arguments), stdout, &msg);
 
-    if (result == HEALING_FAILED || fflush(stdout) != 0) {
-        return fail(EXIT_NO_ANSWER, msg.text[0] != '\0'
-                                        ? msg.text
-                                        : "the answer could not be written");
-    }
-    return exits[result];
+    return result == HEALING_FAILED ? fail(EXIT_UNREACHABLE, msg.text)
+                                    : flush_output(exits[result]);
 }
 
-/* The end of a command that has printed its answer, or failed. */
+/* Convert the result of a command to an exit status, printing any error. */
 static int finish(int rc, const struct errmsg *msg)
 {
     if (rc != 0) {
-        return fail(rc == -EHOSTUNREACH || rc == -ETIMEDOUT ? EXIT_NO_ANSWER
+        return fail(rc == -EHOSTUNREACH || rc == -ETIMEDOUT ? EXIT_UNREACHABLE
                                                             : EXIT_DEGRADED,
                     msg->text);
     }
-    return fflush(stdout) == 0
-               ? EXIT_HEALTHY
-               : fail(EXIT_NO_ANSWER, "the answer could not be written");
+    return flush_output(EXIT_HEALTHY);
 }
 
 static int list_nodes(struct rpc_client *rpc,
@@ -265,13 +251,11 @@ static int run_top(struct rpc_client *rpc, struct cluster_map *map, bool once)
 {
     int rc = top_show(rpc, map, once || isatty(STDOUT_FILENO) != 1, stdout);
 
-    if (rc == 0 && ferror(stdout) != 0) {
-        return fail(EXIT_NO_ANSWER, "the answer could not be written");
-    }
-    return rc == 0 ? EXIT_HEALTHY : fail(EXIT_NO_ANSWER, err_text(rc));
+    return rc == 0 ? flush_output(EXIT_HEALTHY)
+                   : fail(EXIT_UNREACHABLE, err_text(rc));
 }
 
-/* The mount does the work. */
+/* Policies are read and set through a mount, without contacting a node. */
 static int run_policy(const struct arguments *arguments)
 {
     struct errmsg msg = { "" };
@@ -301,7 +285,7 @@ static int run_command(struct rpc_client *rpc,
     case COMMAND_SCRUB:
         return run_scrub(rpc, map, arguments);
     case COMMAND_STATUS:
-        return show_status(rpc, map, arguments->json);
+        return run_status(rpc, map, arguments);
     case COMMAND_TOP:
         return run_top(rpc, map, arguments->once);
     case COMMAND_DF:
@@ -332,7 +316,7 @@ static int run_on_cluster(struct rpc_client *rpc,
     int exit_status;
 
     if (rc != 0) {
-        return fail(EXIT_NO_ANSWER,
+        return fail(EXIT_UNREACHABLE,
                     msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     exit_status = run_command(rpc, map, arguments);
@@ -347,14 +331,14 @@ static int run_with_rpc(const struct arguments *arguments)
     int rc = cluster_client_new(arguments->identity, &rpc, &msg);
 
     if (rc != 0) {
-        return fail(EXIT_NO_ANSWER, msg.text);
+        return fail(EXIT_UNREACHABLE, msg.text);
     }
     rc = run_on_cluster(rpc, arguments);
     rpc_client_free(rpc);
     return rc;
 }
 
-/* Make files, and ask nobody. */
+/* Run a command that only creates local files or a token. */
 static int run_creation(const struct arguments *arguments)
 {
     struct errmsg msg = { "out of memory" };
@@ -377,7 +361,6 @@ static int run_creation(const struct arguments *arguments)
     return finish(rc, &msg);
 }
 
-/* Become a node of a cluster that this machine knows by a token only. */
 static int run_join(const struct arguments *arguments)
 {
     struct errmsg msg = { "out of memory" };
@@ -389,9 +372,9 @@ static int run_join(const struct arguments *arguments)
         &msg);
 }
 
-/* What works on nodes' own files is gabion-storaged's: become that, with the
- * words behind the command. */
-static int become_storaged(enum command command, int argc, char **argv)
+/* Execute gabion-storaged, which implements the commands that work on
+ * databases, with the arguments from argv[2] on. */
+static int exec_storaged(enum command command, int argc, char **argv)
 {
     static char name[] = "gabion-storaged";
     static char backup[] = "--backup";
@@ -401,7 +384,7 @@ static int become_storaged(enum command command, int argc, char **argv)
     char **words = calloc((size_t)argc + 1, sizeof *words);
 
     if (words == NULL) {
-        return fail(EXIT_NO_ANSWER, err_text(ENOMEM));
+        return fail(EXIT_UNREACHABLE, err_text(ENOMEM));
     }
     words[0] = name;
     words[1] = command == COMMAND_RECOVER   ? recover
@@ -413,10 +396,12 @@ static int become_storaged(enum command command, int argc, char **argv)
     }
     (void)execvp(name, words);
     free(words);
-    return fail(EXIT_NO_ANSWER, "gabion-storaged is not in the PATH");
+    return fail(EXIT_UNREACHABLE,
+                "cannot run gabion-storaged: install the package "
+                "gabion-server, or add the program to PATH");
 }
 
-/* A backup is of databases, which gabion-storaged knows. */
+/* Pass the directory, the identity and the seeds to gabion-storaged. */
 static int run_backup(const struct arguments *arguments)
 {
     size_t n = 4 + arguments->n_seeds;
@@ -424,14 +409,14 @@ static int run_backup(const struct arguments *arguments)
     char *dir = strdup(arguments->path);
     char *identity =
         strdup(arguments->identity != NULL ? arguments->identity : "");
-    int status = EXIT_NO_ANSWER;
+    int status = EXIT_UNREACHABLE;
 
     if (words != NULL && dir != NULL && identity != NULL) {
         words[2] = dir;
         words[3] = identity;
         memcpy(words + 4, arguments->seeds,
                arguments->n_seeds * sizeof *arguments->seeds);
-        status = become_storaged(COMMAND_BACKUP, (int)n, words);
+        status = exec_storaged(COMMAND_BACKUP, (int)n, words);
     }
     free(identity);
     free(dir);
@@ -445,7 +430,7 @@ static int show_help(enum command about)
 
     if (about == COMMAND_RECOVER || about == COMMAND_EXTRACT ||
         about == COMMAND_RESTORE) {
-        return become_storaged(about, 3, (char *[]){ NULL, NULL, help });
+        return exec_storaged(about, 3, (char *[]){ NULL, NULL, help });
     }
     (void)fputs(help_text(about), stdout);
     return EXIT_HEALTHY;
@@ -463,7 +448,7 @@ int main(int argc, char **argv)
     } else if (arguments.command == COMMAND_RECOVER ||
                arguments.command == COMMAND_EXTRACT ||
                arguments.command == COMMAND_RESTORE) {
-        status = become_storaged(arguments.command, argc, argv);
+        status = exec_storaged(arguments.command, argc, argv);
     } else if (arguments.command == COMMAND_BACKUP) {
         status = run_backup(&arguments);
     } else if (arguments.command == COMMAND_POLICY) {

@@ -4,12 +4,13 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "proto/cluster_space.h"
 
 static void print_json(uint32_t node, FILE *file)
 {
-    (void)fprintf(file, "{\"node\":%" PRIu32 "}\n", node);
+    json_print(json_pack("{s:o}", "node", json_uint(node)), file);
 }
 
 /* -------------------------------------------------------------------- add */
@@ -19,21 +20,22 @@ static void print_next_steps(const struct cluster_map *map,
                              const char *address,
                              FILE *file)
 {
-    (void)fprintf(file,
-                  "node %" PRIu32 " added. Make a token for it where the "
-                  "cluster's authority is:\n"
-                  "\n"
-                  "    gabion node token %" PRIu32
-                  " --authority /etc/gabion/authority.pem\n"
-                  "\n"
-                  "and on the machine %s:\n"
-                  "\n"
-                  "    gabion node join TOKEN %s\n"
-                  "    systemctl enable --now gabion-storaged@%" PRIu32 "\n"
-                  "\n"
-                  "As soon as it is there it gets its share of the data, and "
-                  "replicas of the\nmetadata as far as the shards lack some.\n",
-                  node, node, address, map->nodes[0].address, node);
+    (void)fprintf(
+        file,
+        "node %" PRIu32
+        " added. On the machine that has authority.pem, create a token:\n"
+        "\n"
+        "    gabion node token %" PRIu32
+        " --authority /etc/gabion/authority.pem\n"
+        "\n"
+        "Then, on %s, run:\n"
+        "\n"
+        "    gabion node join TOKEN %s\n"
+        "    systemctl enable --now gabion-storaged@%" PRIu32 "\n"
+        "\n"
+        "Once the node is up, data moves to it, and it takes over any missing "
+        "metadata\nreplicas.\n",
+        node, node, address, map->nodes[0].address, node);
 }
 
 int node_add(struct rpc_client *rpc,
@@ -100,9 +102,9 @@ int node_dead(struct rpc_client *rpc,
         } else {
             (void)fprintf(file,
                           "node %" PRIu32
-                          " is given up: what it had is rebuilt "
-                          "on others, as far as there are\nany. "
-                          "Should it start again it is taken back.\n",
+                          " is declared dead. Its data is rebuilt on other "
+                          "nodes, if there are\nenough. If it starts again, it "
+                          "rejoins the cluster.\n",
                           node);
         }
         protobuf_c_message_free_unpacked(reply, NULL);
@@ -112,8 +114,8 @@ int node_dead(struct rpc_client *rpc,
 
 /* ------------------------------------------------------------------ change */
 
-/* Whether the other nodes have room for what this one has. If they are too few
- * the cluster says so. */
+/* Check that the other nodes have space for this node's data. The cluster
+ * itself refuses the drain if they are too few. */
 static int check_room(struct rpc_client *rpc,
                       const struct cluster_map *map,
                       uint32_t node,
@@ -123,12 +125,13 @@ static int check_room(struct rpc_client *rpc,
     int rc = cluster_space_ask(rpc, map, &space);
 
     if (rc != 0) {
-        errmsg_set(msg, "no node says how much space it has: %s", err_text(rc));
+        errmsg_set(msg, "cannot get the free space of any node: %s",
+                   err_text(rc));
     } else if (space.n > map->n_homes &&
                !cluster_space_can_spare(&space, &map->policy, node)) {
         errmsg_set(msg,
-                   "the other nodes have no room for what node %" PRIu32
-                   " has: add one first, or delete something",
+                   "the other nodes have too little space for the data of node "
+                   "%" PRIu32 ": add a node or delete files first",
                    node);
         rc = -ENOSPC;
     }
@@ -140,26 +143,25 @@ static const char *changed_text(Gabion__NodeChange change)
 {
     switch (change) {
     case GABION__NODE_CHANGE__NODE_DRAIN:
-        return "is being drained: it serves on while its data and metadata "
-               "move to "
-               "others.\n'gabion node list' shows it as empty when that is "
-               "done; then remove it";
+        return "is draining: it keeps serving while its data and metadata move "
+               "away.\nRemove it when 'gabion node list' shows it as empty";
     case GABION__NODE_CHANGE__NODE_UNDRAIN:
-        return "gets its share again";
+        return "is no longer draining: data moves back to it";
     case GABION__NODE_CHANGE__NODE_WEIGHT:
-        return "has another weight: data moves to where it belongs now";
+        return "has a new weight: data is rebalanced in the background";
     default:
-        return "is no part of the cluster any more: stop it";
+        return "is removed from the cluster: stop its service";
     }
 }
 
 static void print_changed(const struct node_wish *wish, bool json, FILE *file)
 {
-    if (wish->change == GABION__NODE_CHANGE__NODE_SPREAD) {
-        (void)fputs(json ? "{\"spread\":true}\n"
-                         : "Blocks and metadata replicas are assigned by host, "
-                           "and move in the background.\n'gabion rebalance' "
-                           "waits until all blocks have moved.\n",
+    if (wish->change == GABION__NODE_CHANGE__NODE_SPREAD && json) {
+        json_print(json_pack("{s:b}", "spread", true), file);
+    } else if (wish->change == GABION__NODE_CHANGE__NODE_SPREAD) {
+        (void)fputs("Blocks and metadata replicas are assigned by host, and "
+                    "move in the background.\n'gabion rebalance' waits until "
+                    "all blocks have moved.\n",
                     file);
     } else if (json) {
         print_json(wish->node, file);

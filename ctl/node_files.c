@@ -52,7 +52,7 @@ int node_files_put(const char *path, const char *text, struct errmsg *msg)
     }
     if (rc != 0) {
         (void)unlink(draft);
-        errmsg_set(msg, "%s: cannot be written: %s", path, err_text(rc));
+        errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
     }
     free(draft);
     return rc;
@@ -107,7 +107,7 @@ int node_files_entrust(const char *path, struct errmsg *msg)
     if (user != NULL && chown(path, user->pw_uid, (gid_t)-1) != 0) {
         int rc = -errno;
 
-        errmsg_set(msg, "%s: cannot be given to the user " SERVICE_USER ": %s",
+        errmsg_set(msg, "cannot change the owner of %s to " SERVICE_USER ": %s",
                    path, err_text(rc));
         return rc;
     }

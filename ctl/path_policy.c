@@ -6,10 +6,12 @@
 #include <string.h>
 #include <sys/xattr.h>
 
+#include "ctl/util/json.h"
+
 #define NAME   "gabion.policy"
 #define REASON "gabion.policy.refusal"
 
-/* Why the mount has refused: its words, or what the errno says. */
+/* Describe a failure with the mount's own reason, or else with the errno. */
 static void explain(const char *path, int error, struct errmsg *msg)
 {
     struct errmsg reason = { "" };
@@ -23,8 +25,9 @@ static void explain(const char *path, int error, struct errmsg *msg)
         errmsg_set(msg, "%s is not on a gabion mount", path);
     } else {
         errmsg_set(msg, "%s: %s", path,
-                   error == EPERM ? "only its owner and root may change that"
-                                  : err_text(error));
+                   error == EPERM
+                       ? "only the owner or root can change the policy"
+                       : err_text(error));
     }
 }
 
@@ -33,8 +36,8 @@ int path_policy_show(const char *path,
                      FILE *file,
                      struct errmsg *msg)
 {
-    char text[64];
-    ssize_t length = getxattr(path, NAME, text, sizeof text);
+    char text[64] = "";
+    ssize_t length = getxattr(path, NAME, text, sizeof text - 1);
 
     if (length < 0) {
         int error = errno;
@@ -42,8 +45,11 @@ int path_policy_show(const char *path,
         explain(path, error, msg);
         return -error;
     }
-    (void)fprintf(file, json ? "{\"policy\":\"%.*s\"}\n" : "%.*s\n",
-                  (int)length, text);
+    if (json) {
+        json_print(json_pack("{s:o}", "policy", json_text(text)), file);
+    } else {
+        (void)fprintf(file, "%s\n", text);
+    }
     return 0;
 }
 
@@ -58,7 +64,7 @@ static int set_one(const char *path, const char *policy, struct errmsg *msg)
     return 0;
 }
 
-/* Go on through a tree whose top has been changed. */
+/* Set the policy of everything below the root of the tree. */
 static int set_below(FTS *tree,
                      const char *policy,
                      FILE *trouble,
@@ -84,12 +90,11 @@ static int set_below(FTS *tree,
             n_failed++;
         }
     }
-    if (errno != 0) { /* of fts_read(): it has not come to the end */
+    if (errno != 0) { /* fts_read() failed */
         first_rc = -errno;
-        errmsg_set(msg, "given up halfway: %s", err_text(first_rc));
+        errmsg_set(msg, "directory traversal aborted: %s", err_text(first_rc));
     } else if (n_failed > 0) {
-        errmsg_set(msg,
-                   "%" PRIu64 " files or directories were left as they are",
+        errmsg_set(msg, "%" PRIu64 " files or directories could not be changed",
                    n_failed);
     }
     return first_rc;

@@ -14,24 +14,24 @@
 
 #define POLL_NS 500000000
 
-/* What one node says. */
-struct answer {
-    struct errmsg trouble;     /* why there is none, or "" */
+/* The result from one node. */
+struct report {
+    struct errmsg trouble;     /* why there is no reply, or "" */
     Gabion__ScrubReply *reply; /* owned; NULL: none */
     uint64_t differing;        /* bit s: its replica of shard s differs */
 };
 
-static void ask(struct rpc_client *rpc,
-                const struct cluster_map *map,
-                const struct cluster_node *node,
-                const struct scrub_options *options,
-                struct answer *answer)
+static void query_node(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       const struct cluster_node *node,
+                       const struct scrub_options *options,
+                       struct report *report)
 {
     Gabion__ScrubRequest request = GABION__SCRUB_REQUEST__INIT;
     ProtobufCMessage *reply = NULL;
     int rc;
 
-    gabion__scrub_reply__free_unpacked(answer->reply, NULL);
+    gabion__scrub_reply__free_unpacked(report->reply, NULL);
     request.cluster = map->id;
     request.begin = options->now;
     request.allow_deletion = options->allow_deletion;
@@ -41,16 +41,16 @@ static void ask(struct rpc_client *rpc,
                       .request = &request.base,
                       .reply_type = &gabion__scrub_reply__descriptor },
                   &reply);
-    *answer = (struct answer){ .reply = (Gabion__ScrubReply *)reply };
-    rc = rc == 0 ? answer->reply->error : rc;
+    *report = (struct report){ .reply = (Gabion__ScrubReply *)reply };
+    rc = rc == 0 ? report->reply->error : rc;
     if (rc != 0) {
-        errmsg_set(&answer->trouble, "%s", err_text(rc));
-        gabion__scrub_reply__free_unpacked(answer->reply, NULL);
-        answer->reply = NULL;
+        errmsg_set(&report->trouble, "%s", err_text(rc));
+        gabion__scrub_reply__free_unpacked(report->reply, NULL);
+        report->reply = NULL;
     }
 }
 
-/* Whether the node should be there. */
+/* Whether the node should be up. */
 static bool is_expected(const struct cluster_node *node)
 {
     return !node->is_dead && node->incarnation != 0;
@@ -61,10 +61,10 @@ static unsigned percent(uint64_t done, uint64_t total)
     return done >= total ? 100 : (unsigned)(done * 100 / total);
 }
 
-/* Wait until no node has a pass under way that is not spread. */
+/* Wait until no node is running a full-speed pass. */
 static void wait_for_end(struct rpc_client *rpc,
                          const struct cluster_map *map,
-                         struct answer *answers,
+                         struct report *reports,
                          struct progress *progress)
 {
     const struct timespec pause = { .tv_nsec = POLL_NS };
@@ -81,11 +81,11 @@ static void wait_for_end(struct rpc_client *rpc,
         for (size_t i = 0; i < map->n_nodes; i++) {
             const Gabion__ScrubReply *reply;
 
-            if (answers[i].reply == NULL) {
+            if (reports[i].reply == NULL) {
                 continue; /* it has not begun */
             }
-            ask(rpc, map, &map->nodes[i], &query, &answers[i]);
-            reply = answers[i].reply;
+            query_node(rpc, map, &map->nodes[i], &query, &reports[i]);
+            reply = reports[i].reply;
             if (reply != NULL) {
                 total += reply->total;
                 done += reply->running ? reply->done : reply->total;
@@ -93,7 +93,7 @@ static void wait_for_end(struct rpc_client *rpc,
             }
         }
         is_running = n_running > 0;
-        errmsg_set(&words, "%u nodes check their blocks", n_running);
+        errmsg_set(&words, "%u nodes are scrubbing", n_running);
         progress_show(progress, done, total, words.text);
     }
     progress_clear(progress);
@@ -102,20 +102,20 @@ static void wait_for_end(struct rpc_client *rpc,
 /* Errors: -ENOMEM */
 static int compare_replicas(struct rpc_client *rpc,
                             const struct cluster_map *map,
-                            struct answer *answers)
+                            struct report *reports)
 {
     bool *is_up = calloc(map->n_nodes, sizeof *is_up);
     uint64_t *differing = calloc(map->n_nodes, sizeof *differing);
     int rc = is_up != NULL && differing != NULL ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
-        is_up[i] = answers[i].reply != NULL;
+        is_up[i] = reports[i].reply != NULL;
     }
     if (rc == 0) {
         scrub_replicas(rpc, map, is_up, differing);
     }
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
-        answers[i].differing = differing[i];
+        reports[i].differing = differing[i];
     }
     free(is_up);
     free(differing);
@@ -138,17 +138,17 @@ static const char *format_time(uint64_t seconds, char ret_text[32])
 }
 
 static void print_node(const struct cluster_node *node,
-                       const struct answer *answer,
+                       const struct report *report,
                        FILE *file)
 {
-    const Gabion__ScrubReply *reply = answer->reply;
+    const Gabion__ScrubReply *reply = report->reply;
     char text[32];
 
     if (reply == NULL) {
         (void)fprintf(file, "%-5" PRIu32 " %s%s\n", node->id,
-                      is_expected(node) ? "does not answer: " : "",
-                      is_expected(node) ? answer->trouble.text
-                      : node->is_dead   ? "given up"
+                      is_expected(node) ? "unavailable: " : "",
+                      is_expected(node) ? report->trouble.text
+                      : node->is_dead   ? "dead"
                                         : "not started yet");
         return;
     }
@@ -164,17 +164,17 @@ static void print_node(const struct cluster_node *node,
 }
 
 static void print(const struct cluster_map *map,
-                  const struct answer *answers,
+                  const struct report *reports,
                   FILE *file)
 {
     (void)fprintf(file, "%-5s %7s  %-17s %8s %9s %9s\n", "node", "checked",
                   "last complete", "damaged", "orphans", "surplus");
     for (size_t i = 0; i < map->n_nodes; i++) {
-        print_node(&map->nodes[i], &answers[i], file);
+        print_node(&map->nodes[i], &reports[i], file);
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         for (unsigned shard = 0; shard < map->n_shards; shard++) {
-            if ((answers[i].differing >> shard & 1) != 0) {
+            if ((reports[i].differing >> shard & 1) != 0) {
                 (void)fprintf(
                     file,
                     "node %" PRIu32
@@ -186,12 +186,12 @@ static void print(const struct cluster_map *map,
 }
 
 static void print_alarms(const struct cluster_map *map,
-                         const struct answer *answers,
+                         const struct report *reports,
                          bool are_released,
                          FILE *file)
 {
     for (size_t i = 0; i < map->n_nodes; i++) {
-        const Gabion__ScrubReply *reply = answers[i].reply;
+        const Gabion__ScrubReply *reply = reports[i].reply;
 
         if (reply != NULL && reply->n_held_orphans > 0) {
             (void)fprintf(file,
@@ -204,35 +204,39 @@ static void print_alarms(const struct cluster_map *map,
     }
 }
 
+static json_t *node_json(uint32_t id, const struct report *report)
+{
+    const Gabion__ScrubReply *reply = report->reply;
+    json_t *object = json_pack("{s:o}", "id", json_uint(id));
+
+    if (reply == NULL) {
+        json_put(&object, "error", json_text(report->trouble.text));
+        return object;
+    }
+    json_put(&object, "running", json_boolean(reply->running));
+    json_put(&object, "total", json_uint(reply->total));
+    json_put(&object, "done", json_uint(reply->done));
+    json_put(&object, "started", json_uint(reply->started_s));
+    json_put(&object, "finished", json_uint(reply->finished_s));
+    json_put(&object, "damaged", json_uint(reply->n_damaged));
+    json_put(&object, "orphans", json_uint(reply->n_orphans));
+    json_put(&object, "surplus", json_uint(reply->n_surplus));
+    json_put(&object, "held_orphans", json_uint(reply->n_held_orphans));
+    json_put(&object, "differing_replicas",
+             json_integer(__builtin_popcountll(report->differing)));
+    return object;
+}
+
 static void print_json(const struct cluster_map *map,
-                       const struct answer *answers,
+                       const struct report *reports,
                        FILE *file)
 {
-    (void)fputs("{\"nodes\":[", file);
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        const Gabion__ScrubReply *reply = answers[i].reply;
+    json_t *nodes = json_array();
 
-        (void)fprintf(file, "%s{\"id\":%" PRIu32, i > 0 ? "," : "",
-                      map->nodes[i].id);
-        if (reply == NULL) {
-            (void)fputs(",\"error\":", file);
-            json_print_string(answers[i].trouble.text, file);
-        } else {
-            (void)fprintf(
-                file,
-                ",\"running\":%s,\"total\":%" PRIu64 ",\"done\":%" PRIu64
-                ",\"started\":%" PRIu64 ",\"finished\":%" PRIu64
-                ",\"damaged\":%" PRIu64 ",\"orphans\":%" PRIu64
-                ",\"surplus\":%" PRIu64 ",\"held_orphans\":%" PRIu64
-                ",\"differing_replicas\":%d",
-                reply->running ? "true" : "false", reply->total, reply->done,
-                reply->started_s, reply->finished_s, reply->n_damaged,
-                reply->n_orphans, reply->n_surplus, reply->n_held_orphans,
-                __builtin_popcountll(answers[i].differing));
-        }
-        (void)fputc('}', file);
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        json_append(&nodes, node_json(map->nodes[i].id, &reports[i]));
     }
-    (void)fputs("]}\n", file);
+    json_print(json_pack("{s:o}", "nodes", nodes), file);
 }
 
 enum scrub_result scrub_nodes(struct rpc_client *rpc,
@@ -241,40 +245,40 @@ enum scrub_result scrub_nodes(struct rpc_client *rpc,
                               FILE *progress,
                               FILE *file)
 {
-    struct answer *answers = calloc(map->n_nodes, sizeof *answers);
+    struct report *reports = calloc(map->n_nodes, sizeof *reports);
     enum scrub_result result = SCRUB_SOUND;
     struct progress shown;
 
-    if (answers == NULL) {
+    if (reports == NULL) {
         return SCRUB_INCOMPLETE;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        ask(rpc, map, &map->nodes[i], options, &answers[i]);
+        query_node(rpc, map, &map->nodes[i], options, &reports[i]);
     }
     if (options->now) {
         progress_init(&shown, progress);
-        wait_for_end(rpc, map, answers, &shown);
-        if (compare_replicas(rpc, map, answers) != 0) {
+        wait_for_end(rpc, map, reports, &shown);
+        if (compare_replicas(rpc, map, reports) != 0) {
             result = SCRUB_INCOMPLETE;
         }
     }
     if (options->json) {
-        print_json(map, answers, file);
+        print_json(map, reports, file);
     } else {
-        print(map, answers, file);
-        print_alarms(map, answers, options->allow_deletion, file);
+        print(map, reports, file);
+        print_alarms(map, reports, options->allow_deletion, file);
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        const Gabion__ScrubReply *reply = answers[i].reply;
+        const Gabion__ScrubReply *reply = reports[i].reply;
 
         if (reply == NULL) {
             result = is_expected(&map->nodes[i]) ? SCRUB_INCOMPLETE : result;
-        } else if ((reply->n_damaged > 0 || answers[i].differing != 0) &&
+        } else if ((reply->n_damaged > 0 || reports[i].differing != 0) &&
                    result == SCRUB_SOUND) {
             result = SCRUB_DAMAGED;
         }
-        gabion__scrub_reply__free_unpacked(answers[i].reply, NULL);
+        gabion__scrub_reply__free_unpacked(reports[i].reply, NULL);
     }
-    free(answers);
+    free(reports);
     return result;
 }

@@ -46,7 +46,8 @@ static int ask(const struct comparison *comparison,
 
     if (rc != 0) {
         errmsg_set(comparison->msg, "shard %" PRIu32 ": %s", shard,
-                   rc == -EHOSTUNREACH ? "no leader answers" : err_text(rc));
+                   rc == -EHOSTUNREACH ? "no leader is reachable"
+                                       : err_text(rc));
     }
     return rc;
 }
@@ -89,8 +90,8 @@ static int ask_list(const struct comparison *comparison,
     }
     *ret_reply = (Gabion__ListCrossingsReply *)reply;
     if (validate_crossings(*ret_reply, after, &why) != 0) {
-        errmsg_set(comparison->msg, "shard %" PRIu32 " answers %s", shard,
-                   why.text);
+        errmsg_set(comparison->msg, "shard %" PRIu32 ": invalid reply: %s",
+                   shard, why.text);
         protobuf_c_message_free_unpacked(reply, NULL);
         return -EPROTO;
     }
@@ -137,7 +138,7 @@ static int take_list(const struct comparison *comparison, uint32_t shard)
     } while (rc == -EAGAIN || (rc == 0 && after != 0));
     if (rc == -EFBIG) {
         errmsg_set(comparison->msg,
-                   "more than %u names and inodes to compare: too many",
+                   "cannot compare more than %u cross-shard entries and inodes",
                    CROSSINGS_MAX);
     }
     return rc;

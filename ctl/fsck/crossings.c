@@ -584,34 +584,34 @@ void crossings_tell(const struct crossings *crossings,
     switch (what->rule) {
     case RULE_GONE:
         errmsg_set(ret_text,
-                   "directory %" PRIu64 ": a name leads to inode %" PRIu64
-                   ", which is nowhere",
+                   "directory %" PRIu64
+                   ": an entry refers to missing inode %" PRIu64,
                    what->place, what->ino);
         break;
     case RULE_TYPE:
         errmsg_set(ret_text,
-                   "directory %" PRIu64 ": a name says type %" PRIo64
-                   " of inode %" PRIu64 " with type %" PRIo64,
+                   "directory %" PRIu64 ": an entry has type %" PRIo64
+                   ", but its inode %" PRIu64 " has type %" PRIo64,
                    what->place, what->found, what->ino, what->claimed);
         break;
     case RULE_NLINK:
         errmsg_set(ret_text,
-                   "inode %" PRIu64 ": nlink %" PRIu64 ", names %" PRIu64
-                   " in all shards",
+                   "inode %" PRIu64 ": nlink %" PRIu64 ", but %" PRIu64
+                   " entries in all shards",
                    what->ino, what->claimed, what->found);
         break;
     case RULE_PARENT:
         errmsg_set(ret_text,
                    "directory %" PRIu64 ": parent %" PRIu64 ", but %" PRIu64
-                   " names in other shards, one of them in %" PRIu64,
+                   " entries in other shards, one of them in %" PRIu64,
                    what->ino, what->claimed, what->found, what->place);
         break;
     case RULE_RING:
-        errmsg_set(
-            ret_text,
-            "directory %" PRIu64 ": cannot be reached from the root, the "
-            "way up is a ring that goes from shard to shard %" PRIu64 " times",
-            what->ino, what->found);
+        errmsg_set(ret_text,
+                   "directory %" PRIu64 ": unreachable from the root: its "
+                                        "ancestors form a cycle with %" PRIu64
+                   " cross-shard links",
+                   what->ino, what->found);
         break;
     }
 }

@@ -6,11 +6,10 @@
 #include <string.h>
 
 #include "common/path_print.h"
-#include "ctl/util/json.h"
 #include "proto/ino.h"
 
-/* Ranges of a file that are told to people. */
-#define RANGES_TOLD 3u
+/* The most ranges of a file that the text output lists. */
+#define RANGES_PRINTED_MAX 3u
 
 static int add_range(struct damaged_files *files,
                      const struct file_range *range)
@@ -172,7 +171,7 @@ const char *data_state_word(enum data_state state)
     return words[state];
 }
 
-/* Which bytes are as badly off as the file. */
+/* Print the ranges that are in the file's worst state. */
 static void print_ranges(const struct damaged_file *file, FILE *out)
 {
     size_t n = 0;
@@ -183,7 +182,7 @@ static void print_ranges(const struct damaged_file *file, FILE *out)
         if (range->state != file->state) {
             continue;
         }
-        if (n++ == RANGES_TOLD) {
+        if (n++ == RANGES_PRINTED_MAX) {
             (void)fputs(" and more", out);
             return;
         }
@@ -192,23 +191,23 @@ static void print_ranges(const struct damaged_file *file, FILE *out)
     }
 }
 
-static void print_verdict(const struct damaged_file *file, FILE *out)
+static void print_state(const struct damaged_file *file, FILE *out)
 {
     switch (file->state) {
     case DATA_LOST:
         print_ranges(file, out);
-        (void)fputs(" are lost, the rest can be read", out);
+        (void)fputs(" are lost, the rest is readable", out);
         break;
     case DATA_AWAY:
         print_ranges(file, out);
-        (void)fputs(" cannot be read before silent nodes come back", out);
+        (void)fputs(" are unavailable until unreachable nodes return", out);
         break;
     case DATA_AT_ODDS:
-        (void)fputs("can be read, but parity does not match the data of ", out);
+        (void)fputs("readable, parity mismatch in ", out);
         print_ranges(file, out);
         break;
     default:
-        (void)fputs("can be read, is to be repaired", out);
+        (void)fputs("degraded, readable, being repaired", out);
         break;
     }
 }
@@ -226,7 +225,7 @@ void damaged_files_print(const struct damaged_files *files, FILE *file)
                 (void)fputs("  ", file);
                 path_print(damaged->paths[j], file);
                 (void)fputs(": ", file);
-                print_verdict(damaged, file);
+                print_state(damaged, file);
                 (void)fputc('\n', file);
             }
             if (damaged->n_paths == 0) {
@@ -234,43 +233,48 @@ void damaged_files_print(const struct damaged_files *files, FILE *file)
                               files->has_all_names ? "deleted, but open"
                                                    : "name not found",
                               ino_to_st_ino(damaged->ino));
-                print_verdict(damaged, file);
+                print_state(damaged, file);
                 (void)fputc('\n', file);
             }
         }
     }
 }
 
-static void print_file_json(const struct damaged_file *damaged, FILE *file)
+static json_t *file_json(const struct damaged_file *damaged)
 {
-    (void)fprintf(file, "{\"inode\":%" PRIu64 ",\"state\":\"%s\",\"paths\":[",
-                  ino_to_st_ino(damaged->ino), data_state_word(damaged->state));
+    json_t *object = json_object();
+    json_t *paths = json_array();
+    json_t *ranges = json_array();
+
     for (size_t i = 0; i < damaged->n_paths; i++) {
-        (void)fputs(i > 0 ? "," : "", file);
-        json_print_string(damaged->paths[i], file);
+        json_append(&paths, json_text(damaged->paths[i]));
     }
-    (void)fputs("],\"ranges\":[", file);
     for (size_t i = 0; i < damaged->n_ranges; i++) {
-        (void)fprintf(
-            file,
-            "%s{\"from\":%" PRIu64 ",\"end\":%" PRIu64 ",\"state\":\"%s\"}",
-            i > 0 ? "," : "", damaged->first[i].from, damaged->first[i].end,
-            data_state_word(damaged->first[i].state));
+        const struct file_range *range = &damaged->first[i];
+
+        json_append(&ranges,
+                    json_pack("{s:o, s:o, s:s}", "from", json_uint(range->from),
+                              "end", json_uint(range->end), "state",
+                              data_state_word(range->state)));
     }
-    (void)fprintf(file, "],\"stored_inode\":%" PRIu64 "}", damaged->ino);
+    json_put(&object, "inode", json_uint(ino_to_st_ino(damaged->ino)));
+    json_put(&object, "state", json_text(data_state_word(damaged->state)));
+    json_put(&object, "paths", paths);
+    json_put(&object, "ranges", ranges);
+    json_put(&object, "stored_inode", json_uint(damaged->ino));
+    return object;
 }
 
-void damaged_files_print_json(const struct damaged_files *files, FILE *file)
+json_t *damaged_files_json(const struct damaged_files *files)
 {
-    bool is_first = true;
+    json_t *array = json_array();
 
     for (int state = DATA_LOST; state > DATA_UNCHECKED; state--) {
         for (size_t i = 0; i < files->n_files; i++) {
             if (files->files[i].state == (enum data_state)state) {
-                (void)fputs(is_first ? "" : ",", file);
-                print_file_json(&files->files[i], file);
-                is_first = false;
+                json_append(&array, file_json(&files->files[i]));
             }
         }
     }
+    return array;
 }

@@ -8,6 +8,7 @@
 
 #include "common/err.h"
 #include "ctl/fsck/object_check.h"
+#include "ctl/util/json.h"
 
 /* A byte range of a file whose state is not DATA_SOUND. */
 struct file_range {
@@ -62,10 +63,11 @@ MUST_CHECK int damaged_file_add_path(struct damaged_file *file, char *path);
 
 void damaged_files_clear(struct damaged_files *files);
 
-/* Print the files, worst first: as one line of text per path, or as
- * comma-separated JSON objects. */
+/* Print the files, worst first, with one line per path. */
 void damaged_files_print(const struct damaged_files *files, FILE *file);
-void damaged_files_print_json(const struct damaged_files *files, FILE *file);
+
+/* Create a JSON array of the files, worst first. */
+json_t *damaged_files_json(const struct damaged_files *files);
 
 /* The state's name in JSON output, such as "to_repair". Static. */
 const char *data_state_word(enum data_state state);

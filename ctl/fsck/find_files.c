@@ -54,7 +54,8 @@ static int refuse(struct finder *finder,
                   uint32_t shard,
                   const struct errmsg *why)
 {
-    errmsg_set(&finder->why, "shard %" PRIu32 " answers %s", shard, why->text);
+    errmsg_set(&finder->why, "shard %" PRIu32 ": invalid reply: %s", shard,
+               why->text);
     return -EPROTO;
 }
 
@@ -67,7 +68,8 @@ static int ask(struct finder *finder,
     int rc = -EHOSTUNREACH;
 
     if (question->shard >= finder->map->n_shards) {
-        errmsg_set(&finder->why, "an object says it is of shard %" PRIu32,
+        errmsg_set(&finder->why,
+                   "an object id refers to nonexistent shard %" PRIu32,
                    question->shard);
         return -EPROTO;
     }

@@ -13,11 +13,11 @@
 
 #define POLL_NS 100000000
 
-/* Findings between shards that are told in words; a shard does the same. */
-#define FINDINGS_TOLD 100u
+/* The most cross-shard errors that are described, as for each shard. */
+#define DESCRIBED_MAX 100u
 
-/* Ask about a check (CheckShardRequest.check). On success the reply, which may
- * tell of an error, is the caller's. */
+/* Start or poll a check (CheckShardRequest.check). On success the caller frees
+ * the reply, which may itself report an error. */
 static int ask(struct rpc_client *rpc,
                const struct cluster_map *map,
                const struct cluster_shard *shard,
@@ -42,8 +42,8 @@ static int ask(struct rpc_client *rpc,
     return rc;
 }
 
-/* Begin a check and wait for its end. A node that is restarted meanwhile knows
- * nothing of it: then it is begun anew. */
+/* Begin a check and wait for its end. If the node restarts meanwhile, the check
+ * is started again. */
 static int check_shard(struct rpc_client *rpc,
                        const struct cluster_map *map,
                        const struct cluster_shard *shard,
@@ -75,15 +75,15 @@ static int check_shard(struct rpc_client *rpc,
 
 /* ----------------------------------------------------------------- printing */
 
-/* What came of looking at something. */
+/* The result of one check. */
 struct outcome {
     const char *trouble; /* why it was not checked, or NULL */
-    uint64_t n_findings; /* of which `n_texts` are told */
+    uint64_t n_findings; /* of which `n_texts` are described */
     char *const *texts;
     size_t n_texts;
 };
 
-static void print_foreign(const char *text, FILE *file)
+static void print_sanitized(const char *text, FILE *file)
 {
     for (const char *c = text; *c != '\0'; c++) {
         (void)fputc((unsigned char)*c < ' ' || (unsigned char)*c > '~' ? '?'
@@ -92,23 +92,24 @@ static void print_foreign(const char *text, FILE *file)
     }
 }
 
-/* The rest of a line that says what was looked at, and one per finding. */
+/* Finish the line that names the check, then print one line per error. */
 static void print_outcome(const struct outcome *outcome, FILE *file)
 {
     if (outcome->trouble != NULL) {
         (void)fputs("not checked, ", file);
-        print_foreign(outcome->trouble, file);
+        print_sanitized(outcome->trouble, file);
         (void)fputc('\n', file);
         return;
     }
     if (outcome->n_findings == 0) {
-        (void)fputs("sound\n", file);
+        (void)fputs("clean\n", file);
         return;
     }
-    (void)fprintf(file, "%" PRIu64 " findings\n", outcome->n_findings);
+    (void)fprintf(file, "%" PRIu64 " error%s\n", outcome->n_findings,
+                  outcome->n_findings > 1 ? "s" : "");
     for (size_t i = 0; i < outcome->n_texts; i++) {
         (void)fputs("  ", file);
-        print_foreign(outcome->texts[i], file);
+        print_sanitized(outcome->texts[i], file);
         (void)fputc('\n', file);
     }
     if (outcome->n_findings > outcome->n_texts) {
@@ -116,22 +117,21 @@ static void print_outcome(const struct outcome *outcome, FILE *file)
     }
 }
 
-/* The members of a JSON object. */
-static void print_outcome_json(const struct outcome *outcome, FILE *file)
+static void put_outcome(const struct outcome *outcome, json_t **object)
 {
+    json_t *findings;
+
+    json_put(object, "checked", json_boolean(outcome->trouble == NULL));
     if (outcome->trouble != NULL) {
-        (void)fputs("\"checked\":false,\"error\":", file);
-        json_print_string(outcome->trouble, file);
+        json_put(object, "error", json_text(outcome->trouble));
         return;
     }
-    (void)fprintf(file,
-                  "\"checked\":true,\"n_findings\":%" PRIu64 ",\"findings\":[",
-                  outcome->n_findings);
+    findings = json_array();
     for (size_t i = 0; i < outcome->n_texts; i++) {
-        (void)fputs(i > 0 ? "," : "", file);
-        json_print_string(outcome->texts[i], file);
+        json_append(&findings, json_text(outcome->texts[i]));
     }
-    (void)fputc(']', file);
+    json_put(object, "n_findings", json_uint(outcome->n_findings));
+    json_put(object, "findings", findings);
 }
 
 static enum fsck_result result_of(const struct outcome *outcome)
@@ -145,7 +145,7 @@ static enum fsck_result result_of(const struct outcome *outcome)
 /* -------------------------------------------------------------- each shard */
 
 /* Have a replica check its database: the preferred leader's, or the next one
- * that can be asked. `*ret_node`: which one that was. */
+ * that is reachable. `*ret_node`: which one that was. */
 static int check_any(struct rpc_client *rpc,
                      const struct cluster_map *map,
                      const struct cluster_shard *shard,
@@ -172,29 +172,12 @@ static int check_any(struct rpc_client *rpc,
     return rc;
 }
 
-static void print_shard(const struct outcome *outcome,
-                        uint32_t shard,
-                        uint32_t node,
-                        bool json,
-                        FILE *file)
-{
-    if (json) {
-        (void)fprintf(file, "{\"shard\":%" PRIu32 ",\"node\":%" PRIu32 ",",
-                      shard, node);
-        print_outcome_json(outcome, file);
-        (void)fputc('}', file);
-    } else {
-        (void)fprintf(file, "shard %" PRIu32 " on node %" PRIu32 ": ", shard,
-                      node);
-        print_outcome(outcome, file);
-    }
-}
-
+/* Print the result to `text` or, if that is NULL, append it to `*shards`. */
 static enum fsck_result fsck_shard(struct rpc_client *rpc,
                                    const struct cluster_map *map,
                                    const struct cluster_shard *shard,
-                                   bool json,
-                                   FILE *file)
+                                   FILE *text,
+                                   json_t **shards)
 {
     struct outcome outcome = { .trouble = NULL };
     Gabion__CheckShardReply *reply = NULL;
@@ -211,7 +194,17 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
         outcome.texts = reply->finding;
         outcome.n_texts = reply->n_finding;
     }
-    print_shard(&outcome, shard->id, node, json, file);
+    if (text != NULL) {
+        (void)fprintf(text, "shard %" PRIu32 " on node %" PRIu32 ": ",
+                      shard->id, node);
+        print_outcome(&outcome, text);
+    } else {
+        json_t *object = json_pack("{s:o, s:o}", "shard", json_uint(shard->id),
+                                   "node", json_uint(node));
+
+        put_outcome(&outcome, &object);
+        json_append(shards, object);
+    }
     if (reply != NULL) {
         gabion__check_shard_reply__free_unpacked(reply, NULL);
     }
@@ -220,20 +213,20 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
 
 /* ----------------------------------------------------------- between shards */
 
-/* The first findings in words. */
+/* Descriptions of the first errors. */
 struct words {
-    struct errmsg texts[FINDINGS_TOLD];
-    char *pointers[FINDINGS_TOLD]; /* to them */
+    struct errmsg texts[DESCRIBED_MAX];
+    char *pointers[DESCRIBED_MAX]; /* to them */
 };
 
-static void put_in_words(const struct crossings *crossings,
-                         struct words *words,
-                         struct outcome *outcome)
+static void describe_findings(const struct crossings *crossings,
+                              struct words *words,
+                              struct outcome *outcome)
 {
     outcome->n_findings = crossings_n_findings(crossings);
     outcome->texts = words->pointers;
     while (outcome->n_texts < outcome->n_findings &&
-           outcome->n_texts < FINDINGS_TOLD) {
+           outcome->n_texts < DESCRIBED_MAX) {
         size_t place = outcome->n_texts++;
 
         crossings_tell(crossings, place, &words->texts[place]);
@@ -241,10 +234,11 @@ static void put_in_words(const struct crossings *crossings,
     }
 }
 
+/* Print the result to `text` or, if that is NULL, add it to `*json`. */
 static enum fsck_result fsck_between(struct rpc_client *rpc,
                                      const struct cluster_map *map,
-                                     bool json,
-                                     FILE *file)
+                                     FILE *text,
+                                     json_t **json)
 {
     struct crossings *crossings = NULL;
     struct outcome outcome = { .trouble = NULL };
@@ -254,11 +248,17 @@ static enum fsck_result fsck_between(struct rpc_client *rpc,
     if (compare_shards(rpc, map, &crossings, &msg) != 0) {
         outcome.trouble = msg.text;
     } else {
-        put_in_words(crossings, &words, &outcome);
+        describe_findings(crossings, &words, &outcome);
     }
-    (void)fputs(json ? "\"between_shards\":{" : "between shards: ", file);
-    (json ? print_outcome_json : print_outcome)(&outcome, file);
-    (void)fputs(json ? "}" : "", file);
+    if (text != NULL) {
+        (void)fputs("between shards: ", text);
+        print_outcome(&outcome, text);
+    } else {
+        json_t *object = json_object();
+
+        put_outcome(&outcome, &object);
+        json_put(json, "between_shards", object);
+    }
     crossings_free(crossings);
     return result_of(&outcome);
 }
@@ -270,52 +270,32 @@ static enum fsck_result worse(enum fsck_result a, enum fsck_result b)
     return a > b ? a : b;
 }
 
-/* With JSON, the members of an object. */
-static enum fsck_result check_metadata(struct rpc_client *rpc,
-                                       const struct cluster_map *map,
-                                       bool json,
-                                       FILE *file)
-{
-    enum fsck_result worst = FSCK_SOUND;
-
-    (void)fputs(json ? "\"shards\":[" : "", file);
-    for (size_t i = 0; i < map->n_shards; i++) {
-        (void)fputs(json && i > 0 ? "," : "", file);
-        worst = worse(worst, fsck_shard(rpc, map, &map->shards[i], json, file));
-    }
-    (void)fputs(json ? "]," : "", file);
-    return worse(worst, fsck_between(rpc, map, json, file));
-}
-
-enum fsck_result fsck_metadata(struct rpc_client *rpc,
-                               const struct cluster_map *map,
-                               bool json,
-                               FILE *file)
-{
-    enum fsck_result result;
-
-    (void)fputs(json ? "{" : "", file);
-    result = check_metadata(rpc, map, json, file);
-    (void)fputs(json ? "}\n" : "", file);
-    return result;
-}
-
 enum fsck_result fsck_run(struct rpc_client *rpc,
                           struct cluster_map *map,
                           const struct fsck_options *options,
                           FILE *progress,
                           FILE *file)
 {
-    enum fsck_result result;
+    FILE *text = options->json ? NULL : file;
+    enum fsck_result worst = FSCK_SOUND;
+    json_t *json = json_object();
+    json_t *shards = json_array();
 
-    if (options->metadata) {
-        return fsck_metadata(rpc, map, options->json, file);
+    for (size_t i = 0; i < map->n_shards; i++) {
+        worst =
+            worse(worst, fsck_shard(rpc, map, &map->shards[i], text, &shards));
     }
-    (void)fputs(options->json ? "{" : "", file);
-    result = check_metadata(rpc, map, options->json, file);
-    (void)fputs(options->json ? ",\"data\":" : "", file);
-    (void)fflush(file);
-    result = worse(result, fsck_data(rpc, map, options, progress, file));
-    (void)fputs(options->json ? "}\n" : "", file);
-    return result;
+    json_put(&json, "shards", shards);
+    worst = worse(worst, fsck_between(rpc, map, text, &json));
+    if (!options->metadata) {
+        (void)fflush(file);
+        worst =
+            worse(worst, fsck_data(rpc, map, options, progress, file, &json));
+    }
+    if (options->json) {
+        json_print(json, file);
+    } else {
+        json_decref(json);
+    }
+    return worst;
 }

@@ -20,19 +20,12 @@ struct fsck_options {
     bool json;     /* print JSON */
 };
 
-/* Check the metadata and then, unless `options->metadata` is set, all data
- * (fsck_data.h). Prints the findings as text or as one JSON object. Progress is
- * shown on `progress`, unless that is NULL. */
+/* Check the database of each shard, the cross-shard references (crossings.h)
+ * and, unless `options->metadata` is set, all data (fsck_data.h). There is no
+ * time limit as long as the shards reply. Prints the findings as text or as one
+ * JSON object. Progress is shown on `progress`, unless that is NULL. */
 enum fsck_result fsck_run(struct rpc_client *rpc,
                           struct cluster_map *map,
                           const struct fsck_options *options,
                           FILE *progress,
                           FILE *file);
-
-/* Make each metadata shard in turn check its database, check the cross-shard
- * references (crossings.h), and print the findings as text or as one JSON
- * object. There is no time limit as long as the shards reply. */
-enum fsck_result fsck_metadata(struct rpc_client *rpc,
-                               const struct cluster_map *map,
-                               bool json,
-                               FILE *file);

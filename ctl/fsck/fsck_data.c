@@ -12,7 +12,6 @@
 #include "ctl/fsck/page_check.h"
 #include "ctl/fsck/survey.h"
 #include "ctl/status/status.h"
-#include "ctl/util/json.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_ask.h"
 #include "ctl/util/size_text.h"
@@ -22,13 +21,13 @@
 
 #define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
 
-/* How often something must look bad, and the pause before each new look. */
-#define LOOKS    3
+/* How many checks must find damage, and the pause between them. */
+#define N_CHECKS 3
 #define PAUSE_NS 200000000
 
 #define CALL_TIMEOUT_MS 10000
 
-/* Objects whose files are named: those that are worst off. */
+/* The most objects whose files are listed; the worst come first. */
 #define NAMED_MAX 10000u
 
 struct fsck {
@@ -36,12 +35,12 @@ struct fsck {
     struct cluster_map *map;            /* counted: the newest */
     const struct fsck_options *options; /* borrowed */
     struct block_client *client;        /* owned */
-    struct errmsg msg;                  /* why it could not go on */
+    struct errmsg msg;                  /* why the check is incomplete */
     struct progress progress;
     uint64_t n_all;          /* objects there were at the start */
     uint64_t n_seen;         /* objects checked, for the bar */
     uint64_t bytes;          /* of these */
-    uint64_t n[DATA_STATES]; /* objects found so */
+    uint64_t n[DATA_STATES]; /* objects in each state */
     struct checked_object objects[PAGE];
     size_t n_objects;                            /* in the page */
     struct damaged_object *damaged[DATA_STATES]; /* owned, each with its
@@ -87,7 +86,7 @@ static struct object_info to_info(const Gabion__ObjectInfo *message)
     return info;
 }
 
-/* List the objects behind `after`, NULL: from the first. */
+/* List the objects after `after`, or from the start if that is NULL. */
 static int list_page(struct fsck *fsck,
                      uint32_t shard,
                      const struct object_id *after,
@@ -118,7 +117,8 @@ static int list_page(struct fsck *fsck,
     reply = (const Gabion__ListObjectsReply *)message;
     if (validate_objects_list(reply, after, &why) != 0 ||
         reply->n_object > PAGE) {
-        errmsg_set(&fsck->msg, "shard %" PRIu32 " answers %s", shard, why.text);
+        errmsg_set(&fsck->msg, "shard %" PRIu32 ": invalid reply: %s", shard,
+                   why.text);
         rc = -EPROTO;
     }
     fsck->n_objects = rc == 0 ? reply->n_object : 0;
@@ -146,7 +146,7 @@ static int run_checks(struct fsck *fsck, bool is_first)
     return page_check(&check, fsck->objects, fsck->n_objects);
 }
 
-/* ------------------------------------------------------------- second thoughts
+/* ------------------------------------------------------------- rechecking
  */
 
 static bool is_suspect(const struct checked_object *object)
@@ -165,8 +165,8 @@ static int follow_map(struct fsck *fsck)
                : rc;
 }
 
-/* Objects for a JudgeObjects. */
-struct question {
+/* A JudgeObjects request with its storage. */
+struct query {
     Gabion__JudgeObjectsRequest request;
     Gabion__HeldObject objects[PAGE];
     Gabion__HeldObject *pointers[PAGE];
@@ -174,53 +174,53 @@ struct question {
     struct checked_object *about[PAGE]; /* borrowed */
 };
 
-static void add_question(struct question *question,
-                         struct checked_object *object,
-                         uint32_t damaged)
+static void add_object(struct query *query,
+                       struct checked_object *object,
+                       uint32_t damaged)
 {
-    size_t i = question->request.n_object++;
+    size_t i = query->request.n_object++;
 
-    gabion__held_object__init(&question->objects[i]);
-    object_id_encode(&object->info.id, question->ids[i]);
-    question->objects[i].id =
-        (ProtobufCBinaryData){ OBJECT_ID_SIZE, question->ids[i] };
-    question->objects[i].damaged = damaged;
-    question->pointers[i] = &question->objects[i];
-    question->about[i] = object;
+    gabion__held_object__init(&query->objects[i]);
+    object_id_encode(&object->info.id, query->ids[i]);
+    query->objects[i].id =
+        (ProtobufCBinaryData){ OBJECT_ID_SIZE, query->ids[i] };
+    query->objects[i].damaged = damaged;
+    query->pointers[i] = &query->objects[i];
+    query->about[i] = object;
 }
 
-/* Ask the shard what has become of the objects in question. */
-static int judge(struct fsck *fsck, uint32_t shard, struct question *question)
+/* Query the current state of the objects in the request. */
+static int query_states(struct fsck *fsck, uint32_t shard, struct query *query)
 {
     const Gabion__JudgeObjectsReply *reply;
     struct errmsg why = { "" };
     ProtobufCMessage *message;
     int rc;
 
-    if (question->request.n_object == 0) {
+    if (query->request.n_object == 0) {
         return 0;
     }
-    question->request.cluster = fsck->map->id;
-    question->request.shard = shard;
-    question->request.object = question->pointers;
-    rc = shard_ask(
-        fsck->rpc, fsck->map,
-        &(struct shard_question){ shard, "/gabion.Meta/JudgeObjects",
-                                  &question->request.base,
-                                  &gabion__judge_objects_reply__descriptor },
-        &message, &fsck->msg);
+    query->request.cluster = fsck->map->id;
+    query->request.shard = shard;
+    query->request.object = query->pointers;
+    rc = shard_ask(fsck->rpc, fsck->map,
+                   &(struct shard_question){
+                       shard, "/gabion.Meta/JudgeObjects", &query->request.base,
+                       &gabion__judge_objects_reply__descriptor },
+                   &message, &fsck->msg);
     if (rc != 0) {
         return rc;
     }
     reply = (const Gabion__JudgeObjectsReply *)message;
-    if (validate_judge_reply(reply, question->request.n_object, &why) != 0) {
-        errmsg_set(&fsck->msg, "shard %" PRIu32 " answers %s", shard, why.text);
+    if (validate_judge_reply(reply, query->request.n_object, &why) != 0) {
+        errmsg_set(&fsck->msg, "shard %" PRIu32 ": invalid reply: %s", shard,
+                   why.text);
         rc = -EPROTO;
     }
-    for (size_t i = 0; i < question->request.n_object && rc == 0; i++) {
-        struct checked_object *object = question->about[i];
+    for (size_t i = 0; i < query->request.n_object && rc == 0; i++) {
+        struct checked_object *object = query->about[i];
 
-        if (reply->verdict[i] > OBJECT_ASTRAY) { /* it is there no more */
+        if (reply->verdict[i] > OBJECT_ASTRAY) { /* deleted */
             checked_object_clear(object);
         }
         object->is_healing = reply->verdict[i] == OBJECT_ASTRAY;
@@ -229,20 +229,19 @@ static int judge(struct fsck *fsck, uint32_t shard, struct question *question)
     return rc;
 }
 
-/* Whether there are suspects left, once those have been dropped that have been
- * deleted since they were listed. */
-static int sort_out(struct fsck *fsck, uint32_t shard, bool *ret_any)
+/* Clear the suspect objects that were deleted after they were listed.
+ * `*ret_any`: some suspects remain. */
+static int drop_deleted(struct fsck *fsck, uint32_t shard, bool *ret_any)
 {
-    struct question question = { .request =
-                                     GABION__JUDGE_OBJECTS_REQUEST__INIT };
+    struct query query = { .request = GABION__JUDGE_OBJECTS_REQUEST__INIT };
     int rc;
 
     for (size_t i = 0; i < fsck->n_objects; i++) {
         if (is_suspect(&fsck->objects[i])) {
-            add_question(&question, &fsck->objects[i], 0);
+            add_object(&query, &fsck->objects[i], 0);
         }
     }
-    rc = judge(fsck, shard, &question);
+    rc = query_states(fsck, shard, &query);
     *ret_any = false;
     for (size_t i = 0; i < fsck->n_objects; i++) {
         *ret_any = *ret_any || is_suspect(&fsck->objects[i]);
@@ -250,13 +249,14 @@ static int sort_out(struct fsck *fsck, uint32_t shard, bool *ret_any)
     return rc;
 }
 
-/* Look at the suspects of the page until they are cleared or sure. */
-static int look_again(struct fsck *fsck, uint32_t shard, bool *ret_any)
+/* Check the suspect objects again until each is cleared or confirmed. */
+static int recheck(struct fsck *fsck, uint32_t shard, bool *ret_any)
 {
     const struct timespec pause = { .tv_nsec = PAUSE_NS };
-    int rc = sort_out(fsck, shard, ret_any);
+    int rc = drop_deleted(fsck, shard, ret_any);
 
-    for (int look = 1; look < LOOKS && rc == 0 && *ret_any; look++) {
+    for (int attempt = 1; attempt < N_CHECKS && rc == 0 && *ret_any;
+         attempt++) {
         (void)nanosleep(&pause, NULL);
         rc = follow_map(fsck);
         for (size_t i = 0; i < fsck->n_objects; i++) {
@@ -266,7 +266,7 @@ static int look_again(struct fsck *fsck, uint32_t shard, bool *ret_any)
             rc = run_checks(fsck, false);
         }
         if (rc == 0) {
-            rc = sort_out(fsck, shard, ret_any);
+            rc = drop_deleted(fsck, shard, ret_any);
         }
     }
     return rc;
@@ -275,9 +275,9 @@ static int look_again(struct fsck *fsck, uint32_t shard, bool *ret_any)
 /* ------------------------------------------------------------------ reporting
  */
 
-/* Tell the node that has it of a damaged block. If the node cannot be told now
- * its own scrub will find it. */
-static void tell_node(const struct fsck *fsck, const struct bad_block *block)
+/* Report a damaged block to its node. If that fails, the node's own scrub will
+ * find it. */
+static void report_block(const struct fsck *fsck, const struct bad_block *block)
 {
     Gabion__VerifyBlockRequest request = GABION__VERIFY_BLOCK_REQUEST__INIT;
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
@@ -302,28 +302,27 @@ static void tell_node(const struct fsck *fsck, const struct bad_block *block)
     }
 }
 
-/* Have what is bad repaired: first the nodes take the damaged blocks for
- * missing, then the shard sees to the objects that it believed to be whole. */
+/* Start repair: the nodes first drop the damaged blocks, then the shard marks
+ * the objects that it has not marked yet. */
 static int report(struct fsck *fsck, uint32_t shard)
 {
-    struct question question = { .request =
-                                     GABION__JUDGE_OBJECTS_REQUEST__INIT };
+    struct query query = { .request = GABION__JUDGE_OBJECTS_REQUEST__INIT };
 
     for (size_t i = 0; i < fsck->n_objects; i++) {
         struct checked_object *object = &fsck->objects[i];
 
         for (size_t j = 0; j < object->n_bad; j++) {
-            tell_node(fsck, &object->bad[j]);
+            report_block(fsck, &object->bad[j]);
         }
         if (object->n_lacking > 0 && !object->is_healing) {
-            add_question(&question, object, object->n_lacking);
+            add_object(&query, object, object->n_lacking);
         }
     }
-    return judge(fsck, shard, &question);
+    return query_states(fsck, shard, &query);
 }
 
-/* Keep what is to be told of an object. */
-static int note(struct fsck *fsck, struct checked_object *object)
+/* Keep the damage of an object for the final report. */
+static int record_damage(struct fsck *fsck, struct checked_object *object)
 {
     enum data_state state = object->state;
     size_t n = fsck->n_damaged[state];
@@ -352,7 +351,7 @@ static int note(struct fsck *fsck, struct checked_object *object)
 static int fsck_page(struct fsck *fsck, uint32_t shard)
 {
     bool any;
-    int report_rc = 0; /* what was found is told in any case */
+    int report_rc = 0; /* findings are printed even if this fails */
     int rc;
 
     if (fsck->options->quick) {
@@ -365,7 +364,7 @@ static int fsck_page(struct fsck *fsck, uint32_t shard)
     }
     rc = run_checks(fsck, true);
     if (rc == 0) {
-        rc = look_again(fsck, shard, &any);
+        rc = recheck(fsck, shard, &any);
     }
     if (rc == 0 && any) {
         report_rc = report(fsck, shard);
@@ -373,7 +372,7 @@ static int fsck_page(struct fsck *fsck, uint32_t shard)
     for (size_t i = 0; i < fsck->n_objects; i++) {
         if (rc == 0) {
             fsck->n[fsck->objects[i].state]++;
-            rc = note(fsck, &fsck->objects[i]);
+            rc = record_damage(fsck, &fsck->objects[i]);
         }
         checked_object_clear(&fsck->objects[i]);
     }
@@ -415,7 +414,7 @@ static void count_all(struct fsck *fsck)
     status_clear(&status);
 }
 
-/* Find out which files it is about, the worst first. */
+/* Find the files of the damaged objects, worst first. */
 static int name_files(struct fsck *fsck)
 {
     struct damaged_object *all = calloc(NAMED_MAX, sizeof *all);
@@ -469,50 +468,49 @@ static void print(const struct fsck *fsck, int rc, FILE *file)
     uint64_t n = count_objects(fsck);
 
     (void)fprintf(file, "data: %" PRIu64 " objects%s%s", n,
-                  fsck->options->quick ? " looked for" : ", ",
+                  fsck->options->quick ? ", quick check" : ", ",
                   fsck->options->quick ? "" : size_text(fsck->bytes).text);
     if (rc != 0) {
-        (void)fprintf(file, ", not all checked: %s\n", fsck->msg.text);
+        (void)fprintf(file, ", check incomplete: %s\n", fsck->msg.text);
     } else {
-        (void)fprintf(file, "%s\n", fsck->n[DATA_SOUND] == n ? ": sound" : ":");
+        (void)fprintf(file, "%s\n", fsck->n[DATA_SOUND] == n ? ": clean" : ":");
     }
     print_count(fsck->n[DATA_LOST], "lost: too few blocks are left", file);
     print_count(fsck->n[DATA_AWAY],
-                "cannot be read before silent nodes come back", file);
-    print_count(fsck->n[DATA_AT_ODDS],
-                "whose blocks do not fit together: copy the files, remove the "
-                "old ones",
-                file);
+                "unavailable until unreachable nodes return", file);
+    print_count(
+        fsck->n[DATA_AT_ODDS],
+        "with a parity mismatch: copy the files and delete the originals",
+        file);
     print_count(fsck->n[DATA_TO_REPAIR],
-                "with damaged or missing blocks: can be read, repair is on its "
-                "way (gabion repair)",
-                file);
+                "degraded: readable, being repaired (see gabion repair)", file);
     print_count(fsck->n[DATA_UNCHECKED],
-                "checked but for blocks on nodes that are silent", file);
+                "partly checked: some blocks are on unreachable nodes", file);
     damaged_files_print(&fsck->files, file);
     if (n - fsck->n[DATA_SOUND] - fsck->n[DATA_UNCHECKED] > NAMED_MAX) {
-        (void)fprintf(file, "  and more: the files of %u objects are named\n",
+        (void)fprintf(file,
+                      "  only the files of the worst %u objects are listed\n",
                       NAMED_MAX);
     }
 }
 
-static void print_json(const struct fsck *fsck, int rc, FILE *file)
+static json_t *result_json(const struct fsck *fsck, int rc)
 {
-    (void)fprintf(file, "{\"checked\":%s,", rc == 0 ? "true" : "false");
-    if (rc != 0) {
-        (void)fputs("\"error\":", file);
-        json_print_string(fsck->msg.text, file);
-        (void)fputc(',', file);
-    }
-    (void)fprintf(file, "\"quick\":%s,\"bytes\":%" PRIu64 ",\"objects\":{",
-                  fsck->options->quick ? "true" : "false", fsck->bytes);
+    json_t *result = json_pack("{s:b}", "checked", rc == 0);
+    json_t *counts = json_object();
+
     for (int i = 0; i < DATA_STATES; i++) {
-        (void)fprintf(file, "%s\"%s\":%" PRIu64, i > 0 ? "," : "",
-                      data_state_word((enum data_state)i), fsck->n[i]);
+        json_put(&counts, data_state_word((enum data_state)i),
+                 json_uint(fsck->n[i]));
     }
-    (void)fputs("},\"files\":[", file);
-    damaged_files_print_json(&fsck->files, file);
-    (void)fputs("]}", file);
+    if (rc != 0) {
+        json_put(&result, "error", json_text(fsck->msg.text));
+    }
+    json_put(&result, "quick", json_boolean(fsck->options->quick));
+    json_put(&result, "bytes", json_uint(fsck->bytes));
+    json_put(&result, "objects", counts);
+    json_put(&result, "files", damaged_files_json(&fsck->files));
+    return result;
 }
 
 static void fsck_free(struct fsck *fsck)
@@ -547,14 +545,16 @@ enum fsck_result fsck_data(struct rpc_client *rpc,
                            struct cluster_map *map,
                            const struct fsck_options *options,
                            FILE *progress,
-                           FILE *file)
+                           FILE *file,
+                           json_t **json)
 {
     struct fsck *fsck = calloc(1, sizeof *fsck);
     enum fsck_result result;
     int rc;
 
     if (fsck == NULL) {
-        (void)fputs(options->json ? "null" : "data: out of memory\n", file);
+        (void)fputs("gabion: out of memory\n", stderr);
+        json_put(json, "data", json_null());
         return FSCK_INCOMPLETE;
     }
     fsck->rpc = rpc;
@@ -566,7 +566,11 @@ enum fsck_result fsck_data(struct rpc_client *rpc,
         errmsg_set(&fsck->msg, "%s", err_text(rc));
     }
     progress_clear(&fsck->progress);
-    (options->json ? print_json : print)(fsck, rc, file);
+    if (options->json) {
+        json_put(json, "data", result_json(fsck, rc));
+    } else {
+        print(fsck, rc, file);
+    }
     result = result_of(fsck, rc);
     fsck_free(fsck);
     return result;

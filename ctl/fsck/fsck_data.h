@@ -10,13 +10,16 @@
 
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/fsck.h"
+#include "ctl/util/json.h"
 #include "proto/cluster_map.h"
 
 /* Check all objects and report damage to the nodes and shards, which repair it.
- * Prints the affected files as text or as a JSON object. Progress is shown on
- * `progress`, unless that is NULL. */
+ * Prints the result to `file` or, with `options->json`, adds it to the JSON
+ * object `*json` as "data". Progress is shown on `progress`, unless that is
+ * NULL. */
 enum fsck_result fsck_data(struct rpc_client *rpc,
                            struct cluster_map *map,
                            const struct fsck_options *options,
                            FILE *progress,
-                           FILE *file);
+                           FILE *file,
+                           json_t **json);

@@ -1,7 +1,6 @@
 #include "ctl/status/df.h"
 
-#include <inttypes.h>
-
+#include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 #include "proto/cluster_space.h"
 
@@ -28,7 +27,8 @@ int df_show(struct rpc_client *rpc,
     int rc = cluster_space_ask(rpc, map, &space);
 
     if (rc != 0) {
-        errmsg_set(msg, "no node says how much space it has: %s", err_text(rc));
+        errmsg_set(msg, "cannot get the free space of any node: %s",
+                   err_text(rc));
         cluster_space_clear(&space);
         return rc;
     }
@@ -36,10 +36,10 @@ int df_show(struct rpc_client *rpc,
     cluster_space_clear(&space);
     available = available < total ? available : total;
     if (json) {
-        (void)fprintf(file,
-                      "{\"total\":%" PRIu64 ",\"used\":%" PRIu64
-                      ",\"available\":%" PRIu64 "}\n",
-                      total, total - available, available);
+        json_print(json_pack("{s:o, s:o, s:o}", "total", json_uint(total),
+                             "used", json_uint(total - available), "available",
+                             json_uint(available)),
+                   file);
     } else {
         print(total, available, file);
     }

@@ -16,9 +16,9 @@
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000
 
-/* A pass that a leader has been asked for. */
-struct wish {
-    uint64_t term; /* that it led in; 0: nobody has been asked */
+/* A repair pass that was requested from a leader. */
+struct pass_request {
+    uint64_t term; /* the leader's term; 0: not requested yet */
     uint64_t pass; /* see RepairReply */
 };
 
@@ -26,21 +26,22 @@ struct healing {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* counted: the newest */
     struct progress progress;
-    struct wish wishes[SHARDS_MAX];
-    uint64_t n_most; /* objects that there have been in repair */
+    struct pass_request requests[SHARDS_MAX];
+    uint64_t n_peak; /* peak number of objects to repair */
 };
 
-/* ------------------------------------------------------------------- wishes */
+/* ------------------------------------------------------------------- passes */
 
-/* Ask the shard's leader for a pass, unless this one has been. Without an
- * answer it is asked again at the next look. */
-static void wish_pass(struct healing *healing, const struct shard_status *shard)
+/* Request a pass, once from each leader. A failed request is retried at the
+ * next poll. */
+static void request_pass(struct healing *healing,
+                         const struct shard_status *shard)
 {
-    struct wish *wish = &healing->wishes[shard->id];
+    struct pass_request *pending = &healing->requests[shard->id];
     Gabion__RepairRequest request = GABION__REPAIR_REQUEST__INIT;
     ProtobufCMessage *reply;
 
-    if (shard->leader == NULL || shard->leader->term == wish->term) {
+    if (shard->leader == NULL || shard->leader->term == pending->term) {
         return;
     }
     request.cluster = healing->map->id;
@@ -50,32 +51,31 @@ static void wish_pass(struct healing *healing, const struct shard_status *shard)
                                             &request.base,
                                             &gabion__repair_reply__descriptor },
                   &reply, NULL) == 0) {
-        *wish = (struct wish){ shard->leader->term,
-                               ((const Gabion__RepairReply *)reply)->pass };
+        *pending =
+            (struct pass_request){ shard->leader->term,
+                                   ((const Gabion__RepairReply *)reply)->pass };
         protobuf_c_message_free_unpacked(reply, NULL);
     }
 }
 
-/* Whether the shard's leader has done what it was asked for. */
-static bool is_granted(const struct healing *healing,
-                       const struct shard_status *shard)
+/* Whether the shard's leader has finished the requested pass. */
+static bool is_pass_done(const struct healing *healing,
+                         const struct shard_status *shard)
 {
-    const struct wish *wish = &healing->wishes[shard->id];
+    const struct pass_request *pending = &healing->requests[shard->id];
 
-    return wish->term == shard->leader->term &&
-           shard->leader->n_passes >= wish->pass;
+    return pending->term == shard->leader->term &&
+           shard->leader->n_passes >= pending->pass;
 }
 
-/* ------------------------------------------------------------------ judgement
+/* ------------------------------------------------------------------- polling
  */
 
-/* The first node that is down and not given up; NULL: none. */
+/* The first node that is down but not dead; NULL: none. */
 static const struct node_status *find_down(const struct cluster_status *status)
 {
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const struct cluster_node *node = &status->map->nodes[i];
-
-        if (!status->nodes[i].up && !node->is_dead && node->incarnation != 0) {
+        if (status_is_node_down(status, i)) {
             return &status->nodes[i];
         }
     }
@@ -83,9 +83,9 @@ static const struct node_status *find_down(const struct cluster_status *status)
 }
 
 /* Whether nothing is left to be done. */
-static bool is_over(const struct healing *healing,
-                    const struct cluster_status *status,
-                    bool now)
+static bool is_finished(const struct healing *healing,
+                        const struct cluster_status *status,
+                        bool now)
 {
     uint64_t layout = cluster_map_layout(status->map);
 
@@ -94,7 +94,7 @@ static bool is_over(const struct healing *healing,
 
         if (shard->leader == NULL || shard->leader->layout != layout ||
             shard->leader->n_repair > shard->leader->n_lost ||
-            (now && !is_granted(healing, shard))) {
+            (now && !is_pass_done(healing, shard))) {
             return false;
         }
     }
@@ -108,45 +108,47 @@ static void show(struct healing *healing, const struct cluster_status *status)
     const struct node_status *down = find_down(status);
     struct errmsg words;
 
-    if (repair->n_objects > healing->n_most) {
-        healing->n_most = repair->n_objects;
+    if (repair->n_objects > healing->n_peak) {
+        healing->n_peak = repair->n_objects;
     }
     if (repair->n_objects > repair->n_lost &&
         (repair->bytes_per_s > 0 || down == NULL)) {
-        status_tell_repair(repair, &words);
+        status_describe_repair(repair, &words);
     } else if (down != NULL) {
-        errmsg_set(&words,
-                   "waiting for node %" PRIu32
-                   " to come back or to be given up "
-                   "(gabion node dead %" PRIu32 ")",
-                   down->id, down->id);
+        errmsg_set(
+            &words,
+            "waiting for node %" PRIu32
+            " to return or to be declared dead (gabion node dead %" PRIu32 ")",
+            down->id, down->id);
     } else if (repair->n_wanting > 0) {
         errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
                    repair->n_wanting, repair->n_wanting > 1 ? "s" : "");
     } else {
-        errmsg_set(&words, "looking for blocks");
+        errmsg_set(&words, "checking block locations");
     }
-    progress_show(&healing->progress, healing->n_most - repair->n_objects,
-                  healing->n_most + 1, words.text);
+    progress_show(&healing->progress, healing->n_peak - repair->n_objects,
+                  healing->n_peak + 1, words.text);
 }
 
 static void print(const struct cluster_status *status, bool json, FILE *file)
 {
     if (json) {
-        (void)fprintf(file, "{\"whole\":%s,",
-                      status->repair.n_objects == 0 ? "true" : "false");
-        status_print_repair_json(&status->repair, file);
-        (void)fputs("}\n", file);
+        json_t *object =
+            json_pack("{s:b}", "whole", status->repair.n_objects == 0);
+
+        status_put_repair(&status->repair, &object);
+        json_print(object, file);
         return;
     }
     status_print_repair(status, file);
 }
 
-/* Look how it is. Errors: -EAGAIN it is not over; those of status_collect() */
-static int look(struct healing *healing,
-                const struct healing_options *options,
-                FILE *file,
-                enum healing_result *ret_result)
+/* Check the state once. Errors: -EAGAIN repair is not finished; those of
+ * status_collect() */
+static int poll_once(struct healing *healing,
+                     const struct healing_options *options,
+                     FILE *file,
+                     enum healing_result *ret_result)
 {
     struct cluster_status status;
     int rc = newest_map(healing->rpc, &healing->map);
@@ -159,9 +161,9 @@ static int look(struct healing *healing,
         return rc;
     }
     for (size_t i = 0; i < status.n_shards && options->now; i++) {
-        wish_pass(healing, &status.shards[i]);
+        request_pass(healing, &status.shards[i]);
     }
-    if (is_over(healing, &status, options->now)) {
+    if (is_finished(healing, &status, options->now)) {
         progress_clear(&healing->progress);
         print(&status, options->json, file);
         *ret_result =
@@ -187,7 +189,7 @@ enum healing_result healing_watch(struct rpc_client *rpc,
     int rc;
 
     progress_init(&healing.progress, progress);
-    while ((rc = look(&healing, options, file, &result)) == -EAGAIN) {
+    while ((rc = poll_once(&healing, options, file, &result)) == -EAGAIN) {
         (void)nanosleep(&pause, NULL);
     }
     if (rc != 0) {

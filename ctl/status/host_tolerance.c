@@ -226,17 +226,9 @@ void host_tolerance_print(const struct cluster_status *status, FILE *file)
                       "hosts: %zu; the cluster survives no host failure now\n",
                       tolerance.n_hosts);
     } else {
-        (void)fprintf(
-            file, "hosts: %zu; %d host%s may fail now without losing data\n",
-            tolerance.n_hosts, tolerance.n_losable,
-            tolerance.n_losable > 1 ? "s" : "");
+        (void)fprintf(file,
+                      "hosts: %zu; %d host%s may fail without data loss\n",
+                      tolerance.n_hosts, tolerance.n_losable,
+                      tolerance.n_losable > 1 ? "s" : "");
     }
-}
-
-void host_tolerance_print_json(const struct cluster_status *status, FILE *file)
-{
-    struct host_tolerance tolerance = host_tolerance_get(status);
-
-    (void)fprintf(file, "\"hosts\":%zu,\"losable_hosts\":%d,",
-                  tolerance.n_hosts, tolerance.n_losable);
 }

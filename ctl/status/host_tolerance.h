@@ -30,7 +30,3 @@ bool host_tolerance_needs_spread(const struct cluster_map *map);
 
 /* Print one line of text. */
 void host_tolerance_print(const struct cluster_status *status, FILE *file);
-
-/* Print the members "hosts" and "losable_hosts" of a JSON object, each followed
- * by a comma. */
-void host_tolerance_print_json(const struct cluster_status *status, FILE *file);

@@ -6,8 +6,8 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
-/* Whether no block is needed but those at the homes. */
-static bool all_is_home(const struct cluster_status *status)
+/* Whether every block is on its assigned node. */
+static bool is_all_in_place(const struct cluster_status *status)
 {
     uint64_t layout = cluster_map_layout(status->map);
 
@@ -35,46 +35,43 @@ const char *node_state(const struct cluster_status *status, size_t i)
     if (!node->is_draining) {
         return "up";
     }
-    return (status->nodes[i].n_blocks == 0 || all_is_home(status)) &&
+    return (status->nodes[i].n_blocks == 0 || is_all_in_place(status)) &&
                    cluster_map_count_replicas(status->map, node->id) == 0
                ? "empty"
                : "draining";
 }
 
-static void print_json(const struct cluster_status *cluster,
-                       size_t i,
-                       FILE *file)
+static json_t *node_json(const struct cluster_status *cluster, size_t i)
 {
-    const struct cluster_map *map = cluster->map;
-    const struct cluster_node *node = &map->nodes[i];
+    const struct cluster_node *node = &cluster->map->nodes[i];
     const struct node_status *status = &cluster->nodes[i];
+    json_t *object = json_object();
 
-    (void)fprintf(file, "{\"id\":%" PRIu32 ",\"address\":", node->id);
-    json_print_string(node->address, file);
-    (void)fprintf(file,
-                  ",\"zone\":%" PRIu32 ",\"weight\":%" PRIu32
-                  ",\"state\":\"%s\",\"replicas\":%zu",
-                  node->zone, node->weight, node_state(cluster, i),
-                  cluster_map_count_replicas(map, node->id));
+    json_put(&object, "id", json_uint(node->id));
+    json_put(&object, "address", json_text(node->address));
+    json_put(&object, "zone", json_uint(node->zone));
+    json_put(&object, "weight", json_uint(node->weight));
+    json_put(&object, "state", json_text(node_state(cluster, i)));
+    json_put(&object, "replicas",
+             json_uint(cluster_map_count_replicas(cluster->map, node->id)));
     if (status->up) {
-        (void)fprintf(file,
-                      ",\"used\":%" PRIu64 ",\"available\":%" PRIu64
-                      ",\"blocks\":%" PRIu64,
-                      status->used, status->available, status->n_blocks);
+        json_put(&object, "used", json_uint(status->used));
+        json_put(&object, "available", json_uint(status->available));
+        json_put(&object, "blocks", json_uint(status->n_blocks));
     }
-    (void)fputc('}', file);
+    return object;
 }
 
 static void list_json(const struct cluster_status *status, FILE *file)
 {
-    const struct cluster_map *map = status->map;
+    json_t *nodes = json_array();
 
-    (void)fprintf(file, "{\"version\":%" PRIu64 ",\"nodes\":[", map->version);
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        (void)fputs(i > 0 ? "," : "", file);
-        print_json(status, i, file);
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        json_append(&nodes, node_json(status, i));
     }
-    (void)fputs("]}\n", file);
+    json_print(json_pack("{s:o, s:o}", "version",
+                         json_uint(status->map->version), "nodes", nodes),
+               file);
 }
 
 void node_list(const struct cluster_status *status, bool json, FILE *file)

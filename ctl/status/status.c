@@ -1,3 +1,5 @@
+/* Queries all nodes and replicas in parallel, and derives the health of each
+ * shard and of the cluster from their replies. */
 #include "ctl/status/status.h"
 
 #include <assert.h>
@@ -13,10 +15,10 @@
 #include "proto/metadata.pb-c.h"
 
 #define MEMBERS_MAX 15u       /* of a group */
-#define AGAIN_NS    100000000 /* between two looks at a shard that elects */
+#define RETRY_NS    100000000 /* between queries during an election */
 
-/* One question and where its answer goes. */
-struct question {
+/* One RPC and the place for its result. */
+struct query {
     struct rpc_call call;
     Gabion__NodeStatsRequest node_request;
     Gabion__ShardStatsRequest shard_request;
@@ -24,14 +26,16 @@ struct question {
     const struct cluster_node *place; /* borrowed: of the node */
     struct replica_status *replica;   /* borrowed, or NULL */
     uint32_t shard;                   /* of the replica */
-    int64_t asked_ns;                 /* clock_real_ns() */
-    size_t *n_open; /* borrowed: questions without an answer */
+    int64_t sent_ns;                  /* clock_real_ns() */
+    size_t *n_open;                   /* borrowed: calls in flight */
 };
 
-/* ------------------------------------------------------------------ answers */
+/* ------------------------------------------------------------------ replies */
 
-/* The text of an error in an answer, for people; `detail` is foreign. */
-static void tell(struct errmsg *trouble, int error, const char *detail)
+/* Describe an error. `detail` comes from the peer and is sanitized. */
+static void describe_error(struct errmsg *trouble,
+                           int error,
+                           const char *detail)
 {
     errmsg_set(trouble, "%s",
                detail != NULL && *detail != '\0' ? detail : err_text(error));
@@ -48,11 +52,11 @@ static void take_node(struct node_status *node,
                       const Gabion__NodeStatsReply *reply)
 {
     if (reply->error != 0) {
-        tell(&node->trouble, reply->error, reply->detail);
+        describe_error(&node->trouble, reply->error, reply->detail);
         return;
     }
     if (reply->node != node->id) {
-        errmsg_set(&node->trouble, "node %" PRIu32 " answers there",
+        errmsg_set(&node->trouble, "address is in use by node %" PRIu32,
                    reply->node);
         return;
     }
@@ -70,12 +74,12 @@ static void take_node(struct node_status *node,
     node->get_bytes = reply->get_bytes;
 }
 
-/* The node has looked at its clock at some time since it was asked. */
+/* The node read its clock at some time between the request and the reply. */
 static void take_clock(struct node_status *node,
-                       int64_t asked_ns,
+                       int64_t sent_ns,
                        const Gabion__NodeStatsReply *reply)
 {
-    int64_t half_ns = (clock_real_ns() - asked_ns) / 2;
+    int64_t half_ns = (clock_real_ns() - sent_ns) / 2;
 
     if (!node->up) {
         return;
@@ -83,7 +87,7 @@ static void take_clock(struct node_status *node,
     node->certificate_ends_s = reply->certificate_ends_s;
     node->has_clock = reply->now_ns > 0 && half_ns >= 0;
     node->ahead_ms =
-        node->has_clock ? (reply->now_ns - asked_ns - half_ns) / 1000000 : 0;
+        node->has_clock ? (reply->now_ns - sent_ns - half_ns) / 1000000 : 0;
     node->ahead_error_ms = half_ns / 1000000;
 }
 
@@ -105,12 +109,12 @@ static void take_verified(struct replica_status *replica,
 static void take_replica(struct replica_status *replica,
                          const Gabion__ShardStatsReply *reply)
 {
-    if (reply->error == EREMCHG) { /* no replica there, or none at work */
-        errmsg_set(&replica->trouble, "not at work");
+    if (reply->error == EREMCHG) { /* the node runs no such replica */
+        errmsg_set(&replica->trouble, "not running");
         return;
     }
     if (reply->error != 0) {
-        tell(&replica->trouble, reply->error, reply->detail);
+        describe_error(&replica->trouble, reply->error, reply->detail);
         return;
     }
     replica->up = true;
@@ -147,39 +151,39 @@ static void take_replica(struct replica_status *replica,
     }
 }
 
-static void take_answer(struct rpc_call *call)
+static void take_reply(struct rpc_call *call)
 {
-    struct question *question = call->context;
+    struct query *query = call->context;
 
-    --*question->n_open;
+    --*query->n_open;
     if (call->rc != 0) {
-        tell(question->node != NULL ? &question->node->trouble
-                                    : &question->replica->trouble,
-             call->rc, NULL);
-    } else if (question->node != NULL) {
-        take_node(question->node, question->place,
+        describe_error(query->node != NULL ? &query->node->trouble
+                                           : &query->replica->trouble,
+                       call->rc, NULL);
+    } else if (query->node != NULL) {
+        take_node(query->node, query->place,
                   (const Gabion__NodeStatsReply *)call->reply);
-        take_clock(question->node, question->asked_ns,
+        take_clock(query->node, query->sent_ns,
                    (const Gabion__NodeStatsReply *)call->reply);
     } else {
-        take_replica(question->replica,
+        take_replica(query->replica,
                      (const Gabion__ShardStatsReply *)call->reply);
     }
 }
 
-/* ---------------------------------------------------------------- questions */
+/* ------------------------------------------------------------------ queries */
 
-/* Start a question, of which node or replica and shard are filled in. */
-static int ask(struct question *question,
-               struct rpc_client *rpc,
-               struct rpc_queue *queue,
-               const struct cluster_map *map,
-               int64_t deadline_ms)
+/* Start a query whose node, or replica and shard, are set. */
+static int start_query(struct query *query,
+                       struct rpc_client *rpc,
+                       struct rpc_queue *queue,
+                       const struct cluster_map *map,
+                       int64_t deadline_ms)
 {
-    struct rpc_call *call = &question->call;
-    bool is_of_node = question->node != NULL;
+    struct rpc_call *call = &query->call;
+    bool is_of_node = query->node != NULL;
     const struct cluster_node *to = cluster_map_node(
-        map, is_of_node ? question->node->id : question->replica->node);
+        map, is_of_node ? query->node->id : query->replica->node);
     struct rpc_peer *peer;
     int rc = rpc_client_peer(rpc, to->address, &peer);
 
@@ -188,89 +192,88 @@ static int ask(struct question *question,
     }
     call->lane = RPC_CONTROL;
     call->deadline_ms = deadline_ms;
-    call->done = take_answer;
-    call->context = question;
+    call->done = take_reply;
+    call->context = query;
     if (is_of_node) {
-        gabion__node_stats_request__init(&question->node_request);
-        question->node_request.cluster = map->id;
+        gabion__node_stats_request__init(&query->node_request);
+        query->node_request.cluster = map->id;
         call->method = "/gabion.Block/NodeStats";
-        call->request = &question->node_request.base;
+        call->request = &query->node_request.base;
         call->reply_type = &gabion__node_stats_reply__descriptor;
     } else {
-        gabion__shard_stats_request__init(&question->shard_request);
-        question->shard_request.cluster = map->id;
-        question->shard_request.shard = question->shard;
+        gabion__shard_stats_request__init(&query->shard_request);
+        query->shard_request.cluster = map->id;
+        query->shard_request.shard = query->shard;
         call->method = "/gabion.Meta/ShardStats";
-        call->request = &question->shard_request.base;
+        call->request = &query->shard_request.base;
         call->reply_type = &gabion__shard_stats_reply__descriptor;
     }
-    ++*question->n_open;
-    question->asked_ns = clock_real_ns();
+    ++*query->n_open;
+    query->sent_ns = clock_real_ns();
     rpc_call_start(queue, peer, call);
     return 0;
 }
 
-/* The questions to all nodes and replicas, for free(3); NULL when out of
- * memory. */
-static struct question *list_questions(const struct cluster_status *status,
-                                       size_t *ret_n)
+/* Allocate the queries for all nodes and replicas. NULL: out of memory. */
+static struct query *list_queries(const struct cluster_status *status,
+                                  size_t *ret_n)
 {
-    struct question *questions;
+    struct query *queries;
     size_t n = status->map->n_nodes;
 
     for (size_t i = 0; i < status->n_shards; i++) {
         n += status->shards[i].n_replicas;
     }
-    questions = calloc(n, sizeof *questions);
-    if (questions == NULL) {
+    queries = calloc(n, sizeof *queries);
+    if (queries == NULL) {
         return NULL;
     }
     *ret_n = n;
     n = 0;
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        questions[n].place = &status->map->nodes[i];
-        questions[n++].node = &status->nodes[i];
+        queries[n].place = &status->map->nodes[i];
+        queries[n++].node = &status->nodes[i];
     }
     for (size_t i = 0; i < status->n_shards; i++) {
         struct shard_status *shard = &status->shards[i];
 
         for (size_t j = 0; j < shard->n_replicas; j++) {
-            questions[n].shard = shard->id;
-            questions[n++].replica = &shard->replicas[j];
+            queries[n].shard = shard->id;
+            queries[n++].replica = &shard->replicas[j];
         }
     }
-    return questions;
+    return queries;
 }
 
-/* Ask everybody, wait for all answers: each call ends by its deadline. */
-static int ask_all(struct rpc_client *rpc,
-                   const struct cluster_status *status,
-                   int64_t deadline_ms)
+/* Run all queries and wait for them. Each ends by the deadline. */
+static int query_all(struct rpc_client *rpc,
+                     const struct cluster_status *status,
+                     int64_t deadline_ms)
 {
     struct rpc_queue *queue = NULL;
     size_t n_open = 0;
     size_t n = 0;
-    struct question *questions = list_questions(status, &n);
-    int rc = questions != NULL ? rpc_queue_new(rpc, &queue) : -ENOMEM;
+    struct query *queries = list_queries(status, &n);
+    int rc = queries != NULL ? rpc_queue_new(rpc, &queue) : -ENOMEM;
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        questions[i].n_open = &n_open;
-        rc = ask(&questions[i], rpc, queue, status->map, deadline_ms);
+        queries[i].n_open = &n_open;
+        rc = start_query(&queries[i], rpc, queue, status->map, deadline_ms);
     }
     while (n_open > 0) {
         (void)rpc_queue_wait(queue, INT64_MAX);
     }
-    for (size_t i = 0; i < n && questions != NULL; i++) {
-        rpc_call_clear(&questions[i].call);
+    for (size_t i = 0; i < n && queries != NULL; i++) {
+        rpc_call_clear(&queries[i].call);
     }
     if (queue != NULL) {
         rpc_queue_free(queue);
     }
-    free(questions);
+    free(queries);
     return rc;
 }
 
-/* --------------------------------------------------------------- judgement */
+/* ------------------------------------------------------------------- health */
 
 static bool is_member(const struct replica_status *leader, uint64_t id)
 {
@@ -282,9 +285,9 @@ static bool is_member(const struct replica_status *leader, uint64_t id)
     return false;
 }
 
-/* What answers and is not a member of the group yet does not count. */
-static void judge_members(struct shard_status *shard,
-                          const struct cluster_shard *place)
+/* A replica that is not yet a member of the Raft group does not count as up. */
+static void exclude_non_members(struct shard_status *shard,
+                                const struct cluster_shard *place)
 {
     if (shard->leader == NULL || shard->leader->n_members == 0 ||
         !cluster_shard_has_ids(place)) {
@@ -295,15 +298,15 @@ static void judge_members(struct shard_status *shard,
 
         if (replica->up && !is_member(shard->leader, place->replica_ids[i])) {
             replica->up = false;
-            errmsg_set(&replica->trouble, "on its way into the group");
+            errmsg_set(&replica->trouble, "joining the Raft group");
         }
     }
 }
 
-/* A shard needs a majority. It is at risk, too, when it has lost so many
- * replicas that it may not lose another one. */
-static void judge_shard(struct shard_status *shard,
-                        const struct cluster_shard *place)
+/* A shard is at risk if it has no leader, or if one more failure would cost it
+ * its quorum. */
+static void assess_shard(struct shard_status *shard,
+                         const struct cluster_shard *place)
 {
     size_t majority = shard->n_replicas / 2 + 1;
 
@@ -315,7 +318,7 @@ static void judge_shard(struct shard_status *shard,
             shard->leader = replica;
         }
     }
-    judge_members(shard, place);
+    exclude_non_members(shard, place);
     for (size_t i = 0; i < shard->n_replicas; i++) {
         struct replica_status *replica = &shard->replicas[i];
 
@@ -358,10 +361,9 @@ static void find_unverified(struct cluster_status *status)
     }
 }
 
-/* What is lost of the redundancy of blocks. A node that has been given up
- * matters as long as it has not been replaced; one that was never there has
- * nothing. */
-static enum status_health judge_blocks(const struct cluster_status *status)
+/* The health of the blocks. A dead node matters until it has been replaced. A
+ * node that has never started holds no blocks. */
+static enum status_health assess_blocks(const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
     bool is_whole = repair->n_looking == 0 && repair->n_absent == 0 &&
@@ -369,11 +371,8 @@ static enum status_health judge_blocks(const struct cluster_status *status)
     bool has_alarm = false;
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const struct cluster_node *node = &status->map->nodes[i];
-
         has_alarm = has_alarm || status->nodes[i].n_held_orphans > 0;
-        is_whole = is_whole && (status->nodes[i].up || node->is_dead ||
-                                node->incarnation == 0);
+        is_whole = is_whole && !status_is_node_down(status, i);
     }
     if (repair->margin <= 0 && !is_whole) {
         return HEALTH_AT_RISK;
@@ -382,14 +381,14 @@ static enum status_health judge_blocks(const struct cluster_status *status)
     return is_whole ? HEALTH_GOOD : HEALTH_DEGRADED;
 }
 
-static void judge(struct cluster_status *status)
+static void assess(struct cluster_status *status)
 {
     for (size_t i = 0; i < status->n_shards; i++) {
-        judge_shard(&status->shards[i], &status->map->shards[i]);
+        assess_shard(&status->shards[i], &status->map->shards[i]);
     }
     find_unverified(status);
     status->repair = status_repair(status);
-    status->health = judge_blocks(status);
+    status->health = assess_blocks(status);
     for (size_t i = 0; i < status->n_shards; i++) {
         if (status->shards[i].health > status->health) {
             status->health = status->shards[i].health;
@@ -397,9 +396,11 @@ static void judge(struct cluster_status *status)
     }
 }
 
-bool status_is_healthy(const struct cluster_status *status)
+bool status_is_node_down(const struct cluster_status *status, size_t i)
 {
-    return status->health == HEALTH_GOOD;
+    const struct cluster_node *node = &status->map->nodes[i];
+
+    return !status->nodes[i].up && !node->is_dead && node->incarnation != 0;
 }
 
 uint64_t status_lag(const struct shard_status *shard,
@@ -410,7 +411,7 @@ uint64_t status_lag(const struct shard_status *shard,
                : 0;
 }
 
-/* ------------------------------------------------------------------- whole */
+/* --------------------------------------------------------------- interface */
 
 int status_collect(struct rpc_client *rpc,
                    struct cluster_map *map,
@@ -439,11 +440,11 @@ int status_collect(struct rpc_client *rpc,
         }
     }
     status.n_shards = map->n_shards;
-    rc = ask_all(rpc, &status, deadline_ms);
+    rc = query_all(rpc, &status, deadline_ms);
     if (rc != 0) {
         goto fail;
     }
-    judge(&status);
+    assess(&status);
     *ret_status = status;
     return 0;
 
@@ -490,7 +491,7 @@ int status_collect_settled(struct rpc_client *rpc,
             return rc;
         }
         status_clear(ret_status);
-        (void)nanosleep(&(struct timespec){ .tv_nsec = AGAIN_NS }, NULL);
+        (void)nanosleep(&(struct timespec){ .tv_nsec = RETRY_NS }, NULL);
     }
 }
 

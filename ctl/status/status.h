@@ -9,6 +9,7 @@
 #include "common/err.h"
 #include "common/object/ec.h"
 #include "common/rpc/rpc_client.h"
+#include "ctl/util/json.h"
 #include "proto/cluster_map.h"
 
 /* One node. */
@@ -143,26 +144,37 @@ void status_clear(struct cluster_status *status);
  * `status` must already be classified (status_repair.c). */
 struct repair_status status_repair(const struct cluster_status *status);
 
-/* Whether all nodes and replicas are up, and every shard has a leader. */
-bool status_is_healthy(const struct cluster_status *status);
+/* Whether the node at index `i` of the map should be up, but is not. Nodes that
+ * are dead or have never started do not count. */
+bool status_is_node_down(const struct cluster_status *status, size_t i);
 
 /* How many entries a replica is behind the leader; 0 if there is no leader. */
 uint64_t status_lag(const struct shard_status *shard,
                     const struct replica_status *replica);
 
-/* Print warnings that do not affect health yet: certificates that expire soon,
- * and clock skew. The output is one line each, or a member of a JSON object. */
-void status_print_warnings(const struct cluster_status *status, FILE *file);
-void status_print_warnings_json(const struct cluster_status *status,
-                                FILE *file);
+/* Call `report` with each warning: mass-deletion alarms, certificates that
+ * expire soon, clock skew, and blocks that are not spread over the hosts. */
+typedef void status_warning_cb(const char *warning, void *context);
+void status_find_warnings(const struct cluster_status *status,
+                          status_warning_cb *report,
+                          void *context);
 
-/* Print the status as text, or as one JSON object. */
-void status_print(const struct cluster_status *status, FILE *file);
+/* Print the status as text, starting with the health and its reasons. Shards
+ * are listed only if they have a problem, or with `verbose`. */
+void status_print(const struct cluster_status *status,
+                  bool verbose,
+                  FILE *file);
+
+/* Print the status as one JSON object. */
 void status_print_json(const struct cluster_status *status, FILE *file);
-/* Summarize the repair state, such as "3 objects in repair, 1 endangered, 12
- * MiB/s, about 2 minutes left". The text may instead end in ", waits for 1 more
- * node". */
-void status_tell_repair(const struct repair_status *repair,
-                        struct errmsg *ret_text);
+
+/* Summarize the progress of repair, such as "3 objects to repair, 1 endangered,
+ * 12 MiB/s, about 2 minutes left". */
+void status_describe_repair(const struct repair_status *repair,
+                            struct errmsg *ret_text);
+
+/* Print the state of the blocks, and how many more nodes may fail. */
 void status_print_repair(const struct cluster_status *status, FILE *file);
-void status_print_repair_json(const struct repair_status *repair, FILE *file);
+
+/* Add the members "repair" and "rewrite" to a JSON object. */
+void status_put_repair(const struct repair_status *repair, json_t **object);

@@ -1,3 +1,4 @@
+/* The text and JSON output of `gabion status`. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -7,8 +8,112 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
-/* Replicas are always a few batches behind; more is told. */
-#define LAG_TOLD 1000u
+/* Followers are always a few log entries behind. More than this is reported. */
+#define LAG_MAX 1000u
+
+static const char *const health_names[] = { [HEALTH_GOOD] = "healthy",
+                                            [HEALTH_DEGRADED] = "degraded",
+                                            [HEALTH_AT_RISK] = "at risk" };
+
+/* ------------------------------------------------------------------ summary */
+
+/* Print the health, and every reason why it is not "healthy". */
+static void print_health(const struct cluster_status *status, FILE *file)
+{
+    const struct repair_status *repair = &status->repair;
+    enum {
+        DOWN,
+        NO_LEADER,
+        REPLICAS,
+        LOST,
+        REPAIR,
+        ABSENT,
+        UNCHECKED,
+        UNVERIFIED,
+        ALARM,
+        N_REASONS
+    };
+    struct {
+        uint64_t n;
+        const char *noun, *problem;
+    } reasons[N_REASONS] = {
+        [DOWN] = { 0, "node", "down" },
+        [NO_LEADER] = { 0, "shard", "without a leader" },
+        [REPLICAS] = { 0, "shard", "with replicas down" },
+        [LOST] = { repair->n_lost, "object", "lost" },
+        [REPAIR] = { 0, "object", "to repair" },
+        [ABSENT] = { (uint64_t)repair->n_absent, "block",
+                     "per stripe missing" },
+        [UNCHECKED] = { repair->n_looking, "shard", "with unchecked blocks" },
+        [UNVERIFIED] = { repair->n_unverified, "node", "not yet verified" },
+        [ALARM] = { 0, "node", "with a mass-deletion alarm" },
+    };
+    const char *separator = ": ";
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        reasons[DOWN].n += status_is_node_down(status, i);
+        reasons[ALARM].n += status->nodes[i].n_held_orphans > 0;
+    }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+
+        reasons[shard->leader == NULL ? NO_LEADER : REPLICAS].n +=
+            shard->health != HEALTH_GOOD;
+    }
+    if (repair->n_objects > repair->n_lost) {
+        reasons[REPAIR].n = repair->n_objects - repair->n_lost;
+    }
+    if (reasons[DOWN].n >= reasons[ABSENT].n) {
+        reasons[ABSENT].n = 0; /* the down nodes explain it */
+    }
+    (void)fputs(health_names[status->health], file);
+    if (status->health == HEALTH_GOOD) {
+        (void)fputs(": all data and metadata have full redundancy\n", file);
+        return;
+    }
+    if (repair->n_losable < 0) {
+        (void)fputs(": some data is unavailable", file);
+        separator = ", ";
+    }
+    for (size_t i = 0; i < N_REASONS; i++) {
+        if (reasons[i].n > 0) {
+            (void)fprintf(file, "%s%" PRIu64 " %s%s %s", separator,
+                          reasons[i].n, reasons[i].noun,
+                          reasons[i].n > 1 ? "s" : "", reasons[i].problem);
+            separator = ", ";
+        }
+    }
+    (void)fputc('\n', file);
+}
+
+static void print_warning(const char *warning, void *file)
+{
+    (void)fprintf(file, "warning: %s\n", warning);
+}
+
+static void print_summary(const struct cluster_status *status, FILE *file)
+{
+    const struct cluster_map *map = status->map;
+    size_t n_up = 0;
+    size_t n_healthy = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        n_up += status->nodes[i].up;
+    }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        n_healthy += status->shards[i].health == HEALTH_GOOD;
+    }
+    (void)fprintf(file,
+                  "\ncluster: %016" PRIx64 ", policy %" PRIu32 "+%" PRIu32
+                  ", %zu of %zu nodes up\n",
+                  map->id, map->policy.k, map->policy.m, n_up, map->n_nodes);
+    (void)fprintf(file, "metadata: %zu of %zu shards healthy\n", n_healthy,
+                  status->n_shards);
+    status_print_repair(status, file);
+    host_tolerance_print(status, file);
+}
+
+/* ------------------------------------------------------------------- tables */
 
 static void print_node(const struct cluster_status *status,
                        size_t i,
@@ -27,6 +132,23 @@ static void print_node(const struct cluster_status *status,
                   size_text(node->available).text, node->n_blocks);
 }
 
+static void print_nodes(const struct cluster_status *status, FILE *file)
+{
+    int address_width = (int)strlen("address");
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        int width = (int)strlen(status->nodes[i].address);
+
+        address_width = width > address_width ? width : address_width;
+    }
+    (void)fprintf(file, "\n%-5s %-*s %-8s %10s %10s %9s\n", "node",
+                  address_width, "address", "state", "used", "available",
+                  "blocks");
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        print_node(status, i, address_width, file);
+    }
+}
+
 static bool is_node_up(const struct cluster_status *status, uint32_t node)
 {
     const struct cluster_node *found = cluster_map_node(status->map, node);
@@ -34,7 +156,7 @@ static bool is_node_up(const struct cluster_status *status, uint32_t node)
     return found != NULL && status->nodes[found - status->map->nodes].up;
 }
 
-/* Replicas that are not well, on nodes that are: the others have been told. */
+/* Print the replicas that are down or lagging although their node is up. */
 static void print_replicas(const struct cluster_status *status,
                            const struct shard_status *shard,
                            FILE *file)
@@ -49,10 +171,10 @@ static void print_replicas(const struct cluster_status *status,
         if (!replica->up) {
             (void)fprintf(file, "  replica on node %" PRIu32 ": down, %s\n",
                           replica->node, replica->trouble.text);
-        } else if (lag > LAG_TOLD) {
+        } else if (lag > LAG_MAX) {
             (void)fprintf(file,
                           "  replica on node %" PRIu32 ": %" PRIu64
-                          " batches behind\n",
+                          " log entries behind\n",
                           replica->node, lag);
         }
     }
@@ -73,148 +195,147 @@ static void print_shard(const struct cluster_status *status,
                       leader->n_sessions);
     } else {
         (void)fprintf(file,
-                      "%-5" PRIu32 " nobody %4zu of %-2zu its files are not "
-                      "available\n",
-                      shard->id, shard->n_up, shard->n_replicas);
+                      "%-5" PRIu32
+                      " none   %4zu of %-2zu %s: its files are unavailable\n",
+                      shard->id, shard->n_up, shard->n_replicas,
+                      shard->n_up > shard->n_replicas / 2 ? "no leader"
+                                                          : "no quorum");
     }
     print_replicas(status, shard, file);
 }
 
-static const char *health_text(enum status_health health)
+static bool has_problem(const struct shard_status *shard)
 {
-    static const char *const texts[] = { [HEALTH_GOOD] = "healthy",
-                                         [HEALTH_DEGRADED] = "degraded",
-                                         [HEALTH_AT_RISK] = "at risk" };
-
-    return texts[health];
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        if (status_lag(shard, &shard->replicas[i]) > LAG_MAX) {
+            return true;
+        }
+    }
+    return shard->health != HEALTH_GOOD;
 }
 
-void status_print(const struct cluster_status *status, FILE *file)
+void status_print(const struct cluster_status *status, bool verbose, FILE *file)
 {
-    const struct cluster_map *map = status->map;
-    int address_width = (int)strlen("address");
-    size_t n_up = 0;
+    size_t n_listed = 0;
 
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        int width = (int)strlen(status->nodes[i].address);
-
-        address_width = width > address_width ? width : address_width;
-        n_up += status->nodes[i].up;
-    }
-    (void)fprintf(file,
-                  "cluster %016" PRIx64 ", policy %" PRIu32 "+%" PRIu32
-                  ", %zu of %zu nodes up, %s\n",
-                  map->id, map->policy.k, map->policy.m, n_up, map->n_nodes,
-                  health_text(status->health));
-    (void)fprintf(file, "%-5s %-*s %-8s %10s %10s %9s\n", "node", address_width,
-                  "address", "state", "used", "available", "blocks");
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        print_node(status, i, address_width, file);
-    }
-    (void)fprintf(file, "%-5s %-6s %10s %10s %10s %10s %10s\n", "shard",
-                  "leader", "replicas", "inodes", "objects", "to delete",
-                  "sessions");
+    print_health(status, file);
+    status_find_warnings(status, print_warning, file);
+    print_summary(status, file);
+    print_nodes(status, file);
     for (size_t i = 0; i < status->n_shards; i++) {
+        if (!verbose && !has_problem(&status->shards[i])) {
+            continue;
+        }
+        if (n_listed++ == 0) {
+            (void)fprintf(file, "\n%-5s %-6s %10s %10s %10s %10s %10s\n",
+                          "shard", "leader", "replicas", "inodes", "objects",
+                          "to delete", "sessions");
+        }
         print_shard(status, &status->shards[i], file);
     }
-    status_print_warnings(status, file);
-    host_tolerance_print(status, file);
-    status_print_repair(status, file); /* last: what matters most */
 }
 
-/* -------------------------------------------------------------------- JSON */
+/* --------------------------------------------------------------------- JSON */
 
-static void print_node_json(const struct cluster_status *status,
-                            size_t i,
-                            FILE *file)
+static json_t *node_json(const struct cluster_status *status, size_t i)
 {
     const struct node_status *node = &status->nodes[i];
+    json_t *object = json_object();
 
-    (void)fprintf(file, "{\"id\":%" PRIu32 ",\"address\":", node->id);
-    json_print_string(node->address, file);
-    (void)fprintf(file, ",\"state\":\"%s\"", node_state(status, i));
+    json_put(&object, "id", json_uint(node->id));
+    json_put(&object, "address", json_text(node->address));
+    json_put(&object, "state", json_text(node_state(status, i)));
+    json_put(&object, "up", json_boolean(node->up));
     if (node->up) {
-        (void)fprintf(file,
-                      ",\"up\":true,\"total\":%" PRIu64
-                      ",\"available\":%" PRIu64 ",\"used\":%" PRIu64
-                      ",\"blocks\":%" PRIu64 ",\"block_bytes\":%" PRIu64 "}",
-                      node->total, node->available, node->used, node->n_blocks,
-                      node->block_bytes);
-        return;
+        json_put(&object, "total", json_uint(node->total));
+        json_put(&object, "available", json_uint(node->available));
+        json_put(&object, "used", json_uint(node->used));
+        json_put(&object, "blocks", json_uint(node->n_blocks));
+        json_put(&object, "block_bytes", json_uint(node->block_bytes));
+    } else {
+        json_put(&object, "error", json_text(node->trouble.text));
     }
-    (void)fputs(",\"up\":false,\"error\":", file);
-    json_print_string(node->trouble.text, file);
-    (void)fputc('}', file);
+    return object;
 }
 
-static void print_replica_json(const struct shard_status *shard,
-                               const struct replica_status *replica,
-                               FILE *file)
+static json_t *replica_json(const struct shard_status *shard,
+                            const struct replica_status *replica)
 {
-    (void)fprintf(file, "{\"node\":%" PRIu32 ",", replica->node);
+    json_t *object = json_object();
+
+    json_put(&object, "node", json_uint(replica->node));
+    json_put(&object, "up", json_boolean(replica->up));
     if (replica->up) {
-        (void)fprintf(file,
-                      "\"up\":true,\"leads\":%s,\"term\":%" PRIu64
-                      ",\"applied\":%" PRIu64 ",\"lag\":%" PRIu64 "}",
-                      replica == shard->leader ? "true" : "false",
-                      replica->term, replica->applied,
-                      status_lag(shard, replica));
-        return;
+        json_put(&object, "leads", json_boolean(replica == shard->leader));
+        json_put(&object, "term", json_uint(replica->term));
+        json_put(&object, "applied", json_uint(replica->applied));
+        json_put(&object, "lag", json_uint(status_lag(shard, replica)));
+    } else {
+        json_put(&object, "error", json_text(replica->trouble.text));
     }
-    (void)fputs("\"up\":false,\"error\":", file);
-    json_print_string(replica->trouble.text, file);
-    (void)fputc('}', file);
+    return object;
 }
 
-static void print_shard_json(const struct shard_status *shard, FILE *file)
+static json_t *shard_json(const struct shard_status *shard)
 {
     const struct replica_status *leader = shard->leader;
+    json_t *object = json_object();
+    json_t *replicas = json_array();
 
-    (void)fprintf(file, "{\"id\":%" PRIu32 ",\"health\":\"%s\",", shard->id,
-                  health_text(shard->health));
+    json_put(&object, "id", json_uint(shard->id));
+    json_put(&object, "health", json_text(health_names[shard->health]));
     if (leader != NULL) {
-        (void)fprintf(
-            file,
-            "\"leader\":%" PRIu32 ",\"term\":%" PRIu64 ",\"inodes\":%" PRIu64
-            ",\"objects\":%" PRIu64 ",\"garbage\":%" PRIu64
-            ",\"sessions\":%" PRIu64 ",\"applied\":%" PRIu64 ",",
-            leader->node, leader->term, leader->n_inodes, leader->n_objects,
-            leader->n_garbage, leader->n_sessions, leader->applied);
+        json_put(&object, "leader", json_uint(leader->node));
+        json_put(&object, "term", json_uint(leader->term));
+        json_put(&object, "inodes", json_uint(leader->n_inodes));
+        json_put(&object, "objects", json_uint(leader->n_objects));
+        json_put(&object, "garbage", json_uint(leader->n_garbage));
+        json_put(&object, "sessions", json_uint(leader->n_sessions));
+        json_put(&object, "applied", json_uint(leader->applied));
     }
-    (void)fputs("\"replicas\":[", file);
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        (void)fputs(i > 0 ? "," : "", file);
-        print_replica_json(shard, &shard->replicas[i], file);
+        json_append(&replicas, replica_json(shard, &shard->replicas[i]));
     }
-    (void)fputs("]}", file);
+    json_put(&object, "replicas", replicas);
+    return object;
+}
+
+static void append_warning(const char *warning, void *array)
+{
+    json_append(array, json_text(warning));
 }
 
 void status_print_json(const struct cluster_status *status, FILE *file)
 {
     const struct cluster_map *map = status->map;
+    struct host_tolerance tolerance = host_tolerance_get(status);
+    json_t *object = json_object();
+    json_t *policy = json_object();
+    json_t *nodes = json_array();
+    json_t *warnings = json_array();
+    json_t *shards = json_array();
 
-    (void)fprintf(file,
-                  "{\"cluster\":\"%016" PRIx64 "\",\"version\":%" PRIu64
-                  ",\"healthy\":%s,\"health\":\"%s\",\"policy\":{\"k\":%" PRIu32
-                  ",\"m\":%" PRIu32 ",\"unit\":%" PRIu32
-                  ",\"min_write\":%" PRIu32 "},\"nodes\":[",
-                  map->id, map->version,
-                  status_is_healthy(status) ? "true" : "false",
-                  health_text(status->health), map->policy.k, map->policy.m,
-                  map->policy.unit, map->policy.min_write);
+    json_put(&policy, "k", json_uint(map->policy.k));
+    json_put(&policy, "m", json_uint(map->policy.m));
+    json_put(&policy, "unit", json_uint(map->policy.unit));
+    json_put(&policy, "min_write", json_uint(map->policy.min_write));
     for (size_t i = 0; i < map->n_nodes; i++) {
-        (void)fputs(i > 0 ? "," : "", file);
-        print_node_json(status, i, file);
+        json_append(&nodes, node_json(status, i));
     }
-    (void)fputs("],", file);
-    status_print_repair_json(&status->repair, file);
-    (void)fputc(',', file);
-    host_tolerance_print_json(status, file);
-    status_print_warnings_json(status, file);
-    (void)fputs(",\"shards\":[", file);
+    status_find_warnings(status, append_warning, &warnings);
     for (size_t i = 0; i < status->n_shards; i++) {
-        (void)fputs(i > 0 ? "," : "", file);
-        print_shard_json(&status->shards[i], file);
+        json_append(&shards, shard_json(&status->shards[i]));
     }
-    (void)fputs("]}\n", file);
+    json_put(&object, "cluster", json_sprintf("%016" PRIx64, map->id));
+    json_put(&object, "version", json_uint(map->version));
+    json_put(&object, "healthy", json_boolean(status->health == HEALTH_GOOD));
+    json_put(&object, "health", json_text(health_names[status->health]));
+    json_put(&object, "policy", policy);
+    json_put(&object, "nodes", nodes);
+    status_put_repair(&status->repair, &object);
+    json_put(&object, "hosts", json_uint(tolerance.n_hosts));
+    json_put(&object, "losable_hosts", json_integer(tolerance.n_losable));
+    json_put(&object, "warnings", warnings);
+    json_put(&object, "shards", shards);
+    json_print(object, file);
 }

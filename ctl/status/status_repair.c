@@ -1,5 +1,5 @@
-/* What `gabion status` says of blocks: how many objects are being repaired, and
- * how much may still be lost. */
+/* The state of the blocks in `gabion status`: how many objects need repair, and
+ * how many more failures the cluster tolerates. */
 #include <inttypes.h>
 #include <limits.h>
 
@@ -11,8 +11,8 @@ static bool has_blocks(const struct node_status *node)
     return node->up && !node->is_new;
 }
 
-/* The most of the first `n_homes` of one partition that do not answer, or have
- * lost all. */
+/* The largest number of nodes, among the first `n_homes` of any partition, that
+ * are unreachable or have lost all their blocks. */
 static int count_down(const struct cluster_status *status, uint32_t n_homes)
 {
     const struct cluster_map *map = status->map;
@@ -34,8 +34,8 @@ static int count_down(const struct cluster_status *status, uint32_t n_homes)
     return most;
 }
 
-/* Nodes that blocks may be on. Those that are down are expected back; one that
- * was never there is not. */
+/* Count the nodes that can hold blocks. That includes those that are down, but
+ * not those that have never started. */
 static int count_usable(const struct cluster_status *status)
 {
     const struct cluster_map *map = status->map;
@@ -60,7 +60,7 @@ static int larger(int a, int b)
     return a > b ? a : b;
 }
 
-/* How much objects of a policy bear. */
+/* Account for the failures that objects with one policy tolerate. */
 static void add_policy(const struct cluster_status *status,
                        uint32_t k,
                        uint32_t m,
@@ -75,7 +75,7 @@ static void add_policy(const struct cluster_status *status,
     repair->margin = smaller(repair->margin, (int)m - n_absent);
 }
 
-/* The same of all objects that there are, and of those to come. */
+/* Account for all policies in use, and for the default policy. */
 static void add_policies(const struct cluster_status *status,
                          struct repair_status *repair)
 {
@@ -104,7 +104,7 @@ static int count_spare_replicas(const struct shard_status *shard)
     return (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
 }
 
-/* Those that can be repaired; nodes may say anything. */
+/* Subtract the lost objects. The counts come from peers and may disagree. */
 static uint64_t without(uint64_t n, uint64_t n_lost)
 {
     return n > n_lost ? n - n_lost : 0;
@@ -152,7 +152,7 @@ struct repair_status status_repair(const struct cluster_status *status)
                                         1
                                   : 0;
 
-            /* Silent homes count as complete there. */
+            /* The leader counts blocks on unreachable nodes as present. */
             repair.margin = smaller(repair.margin, leader->margin - n_down);
             repair.n_objects += leader->n_repair;
             repair.n_endangered += leader->n_endangered;
@@ -174,13 +174,13 @@ struct repair_status status_repair(const struct cluster_status *status)
 
 /* ----------------------------------------------------------------- printing */
 
-static void tell_time(const struct repair_status *repair,
-                      struct errmsg *ret_text)
+static void describe_time_left(const struct repair_status *repair,
+                               struct errmsg *ret_text)
 {
     uint64_t left_s = repair->left_s;
 
     if (repair->n_wanting > 0) {
-        errmsg_set(ret_text, ", waits for %d more node%s", repair->n_wanting,
+        errmsg_set(ret_text, ", waiting for %d more node%s", repair->n_wanting,
                    repair->n_wanting > 1 ? "s" : "");
     } else if (left_s >= 7200) {
         errmsg_set(ret_text, ", about %" PRIu64 " hours left", left_s / 3600);
@@ -191,36 +191,36 @@ static void tell_time(const struct repair_status *repair,
     }
 }
 
-void status_tell_repair(const struct repair_status *repair,
-                        struct errmsg *ret_text)
+void status_describe_repair(const struct repair_status *repair,
+                            struct errmsg *ret_text)
 {
     uint64_t n = without(repair->n_objects, repair->n_lost);
     struct errmsg time = { "" };
 
-    tell_time(repair, &time);
+    describe_time_left(repair, &time);
     errmsg_set(ret_text,
-               "%" PRIu64 " object%s in repair, %" PRIu64 " endangered, %s/s%s",
+               "%" PRIu64 " object%s to repair, %" PRIu64 " endangered, %s/s%s",
                n, n > 1 ? "s" : "",
                without(repair->n_endangered, repair->n_lost),
                size_text(repair->bytes_per_s).text, time.text);
 }
 
-static void print_verdict(const struct repair_status *repair, FILE *file)
+static void print_redundancy(const struct repair_status *repair, FILE *file)
 {
+    (void)fputs("redundancy: ", file);
     if (repair->n_losable < 0) {
-        (void)fputs("some data cannot be read now: too many nodes or blocks "
-                    "are missing\n",
+        (void)fputs("none, some data is unavailable because too many nodes or "
+                    "blocks are missing\n",
                     file);
     } else if (repair->n_losable == 0 &&
                repair->n_looking + repair->n_unverified > 0) {
-        (void)fputs("redundancy is unverified: no node may be lost until the "
-                    "blocks have been checked\n",
-                    file);
+        (void)fputs(
+            "unverified, no node may fail until the blocks have been checked\n",
+            file);
     } else if (repair->n_losable == 0) {
-        (void)fputs("no more node may be lost now\n", file);
+        (void)fputs("none, no further node may fail\n", file);
     } else {
-        (void)fprintf(file,
-                      "%d more node%s may be lost now without losing data\n",
+        (void)fprintf(file, "%d more node%s may fail without data loss\n",
                       repair->n_losable, repair->n_losable > 1 ? "s" : "");
     }
 }
@@ -245,58 +245,62 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
     const struct repair_status *repair = &status->repair;
 
     if (repair->n_looking > 0) {
-        (void)fprintf(
-            file,
-            "blocks: %zu of %zu shards do not know yet where theirs are\n",
-            repair->n_looking, status->n_shards);
+        (void)fprintf(file,
+                      "blocks: location check pending in %zu of %zu shards\n",
+                      repair->n_looking, status->n_shards);
     }
     if (repair->n_unverified > 0) {
         print_unverified(status, file);
     }
     if (repair->n_lost > 0) {
         (void)fprintf(file,
-                      "blocks: %" PRIu64 " object%s lost too many: gabion fsck "
-                      "names the files\n",
-                      repair->n_lost, repair->n_lost > 1 ? "s have" : " has");
+                      "blocks: %" PRIu64
+                      " object%s lost: gabion fsck lists the affected files\n",
+                      repair->n_lost, repair->n_lost > 1 ? "s" : "");
     }
     if (repair->n_objects > repair->n_lost) {
         struct errmsg text;
 
-        status_tell_repair(repair, &text);
+        status_describe_repair(repair, &text);
         (void)fprintf(file, "blocks: %s\n", text.text);
     } else if (repair->n_absent > 0) {
         struct errmsg time = { "" };
 
-        tell_time(repair, &time);
+        describe_time_left(repair, &time);
         (void)fprintf(file,
-                      "blocks: up to %d of each stripe on nodes that do not "
-                      "answer%s\n",
+                      "blocks: up to %d per stripe on unavailable nodes%s\n",
                       repair->n_absent, time.text);
     } else if (repair->n_looking == 0 && repair->n_unverified == 0 &&
                repair->n_lost == 0) {
-        (void)fputs("blocks: all at home\n", file);
+        (void)fputs("blocks: none missing or misplaced\n", file);
     }
     if (repair->rewrite_bytes_per_s > 0) {
         (void)fprintf(file,
-                      "space: %" PRIu64 " objects and files to be rewritten, "
+                      "compaction: %" PRIu64 " objects and files to rewrite, "
                       "%s/s\n",
                       repair->n_rewrite,
                       size_text(repair->rewrite_bytes_per_s).text);
     }
-    print_verdict(repair, file);
+    print_redundancy(repair, file);
 }
 
-void status_print_repair_json(const struct repair_status *repair, FILE *file)
+void status_put_repair(const struct repair_status *repair, json_t **object)
 {
-    (void)fprintf(
-        file,
-        "\"repair\":{\"objects\":%" PRIu64 ",\"endangered\":%" PRIu64
-        ",\"lost\":%" PRIu64 ",\"bytes_per_s\":%" PRIu64 ",\"left_s\":%" PRIu64
-        ",\"shards_looking\":%zu,\"absent\":%d,\"wanting_nodes\":%d"
-        ",\"losable_nodes\":%d,\"unverified_nodes\":%zu}"
-        ",\"rewrite\":{\"waiting\":%" PRIu64 ",\"bytes_per_s\":%" PRIu64 "}",
-        repair->n_objects, repair->n_endangered, repair->n_lost,
-        repair->bytes_per_s, repair->left_s, repair->n_looking,
-        repair->n_absent, repair->n_wanting, repair->n_losable,
-        repair->n_unverified, repair->n_rewrite, repair->rewrite_bytes_per_s);
+    json_t *state = json_object();
+    json_t *rewrite = json_object();
+
+    json_put(&state, "objects", json_uint(repair->n_objects));
+    json_put(&state, "endangered", json_uint(repair->n_endangered));
+    json_put(&state, "lost", json_uint(repair->n_lost));
+    json_put(&state, "bytes_per_s", json_uint(repair->bytes_per_s));
+    json_put(&state, "left_s", json_uint(repair->left_s));
+    json_put(&state, "shards_looking", json_uint(repair->n_looking));
+    json_put(&state, "absent", json_integer(repair->n_absent));
+    json_put(&state, "wanting_nodes", json_integer(repair->n_wanting));
+    json_put(&state, "losable_nodes", json_integer(repair->n_losable));
+    json_put(&state, "unverified_nodes", json_uint(repair->n_unverified));
+    json_put(&rewrite, "waiting", json_uint(repair->n_rewrite));
+    json_put(&rewrite, "bytes_per_s", json_uint(repair->rewrite_bytes_per_s));
+    json_put(object, "repair", state);
+    json_put(object, "rewrite", rewrite);
 }

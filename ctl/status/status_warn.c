@@ -1,3 +1,4 @@
+/* The warnings of `gabion status`. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
@@ -5,17 +6,14 @@
 #include "common/clock.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/status.h"
-#include "ctl/util/json.h"
 
-/* Nodes renew their certificates when half of the time is over: what is so near
- * its end has not been. */
+/* Nodes renew a certificate at half of its lifetime, so one that is this close
+ * to expiry has missed its renewal. */
 #define WARN_DAYS 30
 #define DAY_S     ((int64_t)86400)
 
-/* More than clocks that are kept by NTP differ. */
+/* Clocks that NTP synchronizes differ by less than this. */
 #define SKEW_MS_MAX 2000
-
-typedef void tell_function(const struct errmsg *warning, void *context);
 
 static int compare(const void *a, const void *b)
 {
@@ -25,7 +23,8 @@ static int compare(const void *a, const void *b)
     return (*x > *y) - (*x < *y);
 }
 
-/* What most nodes' clocks are ahead of the one here; NULL `offsets`: 0. */
+/* The median offset of the nodes' clocks from the local one. `offsets` is
+ * scratch space; if it is NULL, the result is 0. */
 static int64_t median_ahead(const struct cluster_status *status,
                             int64_t *offsets)
 {
@@ -45,7 +44,7 @@ static int64_t median_ahead(const struct cluster_status *status,
 
 static void check_clock(const struct node_status *node,
                         int64_t median_ms,
-                        tell_function *tell,
+                        status_warning_cb *report,
                         void *context)
 {
     int64_t ahead_ms = node->ahead_ms - median_ms;
@@ -56,16 +55,16 @@ static void check_clock(const struct node_status *node,
         return;
     }
     errmsg_set(&warning,
-               "node %" PRIu32 ": its clock is %lld s %s those of the others: "
-               "times of files will be wrong",
+               "node %" PRIu32 ": clock skew: %lld s %s the other nodes, so "
+                               "file times will be wrong: check NTP",
                node->id, (llabs(ahead_ms) + 500) / 1000,
                ahead_ms > 0 ? "ahead of" : "behind");
-    tell(&warning, context);
+    report(warning.text, context);
 }
 
 static void check_certificate(const struct node_status *node,
                               int64_t now_s,
-                              tell_function *tell,
+                              status_warning_cb *report,
                               void *context)
 {
     time_t end = (time_t)node->certificate_ends_s;
@@ -78,14 +77,15 @@ static void check_certificate(const struct node_status *node,
     }
     (void)strftime(date, sizeof date, "%F", gmtime_r(&end, &tm));
     errmsg_set(&warning,
-               "node %" PRIu32 ": its certificate %s on %s, and no node with "
-               "the authority has renewed it: see gabion node --help",
-               node->id, end > now_s ? "expires" : "has expired", date);
-    tell(&warning, context);
+               "node %" PRIu32
+               ": its certificate %s on %s, and no node with authority.pem has "
+               "renewed it: see gabion node --help",
+               node->id, end > now_s ? "expires" : "expired", date);
+    report(warning.text, context);
 }
 
 static void check_alarm(const struct node_status *node,
-                        tell_function *tell,
+                        status_warning_cb *report,
                         void *context)
 {
     struct errmsg warning;
@@ -96,12 +96,12 @@ static void check_alarm(const struct node_status *node,
                    "record of %" PRIu64 " of its blocks, and they are kept: "
                    "see gabion scrub --help",
                    node->id, node->n_held_orphans);
-        tell(&warning, context);
+        report(warning.text, context);
     }
 }
 
-static void find_warnings(const struct cluster_status *status,
-                          tell_function *tell,
+void status_find_warnings(const struct cluster_status *status,
+                          status_warning_cb *report,
                           void *context)
 {
     int64_t *offsets = calloc(status->map->n_nodes, sizeof *offsets);
@@ -110,46 +110,11 @@ static void find_warnings(const struct cluster_status *status,
 
     free(offsets);
     if (host_tolerance_needs_spread(status->map)) {
-        tell(&(struct errmsg){ HOST_TOLERANCE_WARNING }, context);
+        report(HOST_TOLERANCE_WARNING, context);
     }
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        check_alarm(&status->nodes[i], tell, context);
-        check_certificate(&status->nodes[i], now_s, tell, context);
-        check_clock(&status->nodes[i], median_ms, tell, context);
+        check_alarm(&status->nodes[i], report, context);
+        check_certificate(&status->nodes[i], now_s, report, context);
+        check_clock(&status->nodes[i], median_ms, report, context);
     }
-}
-
-/* ------------------------------------------------------------------- print */
-
-static void print_line(const struct errmsg *warning, void *context)
-{
-    (void)fprintf(context, "%s\n", warning->text);
-}
-
-void status_print_warnings(const struct cluster_status *status, FILE *file)
-{
-    find_warnings(status, print_line, file);
-}
-
-struct json_list {
-    FILE *file;
-    const char *separator;
-};
-
-static void print_json(const struct errmsg *warning, void *context)
-{
-    struct json_list *list = context;
-
-    (void)fputs(list->separator, list->file);
-    json_print_string(warning->text, list->file);
-    list->separator = ",";
-}
-
-void status_print_warnings_json(const struct cluster_status *status, FILE *file)
-{
-    struct json_list list = { file, "" };
-
-    (void)fputs("\"warnings\":[", file);
-    find_warnings(status, print_json, &list);
-    (void)fputc(']', file);
 }

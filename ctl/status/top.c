@@ -11,16 +11,16 @@
 #define PERIOD_MS  1000
 #define TIMEOUT_MS 3000
 
-/* To the upper left corner, and clear what is below. */
+/* Move the cursor to the top left corner and clear the screen. */
 #define CLEAR "\033[H\033[J"
 
-/* Per second. Counters of another life begin anew. */
+/* The increase of a counter per second; 0 if it was reset. */
 static uint64_t rate(uint64_t before, uint64_t now, double seconds)
 {
     return now > before ? (uint64_t)((double)(now - before) / seconds) : 0;
 }
 
-/* What the leaders on a node say together. */
+/* Totals over the shards that one node leads. */
 struct led {
     unsigned n_shards;
     uint64_t commits; /* per second */

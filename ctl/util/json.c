@@ -1,10 +1,21 @@
+/* Jansson can represent neither lone surrogates nor integers above INT64_MAX.
+ * Both are stored in strings behind a NUL character, which no real text
+ * contains, and json_print() converts them in the serialized output:
+ *
+ *     "a\u0000dce9"   becomes  "a\udce9"
+ *     "\u0000#123"    becomes  123 */
 #include "ctl/util/json.h"
 
+#include <inttypes.h>
 #include <stdbool.h>
-#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
 
-/* Length of the character of UTF-8 (RFC 3629) that the text begins with, 0: it
- * begins with none. */
+#define BYTE_MARK   "\\u0000dc"
+#define NUMBER_MARK "\"\\u0000#"
+
+/* The length of the UTF-8 character (RFC 3629) at `text`; 0 if it is invalid.
+ */
 static size_t character_length(const unsigned char *text)
 {
     size_t length = text[0] < 0x80                      ? 1
@@ -12,38 +23,99 @@ static size_t character_length(const unsigned char *text)
                     : text[0] >= 0xe0 && text[0] < 0xf0 ? 3
                     : text[0] >= 0xf0 && text[0] < 0xf5 ? 4
                                                         : 0;
-    bool is_odd; /* too long for what it says, a surrogate, or out of range */
+    bool is_invalid; /* overlong, a surrogate, or out of range */
 
     for (size_t i = 1; i < length; i++) {
         if ((text[i] & 0xc0) != 0x80) {
             return 0;
         }
     }
-    is_odd = (text[0] == 0xe0 && text[1] < 0xa0) ||
-             (text[0] == 0xed && text[1] >= 0xa0) ||
-             (text[0] == 0xf0 && text[1] < 0x90) ||
-             (text[0] == 0xf4 && text[1] >= 0x90);
-    return is_odd ? 0 : length;
+    is_invalid = (text[0] == 0xe0 && text[1] < 0xa0) ||
+                 (text[0] == 0xed && text[1] >= 0xa0) ||
+                 (text[0] == 0xf0 && text[1] < 0x90) ||
+                 (text[0] == 0xf4 && text[1] >= 0x90);
+    return is_invalid ? 0 : length;
 }
 
-void json_print_string(const char *text, FILE *file)
+json_t *json_text(const char *text)
 {
     const unsigned char *c = (const unsigned char *)text;
+    char *marked = malloc(strlen(text) * (sizeof "_dcff" - 1) + 1);
+    size_t size = 0;
+    json_t *value;
 
-    (void)fputc('"', file);
+    if (marked == NULL) {
+        return NULL;
+    }
     while (*c != '\0') {
         size_t length = character_length(c);
 
         if (length == 0) {
-            (void)fprintf(file, "\\udc%02x", *c++);
-        } else if (*c == '"' || *c == '\\') {
-            (void)fprintf(file, "\\%c", *c++);
-        } else if (*c < ' ' || *c == 0x7f) {
-            (void)fprintf(file, "\\u%04x", *c++);
+            size += (size_t)sprintf(marked + size, "%cdc%02x", '\0', *c++);
         } else {
-            (void)fwrite(c, 1, length, file);
+            memcpy(marked + size, c, length);
+            size += length;
             c += length;
         }
     }
-    (void)fputc('"', file);
+    value = json_stringn(marked, size);
+    free(marked);
+    return value;
+}
+
+json_t *json_uint(uint64_t number)
+{
+    return number <= INT64_MAX ? json_integer((json_int_t)number)
+                               : json_sprintf("%c#%" PRIu64, '\0', number);
+}
+
+void json_put(json_t **object, const char *key, json_t *value)
+{
+    if (json_object_set_new(*object, key, value) != 0) {
+        json_decref(*object);
+        *object = NULL;
+    }
+}
+
+void json_append(json_t **array, json_t *value)
+{
+    if (json_array_append_new(*array, value) != 0) {
+        json_decref(*array);
+        *array = NULL;
+    }
+}
+
+/* Print the next character, escape or mark. Returns the text after it. */
+static const char *print_next(const char *text, FILE *file)
+{
+    size_t length = text[0] == '\\' ? 2 : 1;
+
+    if (strncmp(text, BYTE_MARK, strlen(BYTE_MARK)) == 0) {
+        (void)fputs("\\udc", file);
+        return text + strlen(BYTE_MARK);
+    }
+    if (strncmp(text, NUMBER_MARK, strlen(NUMBER_MARK)) == 0) {
+        text += strlen(NUMBER_MARK);
+        length = strcspn(text, "\"");
+        (void)fwrite(text, 1, length, file);
+        return text + length + 1;
+    }
+    (void)fwrite(text, 1, length, file);
+    return text + length;
+}
+
+void json_print(json_t *value, FILE *file)
+{
+    char *text = json_dumps(value, JSON_COMPACT);
+
+    json_decref(value);
+    if (text == NULL) {
+        (void)fputs("gabion: out of memory\n", stderr);
+        _Exit(2);
+    }
+    for (const char *rest = text; *rest != '\0';) {
+        rest = print_next(rest, file);
+    }
+    (void)fputc('\n', file);
+    free(text);
 }

@@ -8,18 +8,18 @@
 #include "proto/cluster_client.h"
 
 #define CALL_MS  15000
-#define PAUSE_MS 200 /* before it is tried again */
+#define PAUSE_MS 200 /* before a retry */
 
-/* For each node: to say what it knows, and to hear of a new map. */
-#define ANSWER_MS 500
-#define NEWS_MS   2000
+/* How long each node may take to reply, and to receive the new map. */
+#define REPLY_MS       500
+#define PROPAGATION_MS 2000
 
-/* The version of the map that a node has, after `wait_ms` at most if it is none
- * after `known`; 0: it does not answer. */
-static uint64_t ask_version(struct rpc_client *rpc,
-                            const struct cluster_node *node,
-                            uint64_t known,
-                            uint32_t wait_ms)
+/* Return a node's map version, or 0 if it is unreachable. The node waits up to
+ * `wait_ms` for a version newer than `known`. */
+static uint64_t query_version(struct rpc_client *rpc,
+                              const struct cluster_node *node,
+                              uint64_t known,
+                              uint32_t wait_ms)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
     struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
@@ -27,7 +27,7 @@ static uint64_t ask_version(struct rpc_client *rpc,
                              .request = &request.base,
                              .reply_type = &gabion__get_map_reply__descriptor,
                              .deadline_ms =
-                                 clock_mono_ms() + wait_ms + ANSWER_MS };
+                                 clock_mono_ms() + wait_ms + REPLY_MS };
     struct rpc_peer *peer;
     uint64_t version = 0;
 
@@ -47,21 +47,22 @@ static uint64_t ask_version(struct rpc_client *rpc,
     return version;
 }
 
-/* The leader of shard 0 has the new map before it answers, the others some
- * moments later. Whoever comes next may ask any of them, and must find what was
- * changed. */
+/* The leader of shard 0 has the new map before it replies, the other nodes
+ * slightly later. The next command may query any of them and must see the
+ * change. */
 static void await_nodes(struct rpc_client *rpc, const struct cluster_map *map)
 {
     uint64_t *versions = calloc(map->n_nodes, sizeof *versions);
     uint64_t newest = 0;
 
     for (size_t i = 0; versions != NULL && i < map->n_nodes; i++) {
-        versions[i] = ask_version(rpc, &map->nodes[i], map->version, 0);
+        versions[i] = query_version(rpc, &map->nodes[i], map->version, 0);
         newest = versions[i] > newest ? versions[i] : newest;
     }
     for (size_t i = 0; versions != NULL && i < map->n_nodes; i++) {
         if (versions[i] != 0 && versions[i] < newest) {
-            (void)ask_version(rpc, &map->nodes[i], newest - 1, NEWS_MS);
+            (void)query_version(rpc, &map->nodes[i], newest - 1,
+                                PROPAGATION_MS);
         }
     }
     free(versions);
@@ -75,13 +76,14 @@ static int change_once(struct leader_call *call,
     int rc = leader_call_run(call, ret_reply);
 
     if (rc == -EACCES) {
-        errmsg_set(msg, "the cluster refuses: that is for administrators. Give "
-                        "--identity, or set GABION_IDENTITY");
+        errmsg_set(msg,
+                   "permission denied: this command needs an administrator's "
+                   "identity: give --identity, or set GABION_IDENTITY");
         return rc;
     }
     if (rc != 0) {
-        errmsg_set(msg, "the metadata shard that keeps the cluster map does "
-                        "not answer: see gabion status");
+        errmsg_set(msg, "cannot change the cluster map: metadata shard 0 has "
+                        "no reachable leader: see gabion status");
         return rc;
     }
     rc = -leader_call_error(*ret_reply, &detail);

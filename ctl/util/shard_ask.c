@@ -28,7 +28,8 @@ int shard_ask(struct rpc_client *rpc,
 
     if (rc != 0) {
         errmsg_set(msg, "shard %" PRIu32 ": %s", question->shard,
-                   rc == -EHOSTUNREACH ? "no leader answers" : err_text(rc));
+                   rc == -EHOSTUNREACH ? "no leader is reachable"
+                                       : err_text(rc));
         return rc;
     }
     rc = -leader_call_error(*ret_reply, &detail);

@@ -2,7 +2,7 @@
 # zsh completion for gabion: commands and options are those that --help tells.
 local -a words_told
 if ((CURRENT == 2)); then
-    words_told=(${(f)"$(gabion --help | sed -n 's/^  \([a-z]\{1,\}\)  \{1,\}\(.*\)/\1:\2/p')"} node)
+    words_told=(${(f)"$(gabion --help | sed -n 's/^  \([a-z]\{1,\}\)  \{1,\}\(.*\)/\1:\2/p')"})
     _describe command words_told
 elif [[ $PREFIX == -* ]]; then
     words_told=(${(fu)"$(gabion $words[2] --help 2>/dev/null | grep -o -- '--[a-z]*')"})

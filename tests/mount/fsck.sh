@@ -45,18 +45,18 @@ for name in victim bystander; do
     dd if=/dev/urandom of="$mnt/1/deep/$name" bs=1M count=3 conv=fsync status=none
 done
 gabion repair --now >"$work/repair" 2>&1 || fail "not whole: $(cat "$work/repair")"
-fsck_says 0 '^data: .*sound'
+fsck_says 0 '^data: .*clean'
 md5sum "$mnt/1/deep/victim" >"$work/sum"
 inode=$(stat -c %i "$mnt/1/deep/victim")
 
 echo "a damaged block"
 python3 "$here/damage.py" "$work/cluster" "$inode" 1
-fsck_says 1 '/1/deep/victim: can be read, is to be repaired'
+fsck_says 1 '/1/deep/victim: degraded, readable'
 grep -q bystander "$work/fsck" && fail "more than is damaged: $(cat "$work/fsck")"
 remount
 md5sum --quiet -c "$work/sum" || fail "it cannot be read"
 gabion repair >"$work/repair" 2>&1 || fail "not repaired: $(cat "$work/repair")"
-fsck_says 0 '^data: .*sound'
+fsck_says 0 '^data: .*clean'
 
 echo "more damaged blocks than parity"
 python3 "$here/damage.py" "$work/cluster" "$inode" 3
@@ -70,7 +70,7 @@ assert data["files"][0]["paths"] == ["/1/deep/victim"], data
 ' || fail "the JSON is another"
 status=0
 timeout 60 "$build/ctl/gabion" repair --cluster "127.0.0.1:$((port + 1))" >"$work/repair" 2>&1 || status=$?
-grep -q "gabion fsck names" "$work/repair" && [ $status -eq 1 ] || fail "repair does not tell of what is lost ($status): $(cat "$work/repair")"
+grep -q "gabion fsck lists" "$work/repair" && [ $status -eq 1 ] || fail "repair does not tell of what is lost ($status): $(cat "$work/repair")"
 gabion fsck --quick >"$work/fsck" 2>/dev/null && fail "a quick look does not see it: $(cat "$work/fsck")"
 rm "$mnt/1/deep/victim"
 is_sound() {
@@ -85,5 +85,5 @@ cluster up >/dev/null
 if gabion fsck --metadata >"$work/fsck"; then
     fail "fsck is content: $(cat "$work/fsck")"
 fi
-sed -n '/^between shards:/,$p' "$work/fsck" | grep -q 'which is nowhere' ||
+sed -n '/^between shards:/,$p' "$work/fsck" | grep -q 'refers to missing inode' ||
     fail "fsck does not see it: $(cat "$work/fsck")"

@@ -77,7 +77,7 @@ audited 'connection .*certificate verify failed' knock expired 10.77.0.3 TLSv1_3
 
 echo "another role"
 who="who=client/ann/.* from=ipv4:10.77.0.${host_of[ann]}:"
-audited "/gabion.Cluster/ChangeNode $who" expect_error "that is for administrators" as ann "$ctl" node drain 3
+audited "/gabion.Cluster/ChangeNode $who" expect_error "needs an administrator" as ann "$ctl" node drain 3
 
 echo "outside of its directory: by a path, an inode, a block"
 expect_error "this client may mount /ann" mount_as ann / "$work/none"

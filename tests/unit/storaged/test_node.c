@@ -242,7 +242,7 @@ static void collect_healthy(struct cluster_status *status)
     int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
 
     collect(status);
-    while (!status_is_healthy(status)) {
+    while (status->health != HEALTH_GOOD) {
         status_clear(status);
         pause_before(end_ms);
         collect(status);

@@ -162,20 +162,21 @@ static const struct {
     const char *sql;
     const char *finding;
 } damages[] = {
-    { 3, "DELETE FROM inode WHERE ino = " FILE_2, "which is nowhere" },
-    { 3, "DELETE FROM inode WHERE ino = " D, "which is nowhere" },
-    { 1, "UPDATE dentry SET type = 40960 WHERE ino = " FILE_2, "says type" },
+    { 3, "DELETE FROM inode WHERE ino = " FILE_2, "missing inode" },
+    { 3, "DELETE FROM inode WHERE ino = " D, "missing inode" },
+    { 1, "UPDATE dentry SET type = 40960 WHERE ino = " FILE_2,
+      "entry has type" },
     { 1, "UPDATE inode SET nlink = 3 WHERE ino = " FILE_1,
-      "nlink 3, names 2 in all shards" },
+      "nlink 3, but 2 entries in all shards" },
     { 1, "UPDATE inode SET nlink = 1 WHERE ino = " FILE_1,
-      "nlink 1, names 2 in all shards" },
+      "nlink 1, but 2 entries in all shards" },
     { 1, "DELETE FROM dentry WHERE ino = " FILE_2,
-      "nlink 1, names 0 in all shards" },
-    { 0, NAME("1", "again", B, "16384", "5"), "but 2 names in other shards" },
-    { 0, NAME("1", "again", C, "16384", "5"), "but 1 names in other shards" },
-    { 1, "DELETE FROM dentry WHERE ino = " B, "but 0 names in other shards" },
+      "nlink 1, but 0 entries in all shards" },
+    { 0, NAME("1", "again", B, "16384", "5"), "but 2 entries in other shards" },
+    { 0, NAME("1", "again", C, "16384", "5"), "but 1 entries in other shards" },
+    { 1, "DELETE FROM dentry WHERE ino = " B, "but 0 entries in other shards" },
     { 2, "UPDATE inode SET parent = 1 WHERE ino = " B,
-      "parent 1, but 1 names in other shards" },
+      "parent 1, but 1 entries in other shards" },
 };
 
 START_TEST(each_contradiction_is_found)
@@ -198,7 +199,7 @@ START_TEST(a_ring_through_shards_is_found)
     ck_assert(!compare());
     ck_assert(compare());
     ck_assert_uint_eq(crossings_n_findings(w.crossings), 1);
-    expect_finding("cannot be reached from the root");
+    expect_finding("unreachable from the root");
 }
 END_TEST
 

@@ -30,6 +30,11 @@ static void name(uint64_t ino, const char *path)
     ck_assert_int_eq(damaged_file_add_path(file, strdup(path)), 0);
 }
 
+static void print_json(const struct damaged_files *list, FILE *file)
+{
+    json_print(damaged_files_json(list), file);
+}
+
 static char *print(void (*how)(const struct damaged_files *files, FILE *file))
 {
     char *text = NULL;
@@ -91,11 +96,11 @@ START_TEST(people_read_paths_the_worst_first)
     name(8, "/c");
     text = print(damaged_files_print);
     ck_assert_str_eq(text,
-                     "  /c: bytes 0-9 are lost, the rest can be read\n"
-                     "  /a/first: can be read, is to be repaired\n"
-                     "  /b\\012\\033[2J: can be read, is to be repaired\n");
+                     "  /c: bytes 0-9 are lost, the rest is readable\n"
+                     "  /a/first: degraded, readable, being repaired\n"
+                     "  /b\\012\\033[2J: degraded, readable, being repaired\n");
     free(text);
-    text = print(damaged_files_print_json);
+    text = print(print_json);
     ck_assert_ptr_nonnull(strstr(
         text, "{\"inode\":8,\"state\":\"lost\",\"paths\":[\"/c\"],\"ranges\":[{"
               "\"from\":0,\"end\":10,\"state\":\"lost\"}],\"stored_inode\":8},{"
@@ -112,10 +117,30 @@ START_TEST(programs_read_any_name)
         (struct data_damage){ 0, 10, DATA_LOST });
     ck_assert_int_eq(damaged_files_gather(&files), 0);
     name(7, "/\"caf\xc3\xa9\" \xe2\x82\xac\n\xe9\xed\xa0\x80");
-    text = print(damaged_files_print_json);
-    ck_assert_ptr_nonnull(strstr(text,
-                                 "\"/\\\"caf\xc3\xa9\\\" \xe2\x82\xac\\u000a"
-                                 "\\udce9\\udced\\udca0\\udc80\""));
+    text = print(print_json);
+    ck_assert_ptr_nonnull(strstr(text, "\"/\\\"caf\xc3\xa9\\\" \xe2\x82\xac\\n"
+                                       "\\udce9\\udced\\udca0\\udc80\""));
+    free(text);
+}
+END_TEST
+
+START_TEST(json_keeps_large_numbers_and_names_that_look_like_escapes)
+{
+    char *text;
+
+    add((struct object_extent){ 7, UINT64_MAX - 10, 10, 0 },
+        (struct data_damage){ 0, 10, DATA_LOST });
+    ck_assert_int_eq(damaged_files_gather(&files), 0);
+    name(7, "\\u0000dc80");
+    name(7, "\\u0000#1");
+    name(7, "\"\\\xff");
+    text = print(print_json);
+    ck_assert_str_eq(text,
+                     "[{\"inode\":7,\"state\":\"lost\",\"paths\":["
+                     "\"\\\\u0000dc80\",\"\\\\u0000#1\",\"\\\"\\\\\\udcff\"],"
+                     "\"ranges\":[{\"from\":18446744073709551605,"
+                     "\"end\":18446744073709551615,\"state\":\"lost\"}],"
+                     "\"stored_inode\":7}]\n");
     free(text);
 }
 END_TEST
@@ -142,6 +167,8 @@ int main(void)
     tcase_add_test(tcase, what_lies_side_by_side_is_told_as_one);
     tcase_add_test(tcase, people_read_paths_the_worst_first);
     tcase_add_test(tcase, programs_read_any_name);
+    tcase_add_test(tcase,
+                   json_keeps_large_numbers_and_names_that_look_like_escapes);
     tcase_add_test(tcase, nothing_is_nothing);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -133,9 +133,9 @@ START_TEST(file_without_a_name_has_been_deleted)
 
     ck_assert_msg(find(&msg, text) == 0, "%s", msg.text);
     ck_assert_str_eq(text,
-                     "  /file: bytes 0-1048575 are lost, the rest can be read\n"
+                     "  /file: bytes 0-1048575 are lost, the rest is readable\n"
                      "  deleted, but open (inode 200): bytes 0-1048575 are "
-                     "lost, the rest can be read\n");
+                     "lost, the rest is readable\n");
 }
 END_TEST
 

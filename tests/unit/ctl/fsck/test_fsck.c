@@ -188,7 +188,11 @@ static void expect(const struct answer *list,
     ck_assert_ptr_nonnull(file);
     answers = list;
     n_answers = n;
-    ck_assert_int_eq(fsck_metadata(rpc, map, json, file), result);
+    ck_assert_int_eq(
+        fsck_run(rpc, map,
+                 &(struct fsck_options){ .metadata = true, .json = json }, NULL,
+                 file),
+        result);
     ck_assert_int_eq(fclose(file), 0);
     ck_assert_str_eq(said, text);
     free(said);
@@ -201,7 +205,7 @@ START_TEST(a_check_is_waited_for)
                                    { .done = true, .detail = "" } };
 
     expect(list, 3, false, FSCK_SOUND,
-           "shard 0 on node 2: sound\nbetween shards: sound\n");
+           "shard 0 on node 2: clean\nbetween shards: clean\n");
     ck_assert_uint_eq(n_asked, 3);
     ck_assert_uint_eq(asked[0], 0);
     ck_assert_uint_eq(asked[1], 41);
@@ -230,13 +234,13 @@ START_TEST(findings_are_told)
     };
 
     expect(list, 1, false, FSCK_FINDINGS,
-           "shard 0 on node 2: 3 findings\n"
+           "shard 0 on node 2: 3 errors\n"
            "  inode 1: \"odd\"?\n  inode 2\n  ...\n"
-           "between shards: sound\n");
+           "between shards: clean\n");
     expect(list, 1, true, FSCK_FINDINGS,
            "{\"shards\":[{\"shard\":0,\"node\":2,\"checked\":true,\"n_"
            "findings\":3,"
-           "\"findings\":[\"inode 1: \\\"odd\\\"\\u000a\",\"inode "
+           "\"findings\":[\"inode 1: \\\"odd\\\"\\n\",\"inode "
            "2\"]}]," SOUND_JSON);
 }
 END_TEST
@@ -247,12 +251,12 @@ START_TEST(what_cannot_be_checked_is_told)
 
     expect(list, 1, false, FSCK_INCOMPLETE,
            "shard 0 on node 2: not checked, bad disk\n"
-           "between shards: sound\n");
+           "between shards: clean\n");
     rpc_server_stop(server, 0);
     expect(list, 1, true, FSCK_INCOMPLETE,
            "{\"shards\":[{\"shard\":0,\"node\":2,\"checked\":false,\"error\":"
            "\"Node cannot be reached\"}],\"between_shards\":{\"checked\":false,"
-           "\"error\":\"shard 0: no leader answers\"}}\n");
+           "\"error\":\"shard 0: no leader is reachable\"}}\n");
 }
 END_TEST
 
@@ -264,7 +268,7 @@ START_TEST(another_replica_is_checked_when_the_first_is_down)
     load_map(3, 100);
     ck_assert_uint_eq(map->shards[0].replicas[0], 1);
     expect(list, 1, false, FSCK_SOUND,
-           "shard 0 on node 2: sound\nbetween shards: sound\n");
+           "shard 0 on node 2: clean\nbetween shards: clean\n");
 }
 END_TEST
 
@@ -275,9 +279,9 @@ START_TEST(findings_between_shards_are_told)
     lists.n_dangling = 2;
     lists.is_there = true;
     expect(list, 1, false, FSCK_FINDINGS,
-           "shard 0 on node 2: sound\nbetween shards: 2 findings\n"
-           "  inode 1000: nlink 1, names 2 in all shards\n"
-           "  directory 1: a name leads to inode 1001, which is nowhere\n");
+           "shard 0 on node 2: clean\nbetween shards: 2 errors\n"
+           "  inode 1000: nlink 1, but 2 entries in all shards\n"
+           "  directory 1: an entry refers to missing inode 1001\n");
 }
 END_TEST
 
@@ -288,9 +292,9 @@ START_TEST(a_list_lost_between_its_pages_is_begun_anew)
     lists.n_dangling = 2;
     lists.n_lost = 1;
     expect(list, 1, false, FSCK_FINDINGS,
-           "shard 0 on node 2: sound\nbetween shards: 2 findings\n"
-           "  directory 1: a name leads to inode 1000, which is nowhere\n"
-           "  directory 1: a name leads to inode 1001, which is nowhere\n");
+           "shard 0 on node 2: clean\nbetween shards: 2 errors\n"
+           "  directory 1: an entry refers to missing inode 1000\n"
+           "  directory 1: an entry refers to missing inode 1001\n");
     ck_assert_uint_eq(lists.n_lost, 0);
 }
 END_TEST
@@ -306,11 +310,14 @@ START_TEST(the_first_hundred_findings_between_shards_are_told)
     answers = list;
     n_answers = 1;
     lists.n_dangling = 101;
-    ck_assert_int_eq(fsck_metadata(rpc, map, false, file), FSCK_FINDINGS);
+    ck_assert_int_eq(
+        fsck_run(rpc, map,
+                 &(struct fsck_options){ .metadata = true, .json = false },
+                 NULL, file),
+        FSCK_FINDINGS);
     ck_assert_int_eq(fclose(file), 0);
-    ck_assert_ptr_nonnull(strstr(said, "101 findings"));
-    ck_assert_ptr_nonnull(
-        strstr(said, "inode 1099, which is nowhere\n  ...\n"));
+    ck_assert_ptr_nonnull(strstr(said, "101 errors"));
+    ck_assert_ptr_nonnull(strstr(said, "missing inode 1099\n  ...\n"));
     free(said);
 }
 END_TEST
@@ -321,7 +328,7 @@ START_TEST(trouble_between_shards_is_told)
 
     lists.error = EIO;
     expect(list, 1, false, FSCK_INCOMPLETE,
-           "shard 0 on node 2: sound\n"
+           "shard 0 on node 2: clean\n"
            "between shards: not checked, shard 0: Input/output error\n");
 }
 END_TEST

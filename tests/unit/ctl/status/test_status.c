@@ -188,6 +188,16 @@ static void collect(struct cluster_status *status)
                      0);
 }
 
+static void print_text(const struct cluster_status *status, FILE *file)
+{
+    status_print(status, false, file);
+}
+
+static void print_verbose(const struct cluster_status *status, FILE *file)
+{
+    status_print(status, true, file);
+}
+
 /* What a printer says; free(3) it. */
 static char *printed(const struct cluster_status *status,
                      void (*print)(const struct cluster_status *, FILE *))
@@ -233,14 +243,14 @@ START_TEST(a_healthy_cluster_is_told_in_full)
     struct cluster_status status;
 
     collect(&status);
-    ck_assert(status_is_healthy(&status));
+    ck_assert_int_eq(status.health, HEALTH_GOOD);
     ck_assert_uint_eq(status.n_shards, 1);
-    check_prints(&status, status_print,
-                 "cluster 0123456789abcdef, policy 3+2, 5 of 5 nodes up, "
-                 "healthy\n");
-    check_prints(&status, status_print,
+    check_prints(&status, print_text,
+                 "cluster: 0123456789abcdef, policy 3+2, 5 of 5 nodes "
+                 "up\nmetadata: 1 of 1 shards healthy\n");
+    check_prints(&status, print_text,
                  " up         6.00 KiB   1.50 GiB        13\n");
-    check_prints(&status, status_print,
+    check_prints(&status, print_verbose,
                  "shard leader   replicas     inodes    objects  to delete   "
                  "sessions\n"
                  "0     2         5 of 5          12         22         33     "
@@ -266,16 +276,15 @@ START_TEST(a_dead_node_is_told_and_the_others_answer)
 
     stop_fake(&fakes[2]);
     collect(&status);
-    ck_assert(!status_is_healthy(&status));
     ck_assert_int_eq(status.health, HEALTH_DEGRADED);
     ck_assert(status.nodes[0].up);
     ck_assert(status.nodes[1].up);
     ck_assert(!status.nodes[2].up);
     ck_assert_uint_eq(status.shards[0].n_up, 4);
-    check_prints(&status, status_print, "4 of 5 nodes up, degraded\n");
-    check_prints(&status, status_print, " down     ");
+    check_prints(&status, print_text, "4 of 5 nodes up\n");
+    check_prints(&status, print_text, " down     ");
     check_prints(&status, status_print_json, "\"state\":\"down\"");
-    check_prints(&status, status_print, "\n0     2         4 of 5 ");
+    check_prints(&status, print_text, "\n0     2         4 of 5 ");
     check_prints(&status, status_print_json, "\"healthy\":false");
     check_prints(&status, status_print_json,
                  "{\"node\":3,\"up\":false,\"error\":\"");
@@ -290,18 +299,55 @@ START_TEST(a_mass_deletion_alarm_is_reported)
     fakes[3].n_held_orphans = 5000;
     collect(&status);
     ck_assert_int_eq(status.health, HEALTH_DEGRADED);
-    check_prints(&status, status_print, "node 4: mass-deletion alarm");
+    check_prints(&status, print_text, "node 4: mass-deletion alarm");
     check_prints(&status, status_print_json, "no record of 5000 of its blocks");
     status_clear(&status);
 }
 END_TEST
 
+static void check_summary(const char *first_line, bool lists_shards)
+{
+    struct cluster_status status;
+    char *text;
+
+    collect(&status);
+    text = printed(&status, print_text);
+    ck_assert_int_eq(strstr(text, "\nshard leader") != NULL, lists_shards);
+    text[strcspn(text, "\n")] = '\0';
+    ck_assert_str_eq(text, first_line);
+    free(text);
+    status_clear(&status);
+}
+
+START_TEST(status_starts_with_the_health_and_hides_healthy_shards)
+{
+    check_summary("healthy: all data and metadata have full redundancy", false);
+    fakes[1].n_repair = 3;
+    fakes[1].margin = 1;
+    check_summary("degraded: 3 objects to repair", false);
+    fakes[1].n_repair = 0;
+    stop_fake(&fakes[4]);
+    check_summary("degraded: 1 node down, 1 shard with replicas down", true);
+    map->nodes[4].is_dead = true;
+    fakes[1].leads = false;
+    check_summary("at risk: 1 shard without a leader, 1 block per stripe "
+                  "missing, 1 shard with unchecked blocks",
+                  true);
+    stop_fake(&fakes[3]);
+    stop_fake(&fakes[2]);
+    check_summary(
+        "at risk: some data is unavailable, 2 nodes down, 1 shard without a "
+        "leader, 3 blocks per stripe missing, 1 shard with unchecked blocks",
+        true);
+}
+END_TEST
+
 /* By the number of nodes that have restarted. */
 static const char *const verdicts[] = {
-    "blocks: all at home\n2 more nodes may be lost",
-    "unverified since the start of node 1\n1 more node may be lost",
-    "of nodes 1, 2\nredundancy is unverified",
-    "of nodes 1, 2, 3\nredundancy is unverified",
+    "blocks: none missing or misplaced\nredundancy: 2 more nodes may fail",
+    "unverified since the start of node 1\nredundancy: 1 more node may fail",
+    "of nodes 1, 2\nredundancy: unverified",
+    "of nodes 1, 2, 3\nredundancy: unverified",
 };
 
 START_TEST(unverified_nodes_are_no_redundancy)
@@ -315,7 +361,7 @@ START_TEST(unverified_nodes_are_no_redundancy)
     collect(&status);
     ck_assert_int_eq(status.health, _i == 0 ? HEALTH_GOOD : HEALTH_DEGRADED);
     ck_assert_int_eq(status.repair.n_losable, _i < 2 ? 2 - _i : 0);
-    check_prints(&status, status_print, verdicts[_i]);
+    check_prints(&status, print_text, verdicts[_i]);
     status_clear(&status);
 }
 END_TEST
@@ -354,7 +400,7 @@ START_TEST(health_is_what_may_still_be_lost)
     ck_assert_int_eq(status.shards[0].health, troubles[_i].shard);
     ck_assert_int_eq(status.health, troubles[_i].all);
     if (troubles[_i].leader == 0) {
-        check_prints(&status, status_print, "0     nobody ");
+        check_prints(&status, print_text, "0     none ");
         check_prints(&status, status_print_json,
                      "\"health\":\"at risk\",\"replicas\":[");
     }
@@ -372,20 +418,20 @@ static const struct {
     const char *text;
 } repairs[] = {
     { false, 0, 0, false, HEALTH_GOOD,
-      "blocks: all at home\n"
-      "2 more nodes may be lost now without losing data\n" },
+      "blocks: none missing or misplaced\n"
+      "redundancy: 2 more nodes may fail without data loss\n" },
     { true, 0, 0, false, HEALTH_DEGRADED,
-      "blocks: 1 of 1 shards do not know yet where theirs are\n"
-      "redundancy is unverified: no node may be lost until" },
+      "blocks: location check pending in 1 of 1 shards\n"
+      "redundancy: unverified, no node may fail until" },
     { false, 300, 2, false, HEALTH_GOOD, /* they are only elsewhere */
-      "blocks: 300 objects in repair, 150 endangered, 5.00 MiB/s, about 3 "
-      "hours left\n2 more nodes may" },
+      "blocks: 300 objects to repair, 150 endangered, 5.00 MiB/s, about 3 "
+      "hours left\nredundancy: 2 more nodes may" },
     { false, 50, 1, false, HEALTH_DEGRADED,
-      "about 30 minutes left\n1 more node may" },
+      "about 30 minutes left\nredundancy: 1 more node may" },
     { false, 3, 0, false, HEALTH_AT_RISK,
-      "about 109 seconds left\nno more node may be lost now\n" },
-    { false, 3, 1, true, HEALTH_AT_RISK, "no more node may be lost now\n" },
-    { false, 3, 0, true, HEALTH_AT_RISK, "some data cannot be read now" },
+      "about 109 seconds left\nredundancy: none, no further node may fail\n" },
+    { false, 3, 1, true, HEALTH_AT_RISK, "no further node may fail\n" },
+    { false, 3, 0, true, HEALTH_AT_RISK, "some data is unavailable" },
 };
 
 START_TEST(what_is_in_repair_is_told)
@@ -399,7 +445,7 @@ START_TEST(what_is_in_repair_is_told)
         stop_fake(&fakes[4]);
     }
     collect(&status);
-    check_prints(&status, status_print, repairs[_i].text);
+    check_prints(&status, print_text, repairs[_i].text);
     ck_assert_int_eq(status.health, repairs[_i].health);
     status_clear(&status);
 }
@@ -413,7 +459,7 @@ START_TEST(repair_that_lacks_nodes_says_so)
     fakes[1].margin = 1;
     map->nodes[4].is_dead = true;
     collect(&status);
-    check_prints(&status, status_print, "5.00 MiB/s, waits for 1 more node\n");
+    check_prints(&status, print_text, "5.00 MiB/s, waiting for 1 more node\n");
     check_prints(&status, status_print_json, "\"wanting_nodes\":1,");
     status_clear(&status);
 }
@@ -427,13 +473,14 @@ START_TEST(lost_objects_are_in_no_repair)
     fakes[1].n_lost = 20;
     fakes[1].margin = -1;
     collect(&status);
-    check_prints(&status, status_print,
-                 "blocks: 20 objects have lost too many: gabion fsck names the "
-                 "files\nblocks: 20 objects in repair, 0 endangered, ");
+    check_prints(&status, print_text,
+                 "blocks: 20 objects lost: gabion fsck lists the affected "
+                 "files\nblocks: 20 objects to repair, 0 endangered, ");
     status_clear(&status);
     fakes[1].n_lost = 40;
     collect(&status);
-    check_prints(&status, status_print, "names the files\nsome data cannot");
+    check_prints(&status, print_text,
+                 "affected files\nredundancy: none, some data");
     status_clear(&status);
 }
 END_TEST
@@ -447,9 +494,9 @@ START_TEST(blocks_on_dead_nodes_are_not_at_home)
     stop_fake(&fakes[4]);
     collect(&status);
     ck_assert_int_ne(status.health, HEALTH_GOOD);
-    check_prints(&status, status_print,
-                 "blocks: up to 1 of each stripe on nodes that do not answer, "
-                 "waits for 1 more node\n");
+    check_prints(&status, print_text,
+                 "blocks: up to 1 per stripe on unavailable nodes, "
+                 "waiting for 1 more node\n");
     status_clear(&status);
 }
 END_TEST
@@ -463,9 +510,9 @@ static const struct {
 } mixtures[] = {
     { 1, 4, false, HEALTH_GOOD, "2 more nodes may" },
     { 1, 1, false, HEALTH_GOOD, "1 more node may" },
-    { 1, 0, false, HEALTH_GOOD, "no more node may be lost now" },
-    { 4, 1, true, HEALTH_AT_RISK, "no more node may be lost now" },
-    { 5, 0, true, HEALTH_AT_RISK, "some data cannot be read now" },
+    { 1, 0, false, HEALTH_GOOD, "no further node may fail" },
+    { 4, 1, true, HEALTH_AT_RISK, "no further node may fail" },
+    { 5, 0, true, HEALTH_AT_RISK, "some data is unavailable" },
 };
 
 START_TEST(files_that_bear_less_are_what_counts)
@@ -477,7 +524,7 @@ START_TEST(files_that_bear_less_are_what_counts)
         stop_fake(&fakes[4]);
     }
     collect(&status);
-    check_prints(&status, status_print, mixtures[_i].text);
+    check_prints(&status, print_text, mixtures[_i].text);
     ck_assert_int_eq(status.health, mixtures[_i].health);
     status_clear(&status);
 }
@@ -490,7 +537,7 @@ START_TEST(who_leads_in_the_highest_term_is_believed)
     fakes[4].leads = true; /* node 2 has not heard of it */
     fakes[4].term = 8;
     collect(&status);
-    check_prints(&status, status_print,
+    check_prints(&status, print_verbose,
                  "\n0     5         5 of 5          15 ");
     status_clear(&status);
 }
@@ -502,8 +549,8 @@ START_TEST(a_replica_far_behind_is_told)
 
     fakes[3].applied = 5;
     collect(&status);
-    check_prints(&status, status_print,
-                 "\n  replica on node 4: 4995 batches behind\n");
+    check_prints(&status, print_text,
+                 "\n  replica on node 4: 4995 log entries behind\n");
     check_prints(&status, status_print_json, "\"applied\":5,\"lag\":4995}");
     status_clear(&status);
 }
@@ -515,8 +562,8 @@ START_TEST(replica_not_at_work_is_told)
 
     fakes[3].no_shard = true;
     collect(&status);
-    check_prints(&status, status_print,
-                 "\n  replica on node 4: down, not at work\n");
+    check_prints(&status, print_text,
+                 "\n  replica on node 4: down, not running\n");
     status_clear(&status);
 }
 END_TEST
@@ -532,11 +579,10 @@ START_TEST(wrong_clocks_and_old_certificates_are_told)
     fakes[2].certificate_left_s = 86400;
     fakes[3].certificate_left_s = -86400;
     collect(&status);
-    check_prints(&status, status_print,
-                 "node 2: its clock is 3600 s ahead of those of the others");
-    check_prints(&status, status_print, "node 3: its certificate expires on ");
-    check_prints(&status, status_print,
-                 "node 4: its certificate has expired on ");
+    check_prints(&status, print_text,
+                 "node 2: clock skew: 3600 s ahead of the other nodes");
+    check_prints(&status, print_text, "node 3: its certificate expires on ");
+    check_prints(&status, print_text, "node 4: its certificate expired on ");
     check_prints(&status, status_print_json, "\"warnings\":[\"node 2: ");
     status_clear(&status);
 }
@@ -549,7 +595,8 @@ START_TEST(another_node_in_its_place_is_not_up)
     fakes[0].id = 9;
     collect(&status);
     ck_assert(!status.nodes[0].up);
-    ck_assert_str_eq(status.nodes[0].trouble.text, "node 9 answers there");
+    ck_assert_str_eq(status.nodes[0].trouble.text,
+                     "address is in use by node 9");
     status_clear(&status);
 }
 END_TEST
@@ -562,7 +609,7 @@ START_TEST(foreign_words_cannot_forge_lines_or_json)
     fakes[0].detail = "disk \"x\"\nnode 7\x1b[0m";
     collect(&status);
     ck_assert(!status.nodes[0].up);
-    check_prints(&status, status_print, "down     disk \"x\"?node 7?[0m\n");
+    check_prints(&status, print_text, "down     disk \"x\"?node 7?[0m\n");
     check_prints(&status, status_print_json, "disk \\\"x\\\"?node 7?[0m");
     status_clear(&status);
 }
@@ -634,7 +681,7 @@ START_TEST(sizes_have_three_digits)
     collect(&status);
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         status.nodes[0].used = sizes[i].bytes;
-        check_prints(&status, status_print, sizes[i].text);
+        check_prints(&status, print_text, sizes[i].text);
     }
     status_clear(&status);
 }
@@ -648,6 +695,8 @@ int main(void)
     tcase_set_timeout(tcase, 30);
     tcase_add_checked_fixture(tcase, start_all, stop_all);
     tcase_add_test(tcase, a_healthy_cluster_is_told_in_full);
+    tcase_add_test(tcase,
+                   status_starts_with_the_health_and_hides_healthy_shards);
     tcase_add_test(tcase, an_election_is_no_alarm_unless_it_lasts);
     tcase_add_test(tcase, a_dead_node_is_told_and_the_others_answer);
     tcase_add_test(tcase, a_mass_deletion_alarm_is_reported);
