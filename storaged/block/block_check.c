@@ -18,7 +18,7 @@ static void drop_cached(const struct segment *segment,
 int block_store_check(struct block_store *store, const struct block_info *block)
 {
     const struct index_row row = { block->key, block->place, block->length,
-                                   false };
+                                   DAMAGE_NONE };
     struct segment *segment;
     struct record record;
     int rc =
@@ -37,8 +37,9 @@ int block_store_check(struct block_store *store, const struct block_info *block)
     return rc == -EAGAIN ? -ENOENT : rc;
 }
 
-int block_store_mark_damaged(struct block_store *store,
-                             const struct block_info *block)
+static int mark(struct block_store *store,
+                uint64_t place,
+                enum block_damage damage)
 {
     struct index_tx tx;
     int rc;
@@ -47,7 +48,7 @@ int block_store_mark_damaged(struct block_store *store,
     rc = index_tx_begin(store, &tx);
     if (rc == 0) {
         rc = block_store_check_index(
-            store, block_index_mark_damaged(store->index, block->place));
+            store, block_index_mark_damaged(store->index, place, damage));
         if (rc == 0) {
             rc = index_tx_commit(&tx);
         } else {
@@ -56,6 +57,18 @@ int block_store_mark_damaged(struct block_store *store,
     }
     (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
+}
+
+int block_store_mark_damaged(struct block_store *store,
+                             const struct block_info *block)
+{
+    return mark(store, block->place, DAMAGE_FOUND);
+}
+
+int block_store_mark_unreferenced(struct block_store *store,
+                                  const struct block_info *block)
+{
+    return mark(store, block->place, DAMAGE_UNREFERENCED);
 }
 
 int block_store_suspect(struct block_store *store, const struct block_key *key)
@@ -71,7 +84,7 @@ int block_store_suspect(struct block_store *store, const struct block_key *key)
     if (rc != 0) {
         return rc;
     }
-    block = (struct block_info){ row.key, row.place, row.length, false };
+    block = (struct block_info){ row.key, row.place, row.length, row.damage };
     rc = block_store_check(store, &block);
     if (rc != -EBADMSG && rc != -EIO) {
         return rc;

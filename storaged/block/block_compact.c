@@ -165,10 +165,13 @@ static int move_some_locked(struct block_store *store,
                 break;
             }
             after = rows[i].place;
-            rc = rows[i].is_damaged ? 0 : move_block(store, &rows[i], bytes);
+            rc = rows[i].damage != DAMAGE_NONE
+                     ? 0
+                     : move_block(store, &rows[i], bytes);
             if (rc == -EBADMSG) {
                 rc = block_store_check_index(
-                    store, block_index_mark_damaged(store->index, after));
+                    store, block_index_mark_damaged(store->index, after,
+                                                    DAMAGE_FOUND));
             }
         }
     }

@@ -39,7 +39,8 @@ static bool is_whole(const struct walk *walk, const struct index_row *row)
 {
     const struct object_info *object = walk->object;
 
-    return !row->is_damaged && row->key.index < object->k + object->m &&
+    return row->damage == DAMAGE_NONE &&
+           row->key.index < object->k + object->m &&
            row->key.stripe < walk->n_stripes &&
            row->length ==
                stripe_block_size(stripe_length(object->size, object->k,

@@ -49,7 +49,7 @@ static const char *const statement_text[INDEX_STATEMENTS] = {
                             " RETURNING " INDEX_COLUMNS,
     [INDEX_REMOVE_PLACE] = "DELETE FROM block WHERE place=?1"
                            " RETURNING " INDEX_COLUMNS,
-    [INDEX_MARK] = "UPDATE block SET damaged=1 WHERE place=?1",
+    [INDEX_MARK] = "UPDATE block SET damaged=?2 WHERE place=?1",
     [INDEX_REMOVE_RANGE] = "DELETE FROM block WHERE place>=?1 AND place<?2",
     [INDEX_COUNT] = "SELECT count(*),total(length) FROM block"
                     " WHERE place>=?1 AND place<?2",
@@ -139,7 +139,7 @@ int index_read_row(sqlite3_stmt *statement, struct index_row *ret_row)
     ret_row->key.index = be32toh(piece[1]);
     ret_row->place = (uint64_t)sqlite3_column_int64(statement, 1);
     ret_row->length = (uint32_t)sqlite3_column_int64(statement, 2);
-    ret_row->is_damaged = sqlite3_column_int64(statement, 3) != 0;
+    ret_row->damage = (enum block_damage)sqlite3_column_int(statement, 3);
     return 0;
 }
 
@@ -475,8 +475,11 @@ int block_index_remove_place(struct block_index *index,
     return index_run_row(statement, ret_row);
 }
 
-int block_index_mark_damaged(struct block_index *index, uint64_t place)
+int block_index_mark_damaged(struct block_index *index,
+                             uint64_t place,
+                             enum block_damage damage)
 {
+    index_bind_number(index->statements[INDEX_MARK], 2, damage);
     index_bind_number(index->statements[INDEX_MARK], 1, place);
     return run(index, INDEX_MARK);
 }

@@ -23,14 +23,15 @@
 
 #include "common/err.h"
 #include "common/object_id.h"
+#include "storaged/block/block_store.h"
 
 struct block_index;
 
 struct index_row {
     struct block_key key;
-    uint64_t place;  /* see segment.h; not 0 */
-    uint32_t length; /* of the payload */
-    bool is_damaged; /* see block_index_mark_damaged(); false in a new row */
+    uint64_t place;           /* see segment.h; not 0 */
+    uint32_t length;          /* of the payload */
+    enum block_damage damage; /* DAMAGE_NONE in a new row */
 };
 
 struct index_segment {
@@ -81,7 +82,8 @@ MUST_CHECK int block_index_remove_place(struct block_index *index,
 
 /* Mark the block at `place` as damaged, until it is replaced or deleted. */
 MUST_CHECK int block_index_mark_damaged(struct block_index *index,
-                                        uint64_t place);
+                                        uint64_t place,
+                                        enum block_damage damage);
 
 /* Store and read a note: a number that is meant to be lost when the index is
  * lost. A note that was never stored reads as 0. */

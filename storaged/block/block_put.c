@@ -174,7 +174,8 @@ static int put_claimed(struct block_store *store,
             store, block_index_lookup(store->index, &key, row));
     }
     if (rc == 0) {
-        rc = row->is_damaged ? -ENOENT : compare_stored(store, row, payload);
+        rc = row->damage != DAMAGE_NONE ? -ENOENT
+                                        : compare_stored(store, row, payload);
     }
     if (rc != -ENOENT) {
         return rc;
@@ -189,7 +190,7 @@ static int put_claimed(struct block_store *store,
     if (rc == 0) {
         *row = (struct index_row){
             key, place_make(ret_reservation->segment, ret_reservation->offset),
-            payload->length, false
+            payload->length, DAMAGE_NONE
         };
     }
     return rc;

@@ -385,9 +385,8 @@ static int list_range(struct block_store *store,
     }
     rc = block_store_check_index(store, rc);
     for (size_t i = 0; i < n; i++) {
-        ret_blocks[i] =
-            (struct block_info){ rows[i].key, rows[i].place, rows[i].length,
-                                 rows[i].is_damaged };
+        ret_blocks[i] = (struct block_info){ rows[i].key, rows[i].place,
+                                             rows[i].length, rows[i].damage };
     }
     free(rows);
     if (rc == 0) {

@@ -12,11 +12,11 @@
  *    verifies the record's header and returns the checksums in it, with which
  *    the reader verifies the bytes.
  * 3. A place in a segment is used only once. Deletion only erases it.
- * 4. A deletion is recorded in the log before anything is erased, so that no
- *    index rebuild resurrects a block. Like a put, it survives power loss after
- *    the next sync.
- * 5. A block that is moved is on stable storage at its new place before it is
- *    erased at the old one.
+ * 4. A deletion is recorded in the log, on stable storage, before anything is
+ *    erased. Thus no index rebuild resurrects a block, and no power loss leaves
+ *    an erased block in the index.
+ * 5. A block that is moved or replaced is on stable storage at its new place
+ *    before it is erased at the old one.
  * 6. After a failed write or sync the store writes nothing more, because the
  *    state of the kernel's pages is unknown. Reads continue.
  *
@@ -127,13 +127,20 @@ MUST_CHECK int block_store_delete_objects(struct block_store *store,
                                           size_t n_objects,
                                           uint64_t *ret_n_blocks);
 
+/* What is known about a block's integrity. The index stores these values. */
+enum block_damage {
+    DAMAGE_NONE,
+    DAMAGE_FOUND,       /* see block_store_mark_damaged() */
+    DAMAGE_UNREFERENCED /* see block_store_mark_unreferenced() */
+};
+
 struct block_info {
     struct block_key key;
     /* current location (segment.h); while the store is open, later puts get
      * greater places */
     uint64_t place;
     uint32_t length; /* bytes */
-    bool is_damaged; /* see block_store_mark_damaged() */
+    enum block_damage damage;
 };
 
 /* Return up to `limit` blocks in key order after `after` (NULL: from the
@@ -203,6 +210,10 @@ MUST_CHECK int block_store_check(struct block_store *store,
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_mark_damaged(struct block_store *store,
                                         const struct block_info *block);
+
+/* Like block_store_mark_damaged(), for a damaged block that no file needs. */
+MUST_CHECK int block_store_mark_unreferenced(struct block_store *store,
+                                             const struct block_info *block);
 
 /* Handle a reader's report of a damaged block: verify it as block_store_check()
  * does, and mark it if it is damaged.

@@ -303,13 +303,14 @@ static int erase_dead(struct index_tx *tx)
 {
     struct index_row *rows = tx->dead;
     size_t start = 0;
-    int rc = 0;
+    int rc;
 
     if (tx->n_dead == 0) {
         return 0;
     }
-    if (block_store_has_failed(tx->store)) {
-        return -EIO; /* what replaces them may not be on the disk */
+    rc = block_store_sync(tx->store);
+    if (rc < 0) {
+        return rc;
     }
     qsort(rows, tx->n_dead, sizeof *rows, compare_places);
     erasure_begin(&tx->store->erasure, rows, tx->n_dead);

@@ -4,9 +4,11 @@
  * tracks the live blocks of each segment. At its end it erases the records that
  * it has deleted.
  *
- * Erasing precedes the commit. After a crash between the two, recovery finds
- * the deletion in the log, above the offset that the index covers, and repeats
- * it. Readers distinguish such places from damage with erasure.h.
+ * The order is: sync the log, erase, commit. A power failure can keep the holes
+ * and lose the commit, which is not synced. Recovery then finds the deletion,
+ * or the new copy of the block, in the log above the offset that the index
+ * covers, and repeats the transaction. Until the commit, readers distinguish
+ * erased places from damage with erasure.h.
  *
  * Erasing follows all changes, because the erased range around a dead record
  * extends to the next live record, so all live records must be known.

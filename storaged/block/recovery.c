@@ -162,6 +162,9 @@ static int match_segment(struct recovery *recovery,
     }
     if (known->n_live > 0) {
         recovery->store->has_lost = true;
+    }
+    /* A power failure may take a segment that was never synced. */
+    if (known->n_live > 0 && known->covered > 0) {
         log_error("a segment is missing, its blocks are lost segment=%" PRIx64
                   " blocks=%" PRIu64,
                   known->number, known->n_live);
@@ -305,7 +308,7 @@ static int take_record(struct scan *scan,
                        const struct record *record)
 {
     struct index_row row = { record->key, place_make(scan->segment, offset),
-                             record->length, false };
+                             record->length, DAMAGE_NONE };
     int rc = check_record(scan, offset, record);
 
     if (rc < 0) {
@@ -416,13 +419,11 @@ static int scan_segment(struct scan *scan, bool is_last)
 {
     struct block_store *store = scan->recovery->store;
     struct segment *segment = scan->segment;
-    int rc = index_tx_forget(&scan->recovery->tx, segment, segment->covered);
+    int rc;
 
     scan->end = segment->covered;
     drop_cached(scan);
-    if (rc == 0) {
-        rc = scan_records(scan, segment->covered);
-    }
+    rc = scan_records(scan, segment->covered);
     if (rc == 0 && scan->watch.n_failed > 0) {
         keep_unreadable(scan);
     } else if (rc == 0 && is_last) {
@@ -442,8 +443,13 @@ static int recover_segment(struct recovery *recovery,
     struct scan scan = { .watch = { *store->disk, store->disk, 0 },
                          .recovery = recovery };
     struct stat status;
-    int rc;
+    /* The index may have outlived unsynced records in a power failure. Above
+     * `covered` only the scan counts, even if there is nothing to scan. */
+    int rc = index_tx_forget(&recovery->tx, segment, segment->covered);
 
+    if (rc < 0) {
+        return rc;
+    }
     if (segment->covered >= segment->tail) {
         segment_set_mark_synced(&store->set, segment);
         if (segment->covered == segment->tail) {
@@ -495,9 +501,10 @@ static int mark_truncated(struct block_store *store,
             break;
         }
         segment_set_seal(&store->set);
-        if (!row.is_damaged) {
+        if (row.damage == DAMAGE_NONE) {
             store->has_lost = true;
-            rc = block_index_mark_damaged(store->index, row.place);
+            rc =
+                block_index_mark_damaged(store->index, row.place, DAMAGE_FOUND);
         }
     }
     return block_store_check_index(store, rc);

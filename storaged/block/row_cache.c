@@ -73,6 +73,7 @@ bool row_cache_find(struct row_cache *cache,
     if (found.place == 0 || found.tag != tag_of(hash)) {
         return false;
     }
-    *ret_row = (struct index_row){ *key, found.place, found.length, false };
+    *ret_row =
+        (struct index_row){ *key, found.place, found.length, DAMAGE_NONE };
     return true;
 }

@@ -351,7 +351,40 @@ static int look(struct inventory *inventory, struct portion *portion)
     return rc;
 }
 
-/* Tell the shards of damaged blocks that they believe to be at home. */
+/* Whether the block is a copy that belongs on another node, of an object that
+ * is complete on its assigned nodes. */
+static bool is_surplus(const struct inventory *inventory,
+                       const struct portion *portion,
+                       const struct block_info *block)
+{
+    const struct judged *object = object_of(portion, block);
+
+    return object->verdict == OBJECT_SETTLED &&
+           object->layout == portion->map->layout &&
+           !is_home(inventory, portion->map, &block->key);
+}
+
+/* Record in the store whether a file needs this damaged block. `*ret_is_news`
+ * is set if the shard counts the block as intact. */
+static int classify_damage(struct inventory *inventory,
+                           const struct portion *portion,
+                           const struct block_info *block,
+                           bool *ret_is_news)
+{
+    struct block_store *store = inventory->config.store;
+    enum object_verdict verdict = object_of(portion, block)->verdict;
+    bool is_needed = (verdict == OBJECT_SETTLED || verdict == OBJECT_ASTRAY) &&
+                     !is_surplus(inventory, portion, block);
+
+    *ret_is_news = is_needed && verdict == OBJECT_SETTLED;
+    if (verdict == 0 || is_needed == (block->damage == DAMAGE_FOUND)) {
+        return 0;
+    }
+    return is_needed ? block_store_mark_damaged(store, block)
+                     : block_store_mark_unreferenced(store, block);
+}
+
+/* Report to the shards the damaged blocks that they count as intact. */
 static int report_damage(struct inventory *inventory, struct portion *portion)
 {
     size_t n = 0;
@@ -366,8 +399,10 @@ static int report_damage(struct inventory *inventory, struct portion *portion)
     list_objects(portion, false, false);
     rc = ask(inventory, portion);
     for (size_t i = 0; i < portion->n_blocks && rc == 0; i++) {
-        if (object_of(portion, &portion->blocks[i])->verdict ==
-            OBJECT_SETTLED) {
+        bool is_news;
+
+        rc = classify_damage(inventory, portion, &portion->blocks[i], &is_news);
+        if (is_news) {
             portion->blocks[n++] = portion->blocks[i];
         }
     }

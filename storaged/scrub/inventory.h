@@ -16,8 +16,10 @@
  * process started, so clock jumps and downtime make no block older.
  *
  * Damaged blocks (block_store_mark_damaged()) are reported to their shards for
- * as long as those consider the object healthy. At the end of a pass, mostly
- * dead segments are compacted. */
+ * as long as those consider the object healthy. A damaged block that no file
+ * needs is never repaired. It is marked as unreferenced, which hides it from
+ * scrub, until it is deleted or its object is committed. At the end of a pass,
+ * mostly dead segments are compacted. */
 #pragma once
 
 #include <stdint.h>

@@ -148,15 +148,21 @@ static void note_damaged(struct scrubber *scrubber)
     (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
-/* Check a block. One that has gone meanwhile is no news. Errors: nothing is
- * known of it */
+/* Verify a block and record any damage. A block that was deleted meanwhile is
+ * not an error. An error means that the state of the block is unknown. */
 static int check_block(struct scrubber *scrubber,
                        const struct block_info *block)
 {
-    int rc = block_store_check(scrubber->config.store, block);
+    int rc;
 
+    if (block->damage == DAMAGE_UNREFERENCED) {
+        return 0;
+    }
+    rc = block_store_check(scrubber->config.store, block);
     if (rc == -EBADMSG || rc == -EIO) {
-        rc = block_store_mark_damaged(scrubber->config.store, block);
+        rc = block->damage == DAMAGE_NONE
+                 ? block_store_mark_damaged(scrubber->config.store, block)
+                 : 0;
         if (rc == 0) {
             note_damaged(scrubber);
             scrubber->config.found(scrubber->config.context);

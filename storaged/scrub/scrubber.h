@@ -8,7 +8,7 @@
  *
  * A damaged block is marked (block_store_mark_damaged()), and its intact parts
  * stay readable. The inventory reports it to the shard, and repair replaces
- * it. */
+ * it. If the inventory finds that no file needs it, later passes skip it. */
 #pragma once
 
 #include <stdbool.h>

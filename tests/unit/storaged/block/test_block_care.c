@@ -214,7 +214,7 @@ START_TEST(damage_is_found_and_remembered_until_the_block_is_put_again)
     store = fixture_open();
     ck_assert_int_eq(block_store_walk(store, 0, true, 2, list, &n), 0);
     ck_assert_uint_eq(n, 1);
-    ck_assert(list[0].is_damaged && list[0].place == block.place);
+    ck_assert(list[0].damage == DAMAGE_FOUND && list[0].place == block.place);
     ck_assert_int_eq(block_store_get_note(store, 3, &value), 0);
     ck_assert_uint_eq(value, 77);
     ck_assert_int_eq(fixture_check(store, &key, 0, 50000), -EBADMSG);

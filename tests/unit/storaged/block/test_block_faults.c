@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -255,6 +256,121 @@ START_TEST(synced_deletion_survives_the_index_of_before)
 }
 END_TEST
 
+/* The size of the only segment when it was last synced. A power cut discards
+ * what was appended later. */
+static off_t synced_size;
+
+static int sync_and_record_size(struct disk *disk, int fd)
+{
+    struct stat status;
+
+    (void)disk;
+    ck_assert_int_eq(fstat(fd, &status), 0);
+    if (S_ISREG(status.st_mode)) {
+        synced_size = status.st_size;
+    }
+    return disk_system()->sync(disk_system(), fd);
+}
+
+/* Open the store after it has run `work` and lost the unsynced appends. With
+ * `old`, the index has lost its commits too. Punched holes remain. */
+static struct block_store *open_after_power_cut(
+    void (*work)(struct block_store *store, int fd),
+    const struct old_index *old)
+{
+    static struct disk disk;
+    char path[128];
+
+    disk = *disk_system();
+    disk.sync = sync_and_record_size;
+    fixture_options.disk = &disk;
+    ck_assert_uint_eq(
+        fixture_run_and_kill(work, (uint8_t *)&synced_size, sizeof synced_size),
+        sizeof synced_size);
+    ck_assert(fixture_segment(0, path));
+    ck_assert_int_eq(truncate(path, synced_size), 0);
+    if (old != NULL) {
+        restore_index(old);
+    }
+    return fixture_open();
+}
+
+static void send_synced_size(int fd)
+{
+    ck_assert_int_eq(write(fd, &synced_size, sizeof synced_size),
+                     sizeof synced_size);
+}
+
+/* Return the number of blocks in the index. All of them must be intact. */
+static size_t count_intact(struct block_store *store)
+{
+    struct block_info list[3 * N_BLOCKS];
+    size_t n;
+
+    ck_assert_int_eq(block_store_walk(store, 0, false, 3 * N_BLOCKS, list, &n),
+                     0);
+    for (size_t i = 0; i < n; i++) {
+        ck_assert_int_eq(list[i].damage, DAMAGE_NONE);
+        ck_assert_int_eq(block_store_check(store, &list[i]), 0);
+    }
+    return n;
+}
+
+static void index_unsynced_blocks(struct block_store *store, int fd)
+{
+    put_and_sync(store, fd);
+    send_synced_size(fd);
+    put_blocks(store, 2);
+    ck_assert_uint_eq(count_intact(store), 2 * N_BLOCKS);
+}
+
+START_TEST(unsynced_blocks_lost_in_a_power_cut_are_not_damaged)
+{
+    struct block_store *store =
+        open_after_power_cut(index_unsynced_blocks, NULL);
+
+    ck_assert_uint_eq(count_intact(store), N_BLOCKS);
+    ck_assert_uint_eq(count_blocks(store, 2, -ENOENT), N_BLOCKS);
+    put_blocks(store, 2);
+    ck_assert_uint_eq(count_intact(store), 2 * N_BLOCKS);
+    block_store_close(store);
+}
+END_TEST
+
+static void delete_without_sync(struct block_store *store, int fd)
+{
+    struct block_info first;
+    struct stat status;
+    char path[128];
+    uint64_t n_blocks;
+    size_t n;
+
+    ck_assert(fixture_segment(0, path));
+    ck_assert_int_eq(stat(path, &status), 0);
+    synced_size = status.st_size;
+    ck_assert_int_eq(block_store_list(store, NULL, 1, &first, &n), 0);
+    ck_assert_int_eq(block_store_delete_blocks(store, &first, 1, &n_blocks), 0);
+    ck_assert_int_eq(block_store_delete_objects(
+                         store, &(struct object_id){ 7, 2 }, 1, &n_blocks),
+                     0);
+    send_synced_size(fd);
+}
+
+START_TEST(blocks_deleted_before_a_power_cut_are_not_damaged)
+{
+    struct block_store *store = fixture_open();
+    struct old_index old;
+
+    put_blocks(store, 1);
+    put_blocks(store, 2);
+    block_store_close(store);
+    save_index(&old);
+    store = open_after_power_cut(delete_without_sync, &old);
+    ck_assert_uint_eq(count_intact(store), N_BLOCKS - 1);
+    block_store_close(store);
+}
+END_TEST
+
 static void put_only(struct block_store *store, int fd)
 {
     (void)fd;
@@ -389,7 +505,8 @@ START_TEST(what_no_sync_could_write_is_never_taken_for_synced)
     store = fixture_open();
     ck_assert_uint_eq(count_forgetful(store), FORGETFUL_BLOCKS);
     block_store_close(store);
-    ck_assert_int_eq(run_shell("umount $DIR/disk $DIR"), 0);
+    /* The loop device releases the image asynchronously. */
+    ck_assert_int_eq(run_shell("umount $DIR/disk && umount --lazy $DIR"), 0);
 }
 END_TEST
 
@@ -406,6 +523,8 @@ static Suite *block_faults_suite(void)
     tcase_add_checked_fixture(power, fixture_setup, fixture_teardown);
     tcase_set_timeout(power, 60);
     tcase_add_test(power, synced_deletion_survives_the_index_of_before);
+    tcase_add_test(power, unsynced_blocks_lost_in_a_power_cut_are_not_damaged);
+    tcase_add_test(power, blocks_deleted_before_a_power_cut_are_not_damaged);
     tcase_add_test(power, name_of_a_segment_made_before_a_kill_is_synced);
     tcase_add_test(reading, want_of_files_passes);
     tcase_add_test(power, what_no_sync_could_write_is_never_taken_for_synced);

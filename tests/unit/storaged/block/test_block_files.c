@@ -36,7 +36,7 @@ static size_t count_sound(struct block_store *store)
 
     ck_assert_int_eq(block_store_list(store, NULL, 8, blocks, &n), 0);
     for (size_t i = 0; i < n; i++) {
-        n_sound += !blocks[i].is_damaged;
+        n_sound += blocks[i].damage == DAMAGE_NONE;
     }
     return n_sound;
 }

@@ -1,6 +1,7 @@
 /* The inventory deletes only what a majority of the replicas confirms, and
  * stops at an implausible number of orphans. The replicas are fakes. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/inventory.h"
+#include "storaged/scrub/scrubber.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
@@ -34,12 +36,14 @@ static struct fake {
     enum behavior behavior;
 } fakes[REPLICAS];
 
-static enum object_verdict claimed; /* by the leader, for serial 1 */
-static unsigned n_judged;           /* atomic: JudgeObjects calls */
+static _Atomic enum object_verdict claimed; /* by the leader, for serial 1 */
+static unsigned n_judged;                   /* atomic: JudgeObjects calls */
+static unsigned n_reports; /* atomic: objects reported as damaged */
 static struct cluster_map *map;
 static struct rpc_client *rpc;
 static struct block_store *store;
 static struct inventory *inventory;
+static uint32_t node; /* that runs the inventory */
 
 static void reply_as(struct rpc_request *request, enum behavior behavior)
 {
@@ -52,6 +56,8 @@ static void reply_as(struct rpc_request *request, enum behavior behavior)
         struct object_id id;
 
         object_id_decode(message->object[i]->id.data, &id);
+        (void)__atomic_add_fetch(&n_reports, message->object[i]->damaged > 0,
+                                 __ATOMIC_SEQ_CST);
         verdicts[i] = id.serial != 1          ? OBJECT_REFUSED
                       : behavior == DISAGREES ? OBJECT_ASTRAY
                                               : claimed;
@@ -124,11 +130,12 @@ static struct cluster_map *newest_map(void *context)
     return cluster_map_ref(map);
 }
 
+static const struct cluster_view view = { .map = newest_map };
+
 static void start_inventory(void)
 {
-    static const struct cluster_view view = { .map = newest_map };
     const struct inventory_config config = {
-        .store = store, .rpc = rpc, .node = 1, .view = &view
+        .store = store, .rpc = rpc, .node = node, .view = &view
     };
 
     ck_assert_int_eq(inventory_new(&config, &inventory), 0);
@@ -141,7 +148,9 @@ static void setup(void)
     ck_assert_int_eq(rpc_client_new(false, &rpc), 0);
     store = fixture_open();
     inventory = NULL;
+    node = 1;
     n_judged = 0;
+    n_reports = 0;
 }
 
 static void teardown(void)
@@ -233,6 +242,78 @@ START_TEST(the_alarm_keeps_orphans_until_the_administrator_allows)
     inventory_allow_deletion(inventory);
     WAIT_UNTIL(stored_blocks() == 0);
     ck_assert_uint_eq(held_blocks(), 0);
+}
+END_TEST
+
+/* ----------------------------------------------------------- damaged blocks */
+
+static void wake_inventory(void *context)
+{
+    (void)context;
+    inventory_wake(inventory);
+}
+
+/* Run a scrub pass. Returns the number of damaged blocks that it reports. */
+static uint64_t scrub(void)
+{
+    const struct scrubber_config config = { store, &view, wake_inventory,
+                                            NULL };
+    struct scrubber *scrubber;
+    struct scrub_state state;
+
+    ck_assert_int_eq(scrubber_new(&config, &scrubber), 0);
+    scrubber_hurry(scrubber);
+    ck_assert_int_eq(scrubber_start(scrubber), 0);
+    WAIT_UNTIL((scrubber_get_state(scrubber, &state), !state.is_running));
+    scrubber_stop(scrubber);
+    scrubber_free(scrubber);
+    return state.n_found;
+}
+
+/* Store a block of the object with serial 1 and damage it. Orphans and surplus
+ * copies stay, because no block gets old enough. */
+static void start_with_damaged_block(bool is_assigned)
+{
+    struct block_key key = fixture_key(1, 0, 0);
+    char path[128];
+    int fd;
+
+    start_replicas(unanimous);
+    map->orphan_after_s = 0;
+    node = placement_nodes(map->placement, &key.object)[is_assigned ? 0 : 1];
+    ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    ck_assert(fixture_segment(0, path));
+    fd = open(path, O_WRONLY);
+    ck_assert_int_eq(pwrite(fd, "damage", 6, record_header_size(SIZE)), 6);
+    (void)close(fd);
+    start_inventory();
+    ck_assert_uint_eq(scrub(), 1);
+}
+
+/* The last case is a surplus copy. */
+static const enum object_verdict unneeded[] = { OBJECT_UNKNOWN, OBJECT_GARBAGE,
+                                                OBJECT_REFUSED,
+                                                OBJECT_SETTLED };
+
+START_TEST(scrub_stops_reporting_a_damaged_block_that_no_file_needs)
+{
+    claimed = unneeded[_i];
+    start_with_damaged_block(claimed != OBJECT_SETTLED);
+    WAIT_UNTIL(scrub() == 0);
+    ck_assert_uint_eq(stored_blocks(), 1);
+    ck_assert_uint_eq(__atomic_load_n(&n_reports, __ATOMIC_SEQ_CST), 0);
+}
+END_TEST
+
+START_TEST(damage_is_reported_again_when_the_object_is_committed)
+{
+    claimed = OBJECT_UNKNOWN;
+    start_with_damaged_block(true);
+    WAIT_UNTIL(scrub() == 0);
+    claimed = OBJECT_SETTLED;
+    inventory_wake(inventory);
+    WAIT_UNTIL(__atomic_load_n(&n_reports, __ATOMIC_SEQ_CST) > 0);
+    ck_assert_uint_eq(scrub(), 1);
 }
 END_TEST
 
@@ -357,6 +438,11 @@ int main(void)
                    the_alarm_keeps_orphans_until_the_administrator_allows);
     tcase_add_loop_test(tcase, a_plausible_share_is_deleted_by_the_next_pass, 0,
                         2);
+    tcase_add_loop_test(
+        tcase, scrub_stops_reporting_a_damaged_block_that_no_file_needs, 0,
+        sizeof unneeded / sizeof *unneeded);
+    tcase_add_test(tcase,
+                   damage_is_reported_again_when_the_object_is_committed);
     tcase_add_test(tcase, the_alarm_does_not_expire);
     tcase_add_loop_test(tcase, few_orphans_are_deleted_while_a_shard_is_down, 0,
                         2);
