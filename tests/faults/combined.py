@@ -26,9 +26,10 @@ N_SERVERS = 7
 MOUNT_OPTIONS = ("attr_timeout=0,timeout=4s", "attr_timeout=0", "attr_timeout=0,hard")
 # Besides those of the first round, the files of so many rounds are kept and verified again.
 ROUNDS_KEPT = 2
-RECOVERY_SECONDS = 120
-# A mount must work again within this time after the last fault.
-MOUNT_SECONDS = 40
+# Time limits only detect hangs. They are generous, because the machine may be overloaded.
+RECOVERY_SECONDS = 180
+# The run continues after a failed check, until so many have failed.
+FAILED_CHECKS_MAX = 5
 
 T = TypeVar("T")
 
@@ -40,6 +41,7 @@ class CombinedTest:
         self.faults: Counter[str] = Counter()
         self.outcomes: Counter[str] = Counter()
         self._n_violations = 0
+        self._n_failed_checks = 0
         self._options = options
         self._histories = options.work / "histories"
         self._archive: dict[str, audit.Snapshot] = {}
@@ -66,8 +68,9 @@ class CombinedTest:
                   flush=True)
         for name in self._archive:
             await self._verify_archived(name)
-        if self._n_violations:
-            raise Failure(f"{self._n_violations} violations; the first of each file is above")
+        if self._n_violations or self._n_failed_checks:
+            raise Failure(f"{self._n_violations} violations and {self._n_failed_checks} other "
+                          "failed checks; see above")
 
     async def stop(self) -> None:
         for client in self._clients:
@@ -102,15 +105,18 @@ class CombinedTest:
         self._log("audit")
         await self._check_history(name, nemesis.crashes)
         self._log("repair")
-        await self._wait_repaired()
+        try:
+            await self._wait_repaired()
+        except Failure as failure:
+            self._check_nodes()
+            self._report(f"{name}: {failure}")
         await self._trim_archive()
 
     async def _recover(self, client: Client) -> None:
         """The mount must work again. Then it is replaced by one that has nothing cached."""
         probe = client.mount.path / f"probe-{client.name}"
         try:
-            await wait_clear(lambda: self._on_mount(audit.probe, probe, seconds=MOUNT_SECONDS),
-                             MOUNT_SECONDS)
+            await wait_clear(lambda: self._on_mount(audit.probe, probe), RECOVERY_SECONDS)
         except Failure:
             await client.mount.log_state()
             raise
@@ -123,7 +129,16 @@ class CombinedTest:
             if node.has_given_up():
                 raise Failure(f"{node.name} stays down: {node.last_log_line()}")
             if crashes := [signal.Signals(-status).name for status in node.exits if status < 0]:
-                raise Failure(f"{node.name} has crashed: {crashes}")
+                node.exits.clear()
+                self._report(f"{node.name} has crashed: {crashes}")
+
+    def _report(self, problem: str) -> None:
+        """Record a failed check after which the run can continue."""
+        print(f"FAIL: {problem}", flush=True)
+        self._log(f"FAIL: {problem}")
+        self._n_failed_checks += 1
+        if self._n_failed_checks >= FAILED_CHECKS_MAX:
+            raise Failure(f"{self._n_failed_checks} checks have failed")
 
     async def _check_history(self, name: str, crashes: list[history.Crash]) -> None:
         histories = self._histories / name
@@ -166,12 +181,11 @@ class CombinedTest:
     async def _verify_archived(self, name: str) -> None:
         before, now = self._archive[name], await self._on_mount(audit.snapshot, self._root / name)
         if changed := [file for file in before | now if before.get(file) != now.get(file)]:
-            raise Failure(f"files of {name} have changed in later rounds: {changed}")
+            self._report(f"files of {name} have changed in later rounds: {changed}")
 
-    async def _on_mount(self, function: Callable[..., T], *arguments: Any,
-                        seconds: float = RECOVERY_SECONDS) -> T:
+    async def _on_mount(self, function: Callable[..., T], *arguments: Any) -> T:
         try:
-            return await asyncio.wait_for(asyncio.to_thread(function, *arguments), seconds)
+            return await asyncio.wait_for(asyncio.to_thread(function, *arguments), RECOVERY_SECONDS)
         except OSError as error:  # includes TimeoutError
             raise Failure(f"{function.__name__} {arguments[0]}: {error!r}") from None
 

@@ -1,4 +1,5 @@
 """An ext4 filesystem on a loop device, which can lose its unsynced writes, fail and fill up."""
+import errno
 import fcntl
 import os
 import struct
@@ -60,14 +61,15 @@ class Disk:
         self._is_cut = True
 
     def fill(self, leave: int) -> None:
-        """Allocate all but `leave` bytes of the free space."""
+        """Allocate all but `leave` bytes of the free space, or as much as the node leaves."""
         space = os.statvfs(self.path)
-        with self._filler.open("wb") as filler:
-            try:
-                os.posix_fallocate(filler.fileno(), 0, space.f_bavail * space.f_frsize - leave)
-            except OSError:
-                if os.fstat(filler.fileno()).st_blocks == 0:
-                    raise
+        size = space.f_bavail * space.f_frsize - leave
+        try:
+            with self._filler.open("wb") as filler:
+                os.posix_fallocate(filler.fileno(), 0, max(size, 1))
+        except OSError as error:
+            if error.errno != errno.ENOSPC:
+                raise
 
     async def free(self) -> None:
         """Undo fill(), durably."""

@@ -5,6 +5,7 @@ Limits that keep the documented guarantees in force:
 - At most M servers have a fault at any time, except in a power cut.
 - Only one server per round loses synced data, since fsync promises k+1 blocks and not k+m. It
   counts as faulty until the round ends, when the test waits for the repair.
+- Bit rot spares the last intact file that identifies a data directory.
 """
 import asyncio
 import contextlib
@@ -22,6 +23,8 @@ from .workload import WORKLOADS
 M = 2
 SESSION_SECONDS = 15
 OPS_PER_FAULT = 60
+# A node needs one of these files to recognize its data directory. On a new disk it has only one.
+IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 
 # The faults of a full round. Each name is a method of Nemesis.
 SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
@@ -55,6 +58,7 @@ class Nemesis:
         self._log = log
         self._count_ops = count_ops
         self._faulty: set[Server | Client] = set()
+        self._intact_identity = IDENTITY_FILES  # of the damaged server
         # Held while processes, disks or links change state, so that such steps do not interleave.
         self._hardware = asyncio.Lock()
 
@@ -154,6 +158,10 @@ class Nemesis:
             kinds = damage.files_by_kind(server.node.data)
             paths = [path for kind in sorted(kinds) for path in kinds[kind]]
             for path in self._random.sample(paths, min(3, len(paths))):
+                if path.name in IDENTITY_FILES:
+                    self._intact_identity -= {path.name}
+                    if not self._intact_identity & kinds.keys():
+                        continue
                 with contextlib.suppress(FileNotFoundError):
                     self._log(f"{server.name} {path.name}: {damage.flip_bit(path, self._random)}")
 

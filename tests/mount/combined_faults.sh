@@ -23,11 +23,11 @@ fi
 
 make_network
 make_config "id = 1234567812345678" "policy = ec:4+2" "shards = 4" "dead_after = 10" \
-    "scrub_period = 30" "rewrite_after = 3" "orphan_after = 60"
+    "scrub_period = 30" "rewrite_after = 3"
 for id in $(node_ids); do
     echo "reserve = 16M" >>"$work/cluster/node$id/storaged.conf"
 done
 
-PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state inside 100 \
+PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state inside 100 "$top/tests/faults/private_mounts.sh" \
     python3 -B -m faults.combined --build "$build" --work "$work" --seed "$seed" \
     --logs "$build/fault-logs/combined-$seed" --namespaces "$(network_of '')" "${@:2}"

@@ -19,6 +19,6 @@ fi
 
 # The clusters use fixed ports on a loopback interface of their own.
 PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state unshare --net \
-    sh -c 'ip link set lo up && exec "$@"' sh \
+    sh -c 'ip link set lo up && exec "$@"' sh "$top/tests/faults/private_mounts.sh" \
     python3 -B -m faults.sweep --build "$build" --work "$work" --seed "$seed" \
     --logs "$build/fault-logs/sweep-$seed" "$@"
