@@ -3,7 +3,9 @@ check = declare_dependency(dependencies: check,
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 everything = [storaged, fusefs, client, ctl, proto, common, grpc, inih, isal, jerasure]
 
-add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'))
+# For scripts/test, which loads the machine fully: hence the longer time limits.
+add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),
+  env: {'CK_TIMEOUT_MULTIPLIER': '5'}, timeout_multiplier: 2)
 
 subdir('unit')
 subdir('cluster')

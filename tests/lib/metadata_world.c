@@ -202,7 +202,8 @@ int metadata_world_call(struct metadata_world *world,
         .lane = RPC_CONTROL,
         .request = request,
         .reply_type = reply_type,
-        .deadline_ms = clock_mono_ms() + CALL_MS,
+        .deadline_ms =
+            clock_mono_ms() + (world->call_ms > 0 ? world->call_ms : CALL_MS),
     };
     struct rpc_peer *peer;
     int rc = rpc_client_peer(

@@ -29,6 +29,7 @@ struct metadata_world {
     struct rpc_client *client; /* owned: of the test */
     struct world_node nodes[WORLD_NODES_MAX + 1]; /* by id */
     uint32_t shunned; /* metadata_world_submit() does not ask it; 0: none */
+    int64_t call_ms;  /* timeout of each call; 0: two seconds */
     /* From the next start on, as in struct metadata_config. */
     int64_t expiry_ms;
     uint64_t reserve;

@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -559,6 +560,11 @@ START_TEST(kill_in_the_middle_of_commits_loses_none)
             apply_until_killed(fds[1]);
         }
         (void)close(fds[1]);
+        if (round % 2 == 1) { /* not before its first commit */
+            struct pollfd commit = { .fd = fds[0], .events = POLLIN };
+
+            ck_assert_int_eq(poll(&commit, 1, -1), 1);
+        }
         (void)nanosleep(&moment, NULL);
         ck_assert_int_eq(kill(child, SIGKILL), 0);
         ck_assert_int_eq(waitpid(child, &status, 0), child);

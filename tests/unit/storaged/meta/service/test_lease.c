@@ -631,6 +631,7 @@ START_TEST(a_session_has_only_so_many_locks_and_leases)
     int error;
 
     start(1, 1, 600000);
+    world.call_ms = 60000; /* a resent op would count twice */
     holder = mount_open(&world);
     (void)snprintf(
         sql, sizeof sql,
