@@ -6,21 +6,21 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "common/clock.h"
+#include "common/command_line.h"
 #include "common/config.h"
 #include "common/log.h"
 #include "proto/cluster_client.h"
 #include "storaged/backup/backup.h"
 #include "storaged/backup/restore.h"
 #include "storaged/daemon_options.h"
-#include "storaged/state/superblock.h"
+#include "storaged/offline.h"
 
 #define MAP_TIMEOUT_MS 10000
 #define KEEP_DEFAULT   "7d"
 
-/* Exit statuses, as --help tells them. */
+/* Exit statuses, as listed in --help. */
 enum {
     EXIT_DONE = 0,
     EXIT_PART = 1,
@@ -48,9 +48,9 @@ static void print_time(int64_t time_ns, char ret_text[32])
 
 /* ------------------------------------------------------------------- backup */
 
-static int take(struct rpc_client *rpc,
-                struct cluster_map *map,
-                const char *dir)
+static int take_backup(struct rpc_client *rpc,
+                       struct cluster_map *map,
+                       const char *dir)
 {
     const struct backup backup = {
         .rpc = rpc, .map = map, .dir = dir, .progress = stderr
@@ -65,11 +65,11 @@ static int take(struct rpc_client *rpc,
                     msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     print_time(result.taken_ns, taken);
-    (void)printf("%s: all metadata as of %s, %" PRIu64 " KiB\n", dir, taken,
-                 result.size >> 10);
+    (void)printf("%s: backup of all metadata as of %s, %" PRIu64 " KiB\n", dir,
+                 taken, result.size >> 10);
     if (result.n_found > 0) {
-        (void)printf("it contradicts itself in %" PRIu64
-                     " places: see gabion fsck --metadata\n",
+        (void)printf("the metadata has %" PRIu64
+                     " inconsistencies: run gabion fsck --metadata\n",
                      result.n_found);
     }
     return result.n_found == 0 ? EXIT_DONE : EXIT_PART;
@@ -85,18 +85,18 @@ int backup_main(int argc, char *const *argv)
     int status = EXIT_FAILED;
     int rc;
 
-    if (argc < 3) {
+    if (argc < 4) {
         return fail("backup", EXIT_USAGE, "see gabion backup --help");
     }
     log_set_level(LOG_WARN);
-    query.seeds = (const char *const *)argv + 2;
-    query.n_seeds = (size_t)argc - 2;
-    rc = cluster_client_new(*argv[1] != '\0' ? argv[1] : NULL, &rpc, &msg);
+    query.seeds = (const char *const *)argv + 3;
+    query.n_seeds = (size_t)argc - 3;
+    rc = cluster_client_new(*argv[2] != '\0' ? argv[2] : NULL, &rpc, &msg);
     if (rc == 0) {
         rc = cluster_client_get_map(rpc, &query, &map, &msg);
     }
     if (rc == 0) {
-        status = take(rpc, map, argv[0]);
+        status = take_backup(rpc, map, argv[1]);
     } else {
         (void)fail("backup", status,
                    msg.text[0] != '\0' ? msg.text : err_text(rc));
@@ -111,86 +111,78 @@ int backup_main(int argc, char *const *argv)
 /* clang-format off */
 static const char restore_usage[] =
     "gabion restore --config FILE BACKUP [--keep TIME]\n"
-    "\n"
-    "Go on with a backup of the metadata (gabion backup) when the metadata of all\n"
-    "nodes is lost, and their blocks are not:\n"
-    "\n"
-    "  1. Stop all nodes.\n"
-    "  2. On each node move the directory meta away, if there is one, out of the\n"
-    "     directory that `data` in its storaged.conf names.\n"
-    "  3. On one node, any, run\n"
-    "         gabion restore --config storaged.conf BACKUP\n"
-    "     It needs room for all metadata. Its files are to belong to the user that\n"
-    "     the node runs as: run it as that one, or chown them.\n"
-    "  4. Start all nodes. The others get their metadata from this one.\n"
-    "  5. gabion fsck tells which files are not whole.\n"
-    "\n"
-    "All names and attributes are those of the backup. So are the bytes of files that\n"
-    "have not changed since. What was deleted or overwritten after the backup may be\n"
-    "gone from the nodes, and is reported by gabion fsck; what was written after it\n"
-    "has no name any more. Its blocks are kept for TIME, in case that a newer backup\n"
-    "is found, and then deleted. If they are many, the deletion needs your consent:\n"
-    "see --allow-deletion in gabion scrub --help.\n"
-    "\n"
-    "Options:\n"
-    "  --config FILE  storaged.conf of the node\n"
-    "  --keep TIME    how long blocks are kept that the backup does not know, such as\n"
-    "                 12h; " KEEP_DEFAULT " by default\n"
-    "  --help         this text\n"
-    "\n"
-    "Exit status: 0 done; 2 it cannot be done, as when the node runs or has metadata,\n"
-    "nothing has been changed then; 3 wrong usage.\n";
+"\n"
+"Restore the metadata from a backup (see gabion backup) after all nodes have lost\n"
+"their metadata but still have their blocks:\n"
+"\n"
+"  1. Stop all nodes.\n"
+"  2. On each node, move the directory meta, if it exists, out of the data\n"
+"     directory (`data` in storaged.conf).\n"
+"  3. On any one node, as root or as the user that the node runs as, run\n"
+"         gabion restore --config storaged.conf BACKUP\n"
+"     This node needs disk space for all metadata. The restored files get the\n"
+"     owner of the data directory.\n"
+"  4. Start all nodes. The others copy the metadata from the restored node.\n"
+"  5. Run gabion fsck to list the damaged files.\n"
+"\n"
+"All names and attributes return to the time of the backup. Files that have not\n"
+"changed since then are intact. Data that was deleted or overwritten after the\n"
+"backup may be gone, which gabion fsck reports. Data written after the backup\n"
+"belongs to no file. Its blocks are kept for TIME, in case a newer backup is\n"
+"found, and are then deleted. Deleting many blocks requires confirmation: see\n"
+"--allow-deletion in gabion scrub --help.\n"
+"\n"
+"Options:\n"
+"  --config FILE  the node's storaged.conf\n"
+"  --keep TIME    how long to keep blocks that the backup does not reference,\n"
+"                 such as 12h (default: " KEEP_DEFAULT ")\n"
+"  --help         show this help\n"
+"\n"
+"Exit status: 0 success; 2 failure, for example because the node is running or\n"
+"still has metadata, in which case nothing was changed; 3 usage error.\n";
 /* clang-format on */
 
-/* What the command line says; all borrowed. */
-struct restore_words {
-    const char *config;
-    const char *backup;
-    const char *keep;
-};
-
-static int parse(int argc, char *const *argv, struct restore_words *ret_words)
+/* Fill in `restore` and `*ret_config`. Errors, described in `msg`: -EINVAL */
+static int parse(int argc,
+                 char *const *argv,
+                 const char **ret_config,
+                 struct restore *restore,
+                 struct errmsg *msg)
 {
-    *ret_words = (struct restore_words){ .keep = KEEP_DEFAULT };
-    for (int i = 0; i < argc; i++) {
-        const char *config = config_option_value(argc, argv, &i, "--config");
-        const char *keep = config == NULL
-                               ? config_option_value(argc, argv, &i, "--keep")
-                               : NULL;
+    static const struct option options[] = {
+        { "config", required_argument, NULL, 'c' },
+        { "keep", required_argument, NULL, 'k' },
+        { 0 },
+    };
+    const char *keep = KEEP_DEFAULT;
+    struct command_line line;
+    int key;
 
-        if (config != NULL) {
-            ret_words->config = config;
-        } else if (keep != NULL) {
-            ret_words->keep = keep;
-        } else if (argv[i][0] != '-' && ret_words->backup == NULL) {
-            ret_words->backup = argv[i];
+    command_line_init(&line, argc, argv, "", options);
+    while ((key = command_line_next(&line, msg)) > 0) {
+        if (key == 'c') {
+            *ret_config = line.value;
+        } else if (key == 'k') {
+            keep = line.value;
+        } else if (restore->backup == NULL) {
+            restore->backup = line.value;
         } else {
+            errmsg_set(msg, "unknown argument '%s': see --help", line.value);
             return -EINVAL;
         }
     }
-    return ret_words->config != NULL && ret_words->backup != NULL ? 0 : -EINVAL;
-}
-
-/* The node must not run: its superblock is held meanwhile. */
-static int restore_node(const struct daemon_options *options,
-                        const struct cluster_map *map,
-                        struct restore *restore,
-                        int64_t *ret_taken_ns,
-                        struct errmsg *msg)
-{
-    struct superblock *superblock = NULL;
-    int rc =
-        superblock_open(options->data, map->id, options->id, &superblock, msg);
-
-    if (rc == 0) {
-        restore->data = options->data;
-        restore->cluster = map->id;
-        restore->node = options->id;
-        restore->incarnation = superblock_incarnation(superblock);
-        rc = restore_run(restore, ret_taken_ns, msg);
+    if (key < 0) {
+        return key;
     }
-    superblock_close(superblock);
-    return rc;
+    if (*ret_config == NULL || restore->backup == NULL) {
+        errmsg_set(msg, "--config FILE and a backup are required: see --help");
+        return -EINVAL;
+    }
+    if (config_parse_duration(keep, &restore->keep_ms) != 0) {
+        errmsg_set(msg, "--keep: '%s' is not a duration such as 12h", keep);
+        return -EINVAL;
+    }
+    return 0;
 }
 
 static int run(const char *config, struct restore *restore)
@@ -206,7 +198,7 @@ static int run(const char *config, struct restore *restore)
         rc = cluster_map_load(options.cluster, &map, &msg);
     }
     if (rc == 0) {
-        rc = restore_node(&options, map, restore, &taken_ns, &msg);
+        rc = offline_restore(&options, map, restore, &taken_ns, &msg);
     }
     cluster_map_unref(map);
     daemon_options_clear(&options);
@@ -215,30 +207,23 @@ static int run(const char *config, struct restore *restore)
                     msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     print_time(taken_ns, taken);
-    (void)printf("the metadata is that of %s: now start all nodes\n", taken);
+    (void)printf("restored the metadata as of %s: now start all nodes\n",
+                 taken);
     return EXIT_DONE;
 }
 
 int restore_main(int argc, char *const *argv)
 {
-    struct restore_words words;
     struct restore restore = { .backup = NULL };
+    struct errmsg msg = { "" };
+    const char *config = NULL;
 
-    for (int i = 0; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
-            (void)fputs(restore_usage, stdout);
-            return EXIT_DONE;
-        }
+    if (command_line_has_help(argc, argv)) {
+        (void)fputs(restore_usage, stdout);
+        return EXIT_DONE;
     }
     log_set_level(LOG_WARN);
-    if (parse(argc, argv, &words) != 0) {
-        return fail("restore", EXIT_USAGE,
-                    "give --config FILE and a backup: see gabion restore "
-                    "--help");
-    }
-    if (config_parse_duration(words.keep, &restore.keep_ms) != 0) {
-        return fail("restore", EXIT_USAGE, "--keep needs a time such as 12h");
-    }
-    restore.backup = words.backup;
-    return run(words.config, &restore);
+    return parse(argc, argv, &config, &restore, &msg) == 0
+               ? run(config, &restore)
+               : fail("restore", EXIT_USAGE, msg.text);
 }

@@ -2,9 +2,9 @@
  * status. */
 #pragma once
 
-/* `argv` is "DIR IDENTITY NODE...", as `gabion backup` passes it. An empty
- * IDENTITY means none. */
+/* `argv` is "--backup DIR IDENTITY NODE...", as `gabion backup` passes it. An
+ * empty IDENTITY means none. */
 int backup_main(int argc, char *const *argv);
 
-/* `argv` holds the arguments that follow `gabion restore`. */
+/* `argv` is "--restore" and the arguments of `gabion restore`. */
 int restore_main(int argc, char *const *argv);

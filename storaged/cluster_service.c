@@ -10,7 +10,7 @@
 
 #define PROTOCOL 1u /* major version of the wire */
 
-#define WAIT_MS_MAX 60000u /* however long a caller wants to wait */
+#define WAIT_MS_MAX 60000u /* upper limit of a long poll */
 
 struct cluster_service {
     uint64_t cluster;
@@ -19,26 +19,26 @@ struct cluster_service {
     struct rpc_method methods[2];
 };
 
-/* A question that waits for a new map. */
-struct held {
+/* A GetMap request that waits for a new map. */
+struct long_poll {
     struct map_wait wait;
     struct rpc_request *rpc; /* owned */
 };
 
-/* What is wrong with the question: a positive errno, with words in `msg`. */
-static int judge(const struct cluster_service *service,
-                 const Gabion__GetMapRequest *request,
-                 struct errmsg *msg)
+/* Returns 0, or a positive errno for the reply, described in `msg`. */
+static int check_request(const struct cluster_service *service,
+                         const Gabion__GetMapRequest *request,
+                         struct errmsg *msg)
 {
     if (request->protocol != PROTOCOL) {
         errmsg_set(msg,
-                   "this node speaks version %u of the protocol, not %u: "
-                   "upgrade the older side",
+                   "protocol version mismatch: this node uses version %u, the "
+                   "caller version %u; upgrade the older side",
                    PROTOCOL, request->protocol);
         return EPROTONOSUPPORT;
     }
     if (request->cluster != 0 && request->cluster != service->cluster) {
-        errmsg_set(msg, "this node is of another cluster");
+        errmsg_set(msg, "this node belongs to another cluster");
         return ESTALE;
     }
     return 0;
@@ -54,7 +54,8 @@ static void refuse(struct rpc_request *rpc, int error, struct errmsg *msg)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-/* A client hears of no other one: the map names directories, too. */
+/* Remove the other clients from a client's copy of the map, because their
+ * entries contain directory names. */
 static void hide_clients(struct rpc_request *rpc, Gabion__ClusterMap *message)
 {
     struct rpc_caller caller;
@@ -74,8 +75,9 @@ static void hide_clients(struct rpc_request *rpc, Gabion__ClusterMap *message)
     message->n_client = n;
 }
 
-/* Answer with the map, unless the caller knows it. */
-static void answer(struct rpc_request *rpc, const struct cluster_map *map)
+/* Reply with the map, or without it if the caller has this version. */
+static void reply_with_map(struct rpc_request *rpc,
+                           const struct cluster_map *map)
 {
     const Gabion__GetMapRequest *request =
         (const Gabion__GetMapRequest *)rpc_request_message(rpc);
@@ -99,32 +101,33 @@ static void answer(struct rpc_request *rpc, const struct cluster_map *map)
 }
 
 /* map_wait.done */
-static void answer_held(struct map_wait *wait, struct cluster_map *map)
+static void finish_poll(struct map_wait *wait, struct cluster_map *map)
 {
-    struct held *held = CONTAINER_OF(wait, struct held, wait);
+    struct long_poll *long_poll = CONTAINER_OF(wait, struct long_poll, wait);
 
-    answer(held->rpc, map);
-    free(held);
+    reply_with_map(long_poll->rpc, map);
+    free(long_poll);
 }
 
-/* Answer when there is a newer map, or when the time is over. */
-static void hold(struct cluster_service *service,
-                 struct rpc_request *rpc,
-                 const Gabion__GetMapRequest *request)
+/* Reply once a newer map exists, or when the caller's timeout expires. */
+static void start_poll(struct cluster_service *service,
+                       struct rpc_request *rpc,
+                       const Gabion__GetMapRequest *request)
 {
     uint32_t wait_ms =
         request->wait_ms < WAIT_MS_MAX ? request->wait_ms : WAIT_MS_MAX;
-    struct held *held = malloc(sizeof *held);
+    struct long_poll *long_poll = malloc(sizeof *long_poll);
 
-    if (held == NULL) {
+    if (long_poll == NULL) {
         rpc_refuse(rpc, -ENOMEM, "out of memory");
         return;
     }
-    *held = (struct held){ .rpc = rpc,
-                           .wait = { .known = request->known,
-                                     .deadline_ms = clock_mono_ms() + wait_ms,
-                                     .done = answer_held } };
-    map_keeper_wait(service->maps, &held->wait);
+    *long_poll =
+        (struct long_poll){ .rpc = rpc,
+                            .wait = { .known = request->known,
+                                      .deadline_ms = clock_mono_ms() + wait_ms,
+                                      .done = finish_poll } };
+    map_keeper_wait(service->maps, &long_poll->wait);
 }
 
 static void handle_get_map(struct rpc_request *rpc, void *context)
@@ -133,29 +136,30 @@ static void handle_get_map(struct rpc_request *rpc, void *context)
         (const Gabion__GetMapRequest *)rpc_request_message(rpc);
     struct cluster_service *service = context;
     struct errmsg msg = { "" };
-    int error = judge(service, request, &msg);
+    int error = check_request(service, request, &msg);
 
     if (error != 0) {
         refuse(rpc, error, &msg);
     } else if (request->wait_ms > 0 && request->known > 0) {
-        hold(service, rpc, request);
+        start_poll(service, rpc, request);
     } else {
         struct cluster_map *map = map_keeper_get(service->maps);
 
-        answer(rpc, map);
+        reply_with_map(rpc, map);
         cluster_map_unref(map);
     }
 }
 
-/* A mount asks once for each key, and the file is a small one: so the poller
- * may read it. Errors: -ESTALE, those of data_keys_find() */
+/* This reads a file on the poller thread, which is acceptable because the file
+ * is small and a mount requests each key once. Errors: -ESTALE, those of
+ * data_keys_find() */
 static int find_key(struct cluster_service *service,
                     const Gabion__GetKeyRequest *request,
                     struct cipher_key *ret_key,
                     struct errmsg *msg)
 {
     if (request->cluster != service->cluster) {
-        errmsg_set(msg, "this node is of another cluster");
+        errmsg_set(msg, "this node belongs to another cluster");
         return -ESTALE;
     }
     return request->check != 0

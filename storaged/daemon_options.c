@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/command_line.h"
 #include "common/config.h"
 #include "common/metrics_http.h"
 #include "storaged/health/disk_monitor.h"
@@ -19,124 +20,129 @@ int daemon_command_parse(int argc,
                          struct daemon_command *ret_command,
                          struct errmsg *msg)
 {
-    *ret_command = (struct daemon_command){ .action = DAEMON_RUN };
-    for (int i = 1; i < argc; i++) {
-        const char *config;
-        const char *shards;
+    static const struct option options[] = {
+        { "config", required_argument, NULL, 'c' },
+        { "recover", no_argument, NULL, 'r' },
+        { "shards", required_argument, NULL, 's' },
+        { "help", no_argument, NULL, 'h' },
+        { "version", no_argument, NULL, 'v' },
+        { 0 },
+    };
+    struct command_line line;
+    int key;
 
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
+    *ret_command = (struct daemon_command){ .action = DAEMON_RUN };
+    command_line_init(&line, argc, argv, "h", options);
+    while ((key = command_line_next(&line, msg)) > 0) {
+        switch (key) {
+        case 'c':
+            ret_command->config = line.value;
+            break;
+        case 'r':
+            ret_command->action = DAEMON_RECOVER;
+            break;
+        case 's':
+            ret_command->shards = line.value;
+            break;
+        case 'h':
             ret_command->action = ret_command->action == DAEMON_RECOVER
                                       ? DAEMON_RECOVER_HELP
                                       : DAEMON_HELP;
             return 0;
-        }
-        if (strcmp(argv[i], "--version") == 0) {
+        case 'v':
             ret_command->action = DAEMON_VERSION;
             return 0;
-        }
-        if (strcmp(argv[i], "--recover") == 0) {
-            ret_command->action = DAEMON_RECOVER;
-            continue;
-        }
-        shards = config_option_value(argc, argv, &i, "--shards");
-        if (shards != NULL) {
-            ret_command->shards = shards;
-            continue;
-        }
-        config = config_option_value(argc, argv, &i, "--config");
-        if (config == NULL) {
-            errmsg_set(msg, "unknown argument '%s': see --help", argv[i]);
+        default:
+            errmsg_set(msg, "unknown argument '%s': see --help", line.value);
             return -EINVAL;
         }
-        if (*config == '\0') {
-            errmsg_set(msg, "--config needs the path of a file");
-            return -EINVAL;
-        }
-        ret_command->config = config;
+    }
+    if (key < 0) {
+        return key;
     }
     if (ret_command->config == NULL) {
-        errmsg_set(msg, "which node? give --config FILE: see --help");
+        errmsg_set(msg, "--config FILE is required: see --help");
+        return -EINVAL;
+    }
+    if (*ret_command->config == '\0') {
+        errmsg_set(msg, "--config needs the path of a file");
         return -EINVAL;
     }
     if (ret_command->shards != NULL && ret_command->action != DAEMON_RECOVER) {
-        errmsg_set(msg, "--shards goes with --recover: see --help");
+        errmsg_set(msg, "--shards requires --recover: see --help");
         return -EINVAL;
     }
     return 0;
 }
 
+/* clang-format off */
 const char *daemon_usage(void)
 {
-    return "gabion-storaged --config FILE\n"
-           "\n"
-           "Run one storage node of a Gabion cluster in the foreground, until "
-           "SIGTERM\n"
-           "or SIGINT.\n"
-           "\n"
-           "  --config FILE  storaged.conf of the node:\n"
-           "                   [node]\n"
-           "                   id = 3\n"
-           "                   data = /var/lib/gabion/data\n"
-           "                   cluster = /etc/gabion/cluster.conf\n"
-           "                   identity = /etc/gabion/node.pem | none   "
-           "(none: plain text,\n"
-           "                                                on loopback only)\n"
-           "                   authority = /etc/gabion/authority.pem   (on "
-           "the node that\n"
-           "                                                lets others join)\n"
-           "                   keys = /etc/gabion/data.key   (to encrypt data "
-           "with)\n"
-           "                   listen = HOST:PORT   (address in cluster.conf)\n"
-           "                   reserve = SIZE       (1G or 1 %, the smaller)\n"
-           "                   disk_timeout = TIME  (20s; 0: no limit)\n"
-           "                   metrics = HOST:PORT | no   (127.0.0.1, its port "
-           "+ 10000)\n"
-           "                   log_level = error | warn | info | debug\n"
-           "  --recover ...  do not run, but go on with what is left of the "
-           "metadata:\n"
-           "                 see gabion recover --help\n"
-           "  --extract ...  do not run, but copy files out of data "
-           "directories:\n"
-           "                 see gabion extract --help\n"
-           "  --restore ...  do not run, but put a backup in the place of lost "
-           "metadata:\n"
-           "                 see gabion restore --help\n"
-           "  --help         this text\n"
-           "  --version      the version\n"
-           "\n"
-           "Exit status: 0 stopped cleanly, 1 wrong usage or configuration,\n"
-           "2 the node cannot run.\n";
+    return
+"gabion-storaged --config FILE\n"
+"\n"
+"Run one storage node of a Gabion cluster in the foreground, until SIGTERM\n"
+"or SIGINT.\n"
+"\n"
+"  --config FILE  the node's storaged.conf:\n"
+"                   [node]\n"
+"                   id = 3\n"
+"                   data = /var/lib/gabion/data\n"
+"                   cluster = /etc/gabion/cluster.conf\n"
+"                   identity = /etc/gabion/node.pem | none\n"
+"                                        (none: no TLS, on loopback only)\n"
+"                   authority = /etc/gabion/authority.pem\n"
+"                                        (on the node that admits new nodes)\n"
+"                   keys = /etc/gabion/data.key   (data encryption keys)\n"
+"                   listen = HOST:PORT   (default: address in cluster.conf)\n"
+"                   reserve = SIZE       (default: 1G or 1 %, if smaller)\n"
+"                   disk_timeout = TIME  (default: 20s; 0: no limit)\n"
+"                   metrics = HOST:PORT | no\n"
+"                                        (default: 127.0.0.1, port + 10000)\n"
+"                   log_level = error | warn | info | debug\n"
+"  --recover ...  recover metadata shards that have lost their quorum:\n"
+"                 see gabion recover --help\n"
+"  --extract ...  copy files out of data directories:\n"
+"                 see gabion extract --help\n"
+"  --restore ...  restore lost metadata from a backup:\n"
+"                 see gabion restore --help\n"
+"  --help         show this help\n"
+"  --version      show the version\n"
+"\n"
+"Exit status: 0 clean shutdown; 1 usage or configuration error; 2 the node\n"
+"cannot run.\n";
 }
 
-/* clang-format off */
 const char *daemon_recover_usage(void)
 {
-    return "gabion recover --config FILE [--shards LIST]\n"
-           "\n"
-           "Go on where a metadata shard has lost most of its replicas for good: without a\n"
-           "majority it stands still for ever. Never do this to a shard that has its majority,\n"
-           "or will have it when nodes come back: gabion status tells.\n"
-           "\n"
-           "  1. Stop all nodes.\n"
-           "  2. On each node that is left run\n"
-           "         gabion recover --config storaged.conf\n"
-           "     It changes nothing, and shows how far the node's replicas have come.\n"
-           "  3. For each shard that needs it find the node that has come the farthest: the\n"
-           "     highest last term, of those the highest index. Only there run\n"
-           "         gabion recover --config storaged.conf --shards 0,3\n"
-           "     which makes its replicas the only ones of these shards.\n"
-           "  4. Start the nodes. The other replicas are made anew from these.\n"
-           "\n"
-           "What only the lost disks had is lost, even though it was acknowledged. Then\n"
-           "gabion fsck tells what does not fit together any more.\n"
-           "\n"
-           "Options:\n"
-           "  --config FILE  storaged.conf of the node\n"
-           "  --shards LIST  numbers with commas between them, or all\n"
-           "  --help         this text\n"
-           "\n"
-           "Exit status: 0 done; 1 wrong usage or configuration; 2 it cannot be done, as when\n"
-           "the node runs or has no replica of a shard.\n";
+    return
+"gabion recover --config FILE [--shards LIST]\n"
+"\n"
+"Recover a metadata shard that has permanently lost its quorum (a majority of its\n"
+"replicas) and is therefore unavailable. Never recover a shard that has a quorum,\n"
+"or will have one when nodes return: check with gabion status.\n"
+"\n"
+"  1. Stop all nodes.\n"
+"  2. On each remaining node, as root or as the user that the node runs as, run\n"
+"         gabion recover --config storaged.conf\n"
+"     This changes nothing, and shows the last log entry of each replica.\n"
+"  3. For each affected shard, find the node with the highest last term and,\n"
+"     among those, the highest index. On that node only, run\n"
+"         gabion recover --config storaged.conf --shards 0,3\n"
+"     which makes its replicas the only members of these shards.\n"
+"  4. Start the nodes. The other replicas are rebuilt from the recovered ones.\n"
+"  5. Run gabion fsck to find inconsistencies.\n"
+"\n"
+"Changes that only the lost replicas had are lost, even if they were\n"
+"acknowledged.\n"
+"\n"
+"Options:\n"
+"  --config FILE  the node's storaged.conf\n"
+"  --shards LIST  comma-separated shard numbers, or all\n"
+"  --help         show this help\n"
+"\n"
+"Exit status: 0 success; 1 usage or configuration error; 2 failure, for example\n"
+"because the node is running or has no replica of a listed shard.\n";
 }
 /* clang-format on */
 
@@ -165,7 +171,8 @@ static int set_id(void *target,
 
     (void)suffix;
     if (config_parse_uint(value, 1, UINT16_MAX, &id) != 0) {
-        errmsg_set(msg, "'%s' is not a number of 1..%u", value, UINT16_MAX);
+        errmsg_set(msg, "'%s' is not a number in the range 1..%u", value,
+                   UINT16_MAX);
         return -EINVAL;
     }
     options->id = (uint32_t)id;
@@ -354,7 +361,7 @@ int daemon_options_read(const char *path,
         return -EINVAL;
     }
     if (ret_options->authority != NULL && ret_options->identity == NULL) {
-        errmsg_set(msg, "%s: authority goes with an identity", path);
+        errmsg_set(msg, "%s: authority requires an identity", path);
         return -EINVAL;
     }
     return find_mount_record(path, &ret_options->mount_record);

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/config.h"
+#include "common/command_line.h"
 #include "common/log.h"
 #include "storaged/extract/extract.h"
 
-/* Exit statuses, as --help tells them. */
+/* Exit statuses, as listed in --help. */
 enum {
     EXIT_ALL = 0,
     EXIT_PART = 1,
@@ -19,43 +19,42 @@ enum {
 /* clang-format off */
 static const char usage[] =
     "gabion extract --to OUT [--only PATH]... [--keys FILE] DIR...\n"
-    "\n"
-    "Copy files out of the data directories of nodes when there is no cluster any\n"
-    "more: the last resort. Each DIR is what `data` in a node's storaged.conf names,\n"
-    "or a copy of all files in it, or a disk with it that is mounted somewhere, also\n"
-    "read-only. Nothing is written there. None may be in use by a node that runs. A\n"
-    "disk with read errors is best copied to a sound one first, as by ddrescue(1).\n"
-    "\n"
-    "Of a file with 4+2 coding the directories of any four of its six nodes are\n"
-    "enough. Of the metadata one replica of each shard is needed; of several that\n"
-    "which has come the farthest is taken, and the changes in its log are applied.\n"
-    "A lost index of blocks is made anew from the segments, which takes longer.\n"
-    "Where the metadata is lost, too, let one DIR be what gabion backup has made.\n"
-    "\n"
-    "OUT gets names, bytes, modes, times, links, extended attributes and, if root\n"
-    "runs this, owners, as far as its filesystem takes them (that of a USB stick may\n"
-    "not). Every byte has passed its checksum. What cannot be had is told, a line\n"
-    "for each file; what is left of a file that is not whole is in NAME.partial, with\n"
-    "zeros for what is missing. Directories whose names are missing are in\n"
-    "lost+found.\n"
-    "\n"
-    "Options:\n"
-    "  --to OUT\n"
-    "        a new or empty directory. For a while it needs room for copies of the\n"
-    "        databases, too\n"
-    "  --only PATH\n"
-    "        of the filesystem, from its root: this file, or this directory and all\n"
-    "        below it. May be given again\n"
-    "  --keys FILE\n"
-    "        the keys of encrypted files: what `keys` in a node's storaged.conf names\n"
-    "  --help\n"
-    "        this text\n"
-    "\n"
-    "Exit status: 0 everything was copied; 1 something is missing; 2 given up;\n"
-    "3 wrong usage.\n"
-    "\n"
-    "Example:\n"
-    "  gabion extract --to /mnt/usb/saved --only /home /mnt/disk1/data /mnt/disk2/data\n";
+"\n"
+"Copy files out of the nodes' data directories when the cluster cannot run any\n"
+"more. This is the last resort. Each DIR is a data directory (`data` in\n"
+"storaged.conf) or a complete copy of one. It is never written to, may be mounted\n"
+"read-only, and must not be in use by a running node. Copy a disk with read\n"
+"errors to a healthy one first, for example with ddrescue(1).\n"
+"\n"
+"A file with 4+2 erasure coding needs the directories of any four of its six\n"
+"nodes. Each metadata shard needs one replica; the most recent replica is used,\n"
+"and its log is replayed. A lost block index is rebuilt from the segments, which\n"
+"takes longer. If the metadata is lost too, pass a backup (see gabion backup) as\n"
+"one more DIR.\n"
+"\n"
+"Names, data, modes, times, links, extended attributes and, when run as root,\n"
+"owners are copied, as far as the filesystem of OUT supports them. All data is\n"
+"verified against its checksums. Each file that cannot be recovered is reported\n"
+"on one line. An incomplete file is saved as NAME.partial, with zeros in place of\n"
+"the missing data. Directories whose names are lost are put in lost+found.\n"
+"\n"
+"Options:\n"
+"  --to OUT\n"
+"        a new or empty directory, which also needs temporary space for copies\n"
+"        of the databases\n"
+"  --only PATH\n"
+"        extract only this file or directory tree; PATH starts at the root of\n"
+"        the Gabion filesystem. May be repeated\n"
+"  --keys FILE\n"
+"        the key file for encrypted data (`keys` in storaged.conf)\n"
+"  --help\n"
+"        show this help\n"
+"\n"
+"Exit status: 0 everything was copied; 1 some data is missing; 2 failure;\n"
+"3 usage error.\n"
+"\n"
+"Example:\n"
+"  gabion extract --to /mnt/usb/saved --only /home /mnt/disk1/data /mnt/disk2/data\n";
 /* clang-format on */
 
 static int fail(int status, const char *reason)
@@ -64,7 +63,7 @@ static int fail(int status, const char *reason)
     return status;
 }
 
-/* A path of the filesystem, without a slash at its end. */
+/* Add a path to `only`, without trailing slashes. */
 static int add_only(struct extract_options *options,
                     char **only,
                     const char *path)
@@ -72,8 +71,7 @@ static int add_only(struct extract_options *options,
     size_t length = strlen(path);
 
     if (path[0] != '/') {
-        return fail(EXIT_USAGE,
-                    "--only needs a path from the root, like /home");
+        return fail(EXIT_USAGE, "--only needs an absolute path, such as /home");
     }
     while (length > 1 && path[length - 1] == '/') {
         length--;
@@ -89,47 +87,52 @@ static int add_only(struct extract_options *options,
     return 0;
 }
 
-/* Sort the words into `dirs` and `only`, which have room for all; those of
- * `only` are to be freed. */
+/* Fill in `options`. `dirs` and `only` must have room for `argc` elements. The
+ * caller frees the elements of `only`. Returns 0 or an exit status. */
 static int parse(int argc,
                  char *const *argv,
-                 char **dirs,
+                 const char **dirs,
                  char **only,
                  struct extract_options *options)
 {
+    static const struct option known[] = {
+        { "to", required_argument, NULL, 't' },
+        { "only", required_argument, NULL, 'o' },
+        { "keys", required_argument, NULL, 'k' },
+        { 0 },
+    };
+    struct command_line line;
+    struct errmsg msg;
+    int status = 0;
+    int key;
+
     options->dirs = dirs;
     options->only = only;
-    for (int i = 0; i < argc; i++) {
-        const char *to = config_option_value(argc, argv, &i, "--to");
-        const char *path =
-            to == NULL ? config_option_value(argc, argv, &i, "--only") : NULL;
-        const char *keys = to == NULL && path == NULL
-                               ? config_option_value(argc, argv, &i, "--keys")
-                               : NULL;
-
-        if (to != NULL) {
-            options->to = to;
-        } else if (keys != NULL) {
-            options->keys = keys;
-        } else if (path != NULL) {
-            int status = add_only(options, only, path);
-
-            if (status != 0) {
-                return status;
-            }
-        } else if (argv[i][0] == '-') {
-            return fail(EXIT_USAGE,
-                        "unknown option: see gabion extract --help");
-        } else {
-            dirs[options->n_dirs++] = argv[i];
+    command_line_init(&line, argc, argv, "", known);
+    while (status == 0 && (key = command_line_next(&line, &msg)) != 0) {
+        switch (key) {
+        case 't':
+            options->to = line.value;
+            break;
+        case 'k':
+            options->keys = line.value;
+            break;
+        case 'o':
+            status = add_only(options, only, line.value);
+            break;
+        case COMMAND_LINE_OPERAND:
+            dirs[options->n_dirs++] = line.value;
+            break;
+        default:
+            status = fail(EXIT_USAGE, msg.text);
         }
     }
-    if (options->to == NULL || *options->to == '\0') {
-        return fail(EXIT_USAGE, "where to? give --to OUT");
+    if (status == 0 &&
+        (options->to == NULL || *options->to == '\0' || options->n_dirs == 0)) {
+        status = fail(EXIT_USAGE, "--to OUT and at least one data directory "
+                                  "are required: see --help");
     }
-    return options->n_dirs > 0
-               ? 0
-               : fail(EXIT_USAGE, "where from? give data directories of nodes");
+    return status;
 }
 
 static int run(const struct extract_options *options)
@@ -147,27 +150,27 @@ static int run(const struct extract_options *options)
 int extract_main(int argc, char *const *argv)
 {
     struct extract_options options = { .to = NULL };
-    char **words;
+    const char **dirs;
+    char **only;
     int status;
 
-    for (int i = 0; i < argc; i++) {
-        if (strcmp(argv[i], "--help") == 0 || strcmp(argv[i], "-h") == 0) {
-            (void)fputs(usage, stdout);
-            return EXIT_ALL;
-        }
-    }
-    words = calloc((size_t)argc * 2 + 1, sizeof *words);
-    if (words == NULL) {
-        return fail(EXIT_FAILED, err_text(ENOMEM));
+    if (command_line_has_help(argc, argv)) {
+        (void)fputs(usage, stdout);
+        return EXIT_ALL;
     }
     log_set_level(LOG_WARN);
-    status = parse(argc, argv, words, words + argc, &options);
+    dirs = calloc((size_t)argc, sizeof *dirs);
+    only = calloc((size_t)argc, sizeof *only);
+    status = dirs != NULL && only != NULL
+                 ? parse(argc, argv, dirs, only, &options)
+                 : fail(EXIT_FAILED, err_text(ENOMEM));
     if (status == 0) {
         status = run(&options);
     }
     for (size_t i = 0; i < options.n_only; i++) {
-        free(words[argc + (int)i]);
+        free(only[i]);
     }
-    free(words);
+    free(only);
+    free(dirs);
     return status;
 }

@@ -10,19 +10,19 @@
 #include <syslog.h>
 #include <unistd.h>
 
-/* It would be this file for all entries. */
+/* The source location would be this file for all entries. */
 #define SD_JOURNAL_SUPPRESS_LOCATION
 #include <systemd/sd-journal.h>
 
 #define SOCKET_PATH "/run/systemd/journal/socket"
 #define KEY_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789_"
 #define FIELDS_MAX \
-    (4 + JOURNAL_PAIRS_MAX) /* with those that all entries have */
+    (4 + JOURNAL_PAIRS_MAX) /* including the four standard fields */
 
 struct entry {
     struct iovec fields[FIELDS_MAX]; /* owned: NAME=value */
-    unsigned n_fields;               /* of these are in use */
-    bool lacks_memory;               /* so that a field is missing */
+    unsigned n_fields;               /* used elements of `fields` */
+    bool lacks_memory;               /* a field is missing for lack of memory */
 };
 
 static void add(struct entry *entry, const char *format, ...) PRINTF_LIKE(2, 3);
@@ -84,7 +84,8 @@ int journal_send(int priority, const char *message)
     int event_size = (int)(pair - message) - (*pair != '\0' ? 1 : 0);
     int rc;
 
-    /* Without it, as in a chroot, libsystemd drops the entry and answers 0. */
+    /* Without the socket, as in a chroot, libsystemd drops the entry and
+     * returns 0. */
     if (access(SOCKET_PATH, W_OK) != 0) {
         return -errno;
     }

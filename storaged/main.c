@@ -1,4 +1,5 @@
-/* gabion-storaged: one storage node. */
+/* gabion-storaged: runs one storage node, and restarts it in place after a
+ * fault of its data directory. Also the entry point of the offline tools. */
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -12,7 +13,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "common/tls/identity.h"
 #include "proto/cluster_map.h"
 #include "storaged/access/gate.h"
@@ -26,11 +27,10 @@
 #include "storaged/journal.h"
 #include "storaged/node.h"
 #include "storaged/notify.h"
-#include "storaged/replicas/recover.h"
-#include "storaged/scrub/db_files.h"
-#include "storaged/state/superblock.h"
+#include "storaged/offline.h"
+#include "storaged/state/data_dir.h"
 
-/* Exit statuses, as --help tells them. */
+/* Exit statuses, as listed in --help. */
 enum {
     EXIT_STOPPED = 0,
     EXIT_CONFIG = 1,
@@ -54,9 +54,9 @@ static int fail(int status, const char *reason)
     return status;
 }
 
-/* Keep the signals that end the daemon for sigwaitinfo(2); call before any
- * thread is made, for they all inherit it. */
-static void hold_signals(sigset_t *ret_ending)
+/* Block the termination signals, for sigtimedwait(2). Call this before any
+ * thread is created, so that all threads inherit the mask. */
+static void block_signals(sigset_t *ret_ending)
 {
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
 
@@ -73,8 +73,8 @@ static void write_metrics(void *context, FILE *page)
     node_write_metrics(context, page);
 }
 
-/* A node without them is better than none: NULL after a warning, or when nobody
- * wants any. */
+/* Returns NULL if metrics are disabled or cannot be served. The node runs
+ * without them in either case. */
 static struct metrics_http *start_metrics(struct node *node,
                                           const struct daemon_options *options)
 {
@@ -90,15 +90,15 @@ static struct metrics_http *start_metrics(struct node *node,
         rc = metrics_http_start(&config, &http, &msg);
     }
     if (rc != 0) {
-        log_warn("no metrics are served error=\"%s\"", msg.text);
+        log_warn("cannot serve metrics error=\"%s\"", msg.text);
     }
     free(address);
     return http;
 }
 
-/* keeper_step. A deadlocked node cannot collect its metrics, so systemd's
+/* worker_step. A deadlocked node cannot collect its metrics, so systemd's
  * watchdog, if enabled, restarts it. */
-static int64_t give_sign_of_life(void *context)
+static int64_t ping_watchdog(void *context)
 {
     int64_t period_ms = notify_watchdog_ms();
     FILE *page = period_ms > 0 ? fopen("/dev/null", "we") : NULL;
@@ -108,7 +108,7 @@ static int64_t give_sign_of_life(void *context)
         (void)fclose(page);
         notify_send("WATCHDOG=1");
     }
-    return period_ms > 0 ? period_ms : -1;
+    return period_ms > 0 ? period_ms : WORKER_NO_TIMER;
 }
 
 /* Returns the signal that ends the daemon, or 0 after `ms` without one. */
@@ -119,6 +119,19 @@ static int wait_for_signal(const struct process *process, int64_t ms)
     int signo = sigtimedwait(&process->ending, NULL, &period);
 
     return signo > 0 ? signo : 0;
+}
+
+static const char *describe_fault(enum data_fault fault)
+{
+    switch (fault) {
+    case DATA_FAULT_PERMISSION:
+        return "permission denied in the data directory, the node is down "
+               "until that is corrected";
+    case DATA_FAULT_DAMAGE:
+        return "the data directory is damaged, the node restarts to repair it";
+    default:
+        return "the disk has failed, the node is down until it works again";
+    }
 }
 
 /* Leave the cluster and start over. The log may be on the failed disk, so the
@@ -132,13 +145,8 @@ static _Noreturn void restart(const struct process *process,
     int rc;
 
     restart_disconnect();
-    log_error(
-        "%s error=\"%s\" delay_ms=%" PRId64,
-        fault == DATA_FAULT_DAMAGE
-            ? "the data directory is damaged, the node restarts to "
-              "repair it"
-            : "the disk has failed, the node is down until it works again",
-        reason, next.delay_ms);
+    log_error("%s error=\"%s\" delay_ms=%" PRId64, describe_fault(fault),
+              reason, next.delay_ms);
     rc = restart_exec(&next, process->argv);
     log_error("cannot restart error=\"%s\"", err_text(rc));
     _exit(EXIT_NODE);
@@ -177,25 +185,21 @@ static int supervise(const struct process *process,
     const struct disk_monitor_config config = { check_node, node,
                                                 options->disk_timeout_ms };
     struct disk_monitor *monitor = NULL;
-    struct keeper *watchdog = NULL;
+    struct worker watchdog = { 0 };
     int rc = disk_monitor_new(&config, &monitor);
 
-    if (rc == 0) {
-        rc = keeper_new(give_sign_of_life, node, 0, &watchdog);
-    }
     if (rc == 0) {
         int signo;
 
         log_info("ready node=%" PRIu32 " address=%s port=%d", options->id,
                  address, node_port(node));
         notify_send("READY=1");
-        rc = keeper_start(watchdog);
+        rc = worker_start(&watchdog, "watchdog", ping_watchdog, node, 0);
         signo = rc == 0 ? wait_for_end(process, monitor) : 0;
         notify_send("STOPPING=1");
         log_info("stopping node=%" PRIu32 " signal=%d", options->id, signo);
-        keeper_stop(watchdog);
+        worker_stop(&watchdog);
     }
-    keeper_free(watchdog);
     disk_monitor_free(monitor);
     return rc;
 }
@@ -230,8 +234,8 @@ static int serve(const struct process *process,
     return rc;
 }
 
-/* After a restart: stay down until the delay is over and the disk is mounted
- * and works. Returns false if a signal ends the daemon first. */
+/* After a restart: stay down until the delay is over and the disk is mounted,
+ * is accessible and works. Returns false if a signal ends the daemon first. */
 static bool wait_for_disk(const struct process *process,
                           const struct daemon_options *options)
 {
@@ -239,18 +243,27 @@ static bool wait_for_disk(const struct process *process,
 
     while (wait_for_signal(process, DISK_RETRY_MS) == 0) {
         struct errmsg msg = { "" };
+        int rc;
 
         notify_send("WATCHDOG=1");
         if (clock_mono_ms() < process->restart.not_before_ms) {
             continue;
         }
-        if (mount_record_check(options->mount_record, options->data, &msg) ==
-                0 &&
-            data_watch_probe(options->data, &msg) == 0) {
+        rc = mount_record_check(options->mount_record, options->data, &msg);
+        if (rc == 0) {
+            rc = data_dir_check_access(options->data, true, &msg);
+        }
+        if (rc == 0) {
+            rc = data_watch_probe(options->data, &msg);
+        }
+        if (rc == 0) {
             return true;
         }
         if (strcmp(msg.text, logged.text) != 0) {
-            log_error("waiting for the disk error=\"%s\"", msg.text);
+            log_error("%s error=\"%s\"",
+                      rc == -EACCES ? "waiting for access to the data directory"
+                                    : "waiting for the disk",
+                      msg.text);
             logged = msg;
         }
     }
@@ -269,16 +282,18 @@ static void record_mount(const struct daemon_options *options)
     }
 }
 
-/* Find who this node is to the others; NULL if that has been waived. */
+/* Load the node's certificate and key. `*ret_identity` is NULL if TLS is
+ * turned off. */
 static int load_identity(const struct daemon_options *options,
                          struct identity **ret_identity,
                          struct errmsg *msg)
 {
     *ret_identity = NULL;
     if (options->identity == NULL) {
-        errmsg_set(msg, "storaged.conf has no identity: give the file that "
-                        "'gabion cluster create' has made for this node, or "
-                        "none for plain text on loopback");
+        errmsg_set(msg,
+                   "storaged.conf has no identity: set identity to the file "
+                   "that 'gabion cluster create' generated for this node, or "
+                   "to none for unencrypted connections on loopback");
         return options->has_identity ? 0 : -EINVAL;
     }
     return identity_keeper_load(options->identity, options->data, options->id,
@@ -325,34 +340,13 @@ static int run_node(const struct process *process,
     return rc == 0 ? EXIT_STOPPED : fail(EXIT_NODE, msg.text);
 }
 
-/* The node must not run: its superblock is held meanwhile. */
 static int recover_node(const struct daemon_options *options,
                         const struct cluster_map *map,
                         const char *shards)
 {
-    struct recover recover = { .cluster = map->id,
-                               .node = options->id,
-                               .shards = shards,
-                               .file = stdout };
-    struct superblock *superblock = NULL;
     struct errmsg msg = { "" };
-    char *dir = NULL;
-    int rc =
-        superblock_open(options->data, map->id, options->id, &superblock, &msg);
+    int rc = offline_recover(options, map, shards, &msg);
 
-    if (rc == 0) {
-        rc = db_files_convert(options->data, superblock, &msg);
-    }
-    if (rc == 0 && asprintf(&dir, "%s/meta", options->data) < 0) {
-        dir = NULL;
-        rc = -ENOMEM;
-    }
-    if (rc == 0) {
-        recover.dir = dir;
-        rc = recover_run(&recover, &msg);
-    }
-    free(dir);
-    superblock_close(superblock);
     return rc == 0
                ? EXIT_STOPPED
                : fail(EXIT_NODE, msg.text[0] != '\0' ? msg.text : err_text(rc));
@@ -385,15 +379,15 @@ static int run(const struct process *process,
     return status;
 }
 
-/* To the libraries of this program, this is accept4(2). gRPC 1.51 has no bound
- * on connections and no way to refuse one, and after a single EMFILE it never
- * accepts again (its issue 20418). */
-int accept_at_gate(int listener,
+/* Replaces accept4(2) for the libraries of this program. gRPC 1.51 has no
+ * connection limit and no way to refuse a connection, and after a single EMFILE
+ * it never accepts again (its issue 20418). */
+int limited_accept(int listener,
                    struct sockaddr *ret_address,
                    socklen_t *address_size,
                    int flags) __asm__("accept4");
 
-int accept_at_gate(int listener,
+int limited_accept(int listener,
                    struct sockaddr *ret_address,
                    socklen_t *address_size,
                    int flags)
@@ -415,13 +409,13 @@ int main(int argc, char **argv)
 
     mem_tune();
     if (argc > 1 && strcmp(argv[1], "--extract") == 0) {
-        return extract_main(argc - 2, argv + 2);
+        return extract_main(argc - 1, argv + 1);
     }
     if (argc > 1 && strcmp(argv[1], "--backup") == 0) {
-        return backup_main(argc - 2, argv + 2);
+        return backup_main(argc - 1, argv + 1);
     }
     if (argc > 1 && strcmp(argv[1], "--restore") == 0) {
-        return restore_main(argc - 2, argv + 2);
+        return restore_main(argc - 1, argv + 1);
     }
     if (daemon_command_parse(argc, argv, &command, &msg) != 0) {
         return fail(EXIT_CONFIG, msg.text);
@@ -438,7 +432,7 @@ int main(int argc, char **argv)
         return EXIT_STOPPED;
     default:
         log_heed_journal(journal_send);
-        hold_signals(&process.ending);
+        block_signals(&process.ending);
         return run(&process, &command);
     }
 }

@@ -8,6 +8,7 @@ storaged_sources = files(
   'node.c',
   'node_metrics.c',
   'notify.c',
+  'offline.c',
 )
 subdir('sql')
 subdir('state')

@@ -1,18 +1,19 @@
-/* What lies in a data directory:
+/* Creates, connects and stops the components of a node. The data directory
+ * holds:
  *
  *   superblock, lock       superblock.h
- *   formation              formation.h: who has founded the cluster
+ *   formation              formation.h: the cluster's initial members
  *   map                    map_keeper.h: the newest cluster map known
  *   identity.pem           identity_keeper.h: a newer certificate of this node
- *   joins                  join_log.h: where the cluster's authority is
+ *   joins                  join_log.h: join tokens used before the bootstrap
  *   blocks/                block_store.h
- *   meta/shard-0.db        meta_db.h: on the first replica of shard 0
+ *   meta/raft.db           raft_log.h: the log of all replicas
+ *   meta/shard-N.db        meta_db.h: one for each replica
  */
 #include "storaged/node.h"
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -22,6 +23,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
@@ -58,7 +60,7 @@
 #define STOP_GRACE_MS  5000
 #define METHODS_MAX    64u
 
-/* In the order of their making; released in reverse. */
+/* In order of creation; released in reverse. */
 struct node {
     uint32_t id;
     struct cluster_map *map;            /* counted */
@@ -84,38 +86,31 @@ struct node {
     struct access access;                   /* of the server */
     struct rpc_server *server;              /* owned */
     struct rpc_method methods[METHODS_MAX]; /* of all services */
-    struct access_gate gates[METHODS_MAX];  /* before some of them */
+    struct access_gate gates[METHODS_MAX];  /* wrap some of the methods */
     size_t n_methods;
     bool is_started;
 };
 
 /* The path of an entry of the data directory. Errors: -ENOMEM */
-static int join(const char *dir, const char *name, char **ret_path)
+static int join_path(const char *dir, const char *name, char **ret_path)
 {
     return asprintf(ret_path, "%s/%s", dir, name) >= 0 ? 0 : -ENOMEM;
 }
 
-/* Make a directory below the data directory, if need be, durably: also one that
- * was made by a start that was cut short. */
-static int make_dir(const char *data, const char *path, struct errmsg *msg)
+/* Create a directory if it is missing. The parent is synced in any case,
+ * because an interrupted start may have created the directory. */
+static int make_dir(const char *path, struct errmsg *msg)
 {
-    int fd = -1;
-    int rc = mkdir(path, 0755) == 0 || errno == EEXIST ? 0 : -errno;
+    int rc = mkdir(path, 0755) == 0 || errno == EEXIST ? fd_sync_parent(path)
+                                                       : -errno;
 
-    if (rc == 0) {
-        fd = open(data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-    }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
     if (rc != 0) {
-        errmsg_set(msg, "%s: cannot be made: %s", path, err_text(rc));
+        errmsg_set(msg, "cannot create %s: %s", path, err_text(rc));
     }
     return rc;
 }
 
-/* ------------------------------------------------------------- the parts */
+/* --------------------------------------------------------------- components */
 
 static int find_reserve(const struct node_config *config,
                         uint64_t *ret_reserve,
@@ -145,7 +140,7 @@ static int open_store(struct node *node,
                       struct errmsg *msg)
 {
     struct block_store_options options = { .dir = path };
-    int rc = make_dir(config->data, path, msg);
+    int rc = make_dir(path, msg);
 
     if (rc == 0) {
         rc = find_reserve(config, &options.reserve, msg);
@@ -166,7 +161,7 @@ static int make_blocks(struct node *node,
         .incarnation = superblock_incarnation(node->superblock)
     };
     char *path = NULL;
-    int rc = join(config->data, "blocks", &path);
+    int rc = join_path(config->data, "blocks", &path);
 
     if (rc != 0) {
         return rc;
@@ -225,14 +220,14 @@ static int make_copier(struct node *node)
     return object_copier_new(&copier, &node->copier);
 }
 
-/* Where the other nodes reach it. */
+/* The address at which other nodes reach this one. */
 static const char *node_address(const struct node_config *config)
 {
     return cluster_map_node(config->map, config->id)->address;
 }
 
 /* map_listener */
-static void take_map(void *context, struct cluster_map *map)
+static void apply_map(void *context, struct cluster_map *map)
 {
     struct node *node = context;
     int rc = superblock_require_level(node->superblock, map->feature_level);
@@ -244,7 +239,7 @@ static void take_map(void *context, struct cluster_map *map)
     }
     rc = restore_service_set_map(node->restores, map);
     if (rc != 0) {
-        log_error("cannot follow the cluster map version=%" PRIu64
+        log_error("cannot apply the cluster map version=%" PRIu64
                   " error=\"%s\"",
                   map->version, err_text(rc));
     }
@@ -260,8 +255,8 @@ static void offer_map(void *context, struct cluster_map *map)
     map_keeper_offer(node->maps, map);
 }
 
-/* Metadata goes on for a while when puts have stopped at the reserve: half of
- * it. What is left takes the logs of the ops that make room. */
+/* When blocks are refused at the reserve, metadata may still use half of the
+ * reserve. The other half is for the logs of operations that free space. */
 static int make_meta(struct node *node,
                      const struct node_config *config,
                      struct errmsg *msg)
@@ -281,10 +276,10 @@ static int make_meta(struct node *node,
     int rc = find_reserve(config, &reserve, msg);
 
     if (rc == 0) {
-        rc = join(config->data, "meta", &dir);
+        rc = join_path(config->data, "meta", &dir);
     }
     if (rc == 0) {
-        rc = make_dir(config->data, dir, msg);
+        rc = make_dir(dir, msg);
     }
     if (rc == 0) {
         uint64_t log_pages =
@@ -301,7 +296,7 @@ static int make_meta(struct node *node,
     return rc;
 }
 
-/* What a cluster has been founded with, to this node's replicas. */
+/* Open this node's replicas with the result of the cluster bootstrap. */
 static int open_meta(struct node *node,
                      enum formation_state state,
                      const struct formation_list *list,
@@ -319,15 +314,15 @@ static int open_meta(struct node *node,
 }
 
 /* formation_config.done: on the formation's thread. */
-static void formed(void *context,
-                   enum formation_state state,
-                   const struct formation_list *list)
+static void on_bootstrapped(void *context,
+                            enum formation_state state,
+                            const struct formation_list *list)
 {
     struct node *node = context;
     struct errmsg msg = { "" };
 
     if (open_meta(node, state, list, &msg) != 0) {
-        log_error("metadata not opened, start the node again error=\"%s\"",
+        log_error("cannot open the metadata, restart the node error=\"%s\"",
                   msg.text);
     }
 }
@@ -344,7 +339,7 @@ static int make_maps(struct node *node,
     int rc = map_keeper_new(&maps, &node->maps, msg);
 
     if (rc == 0) {
-        map_keeper_listen(node->maps, take_map, node);
+        map_keeper_listen(node->maps, apply_map, node);
     }
     return rc;
 }
@@ -373,7 +368,7 @@ static int make_formation(struct node *node,
         .started_ns = superblock_started_ns(node->superblock),
         .map = config->map,
         .rpc = node->rpc,
-        .done = formed,
+        .done = on_bootstrapped,
         .context = node,
     };
 
@@ -381,7 +376,7 @@ static int make_formation(struct node *node,
 }
 
 /* identity_keeper_config.changed */
-static void show_identity(void *context, struct identity *identity)
+static void use_identity(void *context, struct identity *identity)
 {
     struct node *node = context;
 
@@ -389,7 +384,8 @@ static void show_identity(void *context, struct identity *identity)
     rpc_server_identify(node->server, identity);
     registrar_identify(node->registrar, identity);
     if (rpc_client_identify(node->rpc, identity) != 0) {
-        log_warn("some nodes still see the older certificate");
+        log_warn(
+            "some connections to other nodes still use the old certificate");
     }
 }
 
@@ -401,7 +397,7 @@ static int make_identities(struct node *node, const struct node_config *config)
         .identity = node->identity,
         .maps = node->maps,
         .rpc = node->rpc,
-        .changed = show_identity,
+        .changed = use_identity,
         .context = node,
     };
 
@@ -420,8 +416,8 @@ static void add_methods(struct node *node,
     }
 }
 
-/* A second poller costs every small call a wake-up, which pays only where cores
- * are plenty. */
+/* A second poller costs every small call a wake-up, which pays off only with
+ * many cores. */
 static unsigned n_pollers(void)
 {
     long n = sysconf(_SC_NPROCESSORS_ONLN) / CORES_PER_POLLER;
@@ -500,7 +496,7 @@ static int make_client(struct node *node)
     return rc == 0 ? rpc_client_identify(node->rpc, node->identity) : rc;
 }
 
-/* ------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 static int check_databases(struct node *node,
                            const struct node_config *config,
@@ -609,12 +605,12 @@ int node_new(const struct node_config *config,
     return 0;
 }
 
-/* The map of an earlier life may be newer than that of cluster.conf. */
+/* The map that an earlier run saved may be newer than that of cluster.conf. */
 static void set_first_map(struct node *node)
 {
     struct cluster_map *map = map_keeper_get(node->maps);
 
-    take_map(node, map);
+    apply_map(node, map);
     cluster_map_unref(map);
 }
 

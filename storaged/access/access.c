@@ -13,14 +13,14 @@
 #define REFUSALS_PERIOD_MS 1000
 
 enum level {
-    LEVEL_NODES,  /* nodes only, as is all that is not listed */
-    LEVEL_ADMINS, /* looks at the cluster, harms nothing */
-    LEVEL_ACTS,   /* changes it: for administrators, and told in the log */
+    LEVEL_NODES,  /* nodes only; the default for unlisted methods */
+    LEVEL_ADMINS, /* administrators: does not change the cluster */
+    LEVEL_ACTS,   /* administrators: changes it, and is logged */
     LEVEL_MOUNTS, /* for clients and administrators */
 };
 
-/* What is called most comes first. Nodes may call all of it: together they are
- * the cluster, and could do the same by other means. */
+/* The most frequent methods come first. Nodes may call all methods, because
+ * they control the cluster's data anyway. */
 static const struct rule {
     const char *method;
     enum level level;
@@ -83,10 +83,11 @@ static bool is_removed(const struct cluster_map *map, const struct role *node)
            cluster_map_node(map, (uint32_t)node->id) == NULL;
 }
 
-/* One that is not known yet is let in, unless it must keep to something. */
-static const char *find_client_fault(const struct cluster_map *map,
-                                     const struct role *role,
-                                     enum level level)
+/* Returns the reason for denying a client, or NULL. A client that the map does
+ * not list yet is admitted, unless its id marks it as confined. */
+static const char *find_client_denial(const struct cluster_map *map,
+                                      const struct role *role,
+                                      enum level level)
 {
     const struct cluster_mounter *client = cluster_map_client(map, role->id);
 
@@ -95,17 +96,17 @@ static const char *find_client_fault(const struct cluster_map *map,
     }
     if ((client == NULL || client->confines.number == 0) &&
         (role->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS) {
-        return "this node has not heard of it yet";
+        return "this node's cluster map does not list the client yet";
     }
     return level == LEVEL_ADMINS || level == LEVEL_ACTS
                ? "only administrators may do that"
                : NULL;
 }
 
-/* Why the caller is refused, or NULL. */
-static const char *find_fault(const struct access *access,
-                              const struct role *role,
-                              enum level level)
+/* Returns the reason for denying the caller, or NULL. */
+static const char *find_denial(const struct access *access,
+                               const struct role *role,
+                               enum level level)
 {
     struct cluster_map *map = map_keeper_get(access->maps);
     const char *fault = NULL;
@@ -113,7 +114,7 @@ static const char *find_fault(const struct access *access,
     if (role->kind == ROLE_NODE) {
         fault = is_removed(map, role) ? "it has been removed" : NULL;
     } else if (role->kind == ROLE_CLIENT) {
-        fault = find_client_fault(map, role, level);
+        fault = find_client_denial(map, role, level);
     }
     if (fault == NULL && role->kind != ROLE_NODE && level == LEVEL_NODES) {
         fault = "only nodes may do that";
@@ -122,7 +123,7 @@ static const char *find_fault(const struct access *access,
     return fault;
 }
 
-/* Tell the log and, by `why`, the caller. */
+/* Log the denial, and describe it in `why` for the caller. */
 static void refuse(struct access *access,
                    const struct rpc_caller *caller,
                    const char *method,
@@ -148,7 +149,7 @@ int access_admit(void *context,
                  struct errmsg *why)
 {
     struct access *access = context;
-    const char *fault = find_fault(access, &caller->role, find_level(method));
+    const char *fault = find_denial(access, &caller->role, find_level(method));
 
     if (fault == NULL) {
         return 0;
@@ -157,8 +158,8 @@ int access_admit(void *context,
     return -EACCES;
 }
 
-/* The client that has made the call, if the map has anything to say about it,
- * else NULL. */
+/* Return the map's entry for the calling client. Returns NULL if the caller is
+ * not a listed client, or if no client is confined or limited. */
 static const struct cluster_mounter *find_client(
     const struct cluster_map *map,
     const struct rpc_request *request,
@@ -171,7 +172,7 @@ static const struct cluster_mounter *find_client(
                : NULL;
 }
 
-/* Whether a client may ask for just that. Errors: -EACCES, with `why` */
+/* Authorize the content of a client's request. Errors: -EACCES, with `why` */
 static int check_request(struct access *access,
                          const struct cluster_map *map,
                          const struct cluster_mounter *client,
@@ -190,8 +191,9 @@ static int check_request(struct access *access,
     return -EACCES;
 }
 
-/* rpc_handler. Whom the map does not know access_admit() has seen to. */
-static void pass_gate(struct rpc_request *request, void *context)
+/* rpc_handler. access_admit() has dealt with clients that the map does not
+ * list. */
+static void authorize_and_throttle(struct rpc_request *request, void *context)
 {
     const struct access_gate *gate = context;
     struct cluster_map *map = map_keeper_get(gate->access->maps);
@@ -226,7 +228,7 @@ void access_fence(struct access *access,
     }
     *ret_gate =
         (struct access_gate){ access, method->handler, method->context };
-    method->handler = pass_gate;
+    method->handler = authorize_and_throttle;
     method->context = ret_gate;
 }
 

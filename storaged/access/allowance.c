@@ -20,8 +20,8 @@ int64_t allowance_wait_ns(const struct allowance *allowance,
     return later(full_ns - BURST_NS - now_ns, 0);
 }
 
-/* When the bucket will be full, once `amount` has been taken; `per_s` 0: it is
- * endless. */
+/* Return when the bucket will be full again after `amount` is taken. A `per_s`
+ * of 0 means unlimited. */
 static int64_t take(int64_t full_ns,
                     uint64_t amount,
                     uint64_t per_s,
@@ -42,9 +42,4 @@ void allowance_take(struct allowance *allowance,
         take(allowance->ops_full_ns, price->ops, limits->ops, now_ns);
     allowance->bytes_full_ns =
         take(allowance->bytes_full_ns, price->bytes, limits->bytes, now_ns);
-}
-
-bool allowance_is_full(const struct allowance *allowance, int64_t now_ns)
-{
-    return later(allowance->ops_full_ns, allowance->bytes_full_ns) <= now_ns;
 }

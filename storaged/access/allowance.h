@@ -4,7 +4,6 @@
  * the caller passes the time, from any monotonic clock. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "proto/cluster_map.h"
@@ -16,19 +15,16 @@ struct allowance {
     int64_t bytes_full_ns;
 };
 
-/* Return how long a call with this price must wait; 0: no wait. A call without
+/* Return how long a call with this cost must wait; 0: no wait. A call without
  * bytes does not wait for the byte bucket. */
 int64_t allowance_wait_ns(const struct allowance *allowance,
                           const struct call_price *price,
                           int64_t now_ns);
 
-/* Charge the price of a call, whether or not the call must wait. The charge is
+/* Charge the cost of a call, whether or not the call must wait. The charge is
  * capped at four seconds' worth of the limit, because mounts time out after 30
  * seconds. */
 void allowance_take(struct allowance *allowance,
                     const struct cluster_limits *limits,
                     const struct call_price *price,
                     int64_t now_ns);
-
-/* Whether both buckets are full, so that the allowance can be discarded. */
-bool allowance_is_full(const struct allowance *allowance, int64_t now_ns);

@@ -6,7 +6,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 
-/* Others would wait for it, or the client lose its session. */
+/* Delaying these ops would block other clients or expire the session. */
 static bool is_free(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_OPEN_SESSION ||
@@ -15,7 +15,7 @@ static bool is_free(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_GIVE_LEASES;
 }
 
-/* Bytes of small files, which the shard keeps itself. */
+/* Count the bytes of inline data, which is stored in the shard. */
 static uint64_t count_inline(const Gabion__CommitWrites *writes)
 {
     uint64_t n = 0;
@@ -47,11 +47,11 @@ static struct call_price price_of_submit(const Gabion__SubmitRequest *request)
     return price;
 }
 
-static bool is_question(const ProtobufCMessageDescriptor *type)
+static bool is_query(const ProtobufCMessageDescriptor *type)
 {
     static const struct {
         const ProtobufCMessageDescriptor *type;
-    } questions[] = {
+    } queries[] = {
         { &gabion__lookup_request__descriptor },
         { &gabion__get_attr_request__descriptor },
         { &gabion__read_dir_request__descriptor },
@@ -60,8 +60,8 @@ static bool is_question(const ProtobufCMessageDescriptor *type)
         { &gabion__find_lock_request__descriptor },
     };
 
-    for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
-        if (questions[i].type == type) {
+    for (size_t i = 0; i < sizeof queries / sizeof *queries; i++) {
+        if (queries[i].type == type) {
             return true;
         }
     }
@@ -94,5 +94,5 @@ struct call_price call_price_of(const ProtobufCMessage *request,
 
         return (struct call_price){ CALL_NAMES, 1 + n_also, 0 };
     }
-    return (struct call_price){ CALL_NAMES, is_question(type), 0 };
+    return (struct call_price){ CALL_NAMES, is_query(type), 0 };
 }

@@ -5,8 +5,8 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-/* Each kind has its own allowance, so that a client that writes at its limit
- * can still read. */
+/* Each kind has its own token buckets, so that a client that writes at its
+ * limit can still read. */
 enum call_kind {
     CALL_NAMES, /* names, attributes, locks, small files */
     CALL_READ,  /* blocks */
@@ -20,7 +20,7 @@ struct call_price {
     uint64_t bytes;
 };
 
-/* Return the price of a request with `payload_size` bytes of payload. In a
+/* Return the cost of a request with `payload_size` bytes of payload. In a
  * batch, each change counts, as does each file that is written. Heartbeats and
  * other calls that keep a session alive or release leases are free.
  *

@@ -16,9 +16,9 @@
 #define VALID_UID  2u
 #define VALID_GID  4u
 
-/* ---------------------------------------------------------- what is its own */
+/* ---------------------------------------------------------------- ownership */
 
-static bool has_all(const struct fence *fence)
+static bool is_unconfined(const struct fence *fence)
 {
     return fence->confines->path[0] == '\0';
 }
@@ -27,7 +27,7 @@ static bool has_realm(const struct fence *fence, uint32_t realm)
 {
     uint32_t own = ino_realm(fence->confines->root);
 
-    return has_all(fence) ||
+    return is_unconfined(fence) ||
            (own != 0 && cluster_map_is_within(fence->map, realm, own));
 }
 
@@ -64,7 +64,7 @@ static int check_session(const struct fence *fence,
         session_number_client(session) == fence->confines->number) {
         return 0;
     }
-    errmsg_set(why, "session %" PRIx64 " is somebody else's", session);
+    errmsg_set(why, "session %" PRIx64 " belongs to another client", session);
     return -EACCES;
 }
 
@@ -73,12 +73,12 @@ static int check_writer(const struct fence *fence, struct errmsg *why)
     if (!fence->confines->is_read_only) {
         return 0;
     }
-    errmsg_set(why, "it may only read");
+    errmsg_set(why, "the client is read-only");
     return -EACCES;
 }
 
-/* Whether the client may read the object or, `is_new`, make it. An id that is
- * none is left to the service. */
+/* Check that the client may read the object or, with `is_new`, create it. A
+ * malformed id is left for the service to reject. */
 static int check_object(const struct fence *fence,
                         const ProtobufCBinaryData *bytes,
                         bool is_new,
@@ -91,14 +91,14 @@ static int check_object(const struct fence *fence,
     }
     object_id_decode(bytes->data, &id);
     if (!has_realm(fence, object_id_realm(&id))) {
-        errmsg_set(why, "object %016" PRIx64 "%016" PRIx64 " is not of %s",
+        errmsg_set(why, "object %016" PRIx64 "%016" PRIx64 " is not in %s",
                    id.session, id.serial, fence->confines->path);
         return -EACCES;
     }
     return is_new ? check_session(fence, object_id_session(&id), why) : 0;
 }
 
-/* -------------------------------------------------------------- its changes */
+/* ---------------------------------------------------------------------- ops */
 
 static uint32_t squash(const struct fence *fence, uint32_t owner)
 {
@@ -112,7 +112,7 @@ static uint32_t squash(const struct fence *fence, uint32_t owner)
     }
 }
 
-/* Programs that others run with the rights of root are for root to make. */
+/* A squashed client may not create setuid files. */
 static uint32_t squash_mode(const struct fence *fence, uint32_t mode)
 {
     return fence->confines->squash != GABION__SQUASH__SQUASH_NONE
@@ -146,7 +146,7 @@ static bool is_root_only(const Gabion__Op *op)
     }
 }
 
-/* Other realms are for administrators to make. */
+/* Only administrators may create a realm. */
 static int check_create(const struct fence *fence,
                         Gabion__Create *create,
                         struct errmsg *why)
@@ -154,7 +154,7 @@ static int check_create(const struct fence *fence,
     int rc = check_ino(fence, create->parent, why);
 
     if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
-        errmsg_set(why, "it may not make directories for clients");
+        errmsg_set(why, "only administrators may create client directories");
         rc = -EACCES;
     }
     create->uid = squash(fence, create->uid);
@@ -181,7 +181,7 @@ static int check_commit(const struct fence *fence,
     return rc;
 }
 
-/* No more than it can need: there is an end to them. */
+/* Inode numbers are finite, so a client gets one range at a time. */
 static int check_reserve(const struct fence *fence,
                          const Gabion__ReserveInodes *reserve,
                          struct errmsg *why)
@@ -189,13 +189,13 @@ static int check_reserve(const struct fence *fence,
     int rc = check_writer(fence, why);
 
     if (rc == 0 && reserve->count > INO_RANGE) {
-        errmsg_set(why, "it wants too many inode numbers");
+        errmsg_set(why, "too many inode numbers requested");
         rc = -EACCES;
     }
     return rc;
 }
 
-/* An access time is changed only by who may change the rest. */
+/* Updating access times requires write access. */
 static int check_reads(const struct fence *fence,
                        const Gabion__NoteReads *reads,
                        struct errmsg *why)
@@ -205,7 +205,7 @@ static int check_reads(const struct fence *fence,
     return rc != 0 ? rc : check_inos(fence, reads->ino, reads->n_ino, why);
 }
 
-/* Ops that change no file; whoever reads may lock, too. */
+/* Ops that change no file. Read-only clients may take locks too. */
 static int check_other_op(const struct fence *fence,
                           const Gabion__Op *op,
                           struct errmsg *why)
@@ -233,7 +233,7 @@ static int check_other_op(const struct fence *fence,
     }
 }
 
-/* Ops on one or two inodes. False: it is another one. */
+/* Return the inodes of an op on one or two inodes; false for any other op. */
 static bool find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
 {
     switch (op->body_case) {
@@ -287,7 +287,8 @@ static int check_op(const struct fence *fence,
     }
     if (fence->confines->squash != GABION__SQUASH__SQUASH_NONE &&
         is_root_only(op)) {
-        errmsg_set(why, "its root may make no devices and capabilities");
+        errmsg_set(why, "root is squashed, and may not create device files or "
+                        "set file capabilities");
         return -EACCES;
     }
     if (is_create) {
@@ -302,8 +303,7 @@ static int check_op(const struct fence *fence,
     return check_inos(fence, inos, 2, why);
 }
 
-/* A shard tells in words what is wrong with a message; here it need only be
- * safe to look at. */
+/* The request is validated first, so that its ops are safe to inspect. */
 static int check_submit(const struct fence *fence,
                         const ProtobufCMessage *message,
                         struct errmsg *why)
@@ -319,7 +319,7 @@ static int check_submit(const struct fence *fence,
         const Gabion__Op *op = request->op[i];
         bool is_first = op->body_case == GABION__OP__BODY_OPEN_SESSION;
 
-        /* Shard 0 chooses the number, whatever is asked for. */
+        /* Shard 0 assigns the session number, and ignores the request's. */
         rc = is_first && request->shard == 0
                  ? 0
                  : check_session(fence, op->session, why);
@@ -330,7 +330,7 @@ static int check_submit(const struct fence *fence,
     return rc;
 }
 
-/* ---------------------------------------------------------------- its looks */
+/* ------------------------------------------------------------------ queries */
 
 static int check_lookup(const struct fence *fence,
                         const ProtobufCMessage *message,
@@ -346,7 +346,7 @@ static int check_lookup(const struct fence *fence,
         rc = check_ino(fence, request->parent, why);
     }
     if (rc == 0 && is_up && request->parent == fence->confines->root) {
-        errmsg_set(why, "what is above %s is not its own",
+        errmsg_set(why, "the client may not access the parent of %s",
                    fence->confines->path);
         rc = -EACCES;
     }
@@ -450,7 +450,7 @@ static int check_renew_shares(const struct fence *fence,
         fence, ((const Gabion__RenewSharesRequest *)message)->session, why);
 }
 
-/* --------------------------------------------------------------- its blocks */
+/* ------------------------------------------------------------------- blocks */
 
 static int check_get_block(const struct fence *fence,
                            const ProtobufCMessage *message,
@@ -473,7 +473,7 @@ static int check_put_block(const struct fence *fence,
     int rc = check_writer(fence, why);
 
     if (rc == 0 && request->makes_room) {
-        errmsg_set(why, "the reserve of the disks is for nodes");
+        errmsg_set(why, "only nodes may use the reserved disk space");
         rc = -EACCES;
     }
     return rc != 0 || request->key == NULL
@@ -498,12 +498,14 @@ static int check_get_key(const struct fence *fence,
     if (has_realm(fence, realm)) {
         return 0;
     }
-    errmsg_set(why, "the key of realm %" PRIu32 " is not for %s", realm,
-               fence->confines->path);
+    errmsg_set(why,
+               "the key of realm %" PRIu32
+               " is not available to a client confined to %s",
+               realm, fence->confines->path);
     return -EACCES;
 }
 
-/* What says nothing of files. */
+/* For requests that reveal nothing about files. */
 static int check_nothing(const struct fence *fence,
                          const ProtobufCMessage *message,
                          struct errmsg *why)
@@ -514,7 +516,7 @@ static int check_nothing(const struct fence *fence,
     return 0;
 }
 
-/* All requests of mounts. */
+/* All request types that mounts send. */
 static const struct {
     const ProtobufCMessageDescriptor *type;
     int (*check)(const struct fence *fence,
@@ -552,6 +554,6 @@ int fence_check(const struct fence *fence,
             return checks[i].check(fence, request, why);
         }
     }
-    errmsg_set(why, "no mount asks for that");
+    errmsg_set(why, "this request type is not allowed for confined clients");
     return -EACCES;
 }

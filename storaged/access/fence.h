@@ -1,5 +1,4 @@
-/* Authorizes the requests of a confined client (cluster.proto). "Fence" means
- * authorization here, not fencing of a failed node.
+/* Authorizes the requests of a confined client (cluster.proto).
  *
  * Inode, object and session numbers encode their owner (proto/ino.h,
  * common/object_id.h, proto/session_number.h). Any node can therefore authorize

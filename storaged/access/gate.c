@@ -1,6 +1,7 @@
-/* Nobody tells when a connection ends. It is known by its descriptor and the
- * inode of its socket, and is gone when those do not belong together any more.
- * That is looked at only when somebody would be refused. */
+/* Nothing notifies this module when a connection is closed. A connection is
+ * recorded by its descriptor and the inode of its socket, and is known to be
+ * closed when the two no longer match. That is checked only when a new
+ * connection would be refused. */
 #include "storaged/access/gate.h"
 
 #include <arpa/inet.h>
@@ -22,21 +23,22 @@
 #define LOG_PERIOD_MS 1000
 
 struct connection {
-    struct in6_addr host; /* IPv4 is mapped; 0: not of the Internet */
+    struct in6_addr host; /* IPv4 is mapped; 0: not an IP address */
     ino_t inode;          /* of the socket */
     int fd;               /* borrowed */
 };
 
-/* One for the process, as its descriptors are. The lock guards all of it. */
+/* The state is process-wide, like the descriptors. The lock guards all of it.
+ */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct connection connections[GATE_CONNECTIONS_MAX];
 static size_t n_connections;
 static int64_t next_sweep_ms;
-static int spare_fd = -1; /* owned: given up when there is no other */
+static int spare_fd = -1; /* owned: closed to make room at EMFILE */
 
 /* ----------------------------------------------------------------- counting */
 
-/* 0 when it is no socket. */
+/* Returns 0 if `fd` is not a socket. */
 static ino_t inode_of(int fd)
 {
     struct stat status;
@@ -62,8 +64,8 @@ static struct in6_addr host_of(const struct sockaddr_storage *address)
     return host;
 }
 
-/* Forget the one that had `new_fd` before; if `is_thorough`, all that are gone.
- */
+/* Drop the connection that had `new_fd` before and, if `is_thorough`, all
+ * closed connections. */
 static void sweep_locked(int new_fd, bool is_thorough)
 {
     for (size_t i = n_connections; i > 0; i--) {
@@ -76,8 +78,9 @@ static void sweep_locked(int new_fd, bool is_thorough)
     }
 }
 
-/* Why there is no room for one more of `host`; NULL if there is. */
-static const char *judge_locked(const struct in6_addr *host)
+/* Return the limit that another connection from `host` would exceed, or NULL.
+ */
+static const char *check_limits_locked(const struct in6_addr *host)
 {
     struct rlimit limit = { .rlim_cur = RLIM_INFINITY };
     size_t n_of_host = 0;
@@ -88,26 +91,26 @@ static const char *judge_locked(const struct in6_addr *host)
                             sizeof *host) == 0;
     }
     if (n_of_host >= MIN(limit.rlim_cur / 4, GATE_HOST_CONNECTIONS_MAX)) {
-        return "too many from this address";
+        return "too many connections from this address";
     }
     if (n_connections >= MIN(limit.rlim_cur / 2, GATE_CONNECTIONS_MAX)) {
-        return "too many in all";
+        return "too many connections in total";
     }
     return NULL;
 }
 
-/* Count a new connection and answer NULL, or say why not. */
+/* Count a new connection and return NULL, or return the reason to refuse it. */
 static const char *admit_locked(int fd, const struct sockaddr_storage *address)
 {
     const struct connection connection = { host_of(address), inode_of(fd), fd };
     const char *why;
 
     sweep_locked(fd, false);
-    why = judge_locked(&connection.host);
+    why = check_limits_locked(&connection.host);
     if (why != NULL && clock_mono_ms() >= next_sweep_ms) {
         sweep_locked(fd, true);
         next_sweep_ms = clock_mono_ms() + GATE_SWEEP_MS;
-        why = judge_locked(&connection.host);
+        why = check_limits_locked(&connection.host);
     }
     if (why == NULL) {
         connections[n_connections++] = connection;
@@ -120,11 +123,11 @@ static const char *admit_locked(int fd, const struct sockaddr_storage *address)
 /* The other end of a connection. */
 struct caller {
     struct sockaddr_storage address;
-    socklen_t size; /* of what is used of `address` */
+    socklen_t size; /* used bytes of `address` */
 };
 
-/* Not by its name in libc, which may lead back here. */
-static int take(int listener, int flags, struct caller *ret_caller)
+/* Uses the system call directly, because main.c overrides accept4(). */
+static int raw_accept(int listener, int flags, struct caller *ret_caller)
 {
     long fd;
 
@@ -158,12 +161,13 @@ static void keep_spare_locked(void)
     }
 }
 
-/* Without a descriptor, callers are sent away by means of the spare one: a
- * queue that has run full would never wake an edge-triggered poller again.
- * Errors: -ECONNABORTED one is refused; those of accept4(2) */
+/* When the process is out of descriptors, the spare one is used to accept and
+ * close connections. Otherwise the queue would fill up and never wake an
+ * edge-triggered poller again. Errors: -ECONNABORTED a connection was refused;
+ * those of accept4(2) */
 static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
 {
-    int fd = take(listener, flags, ret_caller);
+    int fd = raw_accept(listener, flags, ret_caller);
     const char *why = NULL;
 
     if (fd >= 0) {
@@ -171,8 +175,8 @@ static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
     } else if (fd == -EMFILE && spare_fd >= 0) {
         (void)close(spare_fd);
         spare_fd = -1;
-        fd = take(listener, flags, ret_caller);
-        why = "no descriptor is left";
+        fd = raw_accept(listener, flags, ret_caller);
+        why = "out of file descriptors";
     }
     if (fd >= 0 && why != NULL) {
         refuse(fd, ret_caller, why);

@@ -8,15 +8,15 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/renewal.h"
 #include "storaged/state/map_keeper.h"
 
 #define NAME "identity.pem"
 
-#define LOOK_MS 2000 /* how often the files are looked at */
+#define POLL_MS 2000 /* how often the files are checked */
 
-/* The places of the two files. */
+/* Indexes of the two identity files. */
 enum {
     CONFIGURED,
     OWN,
@@ -25,25 +25,25 @@ enum {
 
 struct identity_keeper {
     struct identity_keeper_config config;
-    char *own;             /* owned: path of the file in the data directory */
-    struct keeper *keeper; /* owned */
+    char *own; /* owned: path of the file in the data directory */
+    struct worker worker;
 
-    /* The thread's. */
+    /* Used only by the worker thread. */
     struct identity_stamp stamps[N_FILES];
     struct renewal renewal;
 };
 
 /* Whether it is the identity of node `id`. */
-static bool is_of(const struct identity *identity, uint64_t id)
+static bool belongs_to_node(const struct identity *identity, uint64_t id)
 {
     const struct role *role = identity_role(identity);
 
     return role->kind == ROLE_NODE && role->id == id;
 }
 
-/* The one that was made later, of two that may be NULL; the other one is given
- * back. */
-static struct identity *choose(struct identity *a, struct identity *b)
+/* Return the identity that was issued later, and release the other. Either may
+ * be NULL. */
+static struct identity *choose_newer(struct identity *a, struct identity *b)
 {
     bool is_b =
         a == NULL || (b != NULL && identity_made_s(b) > identity_made_s(a));
@@ -54,7 +54,8 @@ static struct identity *choose(struct identity *a, struct identity *b)
 
 /* ------------------------------------------------------------------- start */
 
-/* That of the data directory, or NULL. */
+/* Load the renewed identity from the data directory; NULL if there is no usable
+ * one. */
 static struct identity *load_own(const char *dir, uint32_t id)
 {
     struct identity_stamp stamp = { 0 };
@@ -68,13 +69,13 @@ static struct identity *load_own(const char *dir, uint32_t id)
     }
     rc = identity_load_changed(path, &stamp, &identity, &msg);
     free(path);
-    if (rc == 0 && is_of(identity, id)) {
+    if (rc == 0 && belongs_to_node(identity, id)) {
         return identity;
     }
     identity_unref(identity);
     if (rc != -ENOENT) {
-        log_warn("a renewed identity is left out error=\"%s\"",
-                 rc == 0 ? "it is another node's" : msg.text);
+        log_warn("ignoring the renewed identity error=\"%s\"",
+                 rc == 0 ? "it belongs to another node" : msg.text);
     }
     return NULL;
 }
@@ -89,7 +90,7 @@ int identity_keeper_load(const char *path,
     struct identity *own;
     int rc = identity_load(path, &configured, msg);
 
-    if (rc == 0 && !is_of(configured, id)) {
+    if (rc == 0 && !belongs_to_node(configured, id)) {
         errmsg_set(msg, "%s: this is not the identity of node %" PRIu32, path,
                    id);
         identity_unref(configured);
@@ -101,20 +102,21 @@ int identity_keeper_load(const char *path,
             const struct errmsg why = *msg;
 
             errmsg_set(msg,
-                       "%s: let this machine join again, see 'gabion node "
-                       "--help'",
+                       "%s: join this machine to the cluster again, see "
+                       "'gabion node --help'",
                        why.text);
         }
         return rc;
     }
-    *ret_identity = choose(configured, own);
+    *ret_identity = choose_newer(configured, own);
     return 0;
 }
 
-/* -------------------------------------------------------------------- look */
+/* ------------------------------------------------------------------- reload */
 
-/* Another identity counts; the reference is taken over. */
-static void take(struct identity_keeper *keeper, struct identity *identity)
+/* Use another identity from now on. Takes over the reference. */
+static void switch_identity(struct identity_keeper *keeper,
+                            struct identity *identity)
 {
     identity_unref(keeper->config.identity);
     keeper->config.identity = identity;
@@ -124,7 +126,7 @@ static void take(struct identity_keeper *keeper, struct identity *identity)
                  86400);
 }
 
-static void look(struct identity_keeper *keeper)
+static void reload_files(struct identity_keeper *keeper)
 {
     const char *const paths[] = {
         [CONFIGURED] = keeper->config.path, [OWN] = keeper->own
@@ -138,14 +140,16 @@ static void look(struct identity_keeper *keeper)
         int rc =
             identity_load_changed(paths[i], &keeper->stamps[i], &found, &msg);
 
-        if (rc == 0 && is_of(found, id) &&
+        if (rc == 0 && belongs_to_node(found, id) &&
             identity_made_s(found) > identity_made_s(current)) {
-            take(keeper, found);
+            switch_identity(keeper, found);
             continue;
         }
         identity_unref(found);
         if (rc != 0 && rc != -EALREADY && rc != -ENOENT) {
-            log_warn("the identity stays as it was error=\"%s\"", msg.text);
+            log_warn("cannot reload the identity, keeping the current one "
+                     "error=\"%s\"",
+                     msg.text);
         }
     }
 }
@@ -162,7 +166,7 @@ static int save(void *context,
     int rc = key_request_save(key, certificates, keeper->own, &msg);
 
     if (rc != 0) {
-        log_warn("a new certificate is not kept error=\"%s\"", msg.text);
+        log_warn("cannot save the renewed certificate error=\"%s\"", msg.text);
     }
     return rc;
 }
@@ -172,7 +176,7 @@ static bool is_over(void *context)
 {
     const struct identity_keeper *keeper = context;
 
-    return keeper_is_stopping(keeper->keeper);
+    return worker_is_stopping(&keeper->worker);
 }
 
 static void renew(struct identity_keeper *keeper)
@@ -180,28 +184,27 @@ static void renew(struct identity_keeper *keeper)
     struct cluster_map *map = map_keeper_get(keeper->config.maps);
 
     if (renewal_step(&keeper->renewal, keeper->config.identity, map) == 0) {
-        look(keeper);
+        reload_files(keeper);
     }
     cluster_map_unref(map);
 }
 
-/* As keeper_step. */
-static int64_t care(void *context)
+/* worker_step */
+static int64_t step(void *context)
 {
     struct identity_keeper *keeper = context;
 
-    look(keeper);
+    reload_files(keeper);
     renew(keeper);
-    return LOOK_MS;
+    return POLL_MS;
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 int identity_keeper_new(const struct identity_keeper_config *config,
                         struct identity_keeper **ret_keeper)
 {
     struct identity_keeper *keeper = calloc(1, sizeof *keeper);
-    int rc;
 
     if (keeper == NULL) {
         return -ENOMEM;
@@ -213,13 +216,8 @@ int identity_keeper_new(const struct identity_keeper_config *config,
     };
     if (asprintf(&keeper->own, "%s/" NAME, config->dir) < 0) {
         keeper->own = NULL;
-        rc = -ENOMEM;
-    } else {
-        rc = keeper_new(care, keeper, 0, &keeper->keeper);
-    }
-    if (rc != 0) {
         identity_keeper_free(keeper);
-        return rc;
+        return -ENOMEM;
     }
     *ret_keeper = keeper;
     return 0;
@@ -228,7 +226,6 @@ int identity_keeper_new(const struct identity_keeper_config *config,
 void identity_keeper_free(struct identity_keeper *keeper)
 {
     if (keeper != NULL) {
-        keeper_free(keeper->keeper);
         identity_unref(keeper->config.identity);
         free(keeper->own);
         free(keeper);
@@ -237,12 +234,14 @@ void identity_keeper_free(struct identity_keeper *keeper)
 
 int identity_keeper_start(struct identity_keeper *keeper)
 {
-    return keeper != NULL ? keeper_start(keeper->keeper) : 0;
+    return keeper != NULL
+               ? worker_start(&keeper->worker, "identity", step, keeper, 0)
+               : 0;
 }
 
 void identity_keeper_stop(struct identity_keeper *keeper)
 {
     if (keeper != NULL) {
-        keeper_stop(keeper->keeper);
+        worker_stop(&keeper->worker);
     }
 }

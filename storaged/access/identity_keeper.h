@@ -1,4 +1,4 @@
-/* A background thread ("keeper") that renews a node's certificate without a
+/* A background thread that renews a node's certificate without a
  * restart. When half of the validity period has passed, it requests a new
  * certificate (Renew) from the node that has the cluster's certificate
  * authority. It also reloads the identity file when an administrator replaces
@@ -27,7 +27,7 @@ struct identity_keeper_config {
     struct map_keeper *maps; /* borrowed */
     struct rpc_client *rpc;  /* borrowed */
 
-    /* Called on the keeper's thread when a new identity takes effect.
+    /* Called on the background thread when a new identity takes effect.
      * `identity` is borrowed. */
     void (*changed)(void *context, struct identity *identity);
     void *context; /* borrowed, for `changed` */
@@ -47,7 +47,7 @@ MUST_CHECK int identity_keeper_load(const char *path,
 MUST_CHECK int identity_keeper_new(const struct identity_keeper_config *config,
                                    struct identity_keeper **ret_keeper);
 
-/* The keeper must be stopped or never started. NULL is allowed. */
+/* The thread must be stopped or never started. NULL is allowed. */
 void identity_keeper_free(struct identity_keeper *keeper);
 
 /* Start and stop the thread. Both functions accept NULL.

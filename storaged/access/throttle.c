@@ -6,17 +6,17 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "common/thread/keeper.h"
+#include "common/hash_table.h"
+#include "common/thread/worker.h"
 #include "storaged/access/allowance.h"
 
 #define MS_NS 1000000
 
-/* A client that has called a moment ago. */
+/* The rate limit state of one client. The cluster map bounds their number. */
 struct account {
-    uint64_t client;
+    struct hash_link link; /* by client id */
     struct allowance allowances[N_CALL_KINDS];
     unsigned n_held;
-    struct account *next;
 };
 
 struct held {
@@ -27,50 +27,29 @@ struct held {
 };
 
 struct throttle {
-    struct keeper *keeper;    /* owned: serves what has been held */
-    pthread_mutex_t lock;     /* guards what follows */
-    struct account *accounts; /* owned */
-    struct held *held;        /* owned, by due_ms */
+    struct worker worker;       /* serves the delayed calls */
+    pthread_mutex_t lock;       /* guards what follows */
+    struct hash_table accounts; /* owns its entries */
+    struct held *held;          /* owned, by due_ms */
     unsigned n_held;
-    bool is_over;
+    bool is_stopped;
 };
 
-/* Whether there is nothing to remember of the client. */
-static bool is_idle(const struct account *account, int64_t now_ns)
-{
-    bool is_idle = account->n_held == 0;
-
-    for (size_t i = 0; i < N_CALL_KINDS; i++) {
-        is_idle = is_idle && allowance_is_full(&account->allowances[i], now_ns);
-    }
-    return is_idle;
-}
-
-/* Forgets others that are idle on the way. NULL when out of memory.
- */
+/* Find or create the client's account. Returns NULL when out of memory. */
 static struct account *find_account_locked(struct throttle *throttle,
-                                           uint64_t client,
-                                           int64_t now_ns)
+                                           uint64_t client)
 {
-    struct account **link = &throttle->accounts;
+    uint64_t hash = hash_u64(client);
+    struct account *account = HASH_ENTRY(
+        hash_table_find(&throttle->accounts, hash), struct account, link);
 
-    while (*link != NULL && (*link)->client != client) {
-        struct account *account = *link;
-
-        if (is_idle(account, now_ns)) {
-            *link = account->next;
-            free(account);
-        } else {
-            link = &account->next;
+    if (account == NULL) {
+        account = calloc(1, sizeof *account);
+        if (account != NULL) {
+            hash_table_insert(&throttle->accounts, &account->link, hash);
         }
     }
-    if (*link == NULL) {
-        *link = calloc(1, sizeof **link);
-    }
-    if (*link != NULL) {
-        (*link)->client = client;
-    }
-    return *link;
+    return account;
 }
 
 /* Errors: -EAGAIN too many are held; -ENOMEM */
@@ -100,16 +79,15 @@ static int hold_locked(struct throttle *throttle,
     return 0;
 }
 
-/* Take the call's price, if it is not refused. `*ret_is_held`: it is served
- * later. Errors: as hold_locked() */
+/* Charge the call's cost, unless the call is rejected. `*ret_is_held` means
+ * that it was queued to be served later. Errors: as hold_locked() */
 static int charge_locked(struct throttle *throttle,
                          const struct throttle_call *call,
                          const struct call_price *price,
                          bool *ret_is_held)
 {
     int64_t now_ns = clock_mono_ns();
-    struct account *account =
-        find_account_locked(throttle, call->client, now_ns);
+    struct account *account = find_account_locked(throttle, call->client);
     int64_t wait_ms_max =
         price->kind == CALL_WRITE ? THROTTLE_WRITE_MS : THROTTLE_MS;
     struct allowance *allowance;
@@ -147,22 +125,22 @@ void throttle_pass(struct throttle *throttle, const struct throttle_call *call)
     }
     if (price.ops != 0) {
         (void)pthread_mutex_lock(&throttle->lock);
-        rc = throttle->is_over
+        rc = throttle->is_stopped
                  ? 0
                  : charge_locked(throttle, call, &price, &is_held);
         (void)pthread_mutex_unlock(&throttle->lock);
     }
     if (is_held) {
-        keeper_wake(throttle->keeper);
+        worker_wake(&throttle->worker);
     } else if (rc != 0) {
-        rpc_refuse(call->request, rc, "beyond the limits of this client");
+        rpc_refuse(call->request, rc, "the client's rate limit is exceeded");
     } else {
         call->handler(call->request, call->context);
     }
 }
 
-/* The next one that is due, owned by the caller; NULL: none is, and
- * `*ret_wait_ms` tells when one will be, or -1. */
+/* Dequeue the next call that is due; the caller owns it. If none is due, return
+ * NULL and set `*ret_wait_ms` to the time until the next one, or to -1. */
 static struct held *take_due(struct throttle *throttle, int64_t *ret_wait_ms)
 {
     struct held *first;
@@ -170,7 +148,7 @@ static struct held *take_due(struct throttle *throttle, int64_t *ret_wait_ms)
     (void)pthread_mutex_lock(&throttle->lock);
     first = throttle->held;
     *ret_wait_ms = first != NULL ? first->due_ms - clock_mono_ms() : -1;
-    if (*ret_wait_ms > 0 && !throttle->is_over) {
+    if (*ret_wait_ms > 0 && !throttle->is_stopped) {
         first = NULL;
     }
     if (first != NULL) {
@@ -182,7 +160,7 @@ static struct held *take_due(struct throttle *throttle, int64_t *ret_wait_ms)
     return first;
 }
 
-/* keeper_step */
+/* worker_step */
 static int64_t serve_due(void *context)
 {
     struct throttle *throttle = context;
@@ -199,32 +177,26 @@ static int64_t serve_due(void *context)
 int throttle_new(struct throttle **ret_throttle)
 {
     struct throttle *throttle = calloc(1, sizeof *throttle);
-    int rc;
 
     if (throttle == NULL) {
         return -ENOMEM;
     }
     (void)pthread_mutex_init(&throttle->lock, NULL);
-    rc = keeper_new(serve_due, throttle, 0, &throttle->keeper);
-    if (rc != 0) {
-        throttle_free(throttle);
-        return rc;
-    }
     *ret_throttle = throttle;
     return 0;
 }
 
 int throttle_start(struct throttle *throttle)
 {
-    return keeper_start(throttle->keeper);
+    return worker_start(&throttle->worker, "throttle", serve_due, throttle, 0);
 }
 
 void throttle_stop(struct throttle *throttle)
 {
     (void)pthread_mutex_lock(&throttle->lock);
-    throttle->is_over = true;
+    throttle->is_stopped = true;
     (void)pthread_mutex_unlock(&throttle->lock);
-    keeper_stop(throttle->keeper);
+    worker_stop(&throttle->worker);
     (void)serve_due(throttle);
 }
 
@@ -233,13 +205,11 @@ void throttle_free(struct throttle *throttle)
     if (throttle == NULL) {
         return;
     }
-    while (throttle->accounts != NULL) {
-        struct account *account = throttle->accounts;
-
-        throttle->accounts = account->next;
-        free(account);
+    HASH_TABLE_FOR_EACH(link, &throttle->accounts)
+    {
+        free(HASH_ENTRY(link, struct account, link));
     }
-    keeper_free(throttle->keeper);
+    hash_table_close(&throttle->accounts);
     (void)pthread_mutex_destroy(&throttle->lock);
     free(throttle);
 }

@@ -1,7 +1,6 @@
 #include "storaged/backup/backup.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -9,8 +8,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/container.h"
 #include "common/fd_io.h"
 #include "common/progress.h"
+#include "common/thread/thread_pool.h"
 #include "storaged/backup/backup_list.h"
 #include "storaged/backup/backup_point.h"
 #include "storaged/extract/file_copy.h"
@@ -18,41 +19,40 @@
 #include "storaged/meta/query/meta_check.h"
 #include "storaged/meta/shard/copy_taker.h"
 
-/* Nodes make their copies one after the other. */
-#define PATIENCE_MS 600000
+/* Generous, because a node creates its copies one at a time. */
+#define COPY_TIMEOUT_MS 600000
 
-#define TAKES 3 /* attempts, if a node loses a copy that it has begun */
+#define ATTEMPTS 3 /* a node may lose a copy that it has begun */
 
-/* The way of one shard's database. */
-struct take {
-    struct taking *taking; /* borrowed */
+/* The download of one shard's database. */
+struct shard_job {
+    struct backup_run *run; /* borrowed */
     uint32_t shard;
     char *path; /* owned */
-    pthread_t thread;
-    bool is_running; /* there is the thread */
-    uint64_t done;   /* bytes, of `size`; under the lock */
+    struct pool_job link;
+    uint64_t done; /* bytes, of `size`; under the lock */
     uint64_t size;
     int rc;
     struct errmsg msg;
 };
 
-/* A backup that is being taken. */
-struct taking {
+/* A backup in progress. */
+struct backup_run {
     const struct backup *backup; /* borrowed */
     char *dir;                   /* owned: DIR.partial */
     struct backup_source sources[SHARDS_MAX];
-    struct take takes[SHARDS_MAX];
+    struct shard_job jobs[SHARDS_MAX];
     size_t n_shards;
-    pthread_mutex_t lock; /* guards what the takes have done, and the bar */
+    pthread_mutex_t lock; /* guards the progress of all jobs */
     struct progress progress;
     struct backup_result *result;
     struct errmsg *msg;
 };
 
-static int fail(struct taking *taking, int rc, const char *path)
+static int fail(struct backup_run *run, int rc, const char *path)
 {
-    if (rc != 0 && taking->msg->text[0] == '\0') {
-        errmsg_set(taking->msg, "%s: %s", path, err_text(rc));
+    if (rc != 0 && run->msg->text[0] == '\0') {
+        errmsg_set(run->msg, "%s: %s", path, err_text(rc));
     }
     return rc;
 }
@@ -62,42 +62,43 @@ static int fail(struct taking *taking, int rc, const char *path)
 /* copy_fetch.progress */
 static void note_progress(void *context, uint64_t done, uint64_t size)
 {
-    struct take *take = context;
-    struct taking *taking = take->taking;
+    struct shard_job *job = context;
+    struct backup_run *run = job->run;
     uint64_t all_done = 0;
     uint64_t all = 0;
 
-    (void)pthread_mutex_lock(&taking->lock);
-    take->done = done;
-    take->size = size;
-    for (size_t i = 0; i < taking->n_shards; i++) {
-        all_done += taking->takes[i].done;
-        all += taking->takes[i].size;
+    (void)pthread_mutex_lock(&run->lock);
+    job->done = done;
+    job->size = size;
+    for (size_t i = 0; i < run->n_shards; i++) {
+        all_done += run->jobs[i].done;
+        all += run->jobs[i].size;
     }
-    progress_show(&taking->progress, all_done, all, "copying metadata");
-    (void)pthread_mutex_unlock(&taking->lock);
+    progress_show(&run->progress, all_done, all, "copying metadata");
+    (void)pthread_mutex_unlock(&run->lock);
 }
 
-/* The same index is the same state, whoever has copied it. Errors: -EAGAIN the
- * copy is not of the moment any more; those of copy_fetch_run() */
-static int fetch(struct take *take)
+/* Copies at the same log index are equal, whichever replica made them. Errors:
+ * -EAGAIN the copy is not from the backup's point in time; those of
+ * copy_fetch_run() */
+static int fetch(struct shard_job *job)
 {
-    struct taking *taking = take->taking;
-    const struct backup *backup = taking->backup;
-    const struct backup_source *source = &taking->sources[take->shard];
-    const struct cluster_shard *shard = &backup->map->shards[take->shard];
+    struct backup_run *run = job->run;
+    const struct backup *backup = run->backup;
+    const struct backup_source *source = &run->sources[job->shard];
+    const struct cluster_shard *shard = &backup->map->shards[job->shard];
     struct rpc_peer *peer;
     struct copy_fetch copy = {
-        .path = take->path,
+        .path = job->path,
         .cluster = backup->map->id,
         .id = { shard->id, shard->first_slot, shard->last_slot },
         .applied_min = source->applied,
         .rpc = backup->rpc,
         .peers = &peer,
         .n_peers = 1,
-        .patience_ms = PATIENCE_MS,
+        .patience_ms = COPY_TIMEOUT_MS,
         .progress = note_progress,
-        .context = take,
+        .context = job,
     };
     uint64_t applied = 0;
     int rc = rpc_client_peer(
@@ -105,91 +106,92 @@ static int fetch(struct take *take)
         &peer);
 
     if (rc == 0) {
-        rc = copy_fetch_run(&copy, &applied, &take->msg);
+        rc = copy_fetch_run(&copy, &applied, &job->msg);
     }
     return rc == 0 && applied != source->applied ? -EAGAIN : rc;
 }
 
-static void *run_take(void *context)
+/* pool_job.run */
+static void run_job(struct pool_job *link)
 {
-    struct take *take = context;
+    struct shard_job *job = CONTAINER_OF(link, struct shard_job, link);
 
-    take->rc = fetch(take);
-    return NULL;
+    job->rc = fetch(job);
 }
 
-/* All at the same time, so that no node forgets a copy that has to wait. */
-static int fetch_all(struct taking *taking)
+/* Download all shards in parallel, because a node discards a copy that is not
+ * fetched soon. */
+static int fetch_all(struct backup_run *run)
 {
-    int rc = 0;
+    struct thread_pool *pool;
+    int rc = thread_pool_new("backup", (unsigned)run->n_shards, &pool);
 
-    for (size_t i = 0; i < taking->n_shards; i++) {
-        struct take *take = &taking->takes[i];
-
-        take->rc = -EAGAIN;
-        take->is_running =
-            pthread_create(&take->thread, NULL, run_take, take) == 0;
+    if (rc != 0) {
+        return rc;
     }
-    for (size_t i = 0; i < taking->n_shards; i++) {
-        struct take *take = &taking->takes[i];
+    for (size_t i = 0; i < run->n_shards; i++) {
+        run->jobs[i].link.run = run_job;
+        thread_pool_submit(pool, &run->jobs[i].link);
+    }
+    thread_pool_free(pool); /* waits for the jobs */
+    for (size_t i = 0; i < run->n_shards; i++) {
+        const struct shard_job *job = &run->jobs[i];
 
-        if (take->is_running) {
-            (void)pthread_join(take->thread, NULL);
-        }
-        if (take->rc != 0 && (rc == 0 || rc == -EAGAIN)) {
-            rc = take->rc;
-            *taking->msg = take->msg;
+        if (job->rc != 0 && (rc == 0 || rc == -EAGAIN)) {
+            rc = job->rc;
+            *run->msg = job->msg;
         }
     }
-    progress_clear(&taking->progress);
+    progress_clear(&run->progress);
     return rc;
 }
 
-static int fetch_a_moment(struct taking *taking)
+static int fetch_snapshot(struct backup_run *run)
 {
-    const struct backup *backup = taking->backup;
+    const struct backup *backup = run->backup;
     int rc = -EAGAIN;
 
-    for (unsigned i = 0; i < TAKES && rc == -EAGAIN; i++) {
-        rc = backup_point_find(backup->rpc, backup->map, taking->sources,
-                               &taking->result->taken_ns, taking->msg);
+    for (unsigned i = 0; i < ATTEMPTS && rc == -EAGAIN; i++) {
+        rc = backup_point_find(backup->rpc, backup->map, run->sources,
+                               &run->result->taken_ns, run->msg);
         if (rc == 0) {
-            rc = fetch_all(taking);
+            rc = fetch_all(run);
         }
     }
-    return fail(taking, rc, "metadata");
+    return fail(run, rc, "metadata");
 }
 
 /* ---------------------------------------------------------------- finishing */
 
-static int open_all(struct taking *taking, struct shard_copies *copies)
+static int open_all(struct backup_run *run, struct shard_copies *copies)
 {
-    const struct cluster_map *map = taking->backup->map;
+    const struct cluster_map *map = run->backup->map;
     int rc = 0;
 
     copies->cluster = map->id;
-    for (size_t i = 0; i < taking->n_shards && rc == 0; i++) {
+    for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
         const struct cluster_shard *shard = &map->shards[i];
         struct shard_copy *copy = &copies->shards[i];
 
         copy->id = (struct meta_shard_id){ shard->id, shard->first_slot,
                                            shard->last_slot };
-        copy->dir = taking->dir;
-        rc = meta_db_open(taking->takes[i].path, map->id, &copy->id, &copy->db,
-                          taking->msg);
+        copy->dir = run->dir;
+        rc = meta_db_open(run->jobs[i].path, map->id, &copy->id, &copy->db,
+                          run->msg);
     }
     return rc;
 }
 
-/* Look for contradictions, and have all of it in one file. */
-static int settle(struct taking *taking, struct shard_copy *copy)
+/* Count the inconsistencies, and merge the write-ahead log into the database.
+ */
+static int check_and_checkpoint(struct backup_run *run, struct shard_copy *copy)
 {
     struct meta_findings findings = { .n = 0 };
     int rc = copy->db != NULL ? meta_check(copy->db, NULL, NULL, &findings)
                               : -EBADMSG;
 
     if (rc == 0) {
-        taking->result->n_found += findings.n;
+        run->result->n_found += findings.n;
         meta_findings_clear(&findings);
         meta_reader_close(copy->reader);
         copy->reader = NULL;
@@ -198,239 +200,217 @@ static int settle(struct taking *taking, struct shard_copy *copy)
     return rc;
 }
 
-/* End what was under way when the databases were copied. */
-static int finish(struct taking *taking)
+/* Resolve the transactions and sessions that were open when the databases were
+ * copied. */
+static int finish(struct backup_run *run)
 {
     struct shard_copies *copies = calloc(1, sizeof *copies);
-    int rc = copies != NULL ? open_all(taking, copies) : -ENOMEM;
+    int rc = copies != NULL ? open_all(run, copies) : -ENOMEM;
 
     if (rc == 0) {
         rc = shard_copies_finish(copies);
     }
-    for (size_t i = 0; i < taking->n_shards && rc == 0; i++) {
-        rc = settle(taking, &copies->shards[i]);
+    for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
+        rc = check_and_checkpoint(run, &copies->shards[i]);
     }
     if (copies != NULL) {
         shard_copies_close(copies);
     }
     free(copies);
-    return fail(taking, rc, taking->dir);
+    return fail(run, rc, run->dir);
 }
 
-/* ------------------------------------------------------------------ the list
- */
+/* ----------------------------------------------------------------- manifest */
 
-static int sync_file(const char *path)
+/* Reopen and check the database as a restore will, so that the manifest lists
+ * only intact files. */
+static int verify(struct backup_run *run, size_t i, Gabion__BackupShard *entry)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
-/* Read the database again, as a restore will: what is in the list is sound. */
-static int verify(struct taking *taking, size_t i, Gabion__BackupShard *entry)
-{
-    const struct cluster_map *map = taking->backup->map;
+    const struct cluster_map *map = run->backup->map;
     const struct cluster_shard *shard = &map->shards[i];
     const struct meta_shard_id id = { shard->id, shard->first_slot,
                                       shard->last_slot };
-    const char *path = taking->takes[i].path;
+    const char *path = run->jobs[i].path;
     struct meta_db *db = NULL;
     int rc;
 
     file_copy_remove_log(path);
-    rc = meta_db_open(path, map->id, &id, &db, taking->msg);
+    rc = meta_db_open(path, map->id, &id, &db, run->msg);
     if (rc == 0) {
         rc = meta_db_check(db);
     }
     meta_db_close(db);
     file_copy_remove_log(path);
     if (rc == 0) {
-        rc = sync_file(path);
+        rc = file_copy_sync(path);
     }
     if (rc == 0) {
         rc = backup_list_sum(path, &entry->size, &entry->checksum);
     }
     entry->first_slot = shard->first_slot;
     entry->last_slot = shard->last_slot;
-    taking->result->size += entry->size;
-    return fail(taking, rc, path);
+    run->result->size += entry->size;
+    return fail(run, rc, path);
 }
 
-static int write_list(struct taking *taking)
+static int write_list(struct backup_run *run)
 {
     Gabion__Backup list = GABION__BACKUP__INIT;
     Gabion__BackupShard entries[SHARDS_MAX];
     Gabion__BackupShard *pointers[SHARDS_MAX];
     int rc = 0;
 
-    for (size_t i = 0; i < taking->n_shards && rc == 0; i++) {
+    for (size_t i = 0; i < run->n_shards && rc == 0; i++) {
         gabion__backup_shard__init(&entries[i]);
         pointers[i] = &entries[i];
-        rc = verify(taking, i, &entries[i]);
+        rc = verify(run, i, &entries[i]);
     }
     if (rc == 0) {
-        list.cluster = taking->backup->map->id;
-        list.taken_ns = taking->result->taken_ns;
-        list.n_shard = taking->n_shards;
+        list.cluster = run->backup->map->id;
+        list.taken_ns = run->result->taken_ns;
+        list.n_shard = run->n_shards;
         list.shard = pointers;
-        rc = backup_list_save(taking->dir, &list);
+        rc = backup_list_save(run->dir, &list);
     }
-    return fail(taking, rc, taking->dir);
+    return fail(run, rc, run->dir);
 }
 
 /* -------------------------------------------------------------- the directory
  */
 
-/* What somebody who was killed has left, or this one. */
-static void remove_partial(const struct taking *taking)
+/* Remove DIR.partial, whether this run or an interrupted one created it. */
+static void remove_partial(const struct backup_run *run)
 {
     char *meta = NULL;
     char *list = NULL;
 
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
-        char *path = backup_list_path(taking->dir, i);
+        char *path = backup_list_path(run->dir, i);
 
         if (path != NULL) {
             file_copy_remove(path);
         }
         free(path);
     }
-    if (asprintf(&meta, "%s/meta", taking->dir) >= 0) {
+    if (asprintf(&meta, "%s/meta", run->dir) >= 0) {
         (void)rmdir(meta);
         free(meta);
     }
-    if (asprintf(&list, "%s/backup", taking->dir) >= 0) {
+    if (asprintf(&list, "%s/backup", run->dir) >= 0) {
         (void)unlink(list);
         free(list);
     }
-    (void)rmdir(taking->dir);
+    (void)rmdir(run->dir);
 }
 
-static int make_partial(struct taking *taking)
+static int make_partial(struct backup_run *run)
 {
     char *meta = NULL;
     int rc;
 
-    if (access(taking->backup->dir, F_OK) == 0) {
-        errmsg_set(taking->msg, "%s is there already: give a new name",
-                   taking->backup->dir);
+    if (access(run->backup->dir, F_OK) == 0) {
+        errmsg_set(run->msg, "%s already exists: choose a new name",
+                   run->backup->dir);
         return -EEXIST;
     }
-    remove_partial(taking);
-    if (asprintf(&meta, "%s/meta", taking->dir) < 0) {
+    remove_partial(run);
+    if (asprintf(&meta, "%s/meta", run->dir) < 0) {
         return -ENOMEM;
     }
-    rc = mkdir(taking->dir, 0700) == 0 && mkdir(meta, 0700) == 0 ? 0 : -errno;
+    rc = mkdir(run->dir, 0700) == 0 && mkdir(meta, 0700) == 0 ? 0 : -errno;
     free(meta);
-    return fail(taking, rc, taking->dir);
+    return fail(run, rc, run->dir);
 }
 
-/* The name is durable when the directory that it is in has been synced. */
-static int sync_parent(const struct taking *taking)
+static int publish(struct backup_run *run)
 {
-    int fd = fd_open_parent(taking->dir);
-    int rc = fd < 0 ? fd : fsync(fd) == 0 ? 0 : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
-static int publish(struct taking *taking)
-{
-    const char *dir = taking->backup->dir;
+    const char *dir = run->backup->dir;
     char *meta;
     int rc;
 
-    if (asprintf(&meta, "%s/meta", taking->dir) < 0) {
+    if (asprintf(&meta, "%s/meta", run->dir) < 0) {
         return -ENOMEM;
     }
-    rc = sync_file(meta);
+    rc = file_copy_sync(meta);
     free(meta);
     if (rc == 0) {
-        rc = rename(taking->dir, dir) == 0 ? sync_parent(taking) : -errno;
+        rc = rename(run->dir, dir) == 0 ? fd_sync_parent(run->dir) : -errno;
     }
-    return fail(taking, rc, dir);
+    return fail(run, rc, dir);
 }
 
 /* --------------------------------------------------------------------- all */
 
-static int begin(struct taking *taking)
+static int begin(struct backup_run *run)
 {
-    size_t length = strlen(taking->backup->dir);
+    size_t length = strlen(run->backup->dir);
 
-    while (length > 1 && taking->backup->dir[length - 1] == '/') {
+    while (length > 1 && run->backup->dir[length - 1] == '/') {
         length--;
     }
-    if (asprintf(&taking->dir, "%.*s.partial", (int)length,
-                 taking->backup->dir) < 0) {
-        taking->dir = NULL;
+    if (asprintf(&run->dir, "%.*s.partial", (int)length, run->backup->dir) <
+        0) {
+        run->dir = NULL;
         return -ENOMEM;
     }
-    for (uint32_t i = 0; i < taking->n_shards; i++) {
-        struct take *take = &taking->takes[i];
+    for (uint32_t i = 0; i < run->n_shards; i++) {
+        struct shard_job *job = &run->jobs[i];
 
-        take->taking = taking;
-        take->shard = i;
-        take->path = backup_list_path(taking->dir, i);
-        if (take->path == NULL) {
+        job->run = run;
+        job->shard = i;
+        job->path = backup_list_path(run->dir, i);
+        if (job->path == NULL) {
             return -ENOMEM;
         }
     }
-    return make_partial(taking);
+    return make_partial(run);
 }
 
-static void end(struct taking *taking)
+static void end(struct backup_run *run)
 {
-    for (size_t i = 0; i < taking->n_shards; i++) {
-        free(taking->takes[i].path);
+    for (size_t i = 0; i < run->n_shards; i++) {
+        free(run->jobs[i].path);
     }
-    free(taking->dir);
-    (void)pthread_mutex_destroy(&taking->lock);
-    free(taking);
+    free(run->dir);
+    (void)pthread_mutex_destroy(&run->lock);
+    free(run);
 }
 
 int backup_take(const struct backup *backup,
                 struct backup_result *ret_result,
                 struct errmsg *msg)
 {
-    struct taking *taking = calloc(1, sizeof *taking);
+    struct backup_run *run = calloc(1, sizeof *run);
     bool is_begun;
     int rc;
 
-    if (taking == NULL) {
+    if (run == NULL) {
         return -ENOMEM;
     }
     *ret_result = (struct backup_result){ 0 };
-    taking->backup = backup;
-    taking->n_shards = backup->map->n_shards;
-    taking->result = ret_result;
-    taking->msg = msg;
-    (void)pthread_mutex_init(&taking->lock, NULL);
-    progress_init(&taking->progress, backup->progress);
-    rc = begin(taking);
+    run->backup = backup;
+    run->n_shards = backup->map->n_shards;
+    run->result = ret_result;
+    run->msg = msg;
+    (void)pthread_mutex_init(&run->lock, NULL);
+    progress_init(&run->progress, backup->progress);
+    rc = begin(run);
     is_begun = rc == 0;
     if (rc == 0) {
-        rc = fetch_a_moment(taking);
+        rc = fetch_snapshot(run);
     }
     if (rc == 0) {
-        rc = finish(taking);
+        rc = finish(run);
     }
     if (rc == 0) {
-        rc = write_list(taking);
+        rc = write_list(run);
     }
     if (rc == 0) {
-        rc = publish(taking);
+        rc = publish(run);
     }
     if (rc != 0 && is_begun) {
-        remove_partial(taking);
+        remove_partial(run);
     }
-    end(taking);
+    end(run);
     return rc;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
+#include "common/fd_io.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/state/state_file.h"
 
@@ -25,24 +26,8 @@ char *backup_list_path(const char *dir, uint32_t shard)
 
 /* ----------------------------------------------------------------- checksum */
 
-/* Fill `data` as far as the file goes. Errors: -EIO */
-static int read_chunk(int fd, uint8_t *data, size_t *ret_size)
-{
-    ssize_t n = 1;
-
-    *ret_size = 0;
-    while (*ret_size < META_COPY_CHUNK && n > 0) {
-        n = read(fd, data + *ret_size, META_COPY_CHUNK - *ret_size);
-        if (n < 0) {
-            return -EIO;
-        }
-        *ret_size += (size_t)n;
-    }
-    return 0;
-}
-
-/* As nodes do for the copies that travel: the checksum of those of the chunks.
- */
+/* Compute the checksum of the chunks' checksums, as nodes do for database
+ * copies. */
 static int sum(int fd, uint64_t *ret_size, uint32_t *ret_checksum)
 {
     off_t end = lseek(fd, 0, SEEK_END);
@@ -56,12 +41,13 @@ static int sum(int fd, uint64_t *ret_size, uint32_t *ret_checksum)
     }
     *ret_size = 0;
     for (size_t i = 0; i < n_chunks && rc == 0; i++) {
-        size_t size;
+        ssize_t size = fd_read_all(fd, data, META_COPY_CHUNK);
 
-        rc = read_chunk(fd, data, &size);
-        if (rc == 0) {
-            checksums[i] = htole32(checksum_crc32c(data, size));
-            *ret_size += size;
+        if (size < 0) {
+            rc = -EIO;
+        } else {
+            checksums[i] = htole32(checksum_crc32c(data, (size_t)size));
+            *ret_size += (size_t)size;
         }
     }
     if (rc == 0) {
@@ -89,16 +75,10 @@ int backup_list_sum(const char *path,
 
 int backup_list_save(const char *dir, const Gabion__Backup *list)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd >= 0 ? state_file_save(fd, NAME, &list->base) : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
+    return state_file_save_in(dir, NAME, &list->base);
 }
 
-static bool makes_sense(const Gabion__Backup *list)
+static bool is_valid(const Gabion__Backup *list)
 {
     return list->cluster != 0 && list->n_shard > 0 &&
            list->n_shard <= SHARDS_MAX;
@@ -108,18 +88,13 @@ int backup_list_load(const char *dir,
                      Gabion__Backup **ret_list,
                      struct errmsg *msg)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     ProtobufCMessage *message = NULL;
     struct errmsg why = { "" };
-    int rc = fd < 0 ? -errno
-                    : state_file_load(fd, NAME, &gabion__backup__descriptor,
-                                      &message, &why);
+    int rc = state_file_load_in(dir, NAME, &gabion__backup__descriptor,
+                                &message, &why);
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    if (rc == 0 && message != NULL && !makes_sense((Gabion__Backup *)message)) {
-        errmsg_set(&why, "makes no sense");
+    if (rc == 0 && message != NULL && !is_valid((Gabion__Backup *)message)) {
+        errmsg_set(&why, "invalid content");
         protobuf_c_message_free_unpacked(message, NULL);
         rc = -EBADMSG;
     }

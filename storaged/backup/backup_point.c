@@ -12,7 +12,7 @@
 #include "proto/raft.pb-c.h"
 
 #define ATTEMPTS  10
-#define PAUSE_MS  3000 /* of the shards, if nobody ends it */
+#define PAUSE_MS  3000 /* a pause expires after this time */
 #define LEADER_MS 10000
 #define REST_MS   2
 #define CALL_MS   1000
@@ -26,7 +26,7 @@ struct point {
     struct errmsg *msg;
 };
 
-/* Tell what is wrong with a shard; returns `rc`. */
+/* Describe the error of a shard and return `rc`. */
 static int fail(const struct point *point,
                 uint32_t shard,
                 int rc,
@@ -37,8 +37,8 @@ static int fail(const struct point *point,
     return rc;
 }
 
-/* Errors: -EAGAIN changes are under way; those of backup_point_find() */
-static int ask_to_pause(const struct point *point, uint32_t shard)
+/* Errors: -EAGAIN changes are in flight; those of backup_point_find() */
+static int request_pause(const struct point *point, uint32_t shard)
 {
     Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
     struct leader_call call = { .rpc = point->rpc,
@@ -76,19 +76,20 @@ static int pause_shard(const struct point *point, uint32_t shard)
 {
     const struct timespec rest = { .tv_nsec = REST_MS * 1000000L };
     int64_t end_ms = clock_mono_ms() + PAUSE_MS;
-    int rc = ask_to_pause(point, shard);
+    int rc = request_pause(point, shard);
 
     while (rc == -EAGAIN && clock_mono_ms() < end_ms) {
         (void)nanosleep(&rest, NULL);
-        rc = ask_to_pause(point, shard);
+        rc = request_pause(point, shard);
     }
     return rc;
 }
 
-/* Ask the shard's leader, as found before. Errors: those of rpc_call_sync() */
-static int ask_leader(const struct point *point,
-                      uint32_t shard,
-                      struct rpc_call *call)
+/* Call the leader that request_pause() has found. Errors: those of
+ * rpc_call_sync() */
+static int call_leader(const struct point *point,
+                       uint32_t shard,
+                       struct rpc_call *call)
 {
     const struct cluster_node *node =
         cluster_map_node(point->map, point->sources[shard].node);
@@ -114,7 +115,7 @@ static int begin_copy(const struct point *point, uint32_t shard)
     request.cluster = point->map->id;
     request.group = shard;
     request.applied_min = point->sources[shard].applied;
-    rc = ask_leader(point, shard, &call);
+    rc = call_leader(point, shard, &call);
     if (rc == 0) {
         const Gabion__FetchDatabaseReply *reply =
             (const Gabion__FetchDatabaseReply *)call.reply;
@@ -123,7 +124,8 @@ static int begin_copy(const struct point *point, uint32_t shard)
         if (reply->copy == 0) {
             rc = reply->error == ENOSPC
                      ? fail(point, shard, -ENOSPC,
-                            "its leader has no room for a copy")
+                            "its leader has not enough disk space for a copy "
+                            "of the database")
                      : -EAGAIN;
         }
     } else if (rc != -EACCES && rc != -ENOMEM) {
@@ -133,25 +135,25 @@ static int begin_copy(const struct point *point, uint32_t shard)
     return rc == 0 || rc == -EAGAIN ? rc : fail(point, shard, rc, NULL);
 }
 
-/* Whether the shard has stood still until now. */
+/* End the pause. Returns whether it has lasted without interruption. */
 static bool end_pause(const struct point *point, uint32_t shard)
 {
     Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
     struct rpc_call call = { .method = "/gabion.Meta/Pause",
                              .request = &request.base,
                              .reply_type = &gabion__pause_reply__descriptor };
-    bool has_stood;
+    bool was_paused;
 
     request.cluster = point->map->id;
     request.shard = shard;
     request.pause = point->pause;
-    has_stood = ask_leader(point, shard, &call) == 0 &&
-                leader_call_error(call.reply, NULL) == 0;
+    was_paused = call_leader(point, shard, &call) == 0 &&
+                 leader_call_error(call.reply, NULL) == 0;
     rpc_call_clear(&call);
-    return has_stood;
+    return was_paused;
 }
 
-/* Errors: -EAGAIN it has not worked this time */
+/* Errors: -EAGAIN this attempt has failed */
 static int try_to_find(const struct point *point, int64_t *ret_taken_ns)
 {
     uint32_t n_shards = (uint32_t)point->map->n_shards;
@@ -166,7 +168,7 @@ static int try_to_find(const struct point *point, int64_t *ret_taken_ns)
     for (uint32_t i = 0; i < n_shards && rc == 0; i++) {
         rc = begin_copy(point, i);
     }
-    for (uint32_t i = 0; i < n_paused; i++) { /* all of them, come what may */
+    for (uint32_t i = 0; i < n_paused; i++) { /* even after an error */
         if (!end_pause(point, i) && rc == 0) {
             rc = -EAGAIN;
         }
@@ -196,8 +198,8 @@ int backup_point_find(struct rpc_client *rpc,
         rc = try_to_find(&point, ret_taken_ns);
     }
     if (rc == -EAGAIN) {
-        errmsg_set(msg, "the cluster has too much to do, or changes its "
-                        "leaders all the time: try again");
+        errmsg_set(msg, "timed out pausing all shards: the cluster is "
+                        "overloaded or its leaders keep changing; try again");
         rc = -ETIMEDOUT;
     }
     return rc;

@@ -1,7 +1,6 @@
 #include "storaged/backup/restore.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,12 +29,12 @@
 /* In the data directory: a Gabion__RestoreRecord. */
 #define RECORD "restored"
 
-/* A restore under way. */
+/* A restore in progress. */
 struct work {
     const struct restore *restore; /* borrowed */
     Gabion__Backup *list;          /* owned */
-    char *meta;                    /* owned: where the metadata belongs */
-    char *dir;                     /* owned: where it is made */
+    char *meta;                    /* owned: the final metadata directory */
+    char *dir;                     /* owned: the temporary directory */
     char *new_meta;                /* owned: in `dir` */
     uint64_t next_session;         /* of the backup's shard 0 */
     Gabion__ClusterMap *map;       /* owned: the new one */
@@ -65,7 +64,8 @@ static void remove_entry(const char *dir, const char *name)
     }
 }
 
-/* What a restore that was killed has left. */
+/* Remove the temporary directory, which an interrupted restore may have left.
+ */
 static void remove_new(const struct work *work)
 {
     for (uint32_t i = 0; i < work->list->n_shard; i++) {
@@ -107,13 +107,13 @@ static int check_no_replicas(struct work *work)
         return 0;
     }
     errmsg_set(work->msg,
-               "%s has metadata: if it is to be given up, move that directory "
-               "away, on every node",
+               "%s has metadata: to discard it, move that directory away on "
+               "every node",
                work->meta);
     return -EEXIST;
 }
 
-/* Take away what is left of the old directory, which has no replicas. */
+/* Remove the old metadata directory, which has no replicas. */
 static int remove_old(struct work *work)
 {
     remove_entry(work->meta, "raft.db");
@@ -125,27 +125,16 @@ static int remove_old(struct work *work)
     return 0;
 }
 
-static int sync_dir(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
 static int publish(struct work *work)
 {
-    int rc = sync_dir(work->new_meta);
+    int rc = file_copy_sync(work->new_meta);
 
     if (rc == 0) {
         rc = remove_old(work);
     }
     if (rc == 0) {
         rc = rename(work->new_meta, work->meta) == 0
-                 ? sync_dir(work->restore->data)
+                 ? file_copy_sync(work->restore->data)
                  : -errno;
     }
     (void)rmdir(work->dir);
@@ -159,14 +148,10 @@ static void *load_state(const struct work *work,
                         const char *name,
                         const ProtobufCMessageDescriptor *type)
 {
-    int fd = open(work->restore->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     ProtobufCMessage *message = NULL;
-    struct errmsg why = { "" };
-    int rc = fd >= 0 ? state_file_load(fd, name, type, &message, &why) : -errno;
+    int rc =
+        state_file_load_in(work->restore->data, name, type, &message, NULL);
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
     return rc == 0 ? message : NULL;
 }
 
@@ -190,16 +175,12 @@ static struct meta_ids load_record(const struct work *work)
 static int save_record(struct work *work)
 {
     Gabion__RestoreRecord record = GABION__RESTORE_RECORD__INIT;
-    int fd = open(work->restore->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc;
 
     record.sequence = work->highest.sequence;
     record.session = work->highest.session;
     record.object = work->highest.object;
-    rc = fd >= 0 ? state_file_save(fd, RECORD, &record.base) : -errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    rc = state_file_save_in(work->restore->data, RECORD, &record.base);
     return fail(work, rc, work->restore->data);
 }
 
@@ -274,8 +255,8 @@ static int edit_map(struct work *work)
     return rc;
 }
 
-/* Shard 0 has the map of the backup's moment. The map that this node has saved
- * also knows the nodes and clients that came and went later. */
+/* Shard 0 has the map as of the backup. This node's saved map is preferred if
+ * it is newer, because it includes later changes of nodes and clients. */
 static int make_map(struct work *work, struct meta_db *db)
 {
     Gabion__ClusterMap *saved =
@@ -308,14 +289,15 @@ static int check_copy(struct work *work, uint32_t shard, const char *path)
     if (rc == 0 && (size != entry->size || checksum != entry->checksum)) {
         errmsg_set(work->msg,
                    "%s/meta/shard-%" PRIu32
-                   ".db is damaged: take another copy of the backup",
+                   ".db is damaged: use another copy of the backup",
                    work->restore->backup, shard);
         rc = -EBADMSG;
     }
     return rc;
 }
 
-/* Make it fit to go on with. `*ret_applied` is the index of its last entry. */
+/* Prepare a copied database for use. `*ret_applied` is the index of its last
+ * entry. */
 static int adapt(struct work *work,
                  uint32_t shard,
                  const char *path,
@@ -364,12 +346,7 @@ static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
         rc = adapt(work, shard, to, ret_applied);
     }
     if (rc == 0) {
-        int fd = open(to, O_RDONLY | O_CLOEXEC);
-
-        rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-        if (fd >= 0) {
-            (void)close(fd);
-        }
+        rc = file_copy_sync(to);
     }
     rc = fail(work, rc, from != NULL ? from : work->restore->backup);
     free(from);
@@ -379,8 +356,8 @@ static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
 
 /* ----------------------------------------------------------------- the log */
 
-/* The replica that the map gives to this node: alone, and at the end of what
- * its database has. */
+/* Add this node's replica to the log, as the only member of its group, with a
+ * snapshot at the database's last entry. */
 static int add_replica(struct work *work,
                        struct raft_log *log,
                        uint32_t shard,
@@ -442,7 +419,8 @@ static int begin(struct work *work)
 
     if (rc == 0 && work->list->cluster != restore->cluster) {
         errmsg_set(work->msg,
-                   "%s is of cluster %016" PRIx64 ", this node of %016" PRIx64,
+                   "%s is a backup of cluster %016" PRIx64
+                   ", but this node belongs to cluster %016" PRIx64,
                    restore->backup, work->list->cluster, restore->cluster);
         rc = -ESTALE;
     }

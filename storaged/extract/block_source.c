@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/segment/segment.h"
@@ -48,7 +49,6 @@ static int compare_segments(const void *a, const void *b)
 static int add_segment(struct block_source *source, const char *name)
 {
     struct source_segment segment;
-    struct source_segment *grown;
     struct stat st;
 
     if (!segment_parse_name(name, &segment.number, &segment.salt)) {
@@ -59,13 +59,10 @@ static int add_segment(struct block_source *source, const char *name)
     }
     segment.size = st.st_size < (off_t)SEGMENT_SIZE_MAX ? (uint32_t)st.st_size
                                                         : SEGMENT_SIZE_MAX;
-    grown =
-        reallocarray(source->segments, source->n_segments + 1, sizeof *grown);
-    if (grown == NULL) {
+    if (ARRAY_GROW(&source->segments, source->n_segments) != 0) {
         return -ENOMEM;
     }
-    source->segments = grown;
-    grown[source->n_segments++] = segment;
+    source->segments[source->n_segments++] = segment;
     return 0;
 }
 
@@ -106,7 +103,7 @@ static const struct source_segment *find_segment(
                : NULL;
 }
 
-/* Have the segment open. Errors: those of open(2) */
+/* Open the segment unless it is open. Errors: those of open(2) */
 static int use_segment(struct block_source *source,
                        const struct source_segment *segment)
 {
@@ -147,7 +144,7 @@ static uint32_t covered_of(const struct source_segment *segment,
     return 0;
 }
 
-/* Take in what the segment has behind what the index covers. */
+/* Index the segment's records from offset `from`. */
 static int scan_segment(struct block_source *source,
                         const struct source_segment *segment,
                         uint32_t from)
@@ -155,7 +152,7 @@ static int scan_segment(struct block_source *source,
     struct record record;
     int rc = use_segment(source, segment);
 
-    if (rc == 0) { /* believe the segment alone */
+    if (rc == 0) { /* the segment overrides the index */
         rc = block_index_remove_range(source->index,
                                       place_make(&source->open, from),
                                       (segment->number + 1) << PLACE_BITS);
@@ -174,7 +171,7 @@ static int scan_segment(struct block_source *source,
     return rc;
 }
 
-/* Bring the index up to the segments. One that cannot be read is left out. */
+/* Update the index from the segments. Unreadable segments are skipped. */
 static int complete_index(struct block_source *source)
 {
     struct index_segment *known = NULL;
@@ -233,14 +230,15 @@ static int open_index(struct block_source *source,
     if (rc == -ENOSPC || rc == -ENOMEM) {
         return rc;
     }
-    log_info("no sound index, reading all segments index=%s", original);
+    log_info(
+        "the block index is missing or damaged, scanning all segments index=%s",
+        original);
     file_copy_remove(source->index_path);
     rc = block_index_open(source->index_path, &source->index, msg);
     return rc == 0 ? complete_index(source) : rc;
 }
 
-/* ----------------------------------------------------------------------- life
- */
+/* --------------------------------------------------------------- life cycle */
 
 int block_source_open(const char *dir,
                       const char *index,
@@ -270,7 +268,8 @@ int block_source_open(const char *dir,
     free(original);
     if (rc != 0) {
         if (msg->text[0] == '\0') {
-            errmsg_set(msg, "%s: no blocks there: %s", dir, err_text(rc));
+            errmsg_set(msg, "%s: cannot read any blocks: %s", dir,
+                       err_text(rc));
         }
         block_source_close(source);
         return rc;

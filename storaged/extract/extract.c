@@ -1,6 +1,5 @@
 #include "storaged/extract/extract.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -13,9 +12,10 @@
 #include "storaged/extract/extract_keys.h"
 #include "storaged/extract/tree_copy.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/state/data_dir.h"
 #include "storaged/state/superblock.h"
 
-/* The last read of a block ends after this; none waits for anybody. */
+/* Effectively unlimited, because all reads are local. */
 #define READ_TIMEOUT_MS 3600000
 
 struct extract {
@@ -39,28 +39,8 @@ struct extract {
 /* ---------------------------------------------------------------- the target
  */
 
-static bool is_empty(int dir)
-{
-    const struct dirent *entry;
-    int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *stream = fd >= 0 ? fdopendir(fd) : NULL;
-    bool is = stream != NULL;
-
-    while (is && (entry = readdir(stream)) != NULL) { /* NOLINT: one thread */
-        is = strcmp(entry->d_name, ".") == 0 ||
-             strcmp(entry->d_name, "..") == 0 ||
-             strcmp(entry->d_name, "lost+found") == 0;
-    }
-    if (stream != NULL) {
-        (void)closedir(stream);
-    } else if (fd >= 0) {
-        (void)close(fd);
-    }
-    return is;
-}
-
-/* Open the target, and make room in it for copies of databases, which may be as
- * large as they are and are gone in the end. */
+/* Open the target directory, and create a scratch directory in it for the
+ * database copies, which may be large. */
 static int open_target(struct extract *extract)
 {
     const char *to = extract->options->to;
@@ -68,7 +48,7 @@ static int open_target(struct extract *extract)
 
     if (mkdir(to, 0700) != 0 && errno != EEXIST) {
         rc = -errno;
-        errmsg_set(extract->msg, "%s cannot be made: %s", to, err_text(rc));
+        errmsg_set(extract->msg, "cannot create %s: %s", to, err_text(rc));
         return rc;
     }
     extract->copy.to = open(to, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -77,8 +57,9 @@ static int open_target(struct extract *extract)
         errmsg_set(extract->msg, "%s: %s", to, err_text(rc));
         return rc;
     }
-    if (!is_empty(extract->copy.to)) {
-        errmsg_set(extract->msg, "%s is not empty: give a new directory", to);
+    if (!data_dir_is_empty(to)) {
+        errmsg_set(extract->msg, "%s is not empty: specify a new directory",
+                   to);
         return -ENOTEMPTY;
     }
     if (asprintf(&extract->scratch, "%s/.gabion-extract-XXXXXX", to) < 0) {
@@ -125,7 +106,7 @@ static int add_blocks(struct extract *extract, const char *dir, size_t number)
     return 0;
 }
 
-/* What a daemon changes meanwhile would come out wrong. */
+/* Keep daemons out, because concurrent changes would corrupt the result. */
 static int lock_sources(struct extract *extract)
 {
     const struct extract_options *options = extract->options;
@@ -163,14 +144,14 @@ static int open_sources(struct extract *extract)
         }
     }
     if (rc == 0 && extract->shards.cluster == 0) {
-        errmsg_set(extract->msg, "there is no metadata in any of the "
-                                 "directories: DIR/meta/shard-*.db");
+        errmsg_set(extract->msg, "no metadata (DIR/meta/shard-*.db) found in "
+                                 "any of the directories");
         return -ENOENT;
     }
     return rc == 0 ? shard_copies_finish(&extract->shards) : rc;
 }
 
-/* Tell what a shard's metadata is from, and count what there is to copy. */
+/* Report where a shard's metadata comes from, and count its inodes. */
 static int describe_shard(struct extract *extract,
                           const struct shard_copy *shard)
 {
@@ -240,8 +221,8 @@ static int copy_tree(struct extract *extract)
     return rc;
 }
 
-/* Directories are open as deep as the tree goes. */
-static void allow_depth(void)
+/* The copy holds one descriptor per directory level. */
+static void raise_file_limit(void)
 {
     struct rlimit limit;
 
@@ -271,8 +252,8 @@ static int run(struct extract *extract)
     return rc == 0 ? copy_tree(extract) : rc;
 }
 
-/* Whether the metadata knows nothing of the blocks that are there: it is from
- * before them. */
+/* Whether there are blocks but no files, which indicates that the metadata
+ * predates the blocks. */
 static bool is_older_than_blocks(const struct extract *extract)
 {
     uint64_t n_blocks = 0;
@@ -284,7 +265,7 @@ static bool is_older_than_blocks(const struct extract *extract)
            extract->options->n_only == 0;
 }
 
-static void tell_end(const struct extract *extract)
+static void print_summary(const struct extract *extract)
 {
     const struct tree_copy *copy = &extract->copy;
 
@@ -293,33 +274,33 @@ static void tell_end(const struct extract *extract)
                   " MiB\n",
                   copy->n_files, copy->n_directories, copy->bytes >> 20);
     if (is_older_than_blocks(extract)) {
-        (void)fputs("there are blocks, but no files: the metadata is too old. "
-                    "Were all files\nof DIR/meta copied, also those that end "
-                    "in -wal?\n",
+        (void)fputs("found blocks but no files: the metadata is too old. Check "
+                    "that all files\nof DIR/meta were copied, including those "
+                    "that end in -wal.\n",
                     extract->report);
     }
     if (copy->n_part + copy->n_whole > 0) {
         (void)fprintf(extract->report,
-                      "%" PRIu64 " files are not whole, %" PRIu64
+                      "%" PRIu64 " files are incomplete, %" PRIu64
                       " names are missing\n",
                       copy->n_part, copy->n_whole);
     }
     if (copy->n_bare > 0) {
         (void)fprintf(extract->report,
                       "%" PRIu64
-                      " names have not got all of their owner, mode, "
-                      "times and extended attributes:\n%s does not take them\n",
+                      " files lack their owner, mode, times or extended "
+                      "attributes:\nthe filesystem of %s rejected them\n",
                       copy->n_bare, extract->options->to);
     }
     if (extract->shards.n_undecided > 0) {
         (void)fprintf(extract->report,
-                      "%" PRIu64 " changes over several shards were not "
-                      "finished, and are left out\n",
+                      "%" PRIu64
+                      " unfinished cross-shard operations were skipped\n",
                       extract->shards.n_undecided);
     }
 }
 
-static bool is_part(const struct extract *extract)
+static bool is_incomplete(const struct extract *extract)
 {
     return extract->copy.n_part > 0 || extract->copy.n_whole > 0 ||
            extract->copy.n_bare > 0 || extract->n_damaged > 0 ||
@@ -376,16 +357,16 @@ enum extract_result extract_run(const struct extract_options *options,
     extract->msg = msg;
     extract->copy.to = -1;
     progress_init(&extract->progress, progress);
-    allow_depth();
+    raise_file_limit();
     rc = run(extract);
     if (rc == 0) {
-        tell_end(extract);
+        print_summary(extract);
     } else if (msg->text[0] == '\0') {
         errmsg_set(msg, "%s: %s", options->to, err_text(rc));
     }
-    result = rc != 0            ? EXTRACT_FAILED
-             : is_part(extract) ? EXTRACT_PART
-                                : EXTRACT_ALL;
+    result = rc != 0                  ? EXTRACT_FAILED
+             : is_incomplete(extract) ? EXTRACT_PART
+                                      : EXTRACT_ALL;
     clean_up(extract);
     free(extract);
     return result;

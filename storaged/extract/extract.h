@@ -10,7 +10,7 @@
 #include "common/err.h"
 
 struct extract_options {
-    char *const *dirs; /* borrowed: data directories */
+    const char *const *dirs; /* borrowed: data directories */
     size_t n_dirs;
     char *const *only; /* borrowed: paths from the root; none: everything */
     size_t n_only;
@@ -32,6 +32,6 @@ enum extract_result extract_run(const struct extract_options *options,
                                 FILE *progress,
                                 struct errmsg *msg);
 
-/* Run the command with the arguments after --extract. Returns the exit
+/* Run the command; `argv` starts with "--extract". Returns the exit
  * status. */
 int extract_main(int argc, char *const *argv);

@@ -28,11 +28,11 @@ static int check_key(const struct key_file *file,
     int rc;
 
     if ((file->present & 1u << expected->number) == 0) {
-        return 0; /* files that need it are told of */
+        return 0; /* files that need it are reported later */
     }
     rc = cipher_check(&file->keys[expected->number], &check);
     if (rc == 0 && check != expected->check) {
-        errmsg_set(msg, "%s: key %" PRIu32 " is not the one of this cluster",
+        errmsg_set(msg, "%s: key %" PRIu32 " does not belong to this cluster",
                    path, expected->number);
         rc = -EINVAL;
     }

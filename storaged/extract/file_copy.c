@@ -6,23 +6,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "storaged/sql/page_seal.h"
 
 #define BUF_SIZE (1u << 20)
-
-static int write_all(int fd, const char *bytes, size_t size)
-{
-    while (size > 0) {
-        ssize_t n = write(fd, bytes, size);
-
-        if (n < 0) {
-            return -errno;
-        }
-        bytes += n;
-        size -= (size_t)n;
-    }
-    return 0;
-}
 
 static int copy_bytes(int in, int out)
 {
@@ -32,7 +19,7 @@ static int copy_bytes(int in, int out)
 
     while (rc == 0 && n > 0) {
         n = read(in, buf, BUF_SIZE);
-        rc = n < 0 ? -errno : write_all(out, buf, (size_t)n);
+        rc = n < 0 ? -errno : fd_write_all(out, buf, (size_t)n);
     }
     free(buf);
     return rc;
@@ -81,6 +68,17 @@ int file_copy_database(const char *from, const char *to)
         rc = copy_beside(from, to, "-wal");
     }
     return rc != 0 ? rc : copy_beside(from, to, PAGE_SEAL_SUFFIX);
+}
+
+int file_copy_sync(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return rc;
 }
 
 void file_copy_remove(const char *path)

@@ -1,10 +1,10 @@
 #include "storaged/extract/file_data.h"
 
 #include <errno.h>
-#include <unistd.h>
 
 #include "common/checksum.h"
 #include "common/crypto/inline_cipher.h"
+#include "common/fd_io.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
@@ -12,26 +12,9 @@
 /* Extents that are read at once. */
 #define EXTENTS 1024u
 
-/* What cannot be read as a whole is read by halves, down to this size; or, if
- * blocks are damaged and not missing, down to a unit of the checksums. */
+/* An unreadable range is bisected down to this size or, if blocks are damaged
+ * rather than missing, down to one checksum unit. */
 #define PIECE_MIN 65536u
-
-static int write_at(int fd, const uint8_t *bytes, size_t size, uint64_t offset)
-{
-    while (size > 0) {
-        ssize_t n = pwrite(fd, bytes, size, (off_t)offset);
-
-        if (n < 0 && errno != EINTR) {
-            return -errno;
-        }
-        if (n > 0) {
-            bytes += n;
-            size -= (size_t)n;
-            offset += (uint64_t)n;
-        }
-    }
-    return 0;
-}
 
 /* A range of an object, and where it goes. */
 struct piece {
@@ -52,7 +35,7 @@ static void note_lost(struct file_outcome *outcome,
     outcome->n_lost += length;
 }
 
-/* Copy what there is of a range. Halves of halves: twelve deep at most. */
+/* Copy the readable parts of a range. Recurses at most twelve levels deep. */
 static int copy_piece(const struct file_data *data,
                       const struct piece *piece,
                       struct file_outcome *outcome)
@@ -66,7 +49,8 @@ static int copy_piece(const struct file_data *data,
 
     if (rc == 0) {
         outcome->n_copied += piece->length;
-        return write_at(piece->fd, data->buf, piece->length, piece->offset);
+        return fd_pwrite_all(piece->fd, data->buf, piece->length,
+                             piece->offset);
     }
     if (rc == -ENOMEM) {
         return rc;
@@ -109,7 +93,7 @@ static int copy_inline(const struct file_data *data,
         return rc;
     }
     outcome->n_copied += extent->length;
-    return write_at(fd, data->buf, extent->data.len, extent->offset);
+    return fd_pwrite_all(fd, data->buf, extent->data.len, extent->offset);
 }
 
 static int copy_extent(const struct file_data *data,
@@ -142,7 +126,7 @@ static int copy_extent(const struct file_data *data,
     return rc;
 }
 
-/* The extents behind `request`. Errors: -EBADMSG the shard is damaged there;
+/* Read the next extents. Errors: -EBADMSG that part of the shard is damaged;
  * -ENOMEM */
 static int read_layout(struct meta_reader *reader,
                        const Gabion__GetLayoutRequest *request,

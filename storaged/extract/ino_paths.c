@@ -4,70 +4,37 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/mix64.h"
+struct entry {
+    struct hash_link link; /* by inode number */
+    char path[];
+};
 
-#define SLOTS_MIN 1024u
-
-/* The slot of the inode, or the free one where it belongs. */
-static struct ino_path *find(const struct ino_paths *paths, uint64_t ino)
+const char *ino_paths_get(const struct hash_table *paths, uint64_t ino)
 {
-    size_t i = mix64(ino) & (paths->n_slots - 1);
+    const struct entry *entry =
+        HASH_ENTRY(hash_table_find(paths, hash_u64(ino)), struct entry, link);
 
-    while (paths->slots[i].ino != 0 && paths->slots[i].ino != ino) {
-        i = (i + 1) & (paths->n_slots - 1);
-    }
-    return &paths->slots[i];
+    return entry != NULL ? entry->path : NULL;
 }
 
-static int grow(struct ino_paths *paths)
+int ino_paths_add(struct hash_table *paths, uint64_t ino, const char *path)
 {
-    struct ino_paths grown = {
-        .n_slots = paths->n_slots > 0 ? 2 * paths->n_slots : SLOTS_MIN,
-        .n = paths->n,
-    };
+    size_t size = strlen(path) + 1;
+    struct entry *entry = malloc(sizeof *entry + size);
 
-    grown.slots = calloc(grown.n_slots, sizeof *grown.slots);
-    if (grown.slots == NULL) {
+    if (entry == NULL) {
         return -ENOMEM;
     }
-    for (size_t i = 0; i < paths->n_slots; i++) {
-        if (paths->slots[i].ino != 0) {
-            *find(&grown, paths->slots[i].ino) = paths->slots[i];
-        }
-    }
-    free(paths->slots);
-    *paths = grown;
+    memcpy(entry->path, path, size);
+    hash_table_insert(paths, &entry->link, hash_u64(ino));
     return 0;
 }
 
-const char *ino_paths_get(const struct ino_paths *paths, uint64_t ino)
+void ino_paths_clear(struct hash_table *paths)
 {
-    return paths->n > 0 ? find(paths, ino)->path : NULL;
-}
-
-int ino_paths_add(struct ino_paths *paths, uint64_t ino, const char *path)
-{
-    struct ino_path *slot;
-    int rc = 2 * (paths->n + 1) > paths->n_slots ? grow(paths) : 0;
-
-    if (rc != 0) {
-        return rc;
+    HASH_TABLE_FOR_EACH(link, paths)
+    {
+        free(HASH_ENTRY(link, struct entry, link));
     }
-    slot = find(paths, ino);
-    slot->path = strdup(path);
-    if (slot->path == NULL) {
-        return -ENOMEM;
-    }
-    slot->ino = ino;
-    paths->n++;
-    return 0;
-}
-
-void ino_paths_clear(struct ino_paths *paths)
-{
-    for (size_t i = 0; i < paths->n_slots; i++) {
-        free(paths->slots[i].path);
-    }
-    free(paths->slots);
-    *paths = (struct ino_paths){ .n = 0 };
+    hash_table_close(paths);
 }

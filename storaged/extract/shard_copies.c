@@ -80,8 +80,8 @@ static int replay_entry(struct meta_db *db, const struct log_entry *entry)
     return rc;
 }
 
-/* How far the replica has come, by its log. Errors: -ENOENT there is none;
- * those of raft_log_load() */
+/* Load the replica's log and note its last term and index. Errors: -ENOENT
+ * there is no log; those of raft_log_load() */
 static int read_log(struct shard_copy *copy,
                     struct raft_log *log,
                     struct raft_saved *ret_saved)
@@ -101,8 +101,8 @@ static int read_log(struct shard_copy *copy,
     return rc;
 }
 
-/* Bring the replica to the end of its log, if that could be read (`rc`). One
- * that the log does not reach down to is as old as its database. */
+/* Apply the log to the replica, unless reading the log has failed (`rc`). If
+ * there is a gap between database and log, the database stays as it is. */
 static void replay(struct shard_copy *copy,
                    const struct raft_saved *saved,
                    int rc)
@@ -160,7 +160,8 @@ static struct raft_log *open_log(const struct shard_copies *copies,
         rc = raft_log_open(path, copies->cluster, &log, &msg);
     }
     if (rc != 0) {
-        log_warn("no log, the last changes may be missing dir=%s error=\"%s\"",
+        log_warn("cannot read the Raft log, the last changes may be missing "
+                 "dir=%s error=\"%s\"",
                  meta, msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
     return log;
@@ -187,8 +188,8 @@ static int copy_database(const char *original, struct shard_copy *copy)
     return rc == 0 || copy->is_damaged ? page_seal_remove(copy->path) : rc;
 }
 
-/* Find out whose the database is. Errors: -ENOENT there is none; -ESTALE of
- * another cluster; others: it cannot be read */
+/* Read the database's cluster and shard ids. Errors: -ENOENT it does not exist;
+ * -ESTALE it belongs to another cluster; others: it is unreadable */
 static int identify(struct shard_copies *copies,
                     const char *original,
                     struct shard_copy *copy,
@@ -209,7 +210,8 @@ static int identify(struct shard_copies *copies,
     }
     if (rc == 0 && cluster != copies->cluster) {
         errmsg_set(msg,
-                   "%s is of cluster %016" PRIx64 ", others are of %016" PRIx64,
+                   "%s belongs to cluster %016" PRIx64
+                   ", the other directories to cluster %016" PRIx64,
                    original, cluster, copies->cluster);
         return -ESTALE;
     }
@@ -227,7 +229,7 @@ static bool is_better(const struct shard_copy *a, const struct shard_copy *b)
                : a->term > b->term;
 }
 
-/* Where a shard's replica is, and its copy shall be. Errors: -ENOMEM */
+/* Build the paths of a shard's replica and of its copy. Errors: -ENOMEM */
 static int name_files(const char *meta,
                       const char *scratch,
                       uint32_t shard,
@@ -268,7 +270,7 @@ static int open_copy(const struct shard_copies *copies,
     return rc == -ENOSPC || rc == -ENOMEM || copy->db == NULL ? rc : 0;
 }
 
-/* Take the replica, unless the one there is is as good. */
+/* Copy the replica if it is better than the best one so far. */
 static int copy_replica(struct shard_copies *copies,
                         const char *original,
                         struct raft_log *log,
@@ -299,8 +301,8 @@ struct log_copy {
     struct raft_log *log; /* owned; NULL until it is opened */
 };
 
-/* Take the replica of one shard, if it has come farther than the one there is.
- * The log is opened once the cluster is known. */
+/* Identify the replica of one shard, and keep it if it is the best so far. The
+ * log is opened once the cluster id is known. */
 static int take_replica(struct shard_copies *copies,
                         const char *original,
                         struct log_copy *log,
@@ -414,8 +416,8 @@ int shard_copies_add(struct shard_copies *copies,
 /* ------------------------------------------------------------------- finishing
  */
 
-/* Whether the coordinator has committed the transaction. One that knows nothing
- * of it has not. */
+/* Whether the coordinator has committed the transaction. A transaction that it
+ * has no record of is aborted. */
 static bool is_committed(struct shard_copies *copies,
                          const struct txn_intent *intent)
 {
@@ -453,7 +455,7 @@ static int finish_part(struct meta_db *db,
     return apply_op(db, &op);
 }
 
-/* Parts that the shard has prepared for others. */
+/* Resolve the parts that the shard has prepared for other coordinators. */
 static int finish_intents(struct shard_copies *copies, struct shard_copy *copy)
 {
     struct txn_records records = { 0 };
@@ -467,8 +469,8 @@ static int finish_intents(struct shard_copies *copies, struct shard_copy *copy)
     return rc;
 }
 
-/* The shard's own transactions: what is not committed never happened; of what
- * is only locks are left. */
+/* Resolve the transactions that the shard coordinates: abort the uncommitted
+ * ones, and release the locks of the committed ones. */
 static int finish_own(struct shard_copy *copy)
 {
     struct txn_records records = { 0 };
@@ -492,7 +494,7 @@ static int finish_own(struct shard_copy *copy)
     return rc;
 }
 
-/* No mount lives: what it had leased is everybody's. */
+/* Close all sessions, which releases their leases. */
 static int close_sessions(struct shard_copy *copy)
 {
     uint64_t *ids = NULL;
@@ -513,15 +515,16 @@ static int close_sessions(struct shard_copy *copy)
     return rc;
 }
 
-/* A damaged replica is read as far as it goes. */
-static int pass_over(const struct shard_copy *copy, int rc)
+/* Log and ignore the errors of a damaged replica. */
+static int ignore_damage(const struct shard_copy *copy, int rc)
 {
     if (rc == 0 || rc == -ENOSPC || rc == -ENOMEM) {
         return rc;
     }
-    log_warn("what was under way is not finished shard=%" PRIu32
-             " dir=%s error=\"%s\"",
-             copy->id.shard, copy->dir, err_text(rc));
+    log_warn(
+        "cannot complete the operations that were in progress shard=%" PRIu32
+        " dir=%s error=\"%s\"",
+        copy->id.shard, copy->dir, err_text(rc));
     return 0;
 }
 
@@ -533,7 +536,7 @@ static int open_readers(struct shard_copies *copies)
         struct shard_copy *copy = &copies->shards[i];
 
         if (copy->db != NULL) {
-            rc = pass_over(copy, meta_reader_open(copy->db, &copy->reader));
+            rc = ignore_damage(copy, meta_reader_open(copy->db, &copy->reader));
         }
         if (copy->reader == NULL) {
             copy_close(copy);
@@ -546,22 +549,22 @@ int shard_copies_finish(struct shard_copies *copies)
 {
     int rc = open_readers(copies);
 
-    /* All others first: they ask what the coordinators say. */
+    /* Participants first, because they read their coordinators' records. */
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy *copy = &copies->shards[i];
 
         if (copy->db != NULL) {
-            rc = pass_over(copy, finish_intents(copies, copy));
+            rc = ignore_damage(copy, finish_intents(copies, copy));
         }
     }
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         struct shard_copy *copy = &copies->shards[i];
 
         if (copy->db != NULL) {
-            rc = pass_over(copy, finish_own(copy));
+            rc = ignore_damage(copy, finish_own(copy));
         }
         if (copy->db != NULL && rc == 0) {
-            rc = pass_over(copy, close_sessions(copy));
+            rc = ignore_damage(copy, close_sessions(copy));
         }
     }
     return rc;

@@ -5,14 +5,14 @@
 
 #include "common/object/ec.h"
 
-/* Block i is asked of node i + 1, which stands for all directories. The others
- * of the list have nothing to add. */
+/* Block i is assigned to node i + 1, which stands for all directories. Reads
+ * from the spare nodes would find nothing more. */
 static bool is_home(const struct block_op *op)
 {
     return op->node == op->key.index + 1;
 }
 
-/* Read from the first directory that has the block in order. */
+/* Read from the first directory that has an intact copy of the block. */
 static int get(struct source_io *io, struct block_op *op)
 {
     int rc = -ENOENT;
@@ -83,7 +83,7 @@ static bool is_up(struct block_io *base, uint32_t node)
     return true;
 }
 
-/* There is one, which is the io itself. */
+/* The only queue is the io itself. */
 static struct block_queue *get_queue(struct block_io *base)
 {
     return (struct block_queue *)base;

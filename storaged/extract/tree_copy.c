@@ -22,11 +22,11 @@
 
 #define LOST_FOUND "lost+found"
 
-/* Something that is being made. */
+/* The location of a file in the target. */
 struct place {
     int dir;          /* its directory */
-    const char *name; /* there */
-    const char *path; /* from the root, for people */
+    const char *name; /* in `dir` */
+    const char *path; /* from the root, for messages */
 };
 
 /* ------------------------------------------------------------------- reports
@@ -39,26 +39,30 @@ static void begin_line(const struct tree_copy *copy, const char *path)
     (void)fputs(": ", copy->report);
 }
 
-/* Say that nothing of a name can be had. */
-static void miss(struct tree_copy *copy, const char *path, const char *why)
+/* Report a name that cannot be recovered at all. */
+static void report_missing(struct tree_copy *copy,
+                           const char *path,
+                           const char *why)
 {
     copy->n_whole++;
     begin_line(copy, path);
     (void)fprintf(copy->report, "missing: %s\n", why);
 }
 
-/* What the target cannot take is an end; anything else is told. */
-static int miss_or_fail(struct tree_copy *copy, const char *path, int rc)
+/* Return errors of the target filesystem, which abort the copy. Report any
+ * other error and return 0. */
+static int report_or_fail(struct tree_copy *copy, const char *path, int rc)
 {
     if (rc == -ENOSPC || rc == -EDQUOT || rc == -EIO || rc == -EROFS ||
         rc == -ENOMEM) {
         return rc;
     }
-    miss(copy, path, err_text(rc));
+    report_missing(copy, path, err_text(rc));
     return 0;
 }
 
-/* An error of a source, which is never one of the target. */
+/* Map an error of a source to -EBADMSG, so that it is not mistaken for an error
+ * of the target. */
 static int source_error(int rc)
 {
     return rc == 0 || rc == -ENOMEM ? rc : -EBADMSG;
@@ -76,8 +80,8 @@ static struct timespec to_time(int64_t ns)
                     : (struct timespec){ seconds, rest };
 }
 
-/* Copy an extended attribute. Errors: -EOPNOTSUPP and others: the target does
- * not take it */
+/* Copy an extended attribute. Errors: -EOPNOTSUPP and others: the target
+ * rejects it */
 static int copy_xattr(struct meta_reader *reader,
                       uint64_t ino,
                       const ProtobufCBinaryData *name,
@@ -106,7 +110,8 @@ static int copy_xattr(struct meta_reader *reader,
     return rc;
 }
 
-/* Copy all that the target takes. Errors: the first of them */
+/* Copy all extended attributes that the target accepts. Returns the first
+ * error. */
 static int copy_xattrs(struct meta_reader *reader, uint64_t ino, int fd)
 {
     Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
@@ -127,10 +132,9 @@ static int copy_xattrs(struct meta_reader *reader, uint64_t ino, int fd)
     return rc;
 }
 
-/* Give the inode its owner, mode and times, in an order in which none undoes
- * the other. `fd` is the file or directory, or -1: it is neither. A target that
- * does not take them all, such as a disk for another system, is no reason to
- * stop. */
+/* Set owner, extended attributes, mode and times, in an order in which no step
+ * undoes another. `fd` is the open file or directory, or -1 for other types.
+ * Attributes that the target filesystem rejects are only counted. */
 static void set_attributes(struct tree_copy *copy,
                            const struct place *place,
                            const Gabion__Attr *attr,
@@ -139,29 +143,29 @@ static void set_attributes(struct tree_copy *copy,
     struct timespec times[2] = { to_time(attr->atime_ns),
                                  to_time(attr->mtime_ns) };
     struct meta_reader *reader = shard_copies_reader(copy->shards, attr->ino);
-    bool is_bare =
+    bool is_rejected =
         geteuid() == 0 && fchownat(place->dir, place->name, attr->uid,
                                    attr->gid, AT_SYMLINK_NOFOLLOW) != 0;
 
     if (fd >= 0 && attr->has_xattrs && reader != NULL &&
         copy_xattrs(reader, attr->ino, fd) != 0) {
-        is_bare = true;
+        is_rejected = true;
     }
     if (!S_ISLNK(attr->mode) &&
         fchmodat(place->dir, place->name, attr->mode & PERMISSIONS, 0) != 0) {
-        is_bare = true;
+        is_rejected = true;
     }
     if (utimensat(place->dir, place->name, times, AT_SYMLINK_NOFOLLOW) != 0) {
-        is_bare = true;
+        is_rejected = true;
     }
-    copy->n_bare += is_bare;
+    copy->n_bare += is_rejected;
 }
 
 /* --------------------------------------------------------------------- files
  */
 
-/* The name of what is left of a file: NAME.partial, or with a number where
- * there is such a file. */
+/* Choose the name for an incomplete file: NAME.partial, with a number if that
+ * exists. */
 static void name_partial(const struct place *place,
                          char ret_name[NAME_LENGTH_MAX + 1])
 {
@@ -177,8 +181,7 @@ static void name_partial(const struct place *place,
     } while (faccessat(place->dir, ret_name, F_OK, AT_SYMLINK_NOFOLLOW) == 0);
 }
 
-/* A file that is not whole does not bear its name: nobody shall take it for
- * what it was. */
+/* Rename an incomplete file, so that it is not mistaken for the original. */
 static int mark_partial(struct tree_copy *copy,
                         const struct place *place,
                         const struct file_outcome *outcome,
@@ -188,9 +191,10 @@ static int mark_partial(struct tree_copy *copy,
 
     if (outcome->n_copied == 0) {
         (void)unlinkat(place->dir, place->name, 0);
-        miss(copy, place->path,
-             outcome->needs_key ? "it is encrypted, and its key is missing"
-                                : "nothing of it can be read");
+        report_missing(copy, place->path,
+                       outcome->needs_key
+                           ? "it is encrypted, and its key is missing"
+                           : "none of its data is readable");
         return 0;
     }
     name_partial(place, name);
@@ -200,8 +204,9 @@ static int mark_partial(struct tree_copy *copy,
     copy->n_part++;
     begin_line(copy, place->path);
     (void)fprintf(copy->report,
-                  "%" PRIu64 " of %" PRIu64 " bytes are missing, the first is "
-                  "%" PRIu64 "; zeros are in their place in ",
+                  "%" PRIu64 " of %" PRIu64
+                  " bytes are missing, the first at offset %" PRIu64
+                  "; they are zero-filled in ",
                   outcome->n_lost, size, outcome->first_lost);
     path_print(name, copy->report);
     (void)fputc('\n', copy->report);
@@ -295,7 +300,8 @@ static int copy_special(struct tree_copy *copy,
     return 0;
 }
 
-/* Another name of what has been copied. Errors: also -ENOENT it has not been */
+/* Create a hard link to an inode that was already copied. Errors: also -ENOENT
+ * it was not copied yet */
 static int link_again(struct tree_copy *copy,
                       const struct place *place,
                       const Gabion__Attr *attr)
@@ -333,7 +339,7 @@ static int copy_leaf(struct tree_copy *copy,
 /* --------------------------------------------------------------- directories
  */
 
-/* Note that a path that is wanted is there. */
+/* Record that a path of `only` exists. */
 static void note_found(struct tree_copy *copy, const char *path)
 {
     for (size_t i = 0; i < copy->n_only; i++) {
@@ -362,8 +368,8 @@ static int copy_directory(struct tree_copy *copy,
                           const struct place *place,
                           const Gabion__Attr *attr);
 
-/* The attributes of an entry: at hand, or in another shard. `*ret_reply` is to
- * be freed, and may be NULL. Errors: -ENOENT they are nowhere */
+/* Get an entry's attributes, from another shard if necessary. The caller frees
+ * `*ret_reply`, which may be NULL. Errors: -ENOENT the inode is missing */
 static int get_attr(struct tree_copy *copy,
                     const Gabion__DirEntry *entry,
                     const Gabion__Attr **ret_attr,
@@ -399,17 +405,17 @@ static int copy_entry(struct tree_copy *copy,
     int rc = get_attr(copy, entry, &attr, &reply);
 
     if (rc == -ENOENT) {
-        miss(copy, place->path,
-             shard_copies_reader(copy->shards, entry->ino) == NULL
-                 ? "its metadata shard is in none of the directories"
-                 : "its metadata shard does not know it");
+        report_missing(copy, place->path,
+                       shard_copies_reader(copy->shards, entry->ino) == NULL
+                           ? "its metadata shard is in none of the directories"
+                           : "its inode is not in its metadata shard");
         rc = 0;
     } else {
         if (rc == 0) {
             rc = S_ISDIR(attr->mode) ? copy_directory(copy, place, attr)
                                      : copy_leaf(copy, place, attr);
         }
-        rc = rc != 0 ? miss_or_fail(copy, place->path, rc) : 0;
+        rc = rc != 0 ? report_or_fail(copy, place->path, rc) : 0;
     }
     if (reply != NULL) {
         gabion__attr_reply__free_unpacked(reply, NULL);
@@ -421,7 +427,7 @@ static int copy_entry(struct tree_copy *copy,
     return rc;
 }
 
-/* A name that is none could lead out of the target. */
+/* The name is validated, because a damaged one could lead out of the target. */
 static int copy_name(struct tree_copy *copy,
                      int dir,
                      const char *parent,
@@ -432,7 +438,7 @@ static int copy_name(struct tree_copy *copy,
     int rc = 0;
 
     if (validate_name(&entry->name, NULL) != 0) {
-        miss(copy, parent, "a name in it is damaged");
+        report_missing(copy, parent, "a name in it is damaged");
         return 0;
     }
     memcpy(name, entry->name.data, entry->name.len);
@@ -447,7 +453,7 @@ static int copy_name(struct tree_copy *copy,
     return rc;
 }
 
-/* Everything in a directory goes to `dir`. */
+/* Copy all entries of the directory `ino` into `dir`. */
 static int copy_names(struct tree_copy *copy,
                       uint64_t ino,
                       int dir,
@@ -471,7 +477,7 @@ static int copy_names(struct tree_copy *copy,
             if (rc == 0) {
                 gabion__read_dir_reply__free_unpacked(reply, NULL);
             }
-            miss(copy, path[0] != '\0' ? path : "/", err_text(why));
+            report_missing(copy, path[0] != '\0' ? path : "/", err_text(why));
             return why == -ENOMEM ? why : 0;
         }
         for (size_t i = 0; i < reply->n_entry && rc == 0; i++) {
@@ -484,8 +490,8 @@ static int copy_names(struct tree_copy *copy,
     return rc;
 }
 
-/* Replicas that have not come equally far may show a directory in two places:
- * it is copied once. */
+/* Replicas of different age may show a directory in two places. It is copied
+ * once. */
 static int copy_directory(struct tree_copy *copy,
                           const struct place *place,
                           const Gabion__Attr *attr)
@@ -495,8 +501,9 @@ static int copy_directory(struct tree_copy *copy,
     int rc;
 
     if (first != NULL) {
-        miss(copy, place->path,
-             "it has moved, and is there under another name");
+        report_missing(
+            copy, place->path,
+            "it was renamed, and was extracted under its other name");
         return 0;
     }
     rc = ino_paths_add(&copy->seen, attr->ino, place->path);
@@ -513,7 +520,7 @@ static int copy_directory(struct tree_copy *copy,
     }
     copy->n_directories++;
     rc = copy_names(copy, attr->ino, fd, place->path);
-    if (rc == 0) { /* last: what came into it has changed its times */
+    if (rc == 0) { /* last, because new entries change its times */
         set_attributes(copy, place, attr, fd);
     }
     (void)close(fd);
@@ -541,14 +548,15 @@ static Gabion__AttrReply *find_attr(struct tree_copy *copy, uint64_t ino)
     return reply;
 }
 
-/* Whether the directory's parent is still to come: it will bring it along. */
-static bool has_way(struct tree_copy *copy,
-                    const struct meta_directory *directory)
+/* Whether the directory's parent is yet to be copied, which will include the
+ * directory. */
+static bool has_pending_parent(struct tree_copy *copy,
+                               const struct meta_directory *directory)
 {
     Gabion__AttrReply *parent;
 
     if (ino_paths_get(&copy->seen, directory->parent) != NULL) {
-        return false; /* it has been there, and did not know of this one */
+        return false; /* the parent was copied, and has no such entry */
     }
     parent = find_attr(copy, directory->parent);
     if (parent != NULL) {
@@ -557,7 +565,7 @@ static bool has_way(struct tree_copy *copy,
     return parent != NULL;
 }
 
-/* Copy a directory that no way leads to. */
+/* Copy a directory that is unreachable from the root. */
 static int copy_lost(struct tree_copy *copy, uint64_t ino, int dir)
 {
     Gabion__AttrReply *reply = find_attr(copy, ino);
@@ -574,10 +582,10 @@ static int copy_lost(struct tree_copy *copy, uint64_t ino, int dir)
                         &(struct place){ dir, strrchr(path, '/') + 1, path },
                         reply->attr);
     gabion__attr_reply__free_unpacked(reply, NULL);
-    return rc != 0 ? miss_or_fail(copy, path, rc) : 0;
+    return rc != 0 ? report_or_fail(copy, path, rc) : 0;
 }
 
-/* Those of one shard. */
+/* Copy the unreachable directories of one shard. */
 static int copy_lost_of(struct tree_copy *copy,
                         struct meta_reader *reader,
                         int dir)
@@ -594,7 +602,7 @@ static int copy_lost_of(struct tree_copy *copy,
             after = found[i].ino;
             if (after != META_ROOT_INO && found[i].parent != 0 &&
                 ino_paths_get(&copy->seen, after) == NULL &&
-                !has_way(copy, &found[i])) {
+                !has_pending_parent(copy, &found[i])) {
                 rc = copy_lost(copy, after, dir);
             }
         }
@@ -628,19 +636,19 @@ static int copy_all_lost(struct tree_copy *copy)
     return rc;
 }
 
-/* ------------------------------------------------------------------ the whole
- */
+/* ------------------------------------------------------------- entry points */
 
-/* From the root. */
+/* Copy everything that is reachable from the root. */
 static int copy_root(struct tree_copy *copy)
 {
     Gabion__AttrReply *reply = find_attr(copy, META_ROOT_INO);
     int rc;
 
     if (reply == NULL) {
-        miss(copy, "/",
-             "the metadata of shard 0, which has the root, is in none of the "
-             "directories");
+        report_missing(
+            copy, "/",
+            "the metadata of shard 0, which has the root, is in none of the "
+            "directories");
         return 0;
     }
     copy->times[0] = to_time(reply->attr->atime_ns);
@@ -665,7 +673,7 @@ int tree_copy_run(struct tree_copy *copy)
     rc = copy->found != NULL ? copy_root(copy) : -ENOMEM;
     for (size_t i = 0; i < copy->n_only && rc == 0; i++) {
         if (!copy->found[i]) {
-            miss(copy, copy->only[i], "there is no such name");
+            report_missing(copy, copy->only[i], "no such file or directory");
         }
     }
     return rc == 0 && copy->n_only == 0 ? copy_all_lost(copy) : rc;

@@ -34,7 +34,7 @@ struct tree_copy {
     bool *found; /* owned: which paths of `only` exist */
     /* of the root, for futimens(3) after the last change in `to` */
     struct timespec times[2];
-    struct ino_paths seen; /* owned: directories and hard-linked files */
+    struct hash_table seen; /* owned: directories and hard-linked files */
     uint64_t n_directories, n_files;
     uint64_t bytes;   /* copied */
     uint64_t n_part;  /* files with some data missing */

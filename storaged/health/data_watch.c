@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "proto/cluster.pb-c.h"
 #include "storaged/join/metadata_lost.h"
+#include "storaged/state/data_dir.h"
 #include "storaged/state/disk_probe.h"
 #include "storaged/state/state_file.h"
 
@@ -204,6 +205,17 @@ int data_watch_probe(const char *dir, struct errmsg *msg)
     return rc;
 }
 
+/* The permissions of the directory that an unmounted disk leaves behind are
+ * irrelevant. So are those of the segment files, which are open already. */
+static bool lacks_permission(const struct data_watch *watch, struct errmsg *msg)
+{
+    struct stat status;
+    bool is_unmounted = stat(watch->dir, &status) == 0 &&
+                        status.st_dev != watch->inodes[0].device;
+
+    return !is_unmounted && data_dir_check_access(watch->dir, false, msg) != 0;
+}
+
 /* A failed disk also fails the checks of files, so the probe decides. */
 enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
 {
@@ -214,6 +226,10 @@ enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
         if (probe_disks(watch->dir, watch->probes, msg) != 0) {
             fault = DATA_FAULT_DISK;
         }
+    }
+    /* Missing permissions also fail the checks above, so this one decides. */
+    if (lacks_permission(watch, msg)) {
+        fault = DATA_FAULT_PERMISSION;
     }
     if (fault != DATA_FAULT_NONE) {
         block_store_abandon(watch->store);

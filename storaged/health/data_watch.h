@@ -9,9 +9,10 @@
 
 enum data_fault {
     DATA_FAULT_NONE,
-    DATA_FAULT_DAMAGE,   /* files were removed, replaced or damaged */
-    DATA_FAULT_DISK,     /* the disk fails the probe */
-    DATA_FAULT_SPORADIC, /* I/O has failed or hung, yet a probe may succeed */
+    DATA_FAULT_PERMISSION, /* the node lacks permission for a file */
+    DATA_FAULT_DAMAGE,     /* files were removed, replaced or damaged */
+    DATA_FAULT_DISK,       /* the disk fails the probe */
+    DATA_FAULT_SPORADIC,   /* I/O has failed or hung, yet a probe may succeed */
 };
 
 struct data_watch;

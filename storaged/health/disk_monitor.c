@@ -4,13 +4,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 
 #define CHECK_PERIOD_MS 1000
 
 struct disk_monitor {
     struct disk_monitor_config config;
-    struct keeper *keeper; /* owned */
+    struct worker worker;
     uint64_t progress;     /* atomic: odd while a check runs */
     enum data_fault fault; /* atomic */
     struct errmsg why;     /* constant once `fault` is set */
@@ -18,7 +18,7 @@ struct disk_monitor {
     int64_t stalled_ms;    /* the poller's: how long it has been the same */
 };
 
-/* keeper_step */
+/* worker_step */
 static int64_t run_check(void *context)
 {
     struct disk_monitor *monitor = context;
@@ -28,7 +28,7 @@ static int64_t run_check(void *context)
     fault = monitor->config.check(monitor->config.context, &monitor->why);
     __atomic_store_n(&monitor->fault, fault, __ATOMIC_RELEASE);
     (void)__atomic_add_fetch(&monitor->progress, 1, __ATOMIC_RELAXED);
-    return fault == DATA_FAULT_NONE ? CHECK_PERIOD_MS : -1;
+    return fault == DATA_FAULT_NONE ? CHECK_PERIOD_MS : WORKER_NO_TIMER;
 }
 
 enum data_fault disk_monitor_poll(struct disk_monitor *monitor,
@@ -65,12 +65,8 @@ int disk_monitor_new(const struct disk_monitor_config *config,
         return -ENOMEM;
     }
     monitor->config = *config;
-    rc = keeper_new(run_check, monitor, 0, &monitor->keeper);
-    if (rc == 0) {
-        rc = keeper_start(monitor->keeper);
-    }
+    rc = worker_start(&monitor->worker, "disk-monitor", run_check, monitor, 0);
     if (rc != 0) {
-        keeper_free(monitor->keeper);
         free(monitor);
         return rc;
     }
@@ -81,8 +77,7 @@ int disk_monitor_new(const struct disk_monitor_config *config,
 void disk_monitor_free(struct disk_monitor *monitor)
 {
     if (monitor != NULL) {
-        keeper_stop(monitor->keeper);
-        keeper_free(monitor->keeper);
+        worker_stop(&monitor->worker);
         free(monitor);
     }
 }

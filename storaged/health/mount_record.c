@@ -1,6 +1,5 @@
 #include "storaged/health/mount_record.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,7 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "storaged/state/state_file.h"
+#include "common/fd_io.h"
+#include "storaged/state/data_dir.h"
 
 #define DATA_KEY      "data = "
 #define MOUNT_KEY     "mount_point = "
@@ -67,24 +67,6 @@ static bool is_within(const char *path, const char *top)
     size_t n = strcmp(top, "/") == 0 ? 0 : strlen(top);
 
     return strncmp(path, top, n) == 0 && (path[n] == '\0' || path[n] == '/');
-}
-
-static bool is_empty(const char *path)
-{
-    DIR *dir = opendir(path);
-    bool has_nothing = dir != NULL;
-    const struct dirent *entry;
-
-    /* Each stream is read by one thread. */
-    while (has_nothing && (entry = readdir(dir)) != NULL) { /* NOLINT */
-        has_nothing = strcmp(entry->d_name, ".") == 0 ||
-                      strcmp(entry->d_name, "..") == 0 ||
-                      strcmp(entry->d_name, "lost+found") == 0;
-    }
-    if (dir != NULL) {
-        (void)closedir(dir);
-    }
-    return has_nothing;
 }
 
 /* --------------------------------------------------------------- the record */
@@ -163,7 +145,7 @@ int mount_record_check(const char *record, const char *data, struct errmsg *msg)
                    data, content.mount_point, record);
         return -ENODEV;
     }
-    if (rc == 0 && is_empty(content.mount_point)) {
+    if (rc == 0 && data_dir_is_empty(content.mount_point)) {
         (void)mkdir(data, 0750); /* opening the directory reports a failure */
     }
     return 0;
@@ -186,9 +168,7 @@ static int store(int dir, const char *name, const char *data, const char *top)
     }
     (void)snprintf(text, sizeof text, DATA_KEY "%s\n" MOUNT_KEY "%s\n", data,
                    top);
-    return strlen(name) <= STATE_FILE_NAME_MAX
-               ? state_file_put(dir, name, text, strlen(text))
-               : -ENAMETOOLONG;
+    return fd_replace_file(dir, name, text, strlen(text));
 }
 
 int mount_record_update(const char *record,

@@ -11,54 +11,54 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/cluster_client.h"
 #include "storaged/join/formation_file.h"
 
-/* One round of calls; between rounds a node rests, longer and longer while it
- * learns nothing. */
-#define CALL_MS     2000
-#define SLICE_MS    50 /* how often a round looks for the end of the thread */
-#define REST_MIN_MS 20
-#define REST_MAX_MS 1000
+/* The timeout of one round of calls. The pause between rounds doubles while
+ * nothing changes. */
+#define CALL_MS        2000
+#define SLICE_MS       50 /* how often a round checks for a stop */
+#define BACKOFF_MIN_MS 20
+#define BACKOFF_MAX_MS 1000
 
-#define REMIND_MS 30000 /* how often the log says who is waited for */
+#define REMIND_MS 30000 /* how often the missing nodes are logged */
 #define NAMES_MAX 200   /* bytes of their ids in a line */
 
-/* What keeps a node from being counted. */
-enum trouble {
-    NO_TROUBLE,
-    SILENT,       /* does not answer */
-    FOREIGN,      /* is none of this cluster, or does not answer as one */
-    WRONG_NODE,   /* another node answers there */
-    DOUBLE_NODE,  /* another process is this node */
-    OTHER_CONF,   /* another cluster.conf */
-    OTHER_CHOICE, /* the list chosen, here or there, can never be agreed */
-    NO_CHOICE     /* has not chosen yet: it soon will */
+/* Why a node does not count towards the agreement. */
+enum problem {
+    NO_PROBLEM,
+    UNREACHABLE,    /* does not reply */
+    FOREIGN,        /* belongs to another cluster, or replies invalidly */
+    WRONG_NODE,     /* its address reaches another node */
+    DUPLICATE_NODE, /* another process uses this node's id */
+    OTHER_CONF,     /* another cluster.conf */
+    OTHER_CHOICE,   /* the list chosen, here or there, can never be agreed */
+    NO_CHOICE       /* has not chosen yet: it soon will */
 };
 
-/* A node of cluster.conf; the thread's. */
+/* A node of cluster.conf. Used only by the worker thread. */
 struct peer {
     uint32_t node;
     struct rpc_peer *rpc; /* borrowed */
     struct rpc_call call;
-    bool has_chosen_ours;   /* once told, true for ever */
-    bool by_host;           /* as in its last HelloReply */
-    enum trouble trouble;   /* in this round */
-    enum trouble told;      /* what the log has said */
-    struct founder founder; /* when there is no trouble, or NO_CHOICE */
+    bool has_chosen_ours;          /* stays true once it is reported */
+    bool by_host;                  /* as in its last HelloReply */
+    enum problem problem;          /* in this round */
+    enum problem logged;           /* the last problem logged */
+    struct initial_member founder; /* valid with NO_PROBLEM or NO_CHOICE */
 };
 
 struct formation {
     char *dir; /* owned */
-    struct founder self;
+    struct initial_member self;
     struct cluster_map *map; /* counted */
     uint32_t conf;           /* checksum of the map */
     struct rpc_client *rpc;  /* borrowed */
     formation_done *done;
     void *context; /* borrowed, for done */
     struct rpc_method method;
-    struct keeper *keeper; /* owned: the thread */
+    struct worker worker; /* the thread */
 
     pthread_mutex_t lock;      /* guards what follows; the thread alone changes
                                   it, so that it reads without the lock */
@@ -66,27 +66,24 @@ struct formation {
     enum formation_state state;
     struct formation_list list; /* when not WAITING */
 
-    /* The thread's. */
+    /* Used only by the worker thread. */
     Gabion__HelloRequest request;
     struct peer *peers;  /* owned: one for each node of the map */
-    size_t n_open;       /* calls under way */
-    int64_t rest_ms;     /* before the next round */
-    int64_t remind_ms;   /* when to say again who is waited for */
+    size_t n_open;       /* calls in flight */
+    int64_t backoff_ms;  /* before the next round */
+    int64_t remind_ms;   /* when to log the missing nodes again */
     size_t n_waited_for; /* in the last round */
 };
 
 /* ------------------------------------------------------------------- state */
 
-/* What the choice says, for those who ask. Errors: -ENOMEM */
+/* Derive the state and the list from a choice. Errors: -ENOMEM */
 static int find_state(const Gabion__Formation *choice,
                       enum formation_state *ret_state,
                       struct formation_list *ret_list)
 {
     *ret_state = FORMATION_WAITING;
-    if (choice == NULL) {
-        return 0;
-    }
-    if (!choice->agreed) {
+    if (choice == NULL || !choice->agreed) {
         return 0;
     }
     *ret_state = choice->joins ? FORMATION_JOINING : FORMATION_FORMED;
@@ -101,10 +98,10 @@ static int find_state(const Gabion__Formation *choice,
     return cluster_map_decode(choice->map, &ret_list->map, NULL);
 }
 
-/* Make a choice, a new one or the one that there is, durable, then known. On
- * failure, which is told and tried again, everything is as before, and a new
- * choice is freed. */
-static bool keep(struct formation *formation, Gabion__Formation *choice)
+/* Save a new choice, or the modified current one, and then publish it. On
+ * failure, the error is logged, a new choice is freed, and the next round
+ * retries. */
+static bool save_choice(struct formation *formation, Gabion__Formation *choice)
 {
     Gabion__Formation *old = formation->choice;
     enum formation_state state = FORMATION_WAITING;
@@ -115,7 +112,7 @@ static bool keep(struct formation *formation, Gabion__Formation *choice)
         rc = formation_file_save(formation->dir, choice);
     }
     if (rc != 0) {
-        log_error("cannot keep who founds the cluster dir=%s error=\"%s\"",
+        log_error("cannot save the list of initial members dir=%s error=\"%s\"",
                   formation->dir, err_text(rc));
         cluster_map_unref(list.map);
         if (choice != NULL && choice != old) {
@@ -138,7 +135,7 @@ static bool keep(struct formation *formation, Gabion__Formation *choice)
 static void agree(struct formation *formation)
 {
     formation->choice->agreed = true;
-    if (keep(formation, formation->choice)) {
+    if (save_choice(formation, formation->choice)) {
         log_info("the cluster is formed nodes=%zu",
                  formation->choice->n_founder);
     } else {
@@ -148,7 +145,7 @@ static void agree(struct formation *formation)
 
 /* Copy the agreed formation from `reply`, or request it for the next round.
  * `joins`: this data directory is not in it. Otherwise it has lost its file. */
-static enum trouble adopt(struct formation *formation,
+static enum problem adopt(struct formation *formation,
                           const Gabion__HelloReply *reply,
                           bool joins)
 {
@@ -165,28 +162,30 @@ static enum trouble adopt(struct formation *formation,
     if (choice != NULL) {
         choice->joins = joins;
     }
-    if (keep(formation, choice) && joins) {
-        log_warn("the cluster was founded without this data directory, which "
-                 "waits to be given replicas dir=%s",
+    if (save_choice(formation, choice) && joins) {
+        log_warn("the cluster was formed without this data directory, waiting "
+                 "for replicas to be assigned dir=%s",
                  formation->dir);
     }
-    return NO_TROUBLE;
+    return NO_PROBLEM;
 }
 
 /* -------------------------------------------------------------- the method */
 
-/* What is wrong with the question: a positive errno, with words in `msg`. */
-static int judge(const struct formation *formation,
-                 const Gabion__HelloRequest *request,
-                 struct errmsg *msg)
+/* Returns 0, or a positive errno for the reply, described in `msg`. */
+static int check_request(const struct formation *formation,
+                         const Gabion__HelloRequest *request,
+                         struct errmsg *msg)
 {
     if (request->protocol != CLUSTER_PROTOCOL) {
-        errmsg_set(msg, "this node speaks version %u of the protocol, not %u",
+        errmsg_set(msg,
+                   "protocol version mismatch: this node uses version %u, the "
+                   "caller version %u",
                    CLUSTER_PROTOCOL, request->protocol);
         return EPROTONOSUPPORT;
     }
     if (request->cluster != formation->map->id) {
-        errmsg_set(msg, "this node is of another cluster");
+        errmsg_set(msg, "this node belongs to another cluster");
         return ESTALE;
     }
     return 0;
@@ -206,7 +205,7 @@ static void handle_hello(struct rpc_request *rpc, void *context)
     self.node = formation->self.node;
     self.incarnation = formation->self.incarnation;
     self.started_ns = formation->self.started_ns;
-    reply.error = judge(formation, request, &msg);
+    reply.error = check_request(formation, request, &msg);
     reply.detail = msg.text;
     (void)pthread_mutex_lock(&formation->lock);
     if (reply.error == 0) {
@@ -225,7 +224,7 @@ static void handle_hello(struct rpc_request *rpc, void *context)
     (void)pthread_mutex_unlock(&formation->lock);
 }
 
-/* ------------------------------------------------------------ what is heard */
+/* ------------------------------------------------------------------ replies */
 
 static bool is_same_choice(const Gabion__Formation *choice,
                            const Gabion__HelloReply *reply)
@@ -234,8 +233,8 @@ static bool is_same_choice(const Gabion__Formation *choice,
            formation_is_same(choice, reply->chosen, reply->n_chosen);
 }
 
-/* A peer says that its list is agreed. */
-static enum trouble take_agreement(struct formation *formation,
+/* Handle a peer's report that its list is agreed. */
+static enum problem take_agreement(struct formation *formation,
                                    const Gabion__HelloReply *reply)
 {
     const Gabion__Founder *self =
@@ -248,14 +247,14 @@ static enum trouble take_agreement(struct formation *formation,
         return adopt(formation, reply, false);
     }
     if (!is_same_choice(formation->choice, reply)) {
-        return OTHER_CHOICE; /* never, if all have kept to the rules */
+        return OTHER_CHOICE; /* only after a protocol violation */
     }
     agree(formation);
-    return NO_TROUBLE;
+    return NO_PROBLEM;
 }
 
-/* Compare what a peer says with the list chosen here. */
-static enum trouble compare_choice(const struct formation *formation,
+/* Compare a peer's choice with this node's. */
+static enum problem compare_choice(const struct formation *formation,
                                    struct peer *peer,
                                    const Gabion__HelloReply *reply)
 {
@@ -268,12 +267,12 @@ static enum trouble compare_choice(const struct formation *formation,
         return reply->n_chosen == 0 ||
                        (founder != NULL &&
                         founder->incarnation == formation->self.incarnation)
-                   ? NO_TROUBLE
+                   ? NO_PROBLEM
                    : OTHER_CHOICE;
     }
     if (reply->n_chosen > 0) {
         peer->has_chosen_ours = is_same_choice(choice, reply);
-        return peer->has_chosen_ours ? NO_TROUBLE : OTHER_CHOICE;
+        return peer->has_chosen_ours ? NO_PROBLEM : OTHER_CHOICE;
     }
     founder = formation_find(choice->founder, choice->n_founder, peer->node);
     return founder != NULL && founder->incarnation == peer->founder.incarnation
@@ -281,9 +280,9 @@ static enum trouble compare_choice(const struct formation *formation,
                : OTHER_CHOICE;
 }
 
-static enum trouble judge_reply(struct formation *formation,
-                                struct peer *peer,
-                                const Gabion__HelloReply *reply)
+static enum problem classify_reply(struct formation *formation,
+                                   struct peer *peer,
+                                   const Gabion__HelloReply *reply)
 {
     const Gabion__Founder *self = reply->self;
 
@@ -298,7 +297,7 @@ static enum trouble judge_reply(struct formation *formation,
     }
     if (peer->node == formation->self.node &&
         self->incarnation != formation->self.incarnation) {
-        return DOUBLE_NODE;
+        return DUPLICATE_NODE;
     }
     if (reply->agreed && reply->n_chosen > 0) {
         return take_agreement(formation, reply);
@@ -306,9 +305,9 @@ static enum trouble judge_reply(struct formation *formation,
     if (reply->conf != formation->conf && formation->choice == NULL) {
         return OTHER_CONF;
     }
-    peer->founder = (struct founder){ .node = self->node,
-                                      .incarnation = self->incarnation,
-                                      .started_ns = self->started_ns };
+    peer->founder = (struct initial_member){ .node = self->node,
+                                             .incarnation = self->incarnation,
+                                             .started_ns = self->started_ns };
     peer->by_host = reply->by_host;
     return compare_choice(formation, peer, reply);
 }
@@ -322,7 +321,8 @@ static void take_reply(struct rpc_call *call)
     --*n_open;
 }
 
-/* Call all, the own address too, which should reach this process. */
+/* Call all nodes, including this node's address, which should reach this
+ * process. */
 static void call_all(struct formation *formation, struct rpc_queue *queue)
 {
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
@@ -342,7 +342,7 @@ static void call_all(struct formation *formation, struct rpc_queue *queue)
     }
     while (formation->n_open > 0) {
         if (rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS) != 0 &&
-            keeper_is_stopping(formation->keeper)) {
+            worker_is_stopping(&formation->worker)) {
             for (size_t i = 0; i < formation->map->n_nodes; i++) {
                 rpc_call_cancel(&formation->peers[i].call);
             }
@@ -351,26 +351,26 @@ static void call_all(struct formation *formation, struct rpc_queue *queue)
     }
 }
 
-/* The own address may be of no use from here: that is no trouble. What comes
- * after the end, in the same round, does not matter any more. */
-static void judge_peer(struct formation *formation, struct peer *peer)
+/* It is no problem if the node cannot reach its own address. Replies that are
+ * processed after the bootstrap has finished are ignored. */
+static void classify_peer(struct formation *formation, struct peer *peer)
 {
     bool is_self = peer->node == formation->self.node;
 
     if (formation->state != FORMATION_WAITING) {
-        peer->trouble = NO_TROUBLE;
+        peer->problem = NO_PROBLEM;
     } else if (peer->call.rc == 0) {
-        peer->trouble = judge_reply(
+        peer->problem = classify_reply(
             formation, peer, (const Gabion__HelloReply *)peer->call.reply);
     } else {
-        peer->trouble =
+        peer->problem =
             peer->call.rc == -EHOSTUNREACH || peer->call.rc == -ETIMEDOUT
-                ? SILENT
+                ? UNREACHABLE
                 : FOREIGN;
     }
     rpc_call_clear(&peer->call);
-    if (is_self && peer->trouble != DOUBLE_NODE) {
-        peer->trouble = NO_TROUBLE;
+    if (is_self && peer->problem != DUPLICATE_NODE) {
+        peer->problem = NO_PROBLEM;
         peer->founder = formation->self;
         peer->by_host = true;
         peer->has_chosen_ours = formation->choice != NULL;
@@ -380,7 +380,7 @@ static void judge_peer(struct formation *formation, struct peer *peer)
 static void choose(struct formation *formation)
 {
     size_t n = formation->map->n_nodes;
-    struct founder *founders = calloc(n + 1, sizeof *founders);
+    struct initial_member *founders = calloc(n + 1, sizeof *founders);
     bool by_host = true;
 
     if (founders == NULL) {
@@ -390,12 +390,13 @@ static void choose(struct formation *formation)
         founders[i] = formation->peers[i].founder;
         by_host = by_host && formation->peers[i].by_host;
     }
-    (void)keep(formation,
-               formation_choice_new(formation->map, founders, by_host));
+    (void)save_choice(formation,
+                      formation_choice_new(formation->map, founders, by_host));
     free(founders);
 }
 
-/* What follows when everybody is there. */
+/* Choose a list once all nodes have replied, and agree once all have chosen it.
+ */
 static void conclude(struct formation *formation)
 {
     bool have_all_chosen = formation->choice != NULL;
@@ -413,29 +414,32 @@ static void conclude(struct formation *formation)
 
 /* ----------------------------------------------------------------- the log */
 
-static void tell_trouble(const struct formation *formation, struct peer *peer)
+static void log_problem(const struct formation *formation, struct peer *peer)
 {
     const char *address = rpc_peer_address(peer->rpc);
 
-    peer->told = peer->trouble;
-    switch (peer->trouble) {
+    peer->logged = peer->problem;
+    switch (peer->problem) {
     case FOREIGN:
-        log_warn("no node of this cluster answers node=%" PRIu32 " address=%s",
+        log_warn("the peer is not a node of this cluster node=%" PRIu32
+                 " address=%s",
                  peer->node, address);
         break;
     case WRONG_NODE:
-        log_error("another node answers, see cluster.conf node=%" PRIu32
-                  " address=%s",
-                  peer->node, address);
+        log_error(
+            "the peer has a different node id, check cluster.conf node=%" PRIu32
+            " address=%s",
+            peer->node, address);
         break;
-    case DOUBLE_NODE:
-        log_error("another process is this node: give one of them another id "
-                  "node=%" PRIu32 " address=%s",
+    case DUPLICATE_NODE:
+        log_error("another process uses this node's id: change the id of one "
+                  "of them node=%" PRIu32 " address=%s",
                   peer->node, address);
         break;
     case OTHER_CONF:
-        log_error("a node has another cluster.conf: until the cluster is "
-                  "formed all must have the same node=%" PRIu32 " address=%s",
+        log_error("a node has a different cluster.conf: it must be identical "
+                  "on all nodes until the cluster is formed node=%" PRIu32
+                  " address=%s",
                   peer->node, address);
         break;
     case OTHER_CHOICE:
@@ -445,14 +449,14 @@ static void tell_trouble(const struct formation *formation, struct peer *peer)
                   " address=%s dir=%s",
                   peer->node, address, formation->dir);
         break;
-    case NO_TROUBLE:
-    case SILENT:
+    case NO_PROBLEM:
+    case UNREACHABLE:
     case NO_CHOICE:
         break;
     }
 }
 
-/* "2, 3, 5": who is waited for, as far as there is room. */
+/* List the missing nodes as "2, 3, 5", as far as they fit. */
 static void name_waited_for(const struct formation *formation,
                             char names[NAMES_MAX])
 {
@@ -462,7 +466,7 @@ static void name_waited_for(const struct formation *formation,
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
         const struct peer *peer = &formation->peers[i];
 
-        if (peer->trouble != NO_TROUBLE && length + 16 < NAMES_MAX) {
+        if (peer->problem != NO_PROBLEM && length + 16 < NAMES_MAX) {
             length += (size_t)snprintf(names + length, NAMES_MAX - length,
                                        "%s%" PRIu32, length > 0 ? ", " : "",
                                        peer->node);
@@ -470,7 +474,7 @@ static void name_waited_for(const struct formation *formation,
     }
 }
 
-static void tell(struct formation *formation)
+static void log_progress(struct formation *formation)
 {
     char names[NAMES_MAX];
     int64_t now_ms = clock_mono_ms();
@@ -478,8 +482,8 @@ static void tell(struct formation *formation)
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
         struct peer *peer = &formation->peers[i];
 
-        if (peer->trouble != peer->told) {
-            tell_trouble(formation, peer);
+        if (peer->problem != peer->logged) {
+            log_problem(formation, peer);
         }
     }
     if (formation->n_waited_for > 0 && now_ms >= formation->remind_ms) {
@@ -493,8 +497,8 @@ static void tell(struct formation *formation)
 
 /* -------------------------------------------------------------- the thread */
 
-/* One round. As keeper_step. */
-static int64_t work(void *context)
+/* worker_step: one round of calls. */
+static int64_t run_round(void *context)
 {
     struct formation *formation = context;
     struct rpc_queue *queue = rpc_client_thread_queue(formation->rpc);
@@ -502,22 +506,22 @@ static int64_t work(void *context)
     const Gabion__Formation *choice_before = formation->choice;
 
     if (formation->state != FORMATION_WAITING) {
-        return -1;
+        return WORKER_NO_TIMER;
     }
     if (queue == NULL) {
-        return REST_MAX_MS;
+        return BACKOFF_MAX_MS;
     }
     call_all(formation, queue);
-    if (keeper_is_stopping(formation->keeper)) {
+    if (worker_is_stopping(&formation->worker)) {
         for (size_t i = 0; i < formation->map->n_nodes; i++) {
             rpc_call_clear(&formation->peers[i].call);
         }
-        return -1;
+        return WORKER_NO_TIMER;
     }
     formation->n_waited_for = 0;
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
-        judge_peer(formation, &formation->peers[i]);
-        formation->n_waited_for += formation->peers[i].trouble != NO_TROUBLE;
+        classify_peer(formation, &formation->peers[i]);
+        formation->n_waited_for += formation->peers[i].problem != NO_PROBLEM;
     }
     if (formation->state == FORMATION_WAITING) {
         conclude(formation);
@@ -525,19 +529,19 @@ static int64_t work(void *context)
     if (formation->state != FORMATION_WAITING) {
         formation->done(formation->context, formation->state,
                         formation_get_list(formation));
-        return -1;
+        return WORKER_NO_TIMER;
     }
-    tell(formation);
+    log_progress(formation);
     if (formation->n_waited_for != n_before ||
         formation->choice != choice_before) {
-        formation->rest_ms = REST_MIN_MS;
-    } else if (formation->rest_ms < REST_MAX_MS) {
-        formation->rest_ms *= 2;
+        formation->backoff_ms = BACKOFF_MIN_MS;
+    } else if (formation->backoff_ms < BACKOFF_MAX_MS) {
+        formation->backoff_ms *= 2;
     }
-    return formation->rest_ms;
+    return formation->backoff_ms;
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 /* Checksum of the map that cluster.conf makes. Errors: -ENOMEM */
 static int sum_map(const struct cluster_map *map, uint32_t *ret_sum)
@@ -595,9 +599,6 @@ static int make_parts(struct formation *formation, struct errmsg *msg)
         rc = make_peers(formation);
     }
     if (rc == 0) {
-        rc = keeper_new(work, formation, REST_MIN_MS, &formation->keeper);
-    }
-    if (rc == 0) {
         rc = formation_file_load(formation->dir, formation->map->id,
                                  &formation->self, &formation->choice, msg);
     }
@@ -617,15 +618,16 @@ int formation_new(const struct formation_config *config,
     if (formation == NULL) {
         return -ENOMEM;
     }
-    formation->self = (struct founder){ .node = config->node,
-                                        .incarnation = config->incarnation,
-                                        .started_ns = config->started_ns };
+    formation->self =
+        (struct initial_member){ .node = config->node,
+                                 .incarnation = config->incarnation,
+                                 .started_ns = config->started_ns };
     formation->dir = strdup(config->dir);
     formation->map = cluster_map_ref(config->map);
     formation->rpc = config->rpc;
     formation->done = config->done;
     formation->context = config->context;
-    formation->rest_ms = REST_MIN_MS;
+    formation->backoff_ms = BACKOFF_MIN_MS;
     formation->method = (struct rpc_method){
         .path = "/gabion.Cluster/Hello",
         .request_type = &gabion__hello_request__descriptor,
@@ -648,7 +650,6 @@ void formation_free(struct formation *formation)
     if (formation == NULL) {
         return;
     }
-    keeper_free(formation->keeper);
     free(formation->peers);
     cluster_map_unref(formation->list.map);
     if (formation->choice != NULL) {
@@ -663,13 +664,14 @@ void formation_free(struct formation *formation)
 int formation_start(struct formation *formation)
 {
     return formation->state == FORMATION_WAITING
-               ? keeper_start(formation->keeper)
+               ? worker_start(&formation->worker, "formation", run_round,
+                              formation, BACKOFF_MIN_MS)
                : 0;
 }
 
 void formation_stop(struct formation *formation)
 {
-    keeper_stop(formation->keeper);
+    worker_stop(&formation->worker);
 }
 
 enum formation_state formation_state(struct formation *formation)

@@ -2,9 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "common/feature.h"
 #include "proto/failure_domain.h"
@@ -16,7 +14,7 @@
 /* ------------------------------------------------------------------- lists */
 
 static int add_founders(Gabion__Formation *choice,
-                        const struct founder *founders,
+                        const struct initial_member *founders,
                         size_t n)
 {
     choice->founder = calloc(n, sizeof(void *));
@@ -62,7 +60,7 @@ static int number_replicas(Gabion__Formation *choice)
 }
 
 Gabion__Formation *formation_choice_new(const struct cluster_map *map,
-                                        const struct founder *founders,
+                                        const struct initial_member *founders,
                                         bool by_host)
 {
     Gabion__Formation *choice = malloc(sizeof *choice);
@@ -81,7 +79,7 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
         gabion__formation__free_unpacked(choice, NULL);
         return NULL;
     }
-    /* Newer than that of cluster.conf, which nodes show mounts until now. */
+    /* Newer than the map of cluster.conf, which nodes have served until now. */
     choice->map->version = map->version + 1;
     for (size_t i = 0; i < map->n_nodes; i++) {
         choice->map->node[i]->incarnation = founders[i].incarnation;
@@ -144,22 +142,9 @@ const Gabion__Founder *formation_find(Gabion__Founder *const *list,
 
 /* -------------------------------------------------------------------- file */
 
-static int open_dir(const char *dir, int *ret_fd)
-{
-    *ret_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return *ret_fd >= 0 ? 0 : -errno;
-}
-
 int formation_file_save(const char *dir, const Gabion__Formation *choice)
 {
-    int fd;
-    int rc = open_dir(dir, &fd);
-
-    if (rc == 0) {
-        rc = state_file_save(fd, NAME, &choice->base);
-        (void)close(fd);
-    }
-    return rc;
+    return state_file_save_in(dir, NAME, &choice->base);
 }
 
 int formation_file_leave(int dir, struct errmsg *msg)
@@ -181,7 +166,7 @@ int formation_file_restore(const char *dir,
                            const Gabion__ClusterMap *message,
                            int64_t created_ns)
 {
-    struct founder founders[PLACEMENT_NODES_MAX];
+    struct initial_member founders[PLACEMENT_NODES_MAX];
     struct cluster_map *map = NULL;
     Gabion__Formation *choice;
     int rc = cluster_map_decode(message, &map, NULL);
@@ -192,9 +177,9 @@ int formation_file_restore(const char *dir,
     assert(map->n_nodes > 0);
     /* Real incarnations are random, so these belong to no data directory. */
     for (size_t i = 0; i < map->n_nodes; i++) {
-        founders[i] = (struct founder){ .node = map->nodes[i].id,
-                                        .incarnation = i + 1,
-                                        .started_ns = created_ns };
+        founders[i] = (struct initial_member){ .node = map->nodes[i].id,
+                                               .incarnation = i + 1,
+                                               .started_ns = created_ns };
     }
     choice = formation_choice_new(map, founders, false);
     cluster_map_unref(map);
@@ -227,7 +212,7 @@ static bool is_map_of(const Gabion__Formation *choice)
     return is_right;
 }
 
-static bool makes_sense(const Gabion__Formation *choice)
+static bool is_valid(const Gabion__Formation *choice)
 {
     return formation_is_list(choice->founder, choice->n_founder) &&
            is_map_of(choice);
@@ -236,12 +221,12 @@ static bool makes_sense(const Gabion__Formation *choice)
 bool formation_may_join(const Gabion__Formation *formation, uint64_t cluster)
 {
     return formation->cluster == cluster && formation->agreed &&
-           makes_sense(formation);
+           is_valid(formation);
 }
 
 static int check_choice(const Gabion__Formation *choice,
                         uint64_t cluster,
-                        const struct founder *self,
+                        const struct initial_member *self,
                         struct errmsg *msg)
 {
     const Gabion__Founder *found =
@@ -251,11 +236,11 @@ static int check_choice(const Gabion__Formation *choice,
                       found->started_ns == self->started_ns;
 
     if (choice->cluster != cluster || is_founder == choice->joins) {
-        errmsg_set(msg, "of another data directory");
+        errmsg_set(msg, "belongs to another data directory");
         return -EBADMSG;
     }
-    if (!makes_sense(choice) || (choice->joins && !choice->agreed)) {
-        errmsg_set(msg, "makes no sense");
+    if (!is_valid(choice) || (choice->joins && !choice->agreed)) {
+        errmsg_set(msg, "invalid content");
         return -EBADMSG;
     }
     return 0;
@@ -263,21 +248,16 @@ static int check_choice(const Gabion__Formation *choice,
 
 int formation_file_load(const char *dir,
                         uint64_t cluster,
-                        const struct founder *self,
+                        const struct initial_member *self,
                         Gabion__Formation **ret_choice,
                         struct errmsg *msg)
 {
     ProtobufCMessage *message = NULL;
     struct errmsg why = { "" };
-    int fd = -1;
-    int rc = open_dir(dir, &fd);
+    int rc = state_file_load_in(dir, NAME, &gabion__formation__descriptor,
+                                &message, &why);
 
     *ret_choice = NULL;
-    if (rc == 0) {
-        rc = state_file_load(fd, NAME, &gabion__formation__descriptor, &message,
-                             &why);
-        (void)close(fd);
-    }
     if (rc == -ENOENT) {
         return 0;
     }

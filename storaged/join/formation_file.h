@@ -11,7 +11,7 @@
 #include "proto/cluster_map.h"
 
 /* An initial member of the cluster and its data directory. */
-struct founder {
+struct initial_member {
     uint32_t node;
     uint64_t incarnation; /* not 0 */
     int64_t started_ns;
@@ -23,7 +23,7 @@ struct founder {
  * Returns NULL when out of memory. Free the result with
  * gabion__formation__free_unpacked(choice, NULL). */
 Gabion__Formation *formation_choice_new(const struct cluster_map *map,
-                                        const struct founder *founders,
+                                        const struct initial_member *founders,
                                         bool by_host);
 
 /* A copy, or NULL when out of memory. */
@@ -61,7 +61,7 @@ MUST_CHECK int formation_file_leave(int dir, struct errmsg *msg);
  * of another data directory */
 MUST_CHECK int formation_file_load(const char *dir,
                                    uint64_t cluster,
-                                   const struct founder *self,
+                                   const struct initial_member *self,
                                    Gabion__Formation **ret_choice,
                                    struct errmsg *msg);
 

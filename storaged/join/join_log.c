@@ -69,7 +69,7 @@ void join_log_close(struct join_log *log)
     }
 }
 
-/* The place of the node, or of a new one. */
+/* Return the node's index, or `n` if it is not listed. */
 static size_t find(const struct join_log *log, uint32_t node)
 {
     size_t i = 0;

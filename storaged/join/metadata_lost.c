@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/join/formation_file.h"
-#include "storaged/state/state_file.h"
 
 #define MARK     "founded"
 #define LOG      "meta/raft.db"
@@ -19,7 +19,7 @@
 
 static const char text[] = "This node has metadata, in the directory meta.\n";
 
-static bool is_there(const struct superblock *superblock, const char *name)
+static bool exists(const struct superblock *superblock, const char *name)
 {
     return faccessat(superblock_directory(superblock), name, F_OK, 0) == 0;
 }
@@ -57,8 +57,8 @@ int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
 {
     int rc;
 
-    if (is_there(superblock, LOG) ||
-        !(is_there(superblock, MARK) || has_blocks(superblock))) {
+    if (exists(superblock, LOG) ||
+        !(exists(superblock, MARK) || has_blocks(superblock))) {
         return 0;
     }
     rc = formation_file_leave(superblock_directory(superblock), msg);
@@ -68,8 +68,8 @@ int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    log_warn("the metadata of this node is gone, it asks the others for new "
-             "replicas incarnation=%016" PRIx64,
+    log_warn("the metadata of this node is lost, requesting new replicas "
+             "incarnation=%016" PRIx64,
              superblock_incarnation(superblock));
     return 0;
 }
@@ -92,15 +92,15 @@ bool metadata_lost_has_damaged_mark(const struct superblock *superblock)
 int metadata_lost_beware(const struct superblock *superblock,
                          struct errmsg *msg)
 {
-    int rc = is_there(superblock, MARK) &&
-                     !metadata_lost_has_damaged_mark(superblock)
-                 ? 0
-                 : state_file_put(superblock_directory(superblock), MARK, text,
-                                  strlen(text));
+    int rc =
+        exists(superblock, MARK) && !metadata_lost_has_damaged_mark(superblock)
+            ? 0
+            : fd_replace_file(superblock_directory(superblock), MARK, text,
+                              strlen(text));
 
     if (rc != 0) {
-        errmsg_set(msg, "the file '%s' of the data directory: %s", MARK,
-                   err_text(rc));
+        errmsg_set(msg, "cannot write the file '%s' in the data directory: %s",
+                   MARK, err_text(rc));
     }
     return rc;
 }

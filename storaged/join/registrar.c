@@ -30,13 +30,13 @@ struct registrar {
     struct authority *authority; /* owned */
     char *conf;                  /* owned: the text of cluster.conf */
     char *keys;                  /* owned: the path of a file; or NULL */
-    char *listen;                /* owned: of the server for those who join */
-    struct cluster_map *first;   /* counted: what `conf` says */
+    char *listen;                /* owned: address of the join server */
+    struct cluster_map *first;   /* counted: built from `conf` */
     struct identity *identity;   /* counted */
     struct formation *formation; /* borrowed, as what follows */
     struct map_keeper *maps;
     struct rpc_client *rpc;
-    struct rpc_server *server; /* owned: for those who join; NULL: none */
+    struct rpc_server *server; /* owned: the join server; NULL: none */
     struct join_log *log;      /* owned; of the server's poller */
     struct log_limit refusals;
     bool is_stopping;        /* atomic */
@@ -53,10 +53,10 @@ static bool is_stopping(void *context)
     return __atomic_load_n(&registrar->is_stopping, __ATOMIC_RELAXED);
 }
 
-/* Have shard 0 note that the token is used. */
-static int ask_cluster(struct registrar *registrar,
-                       const struct join_token *token,
-                       struct errmsg *msg)
+/* Record the use of the token in shard 0. */
+static int record_in_cluster(struct registrar *registrar,
+                             const struct join_token *token,
+                             struct errmsg *msg)
 {
     Gabion__AdmitJoinRequest request = GABION__ADMIT_JOIN_REQUEST__INIT;
     struct cluster_map *map = map_keeper_get(registrar->maps);
@@ -83,8 +83,8 @@ static int ask_cluster(struct registrar *registrar,
     rc = leader_call_run(&call, &reply);
     cluster_map_unref(map);
     if (rc != 0) {
-        errmsg_set(msg, "the metadata shard that keeps the cluster map does "
-                        "not answer: try again");
+        errmsg_set(msg, "metadata shard 0, which stores the cluster map, is "
+                        "unreachable: try again");
         return -EAGAIN;
     }
     rc = -leader_call_error(reply, &detail);
@@ -95,31 +95,31 @@ static int ask_cluster(struct registrar *registrar,
     return rc;
 }
 
-/* Use the token up, durably, or say why it does not count. */
+/* Invalidate the token durably, or describe why it is rejected. */
 static int use_token(struct registrar *registrar,
                      const struct join_token *token,
                      struct errmsg *msg)
 {
     uint64_t made_ms = (uint64_t)token->made_ms;
-    bool is_founded =
+    bool is_bootstrapped =
         formation_state(registrar->formation) != FORMATION_WAITING;
     int rc;
 
     if (join_log_has(registrar->log, token->node, made_ms) ||
-        (is_founded &&
+        (is_bootstrapped &&
          token->made_ms <=
              formation_get_list(registrar->formation)->created_ns / 1000000)) {
         errmsg_set(msg, JOIN_TOKEN_USED, token->node);
         return -EEXIST;
     }
-    if (is_founded) {
-        return ask_cluster(registrar, token, msg);
+    if (is_bootstrapped) {
+        return record_in_cluster(registrar, token, msg);
     }
     rc = join_log_add(registrar->log, token->node, made_ms);
     if (rc != 0) {
         errmsg_set(msg,
-                   "the node with the authority cannot note that the "
-                   "token is used: %s",
+                   "the node with the certificate authority cannot record the "
+                   "use of the token: %s",
                    err_text(rc));
     }
     return rc;
@@ -127,8 +127,9 @@ static int use_token(struct registrar *registrar,
 
 /* --------------------------------------------------------------------- join */
 
-/* cluster.conf for the node, to be freed. One that was added later is not in
- * it. Errors: -ENOENT the cluster does not have the node; -ENOMEM */
+/* Build the node's cluster.conf, which the caller frees. A node that was added
+ * later is appended to the original file. Errors: -ENOENT no such node; -ENOMEM
+ */
 static int print_conf(struct registrar *registrar, uint32_t id, char **ret_conf)
 {
     struct cluster_map *map = map_keeper_get(registrar->maps);
@@ -177,19 +178,19 @@ static int read_text(const char *path, char **ret_text, struct errmsg *msg)
     return *ret_text != NULL ? 0 : -ENOMEM;
 }
 
-/* What a node gets that joins. */
-struct papers {
+/* The files that a joining node receives. */
+struct credentials {
     char *conf; /* to be freed, as what follows */
     char *keys; /* or NULL: there are none */
     char *certificates;
 };
 
-/* The token is used up last: whoever is refused for another reason still has
- * it. The papers are to be freed in any case. */
+/* The token is invalidated last, so that it stays usable after any other error.
+ * The caller frees the credentials even after an error. */
 static int join(struct registrar *registrar,
                 const Gabion__JoinRequest *request,
                 struct join_token *ret_token,
-                struct papers *papers,
+                struct credentials *credentials,
                 struct errmsg *msg)
 {
     struct role role = { .kind = ROLE_NODE };
@@ -197,8 +198,8 @@ static int join(struct registrar *registrar,
 
     if (request->protocol != CLUSTER_PROTOCOL) {
         errmsg_set(msg,
-                   "this node speaks version %u of the protocol, not "
-                   "%" PRIu32 ": upgrade the older side",
+                   "protocol version mismatch: this node uses version %u, the "
+                   "caller version %" PRIu32 "; upgrade the older side",
                    CLUSTER_PROTOCOL, request->protocol);
         return -EPROTONOSUPPORT;
     }
@@ -208,19 +209,19 @@ static int join(struct registrar *registrar,
                               clock_real_ns() / 1000000, msg);
     }
     if (rc == 0) {
-        rc = print_conf(registrar, ret_token->node, &papers->conf);
+        rc = print_conf(registrar, ret_token->node, &credentials->conf);
     }
     if (rc == -ENOENT) {
         errmsg_set(msg, "the cluster has no node %" PRIu32, ret_token->node);
     }
     if (rc == 0 && registrar->keys != NULL) {
-        rc = read_text(registrar->keys, &papers->keys, msg);
+        rc = read_text(registrar->keys, &credentials->keys, msg);
     }
     if (rc == 0) {
         role.id = ret_token->node;
         rc =
             authority_certify(registrar->authority, request->certificate, &role,
-                              AUTHORITY_ROTATED_S, &papers->certificates);
+                              AUTHORITY_ROTATED_S, &credentials->certificates);
     }
     return rc == 0 ? use_token(registrar, ret_token, msg) : rc;
 }
@@ -235,7 +236,7 @@ static void log_join(struct registrar *registrar,
     struct rpc_caller caller;
     uint64_t n_more;
 
-    (void)!rpc_request_caller(rpc, &caller); /* nobody, but the address */
+    (void)!rpc_request_caller(rpc, &caller); /* only the address is known */
     rpc_caller_address(&caller, address);
     if (rc == 0) {
         log_info("audit joined=node/%" PRIu32 " from=%s", node, address);
@@ -248,8 +249,8 @@ static void log_join(struct registrar *registrar,
     }
 }
 
-/* Blocks its poller, which has nothing else to do, while shard 0 is asked: that
- * takes a good token. */
+/* Blocks the join server's poller during the call to shard 0. Only a valid
+ * token gets that far. */
 static void serve_join(struct rpc_request *rpc, void *context)
 {
     const Gabion__JoinRequest *request =
@@ -257,35 +258,35 @@ static void serve_join(struct rpc_request *rpc, void *context)
     struct registrar *registrar = context;
     struct join_token token = { 0 };
     struct errmsg msg = { "" };
-    struct papers papers = { NULL };
+    struct credentials credentials = { NULL };
     Gabion__JoinReply reply;
-    int rc = join(registrar, request, &token, &papers, &msg);
+    int rc = join(registrar, request, &token, &credentials, &msg);
 
     log_join(registrar, rpc, token.node, rc, &msg);
     gabion__join_reply__init(&reply);
     if (rc == 0) {
-        reply.conf = papers.conf;
-        reply.keys = papers.keys != NULL ? papers.keys : reply.keys;
-        reply.certificates = papers.certificates;
+        reply.conf = credentials.conf;
+        reply.keys = credentials.keys != NULL ? credentials.keys : reply.keys;
+        reply.certificates = credentials.certificates;
         reply.cluster = registrar->first->id;
     } else {
         reply.error = -rc;
         reply.detail = msg.text;
     }
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
-    free(papers.conf);
-    if (papers.keys != NULL) {
-        explicit_bzero(papers.keys, strlen(papers.keys));
+    free(credentials.conf);
+    if (credentials.keys != NULL) {
+        explicit_bzero(credentials.keys, strlen(credentials.keys));
     }
-    free(papers.keys);
-    free(papers.certificates);
+    free(credentials.keys);
+    free(credentials.certificates);
 }
 
 /* -------------------------------------------------------------------- renew */
 
-/* A client's may lie in a drawer for years. Errors: those of
- * authority_certify(); -EACCES an administrator, who
- * could never be shut out again */
+/* A client's certificate is long-lived, because the client may be offline for
+ * years. Errors: those of authority_certify(); -EACCES the caller is an
+ * administrator, whose access could otherwise never expire */
 static int renew(const struct registrar *registrar,
                  const struct role *role,
                  const char *request,
@@ -323,7 +324,7 @@ static void serve_renew(struct rpc_request *rpc, void *context)
     free(certificates);
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 int registrar_new(const struct registrar_config *config,
                   struct registrar **ret_registrar,
@@ -351,8 +352,10 @@ int registrar_new(const struct registrar_config *config,
     if (rc == 0 &&
         !authority_is_among(registrar->authority,
                             identity_authorities(config->identity))) {
-        errmsg_set(msg, "%s: the identity of this node is by another authority",
-                   config->authority);
+        errmsg_set(
+            msg,
+            "%s: the identity of this node was issued by another authority",
+            config->authority);
         rc = -EINVAL;
     }
     if (rc == 0) {
@@ -390,8 +393,9 @@ void registrar_free(struct registrar *registrar)
 
 void registrar_start(struct registrar *registrar)
 {
-    const struct rpc_guard anybody = { .listen = registrar->listen,
-                                       .identity = registrar->identity };
+    const struct rpc_guard unauthenticated = { .listen = registrar->listen,
+                                               .identity =
+                                                   registrar->identity };
     const struct rpc_method method = {
         .path = "/gabion.Cluster/Join",
         .request_type = &gabion__join_request__descriptor,
@@ -399,14 +403,14 @@ void registrar_start(struct registrar *registrar)
         .context = registrar,
     };
     struct errmsg msg = { "" };
-    int rc = rpc_server_new_guarded(&anybody, &method, 1, 1, &registrar->server,
-                                    &msg);
+    int rc = rpc_server_new_guarded(&unauthenticated, &method, 1, 1,
+                                    &registrar->server, &msg);
 
     if (rc == 0) {
         rc = rpc_server_start(registrar->server);
     }
     if (rc != 0) {
-        log_error("no node can join here address=%s error=\"%s\"",
+        log_error("cannot listen for joining nodes address=%s error=\"%s\"",
                   registrar->listen,
                   msg.text[0] != '\0' ? msg.text : err_text(rc));
     }

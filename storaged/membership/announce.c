@@ -12,8 +12,8 @@
 
 #define CALL_MS 5000
 
-bool announce_is_known(const struct announce *announce,
-                       const struct cluster_map *map)
+static bool is_registered(const struct announce *announce,
+                          const struct cluster_map *map)
 {
     const struct cluster_node *node = cluster_map_node(map, announce->node);
 
@@ -21,19 +21,20 @@ bool announce_is_known(const struct announce *announce,
            !node->is_dead && strcmp(node->address, announce->address) == 0;
 }
 
-static void tell(struct announce *announce, int error, const char *detail)
+static void log_once(struct announce *announce, int error, const char *detail)
 {
     if (error == announce->told) {
         return;
     }
     announce->told = error;
-    log_error("the cluster does not take this node, trying again node=%" PRIu32
-              " error=\"%s\"",
-              announce->node,
-              detail != NULL && detail[0] != '\0' ? detail : err_text(error));
+    log_error(
+        "cannot register this node with the cluster, retrying node=%" PRIu32
+        " error=\"%s\"",
+        announce->node,
+        detail != NULL && detail[0] != '\0' ? detail : err_text(error));
 }
 
-/* The errno of the leader's answer, told in the log; or that of the call. */
+/* Returns the error of the call or of the reply, and logs it. */
 static int call_leader(struct announce *announce, const struct cluster_map *map)
 {
     Gabion__AnnounceRequest request;
@@ -64,7 +65,7 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
         rc = -leader_call_error(reply, &detail);
     }
     if (rc != 0 && rc != -ECANCELED) {
-        tell(announce, -rc, detail);
+        log_once(announce, -rc, detail);
     }
     if (reply != NULL) {
         protobuf_c_message_free_unpacked(reply, NULL);
@@ -76,15 +77,15 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
 {
     const struct cluster_node *node = cluster_map_node(map, announce->node);
 
-    if (announce_is_known(announce, map)) {
+    if (is_registered(announce, map)) {
         announce->told = 0;
         return false;
     }
     if (node != NULL && node->incarnation != announce->incarnation &&
         node->incarnation != 0 && !announce->joins) {
-        tell(announce, ESTALE,
-             "another data directory has taken the place of this one: empty it "
-             "and start again, under an id that is free");
+        log_once(announce, ESTALE,
+                 "another data directory has replaced this one: empty it and "
+                 "restart the node with an unused id");
         return true;
     }
     if (call_leader(announce, map) == 0) {

@@ -22,11 +22,7 @@ struct announce {
     int told; /* private: the last error logged; 0: none */
 };
 
-/* Whether the map lists the node as alive, with its current incarnation and
- * address. */
-bool announce_is_known(const struct announce *announce,
-                       const struct cluster_map *map);
-
-/* Announce the node unless announce_is_known(). Errors are logged. Returns
+/* Announce the node unless the map lists it as alive, with its current
+ * incarnation and address. Errors are logged. Returns
  * whether the caller should retry. May block for a few seconds. */
 bool announce_run(struct announce *announce, const struct cluster_map *map);

@@ -21,7 +21,7 @@ static Gabion__Client *find_client(const Gabion__ClusterMap *map,
     return NULL;
 }
 
-/* A number that no client has had. Those removed are still there. */
+/* Return a number that no client has had. Removed clients stay in the map. */
 static uint32_t next_number(const Gabion__ClusterMap *map)
 {
     uint32_t highest = 0;
@@ -99,7 +99,7 @@ static bool is_realm(const Gabion__ClusterMap *map, uint64_t root)
     return false;
 }
 
-/* The directory of a client has been made. */
+/* Record the client's root directory, once it has been created. */
 static int set_root(Gabion__ClusterMap *map,
                     Gabion__Client *client,
                     const Gabion__ChangeClientRequest *request)
@@ -230,16 +230,17 @@ int client_change_apply(Gabion__ClusterMap *map,
     int rc = change(map, request);
 
     if (rc == -EEXIST) {
-        errmsg_set(msg, "there is a client %s already", request->name);
+        errmsg_set(msg, "client %s already exists", request->name);
     } else if (rc == -ENOENT) {
         errmsg_set(msg, "there is no client %s", request->name);
     } else if (rc == -ENOSPC) {
-        errmsg_set(msg, "there have been %u clients: no more can be added",
-                   MAP_CLIENTS_MAX);
+        errmsg_set(
+            msg, "the limit of %u clients, including removed ones, is reached",
+            MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
-        errmsg_set(msg, "that is too little or too much for a limit");
+        errmsg_set(msg, "the rate limit is out of range");
     } else if (rc == -EINVAL && request->confines != NULL) {
-        errmsg_set(msg, "%s was not made for a client that is there",
+        errmsg_set(msg, "%s is not the directory of an existing client",
                    request->confines->path);
     }
     client = find_client(map, request->name);

@@ -5,7 +5,7 @@
 
 #include "storaged/raft/raft_members.h"
 
-/* ------------------------------------------------------------ what is so */
+/* --------------------------------------------------------------- predicates */
 
 /* Whether the map lists the replica. */
 static bool is_listed(const struct cluster_shard *shard, uint64_t id)
@@ -48,8 +48,8 @@ bool group_step_is_done(const struct raft_members *members,
            are_listed_all_voters(members, shard);
 }
 
-/* Whether the voters, when the member at `place` has become one or has been
- * taken away, have a majority that keeps up. */
+/* Whether a majority of the voters is up to date after the member at `place` is
+ * promoted (`becomes`) or removed. */
 static bool is_safe(const struct group_facts *facts, size_t place, bool becomes)
 {
     size_t n_voters = 0;
@@ -75,8 +75,8 @@ static struct group_step step(enum group_step_kind kind,
     return (struct group_step){ .kind = kind, .member = *member };
 }
 
-/* Hand over to a voter that keeps up, if there is one: to one that may stay,
- * as far as there is a choice, and the earlier in the map the rather. */
+/* Transfer leadership to an up-to-date voter, if there is one. Voters that the
+ * map lists are preferred, in the map's order. */
 static struct group_step hand_over(const struct group_facts *facts,
                                    const struct cluster_shard *shard)
 {
@@ -103,8 +103,8 @@ static struct group_step hand_over(const struct group_facts *facts,
     return best == NULL ? none : step(GROUP_STEP_TRANSFER, best);
 }
 
-/* Take away what is lost: what has no vote or is not there, or cannot be there
- * since its node has been given another replica. */
+/* Remove an unlisted member that is not a voter, is unresponsive, or has been
+ * replaced by another replica on its node. */
 static struct group_step remove_lost(const struct group_facts *facts,
                                      const struct cluster_shard *shard)
 {
@@ -126,7 +126,7 @@ static struct group_step remove_lost(const struct group_facts *facts,
     return none;
 }
 
-/* Add one that is listed and not a member, if its node is up. */
+/* Add a listed replica that is not a member, if its node is up. */
 static struct group_step add(const struct group_facts *facts,
                              const struct cluster_shard *shard)
 {
@@ -143,8 +143,7 @@ static struct group_step add(const struct group_facts *facts,
     return none;
 }
 
-/* Give a vote to one that is listed and has the log: it has caught up by
- * itself, as a standby. */
+/* Promote a listed standby that has caught up. */
 static struct group_step promote(const struct group_facts *facts,
                                  const struct cluster_shard *shard)
 {
@@ -160,7 +159,8 @@ static struct group_step promote(const struct group_facts *facts,
     return none;
 }
 
-/* When all that are listed vote: let the others go, this one as the last. */
+/* Once all listed replicas are voters, remove the other members, this one last.
+ */
 static struct group_step remove_rest(const struct group_facts *facts,
                                      const struct cluster_shard *shard)
 {

@@ -24,8 +24,9 @@ size_t map_place_count_usable(const Gabion__ClusterMap *map)
     return n;
 }
 
-/* Homes that each partition can have. While nodes are too few for the widest
- * policy in use its blocks lack some, and those of the others do not. */
+/* Return the number of assigned nodes per partition. While there are too few
+ * nodes for the widest policy in use, only the blocks of that policy lack
+ * assigned nodes. */
 static uint32_t count_homes(const Gabion__ClusterMap *map)
 {
     uint32_t n_least = map->policy->k + map->policy->m;
@@ -54,7 +55,7 @@ bool map_place_is_due(const Gabion__ClusterMap *map)
     return is_due && map_place_count_usable(map) >= n_homes;
 }
 
-/* The nodes as the placement must know them: all that may have blocks. */
+/* List all nodes that may store blocks, for the placement. */
 static size_t list_nodes(const Gabion__ClusterMap *map,
                          bool by_host,
                          struct placement_node *nodes)
@@ -77,7 +78,7 @@ static size_t list_nodes(const Gabion__ClusterMap *map,
     return n;
 }
 
-/* Errors: -EALREADY it is the same; -ENOMEM */
+/* Store the placement in the map. Errors: -EALREADY it is unchanged; -ENOMEM */
 static int take_over(Gabion__ClusterMap *map, const struct placement *placement)
 {
     uint32_t width = placement_width(placement);
@@ -144,7 +145,7 @@ int map_place_admit(Gabion__ClusterMap *map,
     int rc;
 
     if (policy == 0 || !policy_is_valid(policy)) {
-        errmsg_set(msg, "this node does not know such a policy: upgrade it");
+        errmsg_set(msg, "this node does not support the policy: upgrade it");
         return -EINVAL;
     }
     if (n_blocks <= cluster_map_count_homes(map)) {
@@ -152,8 +153,8 @@ int map_place_admit(Gabion__ClusterMap *map,
     }
     if (n_blocks > n_usable) {
         policy_print(policy_k(policy), policy_m(policy), text);
-        errmsg_set(msg, "%s needs %" PRIu32 " nodes, there are %zu", text,
-                   n_blocks, n_usable);
+        errmsg_set(msg, "%s needs %" PRIu32 " nodes, but only %zu are usable",
+                   text, n_blocks, n_usable);
         return -ENOSPC;
     }
     map->homes = n_blocks;

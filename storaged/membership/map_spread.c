@@ -8,7 +8,7 @@
 #include "proto/failure_domain.h"
 #include "storaged/membership/map_edit.h"
 
-/* A node and what it has. */
+/* A node and its replica counts. */
 struct holder {
     const Gabion__Node *node; /* borrowed */
     uint32_t zone;            /* its failure domain; 0: it is its own */
@@ -68,8 +68,8 @@ static int begin(struct spread *spread, Gabion__ClusterMap *map)
     return 0;
 }
 
-/* Note who is a member of the shard, and how full the zones are. */
-static void look_at(struct spread *spread, const Gabion__Shard *shard)
+/* Mark the members of the shard, and count them per zone. */
+static void select_shard(struct spread *spread, const Gabion__Shard *shard)
 {
     size_t n = spread->map->n_node;
 
@@ -157,7 +157,7 @@ static int replace_leaving(struct spread *spread, Gabion__Shard *shard)
         if (!old->node->dead && !old->node->draining) {
             continue;
         }
-        look_at(spread, shard);
+        select_shard(spread, shard);
         new = choose(spread, i == 0);
         if (new != NULL) {
             old->n_led -= i == 0;
@@ -197,10 +197,10 @@ static int append(struct spread *spread, Gabion__Shard *shard)
     while (shard->n_replica < n && rc == 0) {
         struct holder *new;
 
-        look_at(spread, shard);
+        select_shard(spread, shard);
         new = choose(spread, false);
         if (new == NULL) {
-            break; /* members that are dead stand in the way */
+            break; /* dead members occupy the remaining places */
         }
         rc = put(spread, shard, shard->n_replica, new);
         shard->n_replica++;
@@ -211,7 +211,7 @@ static int append(struct spread *spread, Gabion__Shard *shard)
 
 /* The place of the replica to move out of the fullest failure domain: that on
  * the node with the most replicas, and not the preferred leader. The shard has
- * been examined by look_at(), and has at least two replicas. */
+ * been examined by select_shard(), and has at least two replicas. */
 static size_t most_crowded(const struct spread *spread,
                            const Gabion__Shard *shard)
 {
@@ -237,7 +237,7 @@ static int even_out(struct spread *spread, Gabion__Shard *shard)
         struct holder *new;
         size_t place;
 
-        look_at(spread, shard);
+        select_shard(spread, shard);
         place = most_crowded(spread, shard);
         old = find(spread, shard->replica[place]);
         new = choose(spread, false);
@@ -260,7 +260,7 @@ int map_spread(Gabion__ClusterMap *map)
         Gabion__Shard *shard = map->shard[i];
 
         if (shard->n_replica_id != shard->n_replica) {
-            continue; /* nobody knows who is who */
+            continue; /* the replica ids are unknown */
         }
         rc = replace_leaving(&spread, shard);
         if (rc == 0 && target(&spread, shard) > shard->n_replica) {

@@ -8,8 +8,8 @@
 
 #define WEIGHT_MAX 1000000u
 
-/* Whether those that are left can have what the node has. */
-static int check_rest(const Gabion__ClusterMap *map, struct errmsg *msg)
+/* Check that the remaining nodes can take over the blocks and replicas. */
+static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
 {
     const Gabion__Policy *policy = map->policy;
     uint32_t n_homes = cluster_map_count_homes(map);
@@ -24,7 +24,7 @@ static int check_rest(const Gabion__ClusterMap *map, struct errmsg *msg)
     }
     if (n_usable < n_homes) {
         errmsg_set(msg,
-                   "files have, or have had, a policy that needs %" PRIu32
+                   "a policy that files use or have used needs %" PRIu32
                    " nodes, and %zu would be left: add one first",
                    n_homes, n_usable);
         return -ENOSPC;
@@ -46,7 +46,7 @@ static int drain(Gabion__ClusterMap *map, uint32_t node, struct errmsg *msg)
     int rc = map_edit_drain(map, node, true);
 
     if (rc == 0) {
-        rc = check_rest(map, msg);
+        rc = check_remaining(map, msg);
     }
     return rc == 0 ? map_rearrange(map) : rc;
 }
@@ -66,14 +66,14 @@ static int weigh(Gabion__ClusterMap *map,
     int rc;
 
     if (weight == 0 || weight > WEIGHT_MAX) {
-        errmsg_set(msg, "a weight is a number of 1..%u", WEIGHT_MAX);
+        errmsg_set(msg, "the weight must be in the range 1..%u", WEIGHT_MAX);
         return -EINVAL;
     }
     rc = map_edit_weigh(map, node, weight);
     return rc == 0 ? map_place(map) : rc;
 }
 
-/* Whether blocks shall be on the node. */
+/* Whether any block is assigned to the node. */
 static bool is_home(const Gabion__ClusterMap *map, uint32_t node)
 {
     for (size_t i = 0; i < map->n_placement; i++) {
@@ -97,8 +97,8 @@ static int remove_node(Gabion__ClusterMap *map,
     if (rc == -EBUSY) {
         errmsg_set(msg,
                    "node %" PRIu32
-                   " has its share of the data or the metadata: drain it, or, "
-                   "if it is lost, add another one for it",
+                   " is still assigned data or metadata: drain it or, if it is "
+                   "lost, add a replacement node",
                    node);
     }
     return rc == 0 ? map_place(map) : rc;
@@ -141,13 +141,14 @@ int node_change_apply(Gabion__ClusterMap *map,
         rc = spread(map, msg);
         break;
     default:
-        errmsg_set(msg, "this node does not know such a change: upgrade it");
+        errmsg_set(
+            msg, "this node does not support the requested change: upgrade it");
         return -EINVAL;
     }
     if (rc == -ENOENT) {
         errmsg_set(msg, "the cluster has no node %" PRIu32, request->node);
     }
-    /* Whatever has not moved the node has changed all the same. */
+    /* The map has changed even if no block or replica was reassigned. */
     if (map->version == version || (rc != 0 && rc != -EALREADY)) {
         return rc;
     }

@@ -6,7 +6,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 
-#define ASK_MS 2000
+#define CALL_MS 2000
 
 static int count_blocks(struct rpc_client *rpc,
                         struct rpc_peer *peer,
@@ -19,7 +19,7 @@ static int count_blocks(struct rpc_client *rpc,
                              .request = &request.base,
                              .reply_type =
                                  &gabion__node_stats_reply__descriptor,
-                             .deadline_ms = clock_mono_ms() + ASK_MS };
+                             .deadline_ms = clock_mono_ms() + CALL_MS };
     int rc;
 
     request.cluster = cluster;
@@ -35,12 +35,12 @@ static int count_blocks(struct rpc_client *rpc,
     return rc;
 }
 
-/* Ask the node for its replica of a shard. Errors: -EREMCHG it has none */
-static int ask_replica(struct rpc_client *rpc,
-                       struct rpc_peer *peer,
-                       uint64_t cluster,
-                       uint32_t shard,
-                       struct rpc_call *call)
+/* Query the node's replica of a shard. Errors: -EREMCHG it has none */
+static int query_replica(struct rpc_client *rpc,
+                         struct rpc_peer *peer,
+                         uint64_t cluster,
+                         uint32_t shard,
+                         struct rpc_call *call)
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
     int rc;
@@ -52,13 +52,14 @@ static int ask_replica(struct rpc_client *rpc,
                            .lane = RPC_CONTROL,
                            .request = &request.base,
                            .reply_type = &gabion__shard_stats_reply__descriptor,
-                           .deadline_ms = clock_mono_ms() + ASK_MS };
+                           .deadline_ms = clock_mono_ms() + CALL_MS };
     rc = rpc_call_sync(rpc, peer, call);
     return rc != 0 ? rc
                    : -((const Gabion__ShardStatsReply *)call->reply)->error;
 }
 
-/* Count the replica of a shard, if there is one: others do not know of it. */
+/* Count the node's replica of a shard, if it has one. The map may no longer
+ * list it. */
 static int count_replica(struct rpc_client *rpc,
                          struct rpc_peer *peer,
                          uint64_t cluster,
@@ -66,19 +67,19 @@ static int count_replica(struct rpc_client *rpc,
                          struct node_holdings *holdings)
 {
     struct rpc_call call;
-    int rc = ask_replica(rpc, peer, cluster, shard, &call);
+    int rc = query_replica(rpc, peer, cluster, shard, &call);
 
     rpc_call_clear(&call);
     holdings->n_replicas += rc == 0;
     return rc == -EREMCHG ? 0 : rc;
 }
 
-/* Whether the node leads the shard and knows all blocks of its objects to be at
- * home by this map. */
-static bool says_all_is_home(struct rpc_client *rpc,
-                             const struct cluster_map *map,
-                             uint32_t shard,
-                             uint32_t node)
+/* Whether the node leads the shard and reports that all its blocks are on the
+ * nodes that this map assigns. */
+static bool reports_all_placed(struct rpc_client *rpc,
+                               const struct cluster_map *map,
+                               uint32_t shard,
+                               uint32_t node)
 {
     struct rpc_peer *peer;
     struct rpc_call call;
@@ -88,7 +89,7 @@ static bool says_all_is_home(struct rpc_client *rpc,
         0) {
         return false;
     }
-    if (ask_replica(rpc, peer, map->id, shard, &call) == 0) {
+    if (query_replica(rpc, peer, map->id, shard, &call) == 0) {
         const Gabion__ShardStatsReply *reply =
             (const Gabion__ShardStatsReply *)call.reply;
 
@@ -109,7 +110,8 @@ bool node_holdings_all_is_home(struct rpc_client *rpc,
 
         is_home = false;
         for (size_t j = 0; j < shard->n_replicas && !is_home; j++) {
-            is_home = says_all_is_home(rpc, map, shard->id, shard->replicas[j]);
+            is_home =
+                reports_all_placed(rpc, map, shard->id, shard->replicas[j]);
         }
     }
     return is_home;

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/membership/group_step.h"
 
-#define IDLE_MS 1000 /* until it looks again */
-#define BUSY_MS 20   /* when there is something to do */
-#define WAIT_MS 200  /* when that cannot be done now */
+#define IDLE_MS 1000 /* poll interval */
+#define BUSY_MS 20   /* after a step */
+#define WAIT_MS 200  /* when a step is not possible now */
 
 /* A member that lags by more entries does not keep up. A standby is sent the
  * log like the others; raft_group_catch_up() would add nothing but a wait for
@@ -19,11 +19,11 @@
 
 struct reconciler {
     struct reconciler_config config;
-    struct keeper *keeper; /* owned */
+    struct worker worker;
 };
 
-/* What a step is to be taken with, on the raft thread. */
-struct turn {
+/* The input and result of take_step(), which runs on the Raft thread. */
+struct attempt {
     struct reconciler *reconciler;
     const struct cluster_shard *shard;
     bool is_up[15];         /* by place in the map's list */
@@ -32,13 +32,13 @@ struct turn {
 
 /* ------------------------------------------------------ on the raft thread */
 
-static void look_at_member(const struct raft_group *group,
-                           const struct raft_group_status *status,
-                           struct turn *turn,
-                           size_t place,
-                           struct group_facts *facts)
+static void assess_member(const struct raft_group *group,
+                          const struct raft_group_status *status,
+                          struct attempt *attempt,
+                          size_t place,
+                          struct group_facts *facts)
 {
-    const struct reconciler_config *config = &turn->reconciler->config;
+    const struct reconciler_config *config = &attempt->reconciler->config;
     const struct raft_member *member = &status->members.member[place];
     uint64_t match = 0;
 
@@ -79,7 +79,7 @@ static int perform(struct raft_group *group,
  * steps */
 static int take_step(struct raft_group *group, uint64_t now_ms, void *context)
 {
-    struct turn *turn = context;
+    struct attempt *attempt = context;
     struct raft_group_status status;
     struct group_facts facts = { 0 };
 
@@ -89,19 +89,19 @@ static int take_step(struct raft_group *group, uint64_t now_ms, void *context)
     }
     facts.self = status.replica;
     facts.members = status.members;
-    for (size_t i = 0; i < turn->shard->n_replicas; i++) {
-        facts.is_up[i] = turn->is_up[i];
+    for (size_t i = 0; i < attempt->shard->n_replicas; i++) {
+        facts.is_up[i] = attempt->is_up[i];
     }
     for (size_t i = 0; i < status.members.n; i++) {
-        look_at_member(group, &status, turn, i, &facts);
+        assess_member(group, &status, attempt, i, &facts);
     }
-    turn->step = group_step_next(&facts, turn->shard);
-    return perform(group, now_ms, &turn->step);
+    attempt->step = group_step_next(&facts, attempt->shard);
+    return perform(group, now_ms, &attempt->step);
 }
 
 /* -------------------------------------------------------------- the thread */
 
-static void tell(const struct turn *turn)
+static void log_step(const struct attempt *attempt)
 {
     static const char *const names[] = {
         [GROUP_STEP_ADD] = "add",
@@ -110,19 +110,19 @@ static void tell(const struct turn *turn)
         [GROUP_STEP_TRANSFER] = "hand over",
     };
 
-    log_info("metadata shard changes its members shard=%" PRIu32
+    log_info("changing the members of a metadata shard shard=%" PRIu32
              " step=\"%s\" replica=%016" PRIx64 " node=%" PRIu32,
-             turn->shard->id, names[turn->step.kind], turn->step.member.id,
-             turn->step.member.node);
+             attempt->shard->id, names[attempt->step.kind],
+             attempt->step.member.id, attempt->step.member.node);
 }
 
-/* Take the next step of a group, if it is led from here and not done. Answers
- * after how long to look again. */
+/* Take a group's next step, if this node leads it and it differs from the map.
+ * Returns the delay until the next check. */
 static int64_t reconcile(struct reconciler *reconciler,
                          const struct cluster_shard *shard)
 {
     const struct reconciler_config *config = &reconciler->config;
-    struct turn turn = { .reconciler = reconciler, .shard = shard };
+    struct attempt attempt = { .reconciler = reconciler, .shard = shard };
     struct raft_view view;
     int rc;
 
@@ -133,23 +133,24 @@ static int64_t reconcile(struct reconciler *reconciler,
         return IDLE_MS;
     }
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        turn.is_up[i] = shard->replicas[i] == config->node ||
-                        config->is_up(config->context, shard->replicas[i]);
+        attempt.is_up[i] = shard->replicas[i] == config->node ||
+                           config->is_up(config->context, shard->replicas[i]);
     }
-    rc = raft_node_call(config->raft, shard->id, take_step, &turn);
+    rc = raft_node_call(config->raft, shard->id, take_step, &attempt);
     if (rc == 0) {
-        tell(&turn);
+        log_step(&attempt);
         return BUSY_MS;
     }
     if (rc != -EBUSY && rc != -EAGAIN && rc != -ENOENT && rc != -ECANCELED) {
-        log_warn("members not changed shard=%" PRIu32 " error=\"%s\"",
+        log_warn("cannot change the members of a metadata shard shard=%" PRIu32
+                 " error=\"%s\"",
                  shard->id, err_text(rc));
         return IDLE_MS;
     }
     return WAIT_MS;
 }
 
-/* As keeper_step. */
+/* worker_step */
 static int64_t reconcile_all(void *context)
 {
     struct reconciler *reconciler = context;
@@ -166,7 +167,7 @@ static int64_t reconcile_all(void *context)
     return wait_ms;
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 int reconciler_new(const struct reconciler_config *config,
                    struct reconciler **ret_reconciler)
@@ -178,12 +179,9 @@ int reconciler_new(const struct reconciler_config *config,
         return -ENOMEM;
     }
     reconciler->config = *config;
-    rc = keeper_new(reconcile_all, reconciler, BUSY_MS, &reconciler->keeper);
-    if (rc == 0) {
-        rc = keeper_start(reconciler->keeper);
-    }
+    rc = worker_start(&reconciler->worker, "reconciler", reconcile_all,
+                      reconciler, BUSY_MS);
     if (rc != 0) {
-        keeper_free(reconciler->keeper);
         free(reconciler);
         return rc;
     }
@@ -194,13 +192,12 @@ int reconciler_new(const struct reconciler_config *config,
 void reconciler_free(struct reconciler *reconciler)
 {
     if (reconciler != NULL) {
-        keeper_stop(reconciler->keeper);
-        keeper_free(reconciler->keeper);
+        worker_stop(&reconciler->worker);
         free(reconciler);
     }
 }
 
 void reconciler_wake(struct reconciler *reconciler)
 {
-    keeper_wake(reconciler->keeper);
+    worker_wake(&reconciler->worker);
 }

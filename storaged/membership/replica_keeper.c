@@ -6,20 +6,20 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
-#define IDLE_MS  5000 /* until it looks again, if no map wakes it */
+#define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
 #define RETRY_MS 500
 #define REST_MS  20
-#define ASK_MS   1000
+#define CALL_MS  1000
 
 #define RECLAIM_MS 3000
 
 struct replica_keeper {
     struct replica_keeper_config config;
-    struct keeper *keeper; /* owned */
+    struct worker worker;
 };
 
 /* announce.is_over */
@@ -27,20 +27,18 @@ static bool is_over(void *context)
 {
     const struct replica_keeper *keeper = context;
 
-    return keeper_is_stopping(keeper->keeper);
+    return worker_is_stopping(&keeper->worker);
 }
 
-/* ----------------------------------------------------------- what is no more
- */
+/* --------------------------------------------------------- removed replicas */
 
-/* Whether the node says that it leads the group and that the replica is none of
- * its members for sure. An old leader, that knows less than the replica, does
- * not count. */
-static bool says_it_is_out(struct replica_keeper *keeper,
-                           const struct cluster_map *map,
-                           uint32_t node,
-                           uint32_t shard,
-                           const struct raft_view *view)
+/* Whether the node leads the group and confirms that the replica is not a
+ * member. A leader with an older term than the replica's does not count. */
+static bool confirms_removal(struct replica_keeper *keeper,
+                             const struct cluster_map *map,
+                             uint32_t node,
+                             uint32_t shard,
+                             const struct raft_view *view)
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
     struct rpc_client *rpc = keeper->config.announce.rpc;
@@ -49,10 +47,10 @@ static bool says_it_is_out(struct replica_keeper *keeper,
                              .request = &request.base,
                              .reply_type =
                                  &gabion__shard_stats_reply__descriptor,
-                             .deadline_ms = clock_mono_ms() + ASK_MS };
+                             .deadline_ms = clock_mono_ms() + CALL_MS };
     const Gabion__ShardStatsReply *reply;
     struct rpc_peer *peer;
-    bool is_out = false;
+    bool is_removed = false;
 
     request.cluster = map->id;
     request.shard = shard;
@@ -63,33 +61,34 @@ static bool says_it_is_out(struct replica_keeper *keeper,
         return false;
     }
     reply = (const Gabion__ShardStatsReply *)call.reply;
-    is_out = reply->error == 0 && reply->leads && reply->settled &&
-             reply->n_member > 0 && reply->term >= view->term;
+    is_removed = reply->error == 0 && reply->leads && reply->settled &&
+                 reply->n_member > 0 && reply->term >= view->term;
     for (size_t i = 0; i < reply->n_member; i++) {
-        is_out = is_out && reply->member[i] != view->replica;
+        is_removed = is_removed && reply->member[i] != view->replica;
     }
     rpc_call_clear(&call);
-    return is_out;
+    return is_removed;
 }
 
-static bool is_out(struct replica_keeper *keeper,
-                   const struct cluster_map *map,
-                   const struct cluster_shard *shard,
-                   const struct raft_view *view)
+static bool is_removed(struct replica_keeper *keeper,
+                       const struct cluster_map *map,
+                       const struct cluster_shard *shard,
+                       const struct raft_view *view)
 {
     for (size_t i = 0; i < shard->n_replicas; i++) {
         if (shard->replicas[i] != keeper->config.announce.node &&
-            says_it_is_out(keeper, map, shard->replicas[i], shard->id, view)) {
+            confirms_removal(keeper, map, shard->replicas[i], shard->id,
+                             view)) {
             return true;
         }
     }
     return false;
 }
 
-/* -------------------------------------------------------- what was recovered
- */
+/* ------------------------------------------------------- recovered replicas */
 
-/* Have the map list a replica that was recovered, and no other of its shard. */
+/* Request that the map list a recovered replica, and replace the shard's other
+ * replicas. */
 static void reclaim(struct replica_keeper *keeper,
                     const struct cluster_map *map,
                     uint32_t shard,
@@ -119,26 +118,27 @@ static void reclaim(struct replica_keeper *keeper,
         protobuf_c_message_free_unpacked(reply, NULL);
     }
     if (rc != 0) {
-        log_warn("a recovered shard waits for the cluster map shard=%" PRIu32
-                 " error=\"%s\"",
+        log_warn("cannot record a recovered replica in the cluster map, "
+                 "retrying shard=%" PRIu32 " error=\"%s\"",
                  shard, err_text(rc));
     }
 }
 
 /* -------------------------------------------------------------- the thread */
 
-/* Bring the replica of a shard in line. Answers whether there is more to do. */
-static bool settle(struct replica_keeper *keeper,
-                   const struct cluster_map *map,
-                   const struct cluster_shard *shard,
-                   uint64_t wanted)
+/* Create or delete the shard's replica to match the map. Returns whether to
+ * retry soon. */
+static bool reconcile_shard(struct replica_keeper *keeper,
+                            const struct cluster_map *map,
+                            const struct cluster_shard *shard,
+                            uint64_t wanted)
 {
     const struct replica_keeper_config *config = &keeper->config;
     struct raft_view view;
 
     if (config->has(config->context, shard->id)) {
         if (raft_node_view(config->raft, shard->id, &view) != 0) {
-            return true; /* it has failed, or starts: who is it? */
+            return true; /* failed or starting, so its id is unknown */
         }
         if (view.replica == wanted) {
             config->reclaimed(config->context, shard->id);
@@ -151,26 +151,26 @@ static bool settle(struct replica_keeper *keeper,
             reclaim(keeper, map, shard->id, view.replica);
             return true;
         }
-        if (!is_out(keeper, map, shard, &view)) {
+        if (!is_removed(keeper, map, shard, &view)) {
             return true;
         }
-        log_info("a replica is not wanted here any more shard=%" PRIu32
-                 " replica=%016" PRIx64,
+        log_info("deleting a replica that is no longer assigned to this node "
+                 "shard=%" PRIu32 " replica=%016" PRIx64,
                  shard->id, view.replica);
-        config->forget(config->context, shard->id);
+        config->destroy(config->context, shard->id);
     }
     if (wanted != 0 && !config->has(config->context, shard->id)) {
-        log_info("a replica joins its group shard=%" PRIu32
-                 " replica=%016" PRIx64,
+        log_info("creating a replica that is newly assigned to this node "
+                 "shard=%" PRIu32 " replica=%016" PRIx64,
                  shard->id, wanted);
-        config->make(config->context, shard->id, wanted);
+        config->create(config->context, shard->id, wanted);
     }
     return wanted != 0 && !config->has(config->context, shard->id);
 }
 
-/* As keeper_step. The ids that the map lists for another data directory of this
- * node are not ours to take. */
-static int64_t settle_all(void *context)
+/* worker_step. Replica ids that the map lists for another data directory of
+ * this node must not be used. */
+static int64_t reconcile_all(void *context)
 {
     struct replica_keeper *keeper = context;
     struct replica_keeper_config *config = &keeper->config;
@@ -185,11 +185,11 @@ static int64_t settle_all(void *context)
         const struct cluster_shard *shard = &map->shards[i];
 
         if (cluster_shard_has_ids(shard) &&
-            !keeper_is_stopping(keeper->keeper)) {
+            !worker_is_stopping(&keeper->worker)) {
             uint64_t wanted =
                 is_own ? cluster_shard_replica_on(shard, node->id) : 0;
 
-            is_busy = settle(keeper, map, shard, wanted) || is_busy;
+            is_busy = reconcile_shard(keeper, map, shard, wanted) || is_busy;
         }
     }
     is_busy = announce_run(&config->announce, map) || is_busy;
@@ -197,7 +197,7 @@ static int64_t settle_all(void *context)
     return is_busy ? RETRY_MS : IDLE_MS;
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 int replica_keeper_new(const struct replica_keeper_config *config,
                        struct replica_keeper **ret_keeper)
@@ -211,12 +211,9 @@ int replica_keeper_new(const struct replica_keeper_config *config,
     keeper->config = *config;
     keeper->config.announce.is_over = is_over;
     keeper->config.announce.context = keeper;
-    rc = keeper_new(settle_all, keeper, REST_MS, &keeper->keeper);
-    if (rc == 0) {
-        rc = keeper_start(keeper->keeper);
-    }
+    rc = worker_start(&keeper->worker, "replicas", reconcile_all, keeper,
+                      REST_MS);
     if (rc != 0) {
-        keeper_free(keeper->keeper);
         free(keeper);
         return rc;
     }
@@ -227,13 +224,12 @@ int replica_keeper_new(const struct replica_keeper_config *config,
 void replica_keeper_free(struct replica_keeper *keeper)
 {
     if (keeper != NULL) {
-        keeper_stop(keeper->keeper);
-        keeper_free(keeper->keeper);
+        worker_stop(&keeper->worker);
         free(keeper);
     }
 }
 
 void replica_keeper_wake(struct replica_keeper *keeper)
 {
-    keeper_wake(keeper->keeper);
+    worker_wake(&keeper->worker);
 }

@@ -1,4 +1,4 @@
-/* A background thread ("keeper") that makes this node's replicas match the
+/* A background thread that makes this node's replicas match the
  * cluster map. Each new map wakes it.
  *
  * It announces the node if the map does not list its data directory
@@ -30,10 +30,10 @@ struct replica_keeper_config {
     /* Whether this node has a replica of the shard, even a failed one. */
     bool (*has)(void *context, uint32_t shard);
 
-    /* `make` creates a replica and `forget` deletes one. Failures are logged
+    /* `create` creates a replica and `destroy` deletes one. Failures are logged
      * and retried. */
-    void (*make)(void *context, uint32_t shard, uint64_t replica);
-    void (*forget)(void *context, uint32_t shard);
+    void (*create)(void *context, uint32_t shard, uint64_t replica);
+    void (*destroy)(void *context, uint32_t shard);
 
     /* Migrate the shard's database to the feature level, if it is at a lower
      * one. Called where the replica leads. A failure is retried. */

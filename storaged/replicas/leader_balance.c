@@ -8,7 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/meta/service/meta_room.h"
 #include "storaged/meta/service/meta_router.h"
 
@@ -16,49 +16,49 @@
  * nothing can be submitted while leadership is handed over. */
 #define LAG_MAX 256u
 
-/* Between looks at wishes: somebody waits. */
-#define REST_MS 100
+/* Short, because a client waits for a resignation. */
+#define RETRY_MS 100
 
-/* That a shard which is led here be led elsewhere. */
-struct wish {
-    uint64_t bytes;           /* that are to be added; 0: no wish */
-    int64_t since_ms;         /* when it came up */
-    int64_t refused_until_ms; /* too few have room, it is believed */
+/* A request to transfer a shard's leadership for lack of space. */
+struct resignation {
+    uint64_t bytes;           /* the space needed; 0: no request */
+    int64_t since_ms;         /* when it was first requested */
+    int64_t refused_until_ms; /* too few nodes had space; cached until then */
 };
 
 struct leader_balance {
     struct leader_balance_config config;
-    struct keeper *keeper; /* owned */
-    pthread_mutex_t lock;  /* guards what follows */
-    struct wish wishes[META_SHARDS_MAX];
+    struct worker worker;
+    pthread_mutex_t lock; /* guards what follows */
+    struct resignation resignations[META_SHARDS_MAX];
 };
 
-/* A shard that is to be led elsewhere: by the first of `nodes` that can. */
+/* A leadership transfer to the first eligible one of `nodes`. */
 struct move {
     uint32_t shard;
-    bool is_wished;     /* for want of room here */
-    uint64_t room;      /* bytes that the new leader must have */
-    size_t n_with_room; /* so many of the nodes must have it */
+    bool is_resignation; /* for lack of space on this node */
+    uint64_t room;       /* bytes that the new leader must have */
+    size_t n_with_room;  /* so many of the nodes must have it */
     uint32_t nodes[RAFT_MEMBERS_MAX];
     size_t n_nodes;
 };
 
-/* What nodes say of their room. */
+/* The free space that nodes have reported. */
 struct rooms {
     uint32_t nodes[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
     uint64_t bytes[META_SHARDS_MAX * RAFT_MEMBERS_MAX];
     size_t n;
 };
 
-/* ------------------------------------------------------------------- wishes */
+/* ------------------------------------------------------------- resignations */
 
-static bool is_overdue(const struct wish *wish, int64_t now_ms)
+static bool is_overdue(const struct resignation *resignation, int64_t now_ms)
 {
-    return now_ms - wish->since_ms >= LEADER_BALANCE_RESIGN_MS;
+    return now_ms - resignation->since_ms >= LEADER_BALANCE_RESIGN_MS;
 }
 
-/* Whether the replica votes alone. One that has failed is no matter: the others
- * elect a leader. */
+/* Whether the replica is the only voter. A failed replica does not count,
+ * because the others elect a new leader. */
 static bool is_alone(struct leader_balance *balance, uint32_t shard)
 {
     struct raft_view view;
@@ -72,82 +72,82 @@ bool leader_balance_resign(struct leader_balance *balance,
                            uint64_t bytes)
 {
     int64_t now_ms = clock_mono_ms();
-    struct wish *wish;
-    bool has_hope;
+    struct resignation *resignation;
+    bool may_transfer;
 
     assert(shard < META_SHARDS_MAX && bytes > 0);
     if (is_alone(balance, shard)) {
         return false;
     }
-    wish = &balance->wishes[shard];
+    resignation = &balance->resignations[shard];
     (void)pthread_mutex_lock(&balance->lock);
-    if (wish->bytes == 0) {
-        wish->since_ms = now_ms;
+    if (resignation->bytes == 0) {
+        resignation->since_ms = now_ms;
     }
-    has_hope = now_ms >= wish->refused_until_ms && !is_overdue(wish, now_ms);
-    if (has_hope && bytes > wish->bytes) {
-        wish->bytes = bytes;
+    may_transfer = now_ms >= resignation->refused_until_ms &&
+                   !is_overdue(resignation, now_ms);
+    if (may_transfer && bytes > resignation->bytes) {
+        resignation->bytes = bytes;
     }
     (void)pthread_mutex_unlock(&balance->lock);
-    if (has_hope) {
-        keeper_wake(balance->keeper);
+    if (may_transfer) {
+        worker_wake(&balance->worker);
     }
-    return has_hope;
+    return may_transfer;
 }
 
-/* Bytes for which the shard should be led elsewhere; 0: none. */
-static uint64_t wished(struct leader_balance *balance, uint32_t shard)
+/* Return the space that the shard's resignation needs; 0: none is requested. */
+static uint64_t requested_bytes(struct leader_balance *balance, uint32_t shard)
 {
     uint64_t bytes;
 
     (void)pthread_mutex_lock(&balance->lock);
-    bytes = balance->wishes[shard].bytes;
+    bytes = balance->resignations[shard].bytes;
     (void)pthread_mutex_unlock(&balance->lock);
     return bytes;
 }
 
-/* It has come true: another one leads. */
-static void wish_fulfilled(struct leader_balance *balance, uint32_t shard)
+/* Clear the request, because another node leads. */
+static void end_resignation(struct leader_balance *balance, uint32_t shard)
 {
     (void)pthread_mutex_lock(&balance->lock);
-    balance->wishes[shard].bytes = 0;
+    balance->resignations[shard].bytes = 0;
     (void)pthread_mutex_unlock(&balance->lock);
 }
 
-/* Nobody has taken over yet: give the wish up when nobody can, or when it is
- * too old. */
-static void wish_failed(struct leader_balance *balance,
-                        uint32_t shard,
-                        bool nobody_can)
+/* Drop the request if no node can take over, or if it is overdue. */
+static void expire_resignation(struct leader_balance *balance,
+                               uint32_t shard,
+                               bool is_impossible)
 {
-    struct wish *wish = &balance->wishes[shard];
+    struct resignation *resignation = &balance->resignations[shard];
     int64_t now_ms = clock_mono_ms();
 
     (void)pthread_mutex_lock(&balance->lock);
-    if (nobody_can || is_overdue(wish, now_ms)) {
-        wish->bytes = 0;
-        wish->refused_until_ms = now_ms + LEADER_BALANCE_REFUSE_MS;
+    if (is_impossible || is_overdue(resignation, now_ms)) {
+        resignation->bytes = 0;
+        resignation->refused_until_ms = now_ms + LEADER_BALANCE_REFUSE_MS;
     }
     (void)pthread_mutex_unlock(&balance->lock);
 }
 
 /* -------------------------------------------------------------------- moves */
 
-/* Whether the shard is to be led elsewhere. */
+/* Whether the shard's leadership should be transferred. */
 static bool find_move(struct leader_balance *balance,
                       const struct cluster_map *map,
                       uint32_t shard,
                       struct move *ret_move)
 {
     struct raft_view view;
-    uint64_t bytes = wished(balance, shard);
+    uint64_t bytes = requested_bytes(balance, shard);
 
     *ret_move = (struct move){ .shard = shard,
-                               .is_wished = bytes > 0,
+                               .is_resignation = bytes > 0,
                                .n_with_room = 1 };
     if (raft_node_view(balance->config.raft, shard, &view) != 0 ||
         !view.is_leader) {
-        wish_fulfilled(balance, shard);
+        end_resignation(balance, shard);
         return false;
     }
     if (bytes == 0) {
@@ -158,7 +158,7 @@ static bool find_move(struct leader_balance *balance,
     ret_move->n_with_room = view.n_needed + 1; /* a majority without us */
     ret_move->room = bytes > LEADER_BALANCE_ROOM ? bytes : LEADER_BALANCE_ROOM;
     for (size_t i = 0; i < view.n_voters; i++) {
-        /* Each shard begins with another one, to spread them. */
+        /* Each shard starts at another voter, to spread the leaders. */
         ret_move->nodes[ret_move->n_nodes++] =
             view.voters[(shard + i) % view.n_voters].node;
     }
@@ -175,11 +175,11 @@ static size_t find_room(const struct rooms *rooms, uint32_t node)
     return i;
 }
 
-/* Of those that are up. */
-static void ask_rooms(struct leader_balance *balance,
-                      const struct move *moves,
-                      size_t n,
-                      struct rooms *rooms)
+/* Query the free space of the candidates that are up. */
+static void query_rooms(struct leader_balance *balance,
+                        const struct move *moves,
+                        size_t n,
+                        struct rooms *rooms)
 {
     const struct leader_balance_config *config = &balance->config;
 
@@ -207,12 +207,12 @@ static uint64_t room_of(const struct rooms *rooms, uint32_t node)
 }
 
 struct hand_over {
-    uint32_t node; /* to this one's replica */
-    bool is_begun; /* or was already */
+    uint32_t node; /* the target */
+    bool is_begun; /* a transfer is in progress */
 };
 
-/* Hand over to the replica on a node, if this one leads and that one keeps up.
- */
+/* Transfer leadership to the replica on a node, if this replica leads and that
+ * one is up to date. */
 static int hand_over(struct raft_group *group, uint64_t now_ms, void *context)
 {
     struct hand_over *to = context;
@@ -275,13 +275,14 @@ static void try_nodes(struct leader_balance *balance,
             int rc = raft_node_call(balance->config.raft, move->shard,
                                     hand_over, &to);
 
-            (void)rc; /* a replica that has failed says so itself */
+            (void)rc; /* a failed replica logs its own error */
         }
     }
-    if (to.is_begun && move->is_wished) {
-        log_info("leadership goes to a node with room shard=%" PRIu32
-                 " node=%" PRIu32,
-                 move->shard, to.node);
+    if (to.is_begun && move->is_resignation) {
+        log_info(
+            "transferring leadership to a node with free space shard=%" PRIu32
+            " node=%" PRIu32,
+            move->shard, to.node);
     }
 }
 
@@ -295,8 +296,9 @@ static void make_move(struct leader_balance *balance,
     if (n >= move->n_with_room) {
         try_nodes(balance, move, rooms);
     }
-    if (move->is_wished) {
-        wish_failed(balance, move->shard, n + n_unknown < move->n_with_room);
+    if (move->is_resignation) {
+        expire_resignation(balance, move->shard,
+                           n + n_unknown < move->n_with_room);
     }
 }
 
@@ -306,38 +308,32 @@ static int64_t balance_step(void *context)
     struct cluster_map *map = balance->config.map(balance->config.context);
     struct move moves[META_SHARDS_MAX];
     struct rooms rooms;
-    bool is_wished = false; /* then look soon what has come of it */
+    bool is_resignation = false; /* check the outcome soon */
     size_t n = 0;
 
     for (uint32_t i = 0; i < map->n_shards && i < META_SHARDS_MAX; i++) {
         n += find_move(balance, map, i, &moves[n]);
     }
     cluster_map_unref(map);
-    ask_rooms(balance, moves, n, &rooms);
+    query_rooms(balance, moves, n, &rooms);
     for (size_t i = 0; i < n; i++) {
         make_move(balance, &moves[i], &rooms);
-        is_wished |= moves[i].is_wished;
+        is_resignation |= moves[i].is_resignation;
     }
-    return is_wished ? REST_MS : LEADER_BALANCE_PERIOD_MS;
+    return is_resignation ? RETRY_MS : LEADER_BALANCE_PERIOD_MS;
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 int leader_balance_new(const struct leader_balance_config *config,
                        struct leader_balance **ret_balance)
 {
     struct leader_balance *balance = calloc(1, sizeof *balance);
-    int rc;
 
     if (balance == NULL) {
         return -ENOMEM;
     }
     balance->config = *config;
-    rc = keeper_new(balance_step, balance, REST_MS, &balance->keeper);
-    if (rc != 0) {
-        free(balance);
-        return rc;
-    }
     (void)pthread_mutex_init(&balance->lock, NULL);
     *ret_balance = balance;
     return 0;
@@ -345,18 +341,18 @@ int leader_balance_new(const struct leader_balance_config *config,
 
 int leader_balance_start(struct leader_balance *balance)
 {
-    return keeper_start(balance->keeper);
+    return worker_start(&balance->worker, "leader-balance", balance_step,
+                        balance, RETRY_MS);
 }
 
 void leader_balance_stop(struct leader_balance *balance)
 {
-    keeper_stop(balance->keeper);
+    worker_stop(&balance->worker);
 }
 
 void leader_balance_free(struct leader_balance *balance)
 {
     if (balance != NULL) {
-        keeper_free(balance->keeper);
         (void)pthread_mutex_destroy(&balance->lock);
         free(balance);
     }

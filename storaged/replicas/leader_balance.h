@@ -19,9 +19,9 @@
 #define LEADER_BALANCE_PERIOD_MS 1000
 
 /* Free space that a node needs to take over from a leader whose disk is full
- * (ROOM), and to regain leadership as the preferred replica (ROOM_BACK). The
- * second is larger, so that leadership does not flap when a disk is nearly
- * full. */
+ * (SPACE_MIN), and to regain leadership as the preferred replica
+ * (SPACE_RETURN). The second is larger, so that leadership does not flap when a
+ * disk is nearly full. */
 #define LEADER_BALANCE_ROOM      ((uint64_t)1 << 20)
 #define LEADER_BALANCE_ROOM_BACK ((uint64_t)4 << 20)
 

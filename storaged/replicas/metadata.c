@@ -18,7 +18,7 @@
 #define INSTALLERS 1u
 #define KEEPERS    1u
 
-/* How long a stop waits for others to take the lead. */
+/* How long a shutdown waits for leadership transfers. */
 #define RESIGN_MS 500
 
 /* ------------------------------------------------------------------ wiring */
@@ -299,8 +299,7 @@ int metadata_start(struct metadata *metadata, struct rpc_server *server)
     return rc;
 }
 
-/* --------------------------------------------------------------------- life
- */
+/* --------------------------------------------------------------- life cycle */
 
 static int raft_open(struct metadata *metadata, struct errmsg *msg)
 {
@@ -377,8 +376,8 @@ static int replicas_new(struct metadata *metadata,
         .raft = metadata->raft,
         .map = current_map,
         .has = metadata_replica_has,
-        .make = metadata_replica_make,
-        .forget = metadata_replica_forget,
+        .create = metadata_replica_make,
+        .destroy = metadata_replica_forget,
         .migrate = metadata_replica_migrate,
         .recovered = metadata_replica_recovered,
         .reclaimed = metadata_replica_reclaimed,
@@ -431,7 +430,7 @@ void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
     txn_runner_set_map(metadata->txns, map);
     rc = raft_peers_set_map(metadata->peers, map);
     if (rc != 0) {
-        log_error("some nodes are not connected error=\"%s\"", err_text(rc));
+        log_error("cannot connect to some nodes error=\"%s\"", err_text(rc));
     }
     (void)pthread_mutex_lock(&metadata->lock);
     if (metadata->reconciler != NULL) {

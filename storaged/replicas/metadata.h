@@ -74,7 +74,7 @@ const struct rpc_method *metadata_methods(struct metadata *metadata,
 MUST_CHECK int metadata_start(struct metadata *metadata,
                               struct rpc_server *server);
 
-/* The result of the cluster bootstrap ("founding"), which a node needs to open
+/* The result of the cluster bootstrap, which a node needs to open
  * its replicas. */
 struct metadata_founding {
     /* borrowed: the cluster's first map, with the incarnations of all nodes
@@ -86,7 +86,7 @@ struct metadata_founding {
 };
 
 /* Open and resume the replicas in the Raft log. If there is no log, create it
- * with the replicas that `founding` assigns to this node, or with none if the
+ * with the replicas that `bootstrap` assigns to this node, or with none if the
  * node joins. Creation is atomic, even if the process is killed.
  * Errors, described in `msg`: those of raft_node_new(), shard_start() */
 MUST_CHECK int metadata_open(struct metadata *metadata,

@@ -1,14 +1,15 @@
 #include "storaged/replicas/metadata_found.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/raft/replica_id.h"
+#include "storaged/sql/meta_create.h"
 
 char *metadata_log_path(const char *dir)
 {
@@ -36,10 +37,10 @@ static void list_members(const struct cluster_map *map,
 }
 
 /* Add the replica of the shard that lives on `node`, if there is one. */
-static int found_replica(struct raft_log *log,
-                         uint32_t node,
-                         const struct cluster_map *map,
-                         const struct cluster_shard *shard)
+static int bootstrap_replica(struct raft_log *log,
+                             uint32_t node,
+                             const struct cluster_map *map,
+                             const struct cluster_shard *shard)
 {
     struct raft_members members;
     struct raft_saved saved = { 0 };
@@ -75,37 +76,13 @@ static int fill(const char *path,
         rc = raft_log_begin(log);
     }
     for (size_t i = 0; i < n_shards && rc == 0; i++) {
-        rc = found_replica(log, node, map, &map->shards[i]);
+        rc = bootstrap_replica(log, node, map, &map->shards[i]);
     }
     if (rc == 0) {
         rc = raft_log_commit(log);
     }
     raft_log_close(log);
     return rc;
-}
-
-/* Closing the log has left one file, without a write-ahead log. */
-static int publish(const char *dir, const char *temporary, const char *path)
-{
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc =
-        fd < 0 || rename(temporary, path) != 0 || fsync(fd) != 0 ? -EIO : 0;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
-static void remove_leftovers(const char *temporary)
-{
-    static const char *const suffixes[] = { "", "-wal", "-shm", "-journal" };
-    char name[4096];
-
-    for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
-        (void)snprintf(name, sizeof name, "%s%s", temporary, suffixes[i]);
-        (void)unlink(name);
-    }
 }
 
 int metadata_found(const char *dir,
@@ -122,13 +99,13 @@ int metadata_found(const char *dir,
         return -ENOMEM;
     }
     if (access(path, F_OK) != 0) {
-        remove_leftovers(temporary);
+        meta_create_remove(temporary);
         rc = fill(temporary, node, founding, msg);
-        if (rc == 0) {
-            rc = publish(dir, temporary, path);
+        if (rc == 0) { /* closing the log has left no write-ahead log */
+            rc = rename(temporary, path) == 0 ? fd_sync_parent(path) : -errno;
         }
         if (rc != 0 && msg->text[0] == '\0') {
-            errmsg_set(msg, "%s cannot be made: %s", path, err_text(rc));
+            errmsg_set(msg, "cannot create %s: %s", path, err_text(rc));
         }
     }
     free(temporary);

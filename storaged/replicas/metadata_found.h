@@ -1,4 +1,4 @@
-/* Bootstraps ("founds") the Raft log of a node's replicas. */
+/* Bootstraps the Raft log of a node's replicas. */
 #pragma once
 
 #include <stdint.h>
@@ -11,7 +11,7 @@
 char *metadata_log_path(const char *dir);
 
 /* Unless `dir` has a log, create one with the initial state of each replica
- * that `founding` assigns to the node. Creation is durable and atomic: a
+ * that `bootstrap` assigns to the node. Creation is durable and atomic: a
  * replica must never be bootstrapped twice, because it may have voted. A
  * joining node gets an empty log.
  * Errors, described in `msg`: those of raft_log_create() and raft_log_add() */

@@ -1,6 +1,6 @@
-/* What a node's metadata tells Prometheus: of each replica, how it takes part
- * in its group; of the shards that are led here, what is in them. Summed over
- * all nodes that counts everything once. */
+/* Prometheus metrics of a node's metadata: the Raft state of each replica, and
+ * the content of the shards that this node leads. A sum over all nodes thus
+ * counts each shard once. */
 #include <inttypes.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -37,37 +37,37 @@ struct column {
 static const struct column replica_columns[] = {
     { "gabion_raft_leader", "1 if the replica leads its shard",
       OF_REPLICA(leads) },
-    { "gabion_raft_term", "Term of the group: grows with each election",
+    { "gabion_raft_term", "Raft term, which increases with each election",
       OF_REPLICA(term) },
     { "gabion_raft_committed_index",
       "Last log entry that the replica knows to be committed",
       OF_REPLICA(committed) },
-    { "gabion_raft_applied_index", "Last log entry that is in its database",
-      OF_REPLICA(applied) },
+    { "gabion_raft_applied_index",
+      "Last log entry applied to the replica's database", OF_REPLICA(applied) },
 };
 
 #define OF_SHARD(member) offsetof(Gabion__ShardStatsReply, member)
 
 static const struct column shard_columns[] = {
-    { "gabion_shard_inodes", "Files, directories and others in the shard",
-      OF_SHARD(n_inodes) },
-    { "gabion_shard_objects", "Objects that its files consist of",
+    { "gabion_shard_inodes", "Inodes in the shard", OF_SHARD(n_inodes) },
+    { "gabion_shard_objects", "Objects that hold the data of the shard's files",
       OF_SHARD(n_objects) },
-    { "gabion_shard_garbage_objects", "Objects that wait to be deleted",
+    { "gabion_shard_garbage_objects", "Objects pending deletion",
       OF_SHARD(n_garbage) },
-    { "gabion_shard_sessions", "Mounts that the shard knows",
+    { "gabion_shard_sessions", "Mount sessions open on the shard",
       OF_SHARD(n_sessions) },
-    { "gabion_shard_leases", "Directories that mounts have to themselves",
+    { "gabion_shard_leases", "Exclusive leases held by mounts",
       OF_SHARD(n_leases) },
     { "gabion_shard_repair_objects",
-      "Objects whose blocks may not all be where they belong",
+      "Objects queued for repair, whose blocks may be missing or misplaced",
       OF_SHARD(n_repair) },
     { "gabion_shard_endangered_objects",
-      "Objects of these that may lose no more block", OF_SHARD(n_endangered) },
+      "Objects queued for repair that cannot lose another block",
+      OF_SHARD(n_endangered) },
 };
 
 /* For meta_router_visit(). */
-static void look_at(void *context, struct meta_service *service)
+static void collect(void *context, struct meta_service *service)
 {
     struct page_figures *all = context;
     struct figures *figures = &all->replicas[all->n];
@@ -116,7 +116,7 @@ void metadata_write_metrics(struct metadata *metadata, FILE *page)
     struct raft_node *raft = __atomic_load_n(&metadata->raft, __ATOMIC_ACQUIRE);
     struct page_figures all = { .n = 0 };
 
-    meta_router_visit(metadata->router, look_at, &all);
+    meta_router_visit(metadata->router, collect, &all);
     for (size_t i = 0; i < sizeof replica_columns / sizeof *replica_columns;
          i++) {
         write_column(page, &all, &replica_columns[i], false);
@@ -131,8 +131,9 @@ void metadata_write_metrics(struct metadata *metadata, FILE *page)
         }
     }
     if (raft != NULL) {
-        metric_write_calls(page, "gabion_raft_log_sync_seconds",
-                           "Writes of all groups to the log, with their sync",
-                           raft_node_syncs(raft));
+        metric_write_calls(
+            page, "gabion_raft_log_sync_seconds",
+            "Duration of writes to the Raft log, including the sync",
+            raft_node_syncs(raft));
     }
 }

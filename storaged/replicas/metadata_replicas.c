@@ -1,4 +1,4 @@
-/* The replicas of shards that a node has. */
+/* Opens, creates and deletes a node's shard replicas. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -41,7 +41,7 @@ static size_t list_sources(struct metadata *metadata,
     return n;
 }
 
-static bool is_own_trouble(int rc)
+static bool is_local_error(int rc)
 {
     return rc == -EIO || rc == -ENOSPC || rc == -ENOMEM || rc == -ECANCELED;
 }
@@ -71,11 +71,11 @@ int metadata_fetch(void *context,
         copy.n_peers =
             list_sources(metadata, fetch->id->shard, fetch->node, peers);
         rc = copy_fetch_run(&copy, &applied, msg);
-        if (rc == 0 || is_own_trouble(rc) || fetch->is_single_attempt) {
+        if (rc == 0 || is_local_error(rc) || fetch->is_single_attempt) {
             return rc;
         }
-        log_warn("no copy of the shard's database yet shard=%" PRIu32
-                 " error=\"%s\"",
+        log_warn("cannot fetch a copy of the shard's database, retrying "
+                 "shard=%" PRIu32 " error=\"%s\"",
                  fetch->id->shard, msg->text);
         (void)nanosleep(&pause, NULL);
     }
@@ -136,8 +136,8 @@ static struct meta_service_config service_config(struct metadata *metadata,
     };
 }
 
-/* Start the replica that the log has of the shard or, when it has none, one
- * that is nothing but its id. */
+/* Start the shard's replica from the log or, with `first`, a new and empty one.
+ */
 static int replica_open(struct metadata *metadata,
                         uint32_t shard,
                         const struct raft_saved *first,
@@ -152,7 +152,7 @@ static int replica_open(struct metadata *metadata,
         return -ENOMEM;
     }
     if (first != NULL) {
-        meta_create_remove(path); /* that of a replica that was forgotten */
+        meta_create_remove(path); /* left by a deleted replica */
     }
     config.shard.path = path;
     rc = meta_service_new(&config, &service, msg);
@@ -175,7 +175,9 @@ int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         if (groups[i] >= metadata->founding.map->n_shards) {
-            errmsg_set(msg, "%s: replica of a shard that the cluster has not",
+            errmsg_set(msg,
+                       "%s: contains a replica of a shard that does not exist "
+                       "in the cluster",
                        metadata->config.dir);
             rc = -EBADMSG;
         } else {
@@ -225,7 +227,7 @@ void metadata_replica_make(void *context, uint32_t shard, uint64_t id)
     }
     rc = replica_open(metadata, shard, &first, &msg);
     if (rc != 0) {
-        log_error("replica not made, trying again shard=%" PRIu32
+        log_error("cannot create a replica, retrying shard=%" PRIu32
                   " error=\"%s\"",
                   shard, msg.text[0] != '\0' ? msg.text : err_text(rc));
         if (replica->service != NULL) {
@@ -249,7 +251,7 @@ void metadata_replica_forget(void *context, uint32_t shard)
         meta_create_remove(path);
     } else if (rc != -ECANCELED) {
         replica->is_stuck = true;
-        log_error("replica not forgotten: start the node again shard=%" PRIu32
+        log_error("cannot delete a replica, restart the node shard=%" PRIu32
                   " error=\"%s\"",
                   shard, err_text(rc));
     }

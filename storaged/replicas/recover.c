@@ -8,13 +8,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/raft/raft_members.h"
 #include "storaged/replicas/metadata_found.h"
 
-/* The terms of those that are lost, or void, do not come near. */
+/* Far above any term that the other replicas can have reached. */
 #define TERM_LEAP ((uint64_t)1 << 20)
 
 /* Below feature level 1 all counters advance by one amount, which the 41 bits
@@ -23,9 +24,9 @@
 #define LEAP_GAP    ((uint64_t)1 << 32)
 #define LEAP_RANDOM ((uint64_t)1 << 36)
 
-/* ------------------------------------------------------------------- marks */
+/* ------------------------------------------------------------------ markers */
 
-static char *mark_path(const char *dir, uint32_t shard)
+static char *marker_path(const char *dir, uint32_t shard)
 {
     char *path;
 
@@ -35,7 +36,7 @@ static char *mark_path(const char *dir, uint32_t shard)
 
 uint64_t recover_get(const char *dir, uint32_t shard)
 {
-    char *path = mark_path(dir, shard);
+    char *path = marker_path(dir, shard);
     FILE *file = path != NULL ? fopen(path, "re") : NULL;
     uint64_t id = 0;
 
@@ -53,7 +54,7 @@ uint64_t recover_get(const char *dir, uint32_t shard)
 
 void recover_done(const char *dir, uint32_t shard)
 {
-    char *path = mark_path(dir, shard);
+    char *path = marker_path(dir, shard);
 
     if (path != NULL) {
         (void)unlink(path);
@@ -61,30 +62,17 @@ void recover_done(const char *dir, uint32_t shard)
     free(path);
 }
 
-static int sync_dir(const char *dir)
+/* Call this before the replica is renumbered. Until then the marker has no
+ * effect. */
+static int write_marker(const char *dir, uint32_t shard, uint64_t id)
 {
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -EIO;
+    char *path = marker_path(dir, shard);
+    char text[18];
+    int rc = -ENOMEM;
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
-/* Durable before the replica is renumbered; until then it means nothing. */
-static int mark(const char *dir, uint32_t shard, uint64_t id)
-{
-    char *path = mark_path(dir, shard);
-    FILE *file = path != NULL ? fopen(path, "we") : NULL;
-    int rc = path == NULL ? -ENOMEM : file == NULL ? -EIO : 0;
-
-    if (file != NULL) {
-        bool is_good = fprintf(file, "%016" PRIx64 "\n", id) == 17 &&
-                       fflush(file) == 0 && fsync(fileno(file)) == 0;
-
-        is_good = fclose(file) == 0 && is_good;
-        rc = is_good ? sync_dir(dir) : -EIO;
+    if (path != NULL) {
+        (void)snprintf(text, sizeof text, "%016" PRIx64 "\n", id);
+        rc = fd_replace_file(AT_FDCWD, path, text, strlen(text));
     }
     free(path);
     return rc;
@@ -119,7 +107,8 @@ static int make_change(const struct recover *recover,
     return raft_members_encode(&members, &ret_entry->data);
 }
 
-/* The entry behind it: what is lost may have given numbers. */
+/* The next entry, which advances the id counters, because lost entries may have
+ * allocated ids. */
 static int make_leap(const struct log_entry *change,
                      struct log_entry *ret_entry)
 {
@@ -186,7 +175,7 @@ static int force(const struct recover *recover,
         rc = make_leap(&entries[0], &entries[1]);
     }
     if (rc == 0) {
-        rc = mark(recover->dir, shard, id);
+        rc = write_marker(recover->dir, shard, id);
     }
     if (rc == 0) {
         rc = write_entries(log, shard, id, entries);
@@ -196,9 +185,9 @@ static int force(const struct recover *recover,
     return rc;
 }
 
-/* The number that the list begins with; `*list` moves to the next one, or to
- * its end. Errors: -EINVAL it begins with none */
-static int take_number(const char **list, uint32_t *ret_number)
+/* Parse the list's first number and advance `*list` to the next. Errors:
+ * -EINVAL it does not start with a number */
+static int parse_number(const char **list, uint32_t *ret_number)
 {
     size_t length = strspn(*list, "0123456789");
 
@@ -211,7 +200,7 @@ static int take_number(const char **list, uint32_t *ret_number)
     return 0;
 }
 
-/* Whether the list, which is one, names the shard. */
+/* Whether the list, which is valid, includes the shard. */
 static bool is_named(const char *list, uint32_t shard)
 {
     uint32_t number;
@@ -219,7 +208,7 @@ static bool is_named(const char *list, uint32_t shard)
     if (list == NULL || strcmp(list, "all") == 0) {
         return list != NULL;
     }
-    while (take_number(&list, &number) == 0) {
+    while (parse_number(&list, &number) == 0) {
         if (number == shard) {
             return true;
         }
@@ -244,18 +233,18 @@ static int recover_shard(const struct recover *recover,
                   "  last term %" PRIu64 " index %" PRIu64,
                   shard, saved.replica, last_term(&saved), last_index(&saved));
     if (forces && last_index(&saved) == 0) {
-        (void)fprintf(recover->file, ": empty, left alone");
+        (void)fprintf(recover->file, ": empty, skipped");
     } else if (forces) {
         rc = force(recover, log, shard, &saved);
         (void)fprintf(recover->file,
-                      rc == 0 ? ": now the only one" : ": failed");
+                      rc == 0 ? ": now the only member" : ": failed");
     }
     (void)fprintf(recover->file, "\n");
     raft_saved_close(&saved);
     return rc;
 }
 
-/* --------------------------------------------------------------- the whole */
+/* -------------------------------------------------------------- entry point */
 
 static bool is_here(const uint32_t *groups, size_t n, uint32_t shard)
 {
@@ -282,7 +271,7 @@ static int check_list(const char *list,
     do {
         uint32_t shard;
 
-        if (take_number(&rest, &shard) != 0) {
+        if (parse_number(&rest, &shard) != 0) {
             errmsg_set(msg, "'%s' is neither 'all' nor a list like 0,3,7",
                        list);
             return -EINVAL;

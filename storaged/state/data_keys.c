@@ -28,8 +28,8 @@ static int read_file(const struct data_keys *keys,
 
     if (keys->path == NULL) {
         errmsg_set(msg,
-                   "node %" PRIu32 " has no keys: its storaged.conf must say "
-                   "keys = FILE",
+                   "node %" PRIu32
+                   " has no keys: set keys = FILE in its storaged.conf",
                    keys->node);
         return -ENOKEY;
     }
@@ -40,7 +40,7 @@ static int read_file(const struct data_keys *keys,
     return 0;
 }
 
-/* Whether the file's key is the one that the cluster means. */
+/* Verify a key of the file against the cluster's check value. */
 static int check_key(const struct data_keys *keys,
                      const struct key_file *file,
                      uint32_t number,
@@ -57,17 +57,18 @@ static int check_key(const struct data_keys *keys,
     }
     rc = cipher_check(&file->keys[number], &check);
     if (rc == 0 && check != expected) {
-        errmsg_set(
-            msg,
-            "node %" PRIu32 ": key %" PRIu32 " in %s is not the one that "
-            "data has been encrypted with: copy the file of another node",
-            keys->node, number, keys->path);
+        errmsg_set(msg,
+                   "node %" PRIu32 ": key %" PRIu32
+                   " in %s is not the one that the data is encrypted with: "
+                   "copy the key file from another node",
+                   keys->node, number, keys->path);
         return -ENOKEY;
     }
     return rc;
 }
 
-/* What the newest map has for a check of the key; 0: nothing. */
+/* Return the key's check value in the newest map; 0: the map does not list the
+ * key. */
 static uint64_t expected_check(struct data_keys *keys, uint32_t number)
 {
     uint64_t check = 0;
@@ -93,7 +94,9 @@ int data_keys_find(struct data_keys *keys,
     int rc;
 
     if (expected == 0) {
-        errmsg_set(msg, "node %" PRIu32 " has not heard of key %" PRIu32,
+        errmsg_set(msg,
+                   "node %" PRIu32 " does not have key %" PRIu32
+                   " in its cluster map yet",
                    keys->node, number);
         return -EAGAIN;
     }
@@ -125,8 +128,8 @@ int data_keys_confirm(const struct data_keys *keys,
     return rc;
 }
 
-/* Tell of the map's keys that this node does not have: it cannot serve who
- * needs them, nor make files anew. */
+/* Log the map's keys that this node lacks. Without them it can neither serve
+ * them to mounts nor rewrite files. */
 static void log_missing(const struct data_keys *keys,
                         const struct cluster_map *map)
 {
@@ -135,7 +138,7 @@ static void log_missing(const struct data_keys *keys,
         struct errmsg msg = { "" };
 
         if (data_keys_confirm(keys, key->number, key->check, &msg) != 0) {
-            log_error("a key of encrypted data is missing key=%" PRIu32
+            log_error("a data encryption key is missing key=%" PRIu32
                       " error=\"%s\"",
                       key->number, msg.text);
         }
@@ -159,9 +162,9 @@ static int add(Gabion__ClusterMap *map, uint32_t number, uint64_t check)
     return 0;
 }
 
-/* Whether the file's newest key is to follow the one that is used. Errors:
- * -EALREADY it is that one; -ENOKEY it is an older one, or the node does not
- * have what is used */
+/* Check that the file's newest key can replace the one in use. Errors:
+ * -EALREADY it is the one in use; -ENOKEY it is older, or the file lacks the
+ * key in use */
 static int check_newer(const struct data_keys *keys,
                        const struct key_file *file,
                        const Gabion__ClusterMap *map,
@@ -178,7 +181,7 @@ static int check_newer(const struct data_keys *keys,
             errmsg_set(msg,
                        "node %" PRIu32 ": the last key in %s is %" PRIu32
                        ", but the cluster uses %" PRIu32
-                       ", which is to be the last one",
+                       ", which must be the last one",
                        keys->node, keys->path, file->newest, used->number);
             return -ENOKEY;
         }
@@ -186,7 +189,7 @@ static int check_newer(const struct data_keys *keys,
     return 0;
 }
 
-/* Have the file's newest key be the map's. */
+/* Add the file's newest key to the map. */
 static int admit(const struct data_keys *keys,
                  const struct key_file *file,
                  Gabion__ClusterMap *map,
@@ -226,7 +229,7 @@ int data_keys_admit(struct data_keys *keys,
     return rc;
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 /* key_source.find */
 static int find(void *context,
@@ -240,7 +243,7 @@ static int find(void *context,
     int rc = data_keys_find(context, realm, number, ret_key, &msg);
 
     if (rc != 0 && log_limit_pass(&limit, LOG_PERIOD_MS, &n_more)) {
-        log_error("encrypted data cannot be used error=\"%s\"", msg.text);
+        log_error("cannot access encrypted data error=\"%s\"", msg.text);
     }
     return rc == -EAGAIN ? -ENOKEY : rc;
 }

@@ -12,7 +12,7 @@
 #define PAGE_BYTES 4096
 #define ATTEMPTS   3
 
-/* The pages that are tried in turn: so many, so far apart. */
+/* The number of pages that are tried in turn, and their distance in bytes. */
 #define PLACES       16u
 #define PLACE_STRIDE 65536
 

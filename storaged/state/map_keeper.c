@@ -1,6 +1,7 @@
-/* Two threads. The *publisher* is woken by a new map: it saves it, tells the
- * listeners, and ends the waits, also those whose time has come. The *follower*
- * asks other nodes for newer maps (map_follow.h). */
+/* Two threads maintain the map. The *publisher* is woken by a new map: it saves
+ * the map, notifies the listener, and completes the waits that are satisfied or
+ * have timed out. The *follower* polls other nodes for newer maps
+ * (map_follow.h). */
 #include "storaged/state/map_keeper.h"
 
 #include <assert.h>
@@ -14,33 +15,28 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/map_follow.h"
 #include "storaged/state/state_file.h"
 
 #define NAME "map"
 
-/* Between two maps, or between a wait that comes and one that ends. */
+/* Minimum pause between two steps of the publisher. */
 #define PUBLISH_REST_MS 5
 
 #define SAVE_RETRY_MS 10000
 
-struct listener {
-    map_listener *function;
-    void *context; /* borrowed */
-};
-
 struct map_keeper {
-    int dir;                  /* owned: the data directory */
-    struct keeper *publisher; /* owned */
-    struct keeper *follower;  /* owned */
-    struct map_follow follow; /* the follower's */
-    struct listener listeners[MAP_LISTENERS_MAX]; /* fixed once started */
-    size_t n_listeners;
-    struct cluster_map *told;  /* counted; the publisher's: the last one that
-                                  the listeners have heard of */
-    struct cluster_map *saved; /* counted; likewise: the one that the next life
-                                  begins with */
+    int dir; /* owned: the data directory */
+    struct worker publisher;
+    struct worker follower;
+    struct map_follow follow; /* used only by the follower */
+    map_listener *listener;   /* fixed once started; may be NULL */
+    void *listener_context;   /* borrowed */
+    struct cluster_map
+        *notified; /* counted; publisher only: last sent to the listener */
+    struct cluster_map
+        *saved; /* counted; publisher only: the next run starts with it */
 
     pthread_mutex_t lock;    /* guards what follows */
     struct cluster_map *map; /* counted: the newest */
@@ -51,8 +47,8 @@ struct map_keeper {
 
 /* -------------------------------------------------------------------- file */
 
-/* The saved map, if there is a good one; NULL when not. Errors: as
- * map_keeper_new() */
+/* Load the saved map. `*ret_map` stays NULL if it is missing or damaged.
+ * Errors: as map_keeper_new() */
 static int load(int dir,
                 const struct map_keeper_config *config,
                 struct cluster_map **ret_map,
@@ -71,12 +67,13 @@ static int load(int dir,
     if (rc == 0 && (*ret_map)->id != config->map->id) {
         cluster_map_unref(*ret_map);
         *ret_map = NULL;
-        errmsg_set(msg, "%s/%s: of another cluster", config->dir, NAME);
+        errmsg_set(msg, "%s/%s: belongs to another cluster", config->dir, NAME);
         return -EBADMSG;
     }
     if (rc == -EBADMSG) {
-        log_warn("the saved cluster map is left out file=%s/%s error=\"%s\"",
-                 config->dir, NAME, why.text);
+        log_warn(
+            "ignoring the damaged saved cluster map file=%s/%s error=\"%s\"",
+            config->dir, NAME, why.text);
         return 0;
     }
     if (rc != 0 && rc != -ENOENT) {
@@ -98,7 +95,7 @@ static int save(struct map_keeper *keeper, struct cluster_map *map)
         gabion__cluster_map__free_unpacked(message, NULL);
     }
     if (rc != 0) {
-        log_error("cluster map not saved, trying again version=%" PRIu64
+        log_error("cannot save the cluster map, retrying version=%" PRIu64
                   " error=\"%s\"",
                   map->version, err_text(rc));
         return rc;
@@ -110,7 +107,8 @@ static int save(struct map_keeper *keeper, struct cluster_map *map)
 
 /* ----------------------------------------------------------------- publish */
 
-/* Take out the waits that end now; `*ret_next_ms`: when the next one does. */
+/* Unlink and return the waits that end now. `*ret_next_ms` is the earliest
+ * remaining deadline. */
 static struct map_wait *take_ended_locked(struct map_keeper *keeper,
                                           uint64_t version,
                                           int64_t *ret_next_ms)
@@ -139,7 +137,8 @@ static struct map_wait *take_ended_locked(struct map_keeper *keeper,
     return ended;
 }
 
-/* End the waits that `map` ends, or their time; answers when the next does. */
+/* Complete the waits that `map` satisfies or that have timed out. Returns the
+ * next deadline. */
 static int64_t end_waits(struct map_keeper *keeper, struct cluster_map *map)
 {
     struct map_wait *ended;
@@ -157,19 +156,17 @@ static int64_t end_waits(struct map_keeper *keeper, struct cluster_map *map)
     return next_ms;
 }
 
-static void tell(struct map_keeper *keeper, struct cluster_map *map)
+static void notify_listener(struct map_keeper *keeper, struct cluster_map *map)
 {
     log_info("new cluster map version=%" PRIu64, map->version);
-    for (size_t i = 0; i < keeper->n_listeners; i++) {
-        const struct listener *listener = &keeper->listeners[i];
-
-        listener->function(listener->context, map);
+    if (keeper->listener != NULL) {
+        keeper->listener(keeper->listener_context, map);
     }
-    cluster_map_unref(keeper->told);
-    keeper->told = cluster_map_ref(map);
+    cluster_map_unref(keeper->notified);
+    keeper->notified = cluster_map_ref(map);
 }
 
-/* As keeper_step. */
+/* worker_step */
 static int64_t publish(void *context)
 {
     struct map_keeper *keeper = context;
@@ -179,13 +176,13 @@ static int64_t publish(void *context)
     int64_t wait_ms;
 
     is_unsaved = map != keeper->saved && save(keeper, map) != 0;
-    if (map != keeper->told) {
-        tell(keeper, map);
+    if (map != keeper->notified) {
+        notify_listener(keeper, map);
     }
     next_ms = end_waits(keeper, map);
     cluster_map_unref(map);
     if (next_ms == INT64_MAX) {
-        return is_unsaved ? SAVE_RETRY_MS : -1;
+        return is_unsaved ? SAVE_RETRY_MS : WORKER_NO_TIMER;
     }
     wait_ms = next_ms - clock_mono_ms();
     wait_ms = wait_ms > 0 ? wait_ms : 0;
@@ -195,14 +192,14 @@ static int64_t publish(void *context)
 /* ------------------------------------------------------------------ follow */
 
 /* map_follow.is_over */
-static bool is_over(void *context)
+static bool is_stopping_follower(void *context)
 {
     const struct map_keeper *keeper = context;
 
-    return keeper_is_stopping(keeper->follower);
+    return worker_is_stopping(&keeper->follower);
 }
 
-/* As keeper_step. */
+/* worker_step */
 static int64_t follow(void *context)
 {
     struct map_keeper *keeper = context;
@@ -243,7 +240,7 @@ void map_keeper_offer(struct map_keeper *keeper, struct cluster_map *map)
     (void)pthread_mutex_unlock(&keeper->lock);
     if (old != NULL) {
         cluster_map_unref(old);
-        keeper_wake(keeper->publisher);
+        worker_wake(&keeper->publisher);
     }
 }
 
@@ -265,11 +262,11 @@ void map_keeper_wait(struct map_keeper *keeper, struct map_wait *wait)
         wait->done(wait, map);
         cluster_map_unref(map);
     } else {
-        keeper_wake(keeper->publisher); /* its time may be the next */
+        worker_wake(&keeper->publisher); /* its deadline may be the earliest */
     }
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- life cycle */
 
 static int make_parts(struct map_keeper *keeper,
                       const struct map_keeper_config *config,
@@ -284,20 +281,14 @@ static int make_parts(struct map_keeper *keeper,
         errmsg_set(msg, "%s: %s", config->dir, err_text(rc));
         return rc;
     }
-    rc = keeper_new(publish, keeper, PUBLISH_REST_MS, &keeper->publisher);
-    if (rc == 0) {
-        rc = keeper_new(follow, keeper, 0, &keeper->follower);
-    }
-    if (rc == 0) {
-        rc = load(keeper->dir, config, &saved, msg);
-    }
+    rc = load(keeper->dir, config, &saved, msg);
     if (rc == 0 && saved != NULL && saved->version >= config->map->version) {
         cluster_map_unref(keeper->map);
         keeper->map = cluster_map_ref(saved);
     }
     cluster_map_unref(saved);
     keeper->saved = cluster_map_ref(keeper->map);
-    keeper->told = cluster_map_ref(keeper->map);
+    keeper->notified = cluster_map_ref(keeper->map);
     return rc;
 }
 
@@ -315,7 +306,7 @@ int map_keeper_new(const struct map_keeper_config *config,
     keeper->map = cluster_map_ref(config->map);
     keeper->follow = (struct map_follow){ .rpc = config->rpc,
                                           .self = config->node,
-                                          .is_over = is_over,
+                                          .is_over = is_stopping_follower,
                                           .context = keeper };
     (void)pthread_mutex_init(&keeper->lock, NULL);
     rc = make_parts(keeper, config, msg);
@@ -333,10 +324,8 @@ void map_keeper_free(struct map_keeper *keeper)
         return;
     }
     assert(keeper->n_waits == 0);
-    keeper_free(keeper->follower);
-    keeper_free(keeper->publisher);
     cluster_map_unref(keeper->saved);
-    cluster_map_unref(keeper->told);
+    cluster_map_unref(keeper->notified);
     cluster_map_unref(keeper->map);
     (void)pthread_mutex_destroy(&keeper->lock);
     if (keeper->dir >= 0) {
@@ -349,17 +338,18 @@ void map_keeper_listen(struct map_keeper *keeper,
                        map_listener *listener,
                        void *context)
 {
-    assert(keeper->n_listeners < MAP_LISTENERS_MAX);
-    keeper->listeners[keeper->n_listeners++] =
-        (struct listener){ listener, context };
+    assert(keeper->listener == NULL);
+    keeper->listener = listener;
+    keeper->listener_context = context;
 }
 
 int map_keeper_start(struct map_keeper *keeper)
 {
-    int rc = keeper_start(keeper->publisher);
+    int rc = worker_start(&keeper->publisher, "map-publish", publish, keeper,
+                          PUBLISH_REST_MS);
 
     if (rc == 0) {
-        rc = keeper_start(keeper->follower);
+        rc = worker_start(&keeper->follower, "map-follow", follow, keeper, 0);
     }
     return rc;
 }
@@ -368,8 +358,8 @@ void map_keeper_stop(struct map_keeper *keeper)
 {
     struct cluster_map *map = map_keeper_get(keeper);
 
-    keeper_stop(keeper->follower);
-    keeper_stop(keeper->publisher);
+    worker_stop(&keeper->follower);
+    worker_stop(&keeper->publisher);
     (void)pthread_mutex_lock(&keeper->lock);
     keeper->is_stopped = true;
     (void)pthread_mutex_unlock(&keeper->lock);

@@ -4,7 +4,7 @@
  * earlier run saved in the data directory. Newer maps come from the bootstrap
  * and from a local replica of shard 0 (map_keeper_offer()), and from the other
  * nodes, which a thread polls continuously. The version only increases.
- * Listeners are notified of each new map, and long-poll requests from other
+ * A listener is notified of each new map, and long-poll requests from other
  * nodes and mounts wait here for one. */
 #pragma once
 
@@ -14,8 +14,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-#define MAP_LISTENERS_MAX 8u
-#define MAP_WAITS_MAX     4096u
+#define MAP_WAITS_MAX 4096u
 
 struct map_keeper;
 
@@ -26,20 +25,20 @@ struct map_keeper_config {
     struct rpc_client *rpc;  /* borrowed */
 };
 
-/* Create the keeper. A damaged saved map is logged and ignored, because it only
- * serves to locate the other nodes.
- * Errors, described in `msg`: -EBADMSG the saved map is of another cluster;
- * -EINVAL it has a newer format; -EIO and others of open(2); -ENOMEM */
+/* Create the tracker. A damaged saved map is logged and ignored, because it
+ * only serves to locate the other nodes. Errors, described in `msg`: -EBADMSG
+ * the saved map is of another cluster; -EINVAL it has a newer format; -EIO and
+ * others of open(2); -ENOMEM */
 MUST_CHECK int map_keeper_new(const struct map_keeper_config *config,
                               struct map_keeper **ret_keeper,
                               struct errmsg *msg);
 
-/* The keeper must be stopped or never started. NULL is allowed. */
+/* The tracker must be stopped or never started. NULL is allowed. */
 void map_keeper_free(struct map_keeper *keeper);
 
-/* Register a listener for new maps. It receives them in order but may miss
- * intermediate versions. It runs on the keeper's thread and may block for a
- * while. Register at most MAP_LISTENERS_MAX, before map_keeper_start().
+/* Register the listener for new maps. It receives them in order but may miss
+ * intermediate versions. It runs on the tracker's thread and may block for a
+ * while. Call this at most once, before map_keeper_start().
  * `context` and the map are borrowed. */
 typedef void map_listener(void *context, struct cluster_map *map);
 void map_keeper_listen(struct map_keeper *keeper,
@@ -56,16 +55,16 @@ void map_keeper_stop(struct map_keeper *keeper);
 /* Return a new reference to the newest map. Callable from any thread. */
 struct cluster_map *map_keeper_get(struct map_keeper *keeper);
 
-/* Offer a map of this cluster. If it is newer, the keeper takes a reference and
- * adopts it. Does not block on the disk. Callable from any thread. */
+/* Offer a map of this cluster. If it is newer, the tracker takes a reference
+ * and adopts it. Does not block on the disk. Callable from any thread. */
 void map_keeper_offer(struct map_keeper *keeper, struct cluster_map *map);
 
 /* A wait for a map with a version above `known`. The caller provides the memory
  * and keeps it valid until `done` has run.
  *
  * `done` runs exactly once, with the newest map (borrowed): when a newer map
- * exists, at `deadline_ms` (clock_mono_ms()), when the keeper stops, or
- * immediately if there are too many waits. It runs on the keeper's thread or
+ * exists, at `deadline_ms` (clock_mono_ms()), when the tracker stops, or
+ * immediately if there are too many waits. It runs on the tracker's thread or
  * before map_keeper_wait() returns, and must be short. */
 struct map_wait {
     uint64_t known;

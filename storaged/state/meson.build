@@ -1,4 +1,5 @@
 storaged_sources += files(
+  'data_dir.c',
   'data_keys.c',
   'disk_probe.c',
   'map_keeper.c',

@@ -10,8 +10,8 @@
 
 #include "common/clock.h"
 
-/* How long an answer of the filesystem is believed. */
-#define ASK_AGAIN_MS 200
+/* How long the free space figure is cached. */
+#define CACHE_MS 200
 
 int space_measure(struct space *space, struct space_figures *ret_figures)
 {
@@ -30,7 +30,9 @@ int space_measure(struct space *space, struct space_figures *ret_figures)
     return 0;
 }
 
-static int ask_locked(struct space *space, int64_t now_ms, uint64_t *ret_spare)
+static int refresh_locked(struct space *space,
+                          int64_t now_ms,
+                          uint64_t *ret_spare)
 {
     struct space_figures figures = { 0 };
     int rc = space_measure(space, &figures);
@@ -50,7 +52,7 @@ int space_init(struct space *space, int fd, uint64_t reserve)
     space->fd = fd;
     space->reserve = reserve;
     (void)pthread_mutex_init(&space->lock, NULL);
-    return ask_locked(space, clock_mono_ms(), &spare);
+    return refresh_locked(space, clock_mono_ms(), &spare);
 }
 
 void space_close(struct space *space)
@@ -65,8 +67,8 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
     int rc = 0;
 
     (void)pthread_mutex_lock(&space->lock);
-    if (space->budget < size || now_ms - space->asked_ms > ASK_AGAIN_MS) {
-        rc = ask_locked(space, now_ms, &spare);
+    if (space->budget < size || now_ms - space->asked_ms > CACHE_MS) {
+        rc = refresh_locked(space, now_ms, &spare);
     }
     if (rc == 0 && space->budget >= size) {
         space->budget -= size;
@@ -88,7 +90,7 @@ static uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t size)
     return hash;
 }
 
-/* A machine without an identity of its own is known by its boot. */
+/* A machine without a machine id is identified by its boot id. */
 static uint64_t hash_machine(uint64_t hash)
 {
     static const char *const paths[] = { "/etc/machine-id",

@@ -1,4 +1,4 @@
-/* A file with a message:
+/* The format of a state file:
  *
  *   8 bytes   magic, the last of them the format: 1
  *   4 bytes   size of the message, little endian
@@ -11,6 +11,7 @@
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +20,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
+#include "common/fd_io.h"
 
 #define FORMAT     1u
 #define MAGIC_SIZE 7u
@@ -34,59 +36,6 @@ _Static_assert(sizeof(struct header) == 16, "as in the file");
 static const char magic[MAGIC_SIZE + 1] = "GabionS";
 
 /* ------------------------------------------------------------------- write */
-
-static int write_all(int fd, const char *data, size_t size)
-{
-    while (size > 0) {
-        ssize_t n = write(fd, data, size);
-
-        if (n < 0 && errno != EINTR) {
-            return -errno;
-        }
-        if (n > 0) {
-            data += n;
-            size -= (size_t)n;
-        }
-    }
-    return 0;
-}
-
-/* A new file with these bytes, on the disk. */
-static int write_temp(int dir, const char *temp, const void *data, size_t size)
-{
-    int fd = openat(dir, temp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-    int rc;
-
-    if (fd < 0) {
-        return -errno;
-    }
-    rc = write_all(fd, data, size);
-    if (rc == 0 && fsync(fd) != 0) {
-        rc = -errno;
-    }
-    if (close(fd) != 0 && rc == 0) {
-        rc = -errno;
-    }
-    return rc;
-}
-
-int state_file_put(int dir, const char *name, const void *data, size_t size)
-{
-    char temp[STATE_FILE_NAME_MAX + 8];
-    int rc;
-
-    assert(strlen(name) <= STATE_FILE_NAME_MAX);
-    (void)snprintf(temp, sizeof temp, "%s.tmp", name);
-    rc = write_temp(dir, temp, data, size);
-    if (rc == 0 && renameat(dir, temp, dir, name) != 0) {
-        rc = -errno;
-    }
-    if (rc != 0) {
-        (void)unlinkat(dir, temp, 0); /* it may take the last of the room */
-        return rc;
-    }
-    return fsync(dir) == 0 ? 0 : -errno;
-}
 
 int state_file_save(int dir, const char *name, const ProtobufCMessage *message)
 {
@@ -105,33 +54,15 @@ int state_file_save(int dir, const char *name, const ProtobufCMessage *message)
     memcpy(header.magic, magic, MAGIC_SIZE);
     header.checksum = htole32(checksum_crc32c(file + sizeof header, size));
     memcpy(file, &header, sizeof header);
-    rc = state_file_put(dir, name, file, sizeof header + size);
+    rc = fd_replace_file(dir, name, file, sizeof header + size);
     free(file);
     return rc;
 }
 
 /* -------------------------------------------------------------------- read */
 
-static int read_all(int fd, char *data, size_t size)
-{
-    while (size > 0) {
-        ssize_t n = read(fd, data, size);
-
-        if (n < 0 && errno != EINTR) {
-            return -errno;
-        }
-        if (n == 0) {
-            return -EBADMSG;
-        }
-        if (n > 0) {
-            data += n;
-            size -= (size_t)n;
-        }
-    }
-    return 0;
-}
-
-/* All of a file, for free(3). Errors: -EBADMSG not of a possible size */
+/* Read a whole file; the caller frees `*ret_data`. Errors: -EBADMSG the size is
+ * invalid */
 static int read_file(int dir,
                      const char *name,
                      char **ret_data,
@@ -153,7 +84,12 @@ static int read_file(int dir,
     }
     if (rc == 0) {
         data = malloc((size_t)stat.st_size);
-        rc = data != NULL ? read_all(fd, data, (size_t)stat.st_size) : -ENOMEM;
+        rc = data != NULL ? 0 : -ENOMEM;
+    }
+    if (rc == 0) {
+        ssize_t n = fd_read_all(fd, data, (size_t)stat.st_size);
+
+        rc = n < 0 ? (int)n : n == stat.st_size ? 0 : -EBADMSG;
     }
     (void)close(fd);
     if (rc != 0) {
@@ -213,6 +149,30 @@ int state_file_load(int dir,
         errmsg_set(msg, "%s", err_text(rc));
     }
     return rc;
+}
+
+int state_file_save_in(const char *dir,
+                       const char *name,
+                       const ProtobufCMessage *message)
+{
+    char path[PATH_MAX];
+
+    return snprintf(path, sizeof path, "%s/%s", dir, name) < PATH_MAX
+               ? state_file_save(AT_FDCWD, path, message)
+               : -ENAMETOOLONG;
+}
+
+int state_file_load_in(const char *dir,
+                       const char *name,
+                       const ProtobufCMessageDescriptor *type,
+                       ProtobufCMessage **ret_message,
+                       struct errmsg *msg)
+{
+    char path[PATH_MAX];
+
+    return snprintf(path, sizeof path, "%s/%s", dir, name) < PATH_MAX
+               ? state_file_load(AT_FDCWD, path, type, ret_message, msg)
+               : -ENAMETOOLONG;
 }
 
 bool state_file_is_damage(int rc)

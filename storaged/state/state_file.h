@@ -2,7 +2,7 @@
  * is synced and then moved into place with rename(2). Stored messages have a
  * checksum.
  *
- * `dir` is always a descriptor of the directory, and `name` the file's name in
+ * `dir` is a descriptor of the directory, and `name` the file's name in
  * it. A file may have only one writer at a time. */
 #pragma once
 
@@ -13,22 +13,11 @@
 
 #include "common/err.h"
 
-/* Longest name, without NUL. */
-#define STATE_FILE_NAME_MAX 250u
-
 /* Maximum size of a message in a file. */
 #define STATE_FILE_SIZE_MAX (64u << 20)
 
-/* Replace the file's content durably. On failure the file is unchanged, or has
- * the new content if the disk failed in the very last step.
- * Errors: those of open(2), write(2), fsync(2), rename(2). */
-MUST_CHECK int state_file_put(int dir,
-                              const char *name,
-                              const void *data,
-                              size_t size);
-
-/* Store a message with its checksum.
- * Errors: those of state_file_put(); -ENOMEM */
+/* Store a message with its checksum, durably.
+ * Errors: those of fd_replace_file(); -ENOMEM */
 MUST_CHECK int state_file_save(int dir,
                                const char *name,
                                const ProtobufCMessage *message);
@@ -46,6 +35,16 @@ MUST_CHECK int state_file_load(int dir,
                                const ProtobufCMessageDescriptor *type,
                                ProtobufCMessage **ret_message,
                                struct errmsg *msg);
+
+/* state_file_save() and state_file_load() for a directory given by its path. */
+MUST_CHECK int state_file_save_in(const char *dir,
+                                  const char *name,
+                                  const ProtobufCMessage *message);
+MUST_CHECK int state_file_load_in(const char *dir,
+                                  const char *name,
+                                  const ProtobufCMessageDescriptor *type,
+                                  ProtobufCMessage **ret_message,
+                                  struct errmsg *msg);
 
 /* Whether this result of state_file_load() means that the file is damaged. A
  * newer format counts as damage, because the superblock would have stopped this

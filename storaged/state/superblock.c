@@ -26,6 +26,8 @@
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/fd_io.h"
+#include "storaged/state/data_dir.h"
 #include "storaged/state/disk_probe.h"
 #include "storaged/state/state_file.h"
 
@@ -34,7 +36,7 @@
 #define LOCK_NAME "lock"
 #define TEXT_MAX  256u
 
-/* What a superblock says. */
+/* The fields of a superblock. */
 struct content {
     uint64_t format;
     uint64_t cluster;
@@ -75,23 +77,13 @@ static int read_text(int dir, const char *name, char text[TEXT_MAX])
     return rc;
 }
 
-static int write_all(int fd, const char *text, size_t size)
-{
-    ssize_t n = write(fd, text, size);
-
-    if (n < 0) {
-        return -errno;
-    }
-    return (size_t)n == size ? 0 : -ENOSPC; /* a few bytes: all or none */
-}
-
 /* ----------------------------------------------------------------- content */
 
-/* Take a line "NAME = NUMBER"; `*text` moves behind it. */
-static bool take_line(const char **text,
-                      const char *name,
-                      int base,
-                      uint64_t *ret_number)
+/* Parse a line "NAME = NUMBER" and advance `*text` past it. */
+static bool parse_line(const char **text,
+                       const char *name,
+                       int base,
+                       uint64_t *ret_number)
 {
     const char *c = *text;
     size_t length = strlen(name);
@@ -120,22 +112,22 @@ static int parse_strictly(const char *text, struct content *ret_content)
     uint64_t checksum;
     size_t size;
 
-    if (!take_line(&next, "format", 10, &ret_content->format)) {
+    if (!parse_line(&next, "format", 10, &ret_content->format)) {
         return -EBADMSG;
     }
     if (ret_content->format < SUPERBLOCK_FORMAT_BASE ||
         ret_content->format > SUPERBLOCK_FORMAT_MAX) {
         return -EINVAL;
     }
-    if (!take_line(&next, "cluster", 16, &ret_content->cluster) ||
-        !take_line(&next, "node", 10, &ret_content->node) ||
-        !take_line(&next, "incarnation", 16, &ret_content->incarnation) ||
-        !take_line(&next, "started", 10, &ret_content->started_ns) ||
+    if (!parse_line(&next, "cluster", 16, &ret_content->cluster) ||
+        !parse_line(&next, "node", 10, &ret_content->node) ||
+        !parse_line(&next, "incarnation", 16, &ret_content->incarnation) ||
+        !parse_line(&next, "started", 10, &ret_content->started_ns) ||
         ret_content->incarnation == 0 || ret_content->started_ns > INT64_MAX) {
         return -EBADMSG;
     }
     size = (size_t)(next - text);
-    if (!take_line(&next, "checksum", 16, &checksum) || *next != '\0' ||
+    if (!parse_line(&next, "checksum", 16, &checksum) || *next != '\0' ||
         checksum != checksum_crc32c(text, size)) {
         return -EBADMSG;
     }
@@ -179,9 +171,9 @@ static void print(const struct content *content, char text[TEXT_MAX])
 
 /* ------------------------------------------------------------------- steps */
 
-/* Whether an entry may not be in a directory that is not yet anybody's; for
- * scandirat(3). */
-static int is_stranger(const struct dirent *entry)
+/* Filter for scandirat(3): entries that an uninitialized data directory must
+ * not contain. */
+static int is_foreign(const struct dirent *entry)
 {
     static const char *const harmless[] = {
         ".", "..", LOCK_NAME, TEMP_NAME, DISK_PROBE_NAME, "lost+found"
@@ -198,13 +190,13 @@ static int is_stranger(const struct dirent *entry)
 /* Whether the directory has a superblock or may get one. */
 static int check_directory(int dir, const char *path, struct errmsg *msg)
 {
-    struct dirent **strangers = NULL;
+    struct dirent **foreign = NULL;
     int n;
 
     if (faccessat(dir, NAME, F_OK, 0) == 0) {
         return 0;
     }
-    n = scandirat(dir, ".", &strangers, is_stranger, NULL);
+    n = scandirat(dir, ".", &foreign, is_foreign, NULL);
     if (n < 0) {
         int rc = -errno;
 
@@ -213,19 +205,19 @@ static int check_directory(int dir, const char *path, struct errmsg *msg)
     }
     if (n > 0) {
         errmsg_set(msg,
-                   "%s: not a data directory of Gabion, and not empty ('%s' is "
-                   "in it): give an empty directory",
-                   path, strangers[0]->d_name);
+                   "%s: not a Gabion data directory, and not empty (it "
+                   "contains '%s'): use an empty directory",
+                   path, foreign[0]->d_name);
     }
     for (int i = 0; i < n; i++) {
-        free(strangers[i]);
+        free(foreign[i]);
     }
-    free(strangers);
+    free(foreign);
     return n > 0 ? -ENOTEMPTY : 0;
 }
 
-/* Say which process holds the lock. */
-static void tell_holder(int dir, const char *path, struct errmsg *msg)
+/* Name the process that holds the lock. */
+static void describe_holder(int dir, const char *path, struct errmsg *msg)
 {
     char pid[TEXT_MAX] = "";
 
@@ -253,16 +245,16 @@ static int take_lock(struct superblock *superblock,
     if (flock(superblock->lock, LOCK_EX | LOCK_NB) != 0) {
         rc = errno == EWOULDBLOCK ? -EBUSY : -errno;
         if (rc == -EBUSY) {
-            tell_holder(superblock->dir, path, msg);
+            describe_holder(superblock->dir, path, msg);
         } else {
             errmsg_set(msg, "%s: cannot be locked: %s", path, err_text(rc));
         }
         return rc;
     }
-    /* For the message above; nothing depends on it. */
+    /* The pid is used only in the message above. */
     (void)snprintf(pid, sizeof pid, "%ld\n", (long)getpid());
     rc = ftruncate(superblock->lock, 0) == 0
-             ? write_all(superblock->lock, pid, strlen(pid))
+             ? fd_write_all(superblock->lock, pid, strlen(pid))
              : -errno;
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: cannot be written: %s", path, LOCK_NAME,
@@ -273,7 +265,7 @@ static int take_lock(struct superblock *superblock,
 }
 
 /* Errors: -EIO no randomness */
-static int draw_incarnation(uint64_t *ret_incarnation)
+static int random_incarnation(uint64_t *ret_incarnation)
 {
     do {
         if (getrandom(ret_incarnation, sizeof *ret_incarnation, 0) !=
@@ -290,7 +282,7 @@ static int write_locked(struct superblock *superblock,
     char text[TEXT_MAX] = "";
 
     print(content, text);
-    return state_file_put(superblock->dir, NAME, text, strlen(text));
+    return fd_replace_file(superblock->dir, NAME, text, strlen(text));
 }
 
 int superblock_renew(struct superblock *superblock)
@@ -300,7 +292,7 @@ int superblock_renew(struct superblock *superblock)
 
     (void)pthread_mutex_lock(&superblock->mutex);
     content = superblock->content;
-    rc = draw_incarnation(&content.incarnation);
+    rc = random_incarnation(&content.incarnation);
     if (rc == 0) {
         rc = write_locked(superblock, &content);
     }
@@ -357,7 +349,7 @@ bool superblock_has_changed(struct superblock *superblock)
                    : rc == -ENOENT || state_file_is_damage(rc);
 }
 
-/* Make the directory the node's. */
+/* Initialize the directory for the node. */
 static int create(struct superblock *superblock,
                   const char *path,
                   const struct superblock_identity *identity,
@@ -373,7 +365,7 @@ static int create(struct superblock *superblock,
                                  .started_ns = (uint64_t)identity->started_ns };
     if (content->incarnation == 0) {
         content->started_ns = (uint64_t)clock_real_ns();
-        rc = draw_incarnation(&content->incarnation);
+        rc = random_incarnation(&content->incarnation);
     }
     if (rc == 0) {
         rc = write_locked(superblock, content);
@@ -385,24 +377,26 @@ static int create(struct superblock *superblock,
     return rc;
 }
 
-static int tell_format(const char *path, uint64_t format, struct errmsg *msg)
+static int describe_format(const char *path,
+                           uint64_t format,
+                           struct errmsg *msg)
 {
     if (format > SUPERBLOCK_FORMAT_MAX) {
         errmsg_set(msg,
                    "%s: written by a newer Gabion (format %" PRIu64
-                   ", this one knows %u): upgrade this node",
+                   ", this release supports up to %u): upgrade this node",
                    path, format, SUPERBLOCK_FORMAT_MAX);
     } else {
         errmsg_set(msg,
                    "%s: written by an older Gabion (format %" PRIu64
-                   "), whose metadata this one does not take over: copy the "
-                   "files to a new cluster",
+                   "), whose metadata this release cannot read: copy the files "
+                   "to a new cluster",
                    path, format);
     }
     return -EINVAL;
 }
 
-/* Create the superblock, or check what it says. */
+/* Create the superblock, or verify the existing one. */
 static int claim(struct superblock *superblock,
                  const char *path,
                  const struct superblock_identity *identity,
@@ -421,20 +415,20 @@ static int claim(struct superblock *superblock,
         rc = parse(text, content);
     }
     if (rc == -EINVAL) {
-        return tell_format(path, content->format, msg);
+        return describe_format(path, content->format, msg);
     }
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: damaged or unreadable: %s", path, NAME,
                    err_text(rc));
     } else if (content->cluster != cluster) {
         errmsg_set(msg,
-                   "%s: of another cluster, %016" PRIx64
+                   "%s: belongs to another cluster, %016" PRIx64
                    " instead of %016" PRIx64,
                    path, content->cluster, cluster);
         rc = -ESTALE;
     } else if (content->node != node) {
-        errmsg_set(msg, "%s: of node %" PRIu64 ", not of node %" PRIu32, path,
-                   content->node, node);
+        errmsg_set(msg, "%s: belongs to node %" PRIu64 ", not to node %" PRIu32,
+                   path, content->node, node);
         rc = -ESTALE;
     }
     return rc;
@@ -446,9 +440,13 @@ static int take_directory(const char *dir,
                           struct superblock **ret_superblock,
                           struct errmsg *msg)
 {
-    struct superblock *superblock = calloc(1, sizeof *superblock);
-    int rc;
+    struct superblock *superblock;
+    int rc = data_dir_check_access(dir, true, msg);
 
+    if (rc != 0) {
+        return rc;
+    }
+    superblock = calloc(1, sizeof *superblock);
     if (superblock == NULL) {
         return -ENOMEM;
     }
@@ -507,7 +505,7 @@ int superblock_keep_out(const char *dir, int *ret_lock, struct errmsg *msg)
     *ret_lock = fd >= 0 ? openat(fd, LOCK_NAME, O_RDONLY | O_CLOEXEC) : -1;
     if (*ret_lock >= 0 && flock(*ret_lock, LOCK_SH | LOCK_NB) != 0 &&
         errno == EWOULDBLOCK) {
-        tell_holder(fd, dir, msg);
+        describe_holder(fd, dir, msg);
         (void)close(*ret_lock);
         *ret_lock = -1;
         rc = -EBUSY;

@@ -23,7 +23,8 @@ struct superblock;
  * function returns.
  *
  * Errors, described in one line in `msg`:
- *   -ENOENT, -ENOTDIR, -EACCES ...  the directory cannot be used
+ *   -ENOENT, -ENOTDIR ...  the directory cannot be used
+ *   -EACCES     this process lacks permission for it or for a file in it
  *   -ENOTEMPTY  it has no superblock but is not empty
  *   -EBUSY      another process uses it; its pid is in `msg`
  *   -ESTALE     it belongs to another cluster or another node
@@ -76,13 +77,13 @@ int superblock_directory(const struct superblock *superblock);
 
 /* Durably assign a new random incarnation, so that what other nodes know about
  * the old one no longer applies to this directory.
- * Errors: those of state_file_put() */
+ * Errors: those of fd_replace_file() */
 MUST_CHECK int superblock_renew(struct superblock *superblock);
 
 /* Raise the format durably, so that a release that does not support
  * `feature_level` refuses the directory. Does nothing if the format is that
  * high already. Any thread. Errors: -EINVAL the level exceeds
- * FEATURE_LEVEL_MAX; those of state_file_put() */
+ * FEATURE_LEVEL_MAX; those of fd_replace_file() */
 MUST_CHECK int superblock_require_level(struct superblock *superblock,
                                         uint32_t feature_level);
 

@@ -272,7 +272,7 @@ static const struct {
 } short_runs[] = {
     { { "--help" }, 0, "Exit status:" },
     { { "--version" }, 0, "gabion-storaged 0." },
-    { { NULL }, 1, "give --config FILE" },
+    { { NULL }, 1, "--config FILE is required" },
     { { "--frob" }, 1, "'--frob'" },
     { { "--config", "/nonexistent/x.conf" }, 1, "/nonexistent/x.conf" },
 };

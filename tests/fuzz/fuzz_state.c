@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
+#include "common/fd_io.h"
 #include "storaged/backup/backup_list.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/join_log.h"
@@ -78,7 +79,7 @@ static size_t sample_joins(uint8_t *ret_data)
 
 static size_t sample_formation(uint8_t *ret_data)
 {
-    static struct founder founders[PLACEMENT_NODES_MAX];
+    static struct initial_member founders[PLACEMENT_NODES_MAX];
     Gabion__ClusterMap *sample =
         gabion__cluster_map__unpack(NULL, wire_sample_map(ret_data), ret_data);
     Gabion__Formation *choice;
@@ -89,7 +90,8 @@ static size_t sample_formation(uint8_t *ret_data)
         abort();
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        founders[i] = (struct founder){ map->nodes[i].id, fuzz_draw() | 1, 1 };
+        founders[i] =
+            (struct initial_member){ map->nodes[i].id, fuzz_draw() | 1, 1 };
     }
     choice = formation_choice_new(map, founders, false);
     size = gabion__formation__pack(choice, ret_data);
@@ -135,7 +137,7 @@ static int read_joins(const void *message, struct errmsg *msg)
 static int read_formation(const void *message, struct errmsg *msg)
 {
     const Gabion__Formation *written = message;
-    struct founder self = { 1, 1, 1 };
+    struct initial_member self = { 1, 1, 1 };
     Gabion__Formation *choice;
     int rc;
 
@@ -196,7 +198,7 @@ static bool check(const struct subject *subject, size_t size, bool is_sound)
     ProtobufCMessage *message;
     struct errmsg msg = { "" };
     bool is_whole;
-    int rc = state_file_put(dir_fd, subject->name, file, size);
+    int rc = fd_replace_file(dir_fd, subject->name, file, size);
 
     if (rc != 0) {
         return fuzz_fail("%s: %s", dir, err_text(rc));

@@ -49,7 +49,7 @@ loads+=($!)
 wait_until 60 test -e "$mnt/steps-3/token" || fail "the load does not begin"
 gabion backup "$work/first" >"$work/said" || fail "no backup: $(cat "$work/said")"
 check_loads "during the first backup"
-expect_error "is there already" gabion backup "$work/first"
+expect_error "already exists" gabion backup "$work/first"
 write_files "$mnt/newer"
 gabion backup "$work/second" >/dev/null || fail "no second backup"
 touch "$work/stop"

@@ -14,7 +14,7 @@ cluster mount "$mnt" >/dev/null
 mkdir "$mnt/home" "$mnt/old"
 head -c 100000 /dev/urandom >"$mnt/secret"
 
-expect_error "was not made for a client" add_client x --path /old
+expect_error "is not the directory of an existing client" add_client x --path /old
 expect_error "there is no directory /none" add_client x --path /none/x
 add_client ann --path /home/ann
 add_client web --path /home/ann --mode ro
@@ -70,7 +70,7 @@ expect_error "Read-only file system" touch "$web/copy"
 "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/home/ann/a" "$web" -o "remount,rw"
 must_not_write() {
     expect_error "Permission denied" touch "$web/copy"
-    is_logged 'audit refused=/gabion.Meta/Submit who=client/web/.* reason="it may only read"'
+    is_logged 'audit refused=/gabion.Meta/Submit who=client/web/.* reason="the client is read-only"'
 }
 wait_until 10 must_not_write || fail "no audit line of a change"
 fusermount3 -u "$web"

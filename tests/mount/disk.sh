@@ -141,7 +141,7 @@ leads_again() {
 # Logs that are no longer needed make room again, which is taken, too.
 gives_way() {
     short_of_room
-    says 'leadership goes to a node with room'
+    says 'transferring leadership to a node with free space'
 }
 
 # A leader that has no room for more, but can still write: it leaves the lead to others until it has room again.

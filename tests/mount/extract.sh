@@ -104,5 +104,5 @@ grep -q '^/big: ' "$work/extract" || fail "it does not say what is missing: $(ca
 
 echo "wrong usage"
 expect_error "is not empty" "$build/ctl/gabion" extract --to "$work/out" "${dirs[@]}"
-expect_error "give --to" "$build/ctl/gabion" extract "${dirs[@]}"
+expect_error "--to OUT" "$build/ctl/gabion" extract "${dirs[@]}"
 expect_error "no metadata" "$build/ctl/gabion" extract --to "$work/none" /proc

@@ -13,7 +13,7 @@ be_admin
 add_client laptop
 add_client pc
 must_log 'audit act=/gabion.Cluster/ChangeClient who=admin/root from=ipv4:127.0.0.1:'
-expect_error "there is a client pc already" gabion client add pc "$work/pc2.pem" --authority "$identities/authority.pem"
+expect_error "client pc already exists" gabion client add pc "$work/pc2.pem" --authority "$identities/authority.pem"
 [ ! -e "$work/pc2.pem" ] || fail "an identity was left that nobody knows"
 # Whichever node is asked.
 for id in 1 2 3 4; do

@@ -164,6 +164,7 @@ unit_tests = {
   'storaged/sql/test_meta_replace.c': ['lib/meta_fixture.c'],
   'storaged/sql/test_page_vfs.c': ['lib/file_damage.c'],
   'storaged/sql/test_wal_vfs.c': [],
+  'storaged/state/test_data_dir.c': ['lib/host_dirs.c'],
   'storaged/state/test_data_keys.c': ['lib/host_dirs.c'],
   'storaged/state/test_map_keeper.c': ['lib/host_dirs.c'],
   'storaged/state/test_state_file.c': [],

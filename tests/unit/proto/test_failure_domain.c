@@ -42,7 +42,7 @@ static void form(const char *hosts, const char *zones, bool by_host)
 {
     char path[] = "/tmp/gabion-test-failure-domain-XXXXXX";
     FILE *file = fdopen(mkstemp(path), "w");
-    struct founder founders[NODES_MAX];
+    struct initial_member founders[NODES_MAX];
     struct cluster_map *conf = NULL;
     struct errmsg msg = { "" };
     Gabion__Formation *choice;
@@ -53,7 +53,8 @@ static void form(const char *hosts, const char *zones, bool by_host)
     for (uint32_t i = 0; hosts[i] != '\0'; i++) {
         (void)fprintf(file, "[node %u]\naddress=%c:%u\nzone=%c\n", i + 1,
                       hosts[i], i + 1, zones != NULL ? zones[i] : '0');
-        founders[i] = (struct founder){ .node = i + 1, .incarnation = i + 1 };
+        founders[i] =
+            (struct initial_member){ .node = i + 1, .incarnation = i + 1 };
     }
     ck_assert_int_eq(fclose(file), 0);
     ck_assert_msg(cluster_map_load(path, &conf, &msg) == 0, "%s", msg.text);

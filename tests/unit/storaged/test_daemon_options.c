@@ -59,7 +59,7 @@ static const struct {
     const char *words[ARGS_MAX];
     const char *says;
 } bad_commands[] = {
-    { { NULL }, "give --config FILE" },
+    { { NULL }, "--config FILE is required" },
     { { "--config" }, "needs the path" },
     { { "--config=" }, "needs the path" },
     { { "--config", "" }, "needs the path" },

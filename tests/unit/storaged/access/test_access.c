@@ -397,8 +397,8 @@ START_TEST(a_confined_client_has_its_directory_and_nothing_else)
     ck_assert(says(ask_inode(web, 1), "inode 1 is not in /web"));
     ck_assert(says(ask_inode(web, ino_in_realm(2, 1)), "is not in /web"));
     ck_assert_str_eq(ask_block(web, 2), "");
-    ck_assert(says(ask_block(web, 0), "is not of /web"));
-    ck_assert(says(ask_block(web, 1), "is not of /web"));
+    ck_assert(says(ask_block(web, 0), "is not in /web"));
+    ck_assert(says(ask_block(web, 1), "is not in /web"));
     cluster_map_unref(known);
     rpc_client_free(web);
 }
@@ -506,7 +506,7 @@ START_TEST(a_confined_client_that_is_not_known_yet_must_wait)
     struct rpc_client *rpc =
         connect_as(identity_issue("ours", "client/web/ffff000000000001", 60));
 
-    ck_assert(says(ask_inode(rpc, 1), "has not heard of it yet"));
+    ck_assert(says(ask_inode(rpc, 1), "does not list the client yet"));
     rpc_client_free(rpc);
 }
 END_TEST

@@ -88,9 +88,7 @@ START_TEST(who_rests_saves_a_second_of_calls_and_no_more)
     unsigned n = 0;
 
     (void)call_for(10 * S_NS, limits, price);
-    ck_assert(!allowance_is_full(&allowance, now_ns));
     now_ns += 3600 * S_NS;
-    ck_assert(allowance_is_full(&allowance, now_ns));
     while (allowance_wait_ns(&allowance, &price, now_ns) == 0) {
         allowance_take(&allowance, &limits, &price, now_ns);
         n++;

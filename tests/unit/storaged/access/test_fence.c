@@ -170,7 +170,7 @@ START_TEST(no_way_leads_up)
     lookup.name = text("x");
     ck_assert_int_eq(check(&lookup.base, ""), 0);
     lookup.name = text("..");
-    ck_assert_int_eq(check(&lookup.base, "above /a"), -EACCES);
+    ck_assert_int_eq(check(&lookup.base, "parent of /a"), -EACCES);
 }
 END_TEST
 
@@ -186,15 +186,15 @@ START_TEST(blocks_of_others_are_neither_read_nor_written)
         get.key = put.key = &key;
         key.object = object_of(realm, own_session());
         secret.realm = realm;
-        ck_assert_int_eq(check(&secret.base, "is not for /a") == 0, is_own);
-        ck_assert_int_eq(check(&get.base, "is not of /a") == 0, is_own);
-        ck_assert_int_eq(check(&put.base, "is not of /a") == 0, is_own);
+        ck_assert_int_eq(check(&secret.base, "confined to /a") == 0, is_own);
+        ck_assert_int_eq(check(&get.base, "is not in /a") == 0, is_own);
+        ck_assert_int_eq(check(&put.base, "is not in /a") == 0, is_own);
         /* What others have written there is its own to read. */
         key.object = object_of(realm, 5);
-        ck_assert_int_eq(check(&get.base, "is not of /a") == 0, is_own);
+        ck_assert_int_eq(check(&get.base, "is not in /a") == 0, is_own);
         ck_assert_int_eq(check(&put.base, ""), -EACCES);
         key.object = object_of(realm, OBJECT_SESSION_SHARD);
-        ck_assert_int_eq(check(&get.base, "is not of /a") == 0, is_own);
+        ck_assert_int_eq(check(&get.base, "is not in /a") == 0, is_own);
         ck_assert_int_eq(check(&put.base, ""), -EACCES);
         put.makes_room = true;
         key.object = object_of(realm, own_session());
@@ -211,9 +211,9 @@ START_TEST(nobody_elses_object_is_committed)
     f.commit.n_file = 0;
     ck_assert_int_eq(submit(""), 0);
     f.object[1].id = object_of(REST, 5);
-    ck_assert_int_eq(submit("is not of /a"), -EACCES);
+    ck_assert_int_eq(submit("is not in /a"), -EACCES);
     f.object[1].id = object_of(A, 5);
-    ck_assert_int_eq(submit("somebody else's"), -EACCES);
+    ck_assert_int_eq(submit("another client"), -EACCES);
 }
 END_TEST
 
@@ -229,8 +229,8 @@ START_TEST(sessions_of_others_are_out_of_reach)
     request.n_op = 1;
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
         f.op.session = await.session = others[i];
-        ck_assert_int_eq(check(&request.base, "somebody else's"), -EACCES);
-        ck_assert_int_eq(check(&await.base, "somebody else's"), -EACCES);
+        ck_assert_int_eq(check(&request.base, "another client"), -EACCES);
+        ck_assert_int_eq(check(&await.base, "another client"), -EACCES);
     }
     f.op.session = await.session = own_session();
     ck_assert_int_eq(check(&request.base, ""), 0);
@@ -242,7 +242,7 @@ START_TEST(sessions_of_others_are_out_of_reach)
     ck_assert_int_eq(check(&request.base, ""), 0);
     ck_assert_uint_eq(f.open.client, CLIENT);
     request.shard = 1;
-    ck_assert_int_eq(check(&request.base, "somebody else's"), -EACCES);
+    ck_assert_int_eq(check(&request.base, "another client"), -EACCES);
 }
 END_TEST
 
@@ -255,8 +255,8 @@ START_TEST(shares_and_further_layouts_are_its_own)
     layout.also = &also;
     layout.n_also = 1;
     renew.session = layout.session = 77;
-    ck_assert_int_eq(check(&renew.base, "somebody else's"), -EACCES);
-    ck_assert_int_eq(check(&layout.base, "somebody else's"), -EACCES);
+    ck_assert_int_eq(check(&renew.base, "another client"), -EACCES);
+    ck_assert_int_eq(check(&layout.base, "another client"), -EACCES);
     renew.session = layout.session = own_session();
     ck_assert_int_eq(check(&renew.base, ""), 0);
     ck_assert_int_eq(check(&layout.base, ""), 0);
@@ -274,9 +274,9 @@ START_TEST(readers_change_nothing)
     confines.is_read_only = true;
     valid_op_init(&f, i < N_CHANGES ? changes[i] : locks[i - N_CHANGES]);
     move_to(A);
-    ck_assert_int_eq(submit("it may only read") == 0, i >= N_CHANGES);
-    ck_assert_int_eq(check(&put.base, "it may only read"), -EACCES);
-    ck_assert_int_eq(check(&admit.base, "it may only read"), -EACCES);
+    ck_assert_int_eq(submit("the client is read-only") == 0, i >= N_CHANGES);
+    ck_assert_int_eq(check(&put.base, "the client is read-only"), -EACCES);
+    ck_assert_int_eq(check(&admit.base, "the client is read-only"), -EACCES);
 }
 END_TEST
 
@@ -344,7 +344,7 @@ START_TEST(squashed_clients_make_no_devices)
         move_to(A);
         f.create.mode = nodes[_i].mode | 0666;
         f.create.rdev = nodes[_i].rdev;
-        ck_assert_int_eq(submit("no devices") != 0,
+        ck_assert_int_eq(submit("device files") != 0,
                          nodes[_i].is_root_only &&
                              squash != GABION__SQUASH__SQUASH_NONE);
     }
@@ -359,7 +359,7 @@ START_TEST(squashed_clients_give_programs_no_capabilities)
         valid_op_init(&f, GABION__OP__BODY_SET_XATTR);
         move_to(A);
         f.set_xattr.name = text("security.capability");
-        ck_assert_int_eq(submit("no devices and capabilities") != 0,
+        ck_assert_int_eq(submit("file capabilities") != 0,
                          squash != GABION__SQUASH__SQUASH_NONE);
         f.set_xattr.name = text("security.selinux");
         ck_assert_int_eq(submit(""), 0);
@@ -391,7 +391,7 @@ START_TEST(nobody_makes_a_realm_for_itself)
     move_to(A);
     f.create.mode = S_IFDIR | 0755;
     f.create.ino = ino_of(C);
-    ck_assert_int_eq(submit("may not make directories for clients"), -EACCES);
+    ck_assert_int_eq(submit("may create client directories"), -EACCES);
 }
 END_TEST
 
@@ -399,7 +399,7 @@ START_TEST(what_is_no_mounts_business_is_refused)
 {
     Gabion__DeleteObjectsRequest request = GABION__DELETE_OBJECTS_REQUEST__INIT;
 
-    ck_assert_int_eq(check(&request.base, "no mount asks"), -EACCES);
+    ck_assert_int_eq(check(&request.base, "not allowed"), -EACCES);
     valid_op_init(&f, GABION__OP__BODY_REAP_ORPHANS);
     move_to(A);
     ck_assert_int_eq(submit("only nodes"), -EACCES);

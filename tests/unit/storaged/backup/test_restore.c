@@ -1,8 +1,10 @@
 /* Backups that come back, one of them more than once. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -13,6 +15,7 @@
 #include "storaged/extract/file_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_restore.h"
+#include "storaged/offline.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/replicas/metadata_found.h"
 #include "storaged/replicas/recover.h"
@@ -243,6 +246,35 @@ START_TEST(recoveries_of_equal_replicas_continue_with_different_numbers)
 }
 END_TEST
 
+/* The node's user, 4711, owns all files, and only root can read the backup. */
+START_TEST(tools_run_by_root_leave_the_files_to_the_node)
+{
+    struct daemon_options options = { .id = 1, .data = strdup(data_dir(0)) };
+    struct cluster_map *map = make_map(FIXTURE_CLUSTER, 1, "copies:1");
+    struct restore what = { .backup = backup };
+    struct errmsg msg = { "" };
+    int64_t taken_ns;
+
+    run("chown 4711:4712 %s", options.data);
+    ck_assert_msg(offline_restore(&options, map, &what, &taken_ns, &msg) == 0,
+                  "%s", msg.text);
+    run("test -s %s/meta/shard-0.db", options.data);
+    run("! find %s ! -uid 4711 -o ! -gid 4712 | grep .", options.data);
+
+    ck_assert_msg(offline_recover(&options, map, "0", &msg) == 0, "%s",
+                  msg.text);
+    run("test -s %s/meta/recovered-0", options.data);
+    run("! find %s ! -uid 4711 -o ! -gid 4712 | grep .", options.data);
+
+    /* A tool that fails has created the lock file. */
+    run("rm %s/lock", options.data);
+    ck_assert_int_eq(offline_recover(&options, map, "9", &msg), -ENOENT);
+    run("test $(stat -c %%u %s/lock) = 4711", options.data);
+    cluster_map_unref(map);
+    daemon_options_clear(&options);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("restore");
@@ -255,6 +287,9 @@ int main(void)
     tcase_add_loop_test(tcase, a_backup_can_be_restored_again_and_again, 0, 2);
     tcase_add_test(
         tcase, recoveries_of_equal_replicas_continue_with_different_numbers);
+    if (geteuid() == 0) {
+        tcase_add_test(tcase, tools_run_by_root_leave_the_files_to_the_node);
+    }
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -190,7 +190,7 @@ START_TEST(metadata_older_than_the_blocks_is_not_everything)
     char database[160];
     char text[1024];
     FILE *report = fmemopen(text, sizeof text, "w");
-    struct extract_options options = { .dirs = (char *[]){ data },
+    struct extract_options options = { .dirs = (const char *[]){ data },
                                        .n_dirs = 1,
                                        .to = to };
     struct errmsg msg = { "" };
@@ -208,7 +208,7 @@ START_TEST(metadata_older_than_the_blocks_is_not_everything)
     ck_assert_int_eq(rmdir(meta), 0);
     ck_assert_int_eq(rmdir(to), 0);
     ck_assert_msg(result == EXTRACT_PART, "%s", msg.text);
-    ck_assert_ptr_nonnull(strstr(text, "-wal?"));
+    ck_assert_ptr_nonnull(strstr(text, "end in -wal"));
 }
 END_TEST
 
@@ -237,7 +237,7 @@ END_TEST
 
 START_TEST(places_of_many_inodes_are_remembered)
 {
-    struct ino_paths places = { .n = 0 };
+    struct hash_table places = { 0 };
     char text[32];
 
     ck_assert_ptr_null(ino_paths_get(&places, 1));

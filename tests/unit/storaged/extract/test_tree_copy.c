@@ -129,9 +129,9 @@ START_TEST(what_is_left_of_a_file_never_bears_its_name)
     run();
     ck_assert_uint_eq(copy.n_part, 2);
     ck_assert_uint_eq(copy.n_whole, 0);
-    ck_assert_ptr_nonnull(
-        strstr(report, "/torn: 20000 of 20010 bytes are missing, the first is "
-                       "10; zeros are in their place in torn.partial2\n"));
+    ck_assert_ptr_nonnull(strstr(
+        report, "/torn: 20000 of 20010 bytes are missing, the first at offset "
+                "10; they are zero-filled in torn.partial2\n"));
     take_away("torn.partial");
     take_away("torn.partial2");
     take_away(cut);
@@ -153,7 +153,7 @@ START_TEST(long_and_odd_paths_are_told_whole)
     (void)snprintf(expected, sizeof expected, "/%s/%s/a\nc", name, name);
     run();
     (void)snprintf(expected, sizeof expected,
-                   "/%s/%s/a\\012c: missing: there is no such name\n", name,
+                   "/%s/%s/a\\012c: missing: no such file or directory\n", name,
                    name);
     ck_assert_str_eq(report, expected);
     ck_assert_uint_eq(copy.n_whole, 1);

@@ -2,6 +2,8 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -162,10 +164,54 @@ START_TEST(a_later_member_does_not_become_an_initial_one_again)
 }
 END_TEST
 
+static const char *const denied[] = { "meta", "meta/raft.db" };
+
+/* Root ignores permissions, so the whole process runs as another user. */
+static void setup_unprivileged(void)
+{
+    ck_assert(getuid() != 0 || seteuid(4711) == 0);
+    setup();
+}
+
+static void teardown_unprivileged(void)
+{
+    teardown();
+    ck_assert_int_eq(seteuid(getuid()), 0);
+}
+
+START_TEST(missing_permission_is_neither_damage_nor_a_failed_disk)
+{
+    struct node_config config = { .id = VICTIM, .map = world.map };
+    uint64_t incarnation = get_incarnation();
+    struct errmsg msg = { "" };
+    struct node *node = NULL;
+    char text[128];
+    char data[96];
+
+    (void)snprintf(data, sizeof data, "%s/node%u", world.dir, VICTIM);
+    (void)snprintf(text, sizeof text, "%s/%s", data, denied[_i]);
+    config.data = data;
+    ck_assert_int_eq(chmod(text, 0), 0);
+    ck_assert_int_eq(node_check(world.nodes[VICTIM], &msg),
+                     DATA_FAULT_PERMISSION);
+    ck_assert_msg(strstr(msg.text, text) != NULL, "%s", msg.text);
+    node_world_stop(&world, VICTIM);
+
+    ck_assert_int_eq(node_new(&config, &node, &msg), -EACCES);
+    ck_assert_msg(strstr(msg.text, text) != NULL, "%s", msg.text);
+
+    ck_assert_int_eq(chmod(text, 0700), 0);
+    node_world_start(&world, VICTIM);
+    check_victim_votes();
+    ck_assert_uint_eq(get_incarnation(), incarnation);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("data_repair");
     TCase *tcase = tcase_create("data_repair");
+    TCase *permissions = tcase_create("permissions");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 120);
@@ -179,5 +225,12 @@ int main(void)
                         a_later_member_does_not_become_an_initial_one_again, 0,
                         sizeof later_damages / sizeof *later_damages);
     suite_add_tcase(suite, tcase);
+    tcase_add_checked_fixture(permissions, setup_unprivileged,
+                              teardown_unprivileged);
+    tcase_set_timeout(permissions, 120);
+    tcase_add_loop_test(permissions,
+                        missing_permission_is_neither_damage_nor_a_failed_disk,
+                        0, sizeof denied / sizeof *denied);
+    suite_add_tcase(suite, permissions);
     return run_suite(suite);
 }

@@ -298,7 +298,7 @@ static size_t ask_chosen(size_t i, bool *ret_agreed)
 /* Set a stopped host's memory back: it had chosen, and not heard of more. */
 static void forget_agreement(size_t i)
 {
-    struct founder self = { .node = hosts[i].node };
+    struct initial_member self = { .node = hosts[i].node };
     Gabion__Formation *choice = NULL;
     struct superblock *superblock = NULL;
     struct errmsg msg = { "" };
@@ -623,7 +623,7 @@ START_TEST(a_file_of_another_directory_is_refused)
     stop(0);
     ck_assert_int_eq(rename(to, from), 0);
     ck_assert_int_eq(open_formation(0, map, &formation, &msg), -EBADMSG);
-    ck_assert_msg(strstr(msg.text, "of another data directory") != NULL, "%s",
+    ck_assert_msg(strstr(msg.text, "to another data directory") != NULL, "%s",
                   msg.text);
 }
 END_TEST

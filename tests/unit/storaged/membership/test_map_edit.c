@@ -598,9 +598,9 @@ START_TEST(a_policy_is_refused_without_nodes_for_it)
 
     make_map("000000", "");
     ck_assert_int_eq(admit(8, 3, 3, &msg), -ENOSPC);
-    ck_assert_str_eq(msg.text, "ec:8+3 needs 11 nodes, there are 6");
+    ck_assert_str_eq(msg.text, "ec:8+3 needs 11 nodes, but only 6 are usable");
     ck_assert_int_eq(admit(1, 6, 3, &msg), -ENOSPC);
-    ck_assert_str_eq(msg.text, "copies:7 needs 7 nodes, there are 6");
+    ck_assert_str_eq(msg.text, "copies:7 needs 7 nodes, but only 6 are usable");
     ck_assert_int_eq(admit(17, 1, 3, &msg), -EINVAL);
 }
 END_TEST

@@ -323,7 +323,8 @@ START_TEST(a_wider_policy_gets_its_places_or_a_reason)
     node_world_settle(&world);
     ck_assert_int_eq(admit_policy(policy_pack(1, 1), &detail), 0);
     ck_assert_int_eq(admit_policy(policy_pack(8, 3), &detail), ENOSPC);
-    ck_assert_str_eq(detail.text, "ec:8+3 needs 11 nodes, there are 4");
+    ck_assert_str_eq(detail.text,
+                     "ec:8+3 needs 11 nodes, but only 4 are usable");
     ck_assert_int_eq(admit_policy(policy_pack(3, 1), &detail), 0);
     map = node_world_get_map(&world);
     ck_assert_uint_eq(map->n_homes, 4);
@@ -460,10 +461,10 @@ START_TEST(two_of_five_replicas_recover_a_cluster)
     }
     recover(4, NULL, texts[0]);
     recover(5, NULL, texts[1]);
-    ck_assert_ptr_null(strstr(texts[0], "only one"));
+    ck_assert_ptr_null(strstr(texts[0], "only member"));
     ck_assert_int_eq(try_recover(4, "0,7", texts[2]), -ENOENT);
     ck_assert_int_eq(try_recover(4, "0;1", texts[2]), -EINVAL);
-    ck_assert_ptr_null(strstr(texts[2], "only one"));
+    ck_assert_ptr_null(strstr(texts[2], "only member"));
     for (unsigned shard = 0; shard < 2; shard++) {
         bool is_longer =
             told_index(texts[0], shard) >= told_index(texts[1], shard);
@@ -472,7 +473,7 @@ START_TEST(two_of_five_replicas_recover_a_cluster)
 
         (void)snprintf(list, sizeof list, "%u", shard);
         recover(is_longer ? 4 : 5, list, text);
-        ck_assert_ptr_nonnull(strstr(text, "only one"));
+        ck_assert_ptr_nonnull(strstr(text, "only member"));
     }
     for (uint32_t node = 1; node <= 5; node++) {
         node_world_start(&world, node);

@@ -78,7 +78,7 @@ START_TEST(a_key_is_used_once_the_cluster_knows_it)
 {
     struct object_id id = { 1, 1 };
 
-    ck_assert_int_eq(find(1, "has not heard of key 1"), -EAGAIN);
+    ck_assert_int_eq(find(1, "does not have key 1"), -EAGAIN);
     ck_assert_int_eq(key_ring_choose(data_keys_ring(keys), &id), -ENOKEY);
     ck_assert_int_eq(admit(1), 0);
     ck_assert_int_eq(admit(1), -EALREADY);

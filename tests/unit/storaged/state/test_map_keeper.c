@@ -298,7 +298,8 @@ START_TEST(a_saved_map_of_another_cluster_is_refused)
     await(2, 5);
     stop(2);
     ck_assert_int_eq(open_keeper(2, foreign, &msg), -EBADMSG);
-    ck_assert_ptr_nonnull(strstr(msg.text, "/2/map: of another cluster"));
+    ck_assert_ptr_nonnull(
+        strstr(msg.text, "/2/map: belongs to another cluster"));
     cluster_map_unref(foreign);
 }
 END_TEST

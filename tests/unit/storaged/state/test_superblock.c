@@ -190,7 +190,7 @@ START_TEST(another_node_is_refused)
 
     create();
     ck_assert_int_eq(open_as(CLUSTER, NODE + 1, &msg), -ESTALE);
-    check_says(&msg, "of node 3, not of node 4");
+    check_says(&msg, "to node 3, not to node 4");
 }
 END_TEST
 
@@ -200,7 +200,7 @@ START_TEST(a_directory_of_something_else_is_refused_untouched)
 
     put_file("letter.txt", "dear");
     ck_assert_int_eq(open_as(CLUSTER, NODE, &msg), -ENOTEMPTY);
-    check_says(&msg, "'letter.txt' is in it");
+    check_says(&msg, "contains 'letter.txt'");
     ck_assert_int_ne(access(in_dir("superblock"), F_OK), 0);
     ck_assert_int_ne(access(in_dir("lock"), F_OK), 0);
 }

@@ -1,0 +1,27 @@
+/* Permissions and ownership of the files that a node keeps in its data
+ * directory. Other files in it, such as lost+found or an administrator's
+ * copies, are ignored. Thread-safe. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "common/err.h"
+
+/* Check that this process has the permissions that a node needs on the
+ * directory `data` and its files. The segment files, which are many, are
+ * checked only `with_segments`. Missing files and I/O errors are not reported.
+ *
+ * Errors: -EACCES  `msg` names the first such file, its owner and the remedy */
+MUST_CHECK int data_dir_check_access(const char *data,
+                                     bool with_segments,
+                                     struct errmsg *msg);
+
+/* Give the node's files that root owns to the owner and group of `data`. If
+ * root owns `data` itself, the owner and group of its superblock are used. Does
+ * nothing unless this process runs as root.
+ *
+ * Errors, described in `msg`: those of open(2) and chown(2) */
+MUST_CHECK int data_dir_restore_owner(const char *data, struct errmsg *msg);
+
+/* Whether `path` is a readable directory with no entry but lost+found. */
+bool data_dir_is_empty(const char *path);
