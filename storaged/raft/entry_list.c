@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define CAPACITY_MIN 16u
+#include "common/array.h"
 
 void entry_list_init(struct entry_list *list, uint64_t first)
 {
@@ -44,9 +44,6 @@ uint64_t entry_list_term(const struct entry_list *list, uint64_t index)
  * half of the array is free there, else by a bigger array. */
 static int make_room(struct entry_list *list)
 {
-    size_t capacity;
-    struct log_entry *entries;
-
     if (list->start + list->n < list->capacity) {
         return 0;
     }
@@ -56,14 +53,7 @@ static int make_room(struct entry_list *list)
         list->start = 0;
         return 0;
     }
-    capacity = list->capacity > 0 ? 2 * list->capacity : CAPACITY_MIN;
-    entries = reallocarray(list->entries, capacity, sizeof *entries);
-    if (entries == NULL) {
-        return -ENOMEM;
-    }
-    list->entries = entries;
-    list->capacity = capacity;
-    return 0;
+    return ARRAY_RESERVE(&list->entries, &list->capacity, list->capacity + 1);
 }
 
 int entry_list_append(struct entry_list *list, const struct log_entry *entry)

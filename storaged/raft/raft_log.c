@@ -395,9 +395,9 @@ static int put_snapshot(struct raft_log *log,
     return rc;
 }
 
-static int write_all(struct raft_log *log,
-                     uint32_t group,
-                     const struct raft_write *write)
+static int write_parts(struct raft_log *log,
+                       uint32_t group,
+                       const struct raft_write *write)
 {
     int64_t id = 0;
     int rc = get_replica(log, group, &id);
@@ -434,7 +434,7 @@ int raft_log_write(struct raft_log *log,
                    const struct raft_write *write)
 {
     assert(log->in_turn);
-    return log->failed ? -EIO : fail(log, write_all(log, group, write));
+    return log->failed ? -EIO : fail(log, write_parts(log, group, write));
 }
 
 int raft_log_add(struct raft_log *log,

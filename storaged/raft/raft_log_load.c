@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "storaged/raft/raft_log_internal.h"
 #include "storaged/raft/raft_members.h"
 
@@ -16,15 +17,13 @@ int raft_log_groups(struct raft_log *log, uint32_t **ret_groups, size_t *ret_n)
 
     while (rc == 0) {
         int64_t group = sqlite3_column_int64(statement, 0);
-        uint32_t *more = reallocarray(groups, n + 1, sizeof *groups);
 
-        if (more == NULL || group < 0 || group > UINT32_MAX) {
-            groups = more != NULL ? more : groups;
-            rc = more == NULL ? -ENOMEM : -EBADMSG;
+        rc = group >= 0 && group <= UINT32_MAX ? ARRAY_GROW(&groups, n)
+                                               : -EBADMSG;
+        if (rc != 0) {
             (void)sqlite3_reset(statement);
             break;
         }
-        groups = more;
         groups[n++] = (uint32_t)group;
         rc = meta_sql_row(statement);
     }
@@ -149,22 +148,15 @@ static int load_entries(struct raft_log *log,
                         struct errmsg *msg)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_ENTRY_ALL);
-    size_t capacity = 0;
+
     int64_t key = group;
     int rc;
 
     meta_sql_bind(statement, &key, 1);
     while ((rc = meta_sql_row(statement)) == 0) {
-        if (saved->n_entries == capacity) {
-            struct log_entry *entries;
-
-            capacity = capacity > 0 ? 2 * capacity : 64;
-            entries = reallocarray(saved->entries, capacity, sizeof *entries);
-            if (entries == NULL) {
-                rc = -ENOMEM;
-                break;
-            }
-            saved->entries = entries;
+        rc = ARRAY_GROW(&saved->entries, saved->n_entries);
+        if (rc != 0) {
+            break;
         }
         rc = load_entry(statement, group, &saved->entries[saved->n_entries],
                         msg);

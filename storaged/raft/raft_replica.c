@@ -8,6 +8,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "storaged/raft/raft_node_internal.h"
 #include "storaged/sql/page_scrub.h"
 
@@ -60,8 +61,8 @@ static struct handover *add_handover(struct node_replica *replica,
     struct handover *handover;
 
     if (replica->broken != 0 ||
-        node_grow(&replica->handovers, replica->n_handovers,
-                  &replica->handovers_capacity, sizeof *handover) != 0) {
+        ARRAY_RESERVE(&replica->handovers, &replica->handovers_capacity,
+                      replica->n_handovers + 1) != 0) {
         replica->broken = -ENOMEM;
         return NULL;
     }
@@ -83,8 +84,8 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
     for (size_t i = 0; i < n && last != NULL; i++) {
         struct log_entry *entry;
 
-        if (node_grow(&replica->entries, replica->n_entries,
-                      &replica->entries_capacity, sizeof *entry) != 0) {
+        if (ARRAY_RESERVE(&replica->entries, &replica->entries_capacity,
+                          replica->n_entries + 1) != 0) {
             replica->broken = -ENOMEM;
             return;
         }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "storaged/raft/raft_node_internal.h"
 
 #define COMPLAINT_PERIOD_MS 60000
@@ -105,8 +106,8 @@ static int insert(struct raft_node *node, struct node_replica *replica)
     int rc;
 
     (void)pthread_mutex_lock(&node->table_lock);
-    rc = node_grow(&node->replicas, node->n_replicas, &node->replicas_capacity,
-                   sizeof(struct node_replica *));
+    rc = ARRAY_RESERVE(&node->replicas, &node->replicas_capacity,
+                       node->n_replicas + 1);
     if (rc == 0) {
         for (i = node->n_replicas;
              i > 0 && node->replicas[i - 1]->group > replica->group; i--) {

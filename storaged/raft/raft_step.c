@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/raft/raft_group_internal.h"
 
@@ -51,16 +52,9 @@ static int hold(struct raft_group *group,
                 uint32_t node,
                 Gabion__RaftMessage *message)
 {
-    if (group->n_held == group->held_capacity) {
-        size_t capacity =
-            group->held_capacity > 0 ? 2 * group->held_capacity : 8;
-        struct held *more = reallocarray(group->held, capacity, sizeof *more);
-
-        if (more == NULL) {
-            return -ENOMEM;
-        }
-        group->held = more;
-        group->held_capacity = capacity;
+    if (ARRAY_RESERVE(&group->held, &group->held_capacity, group->n_held + 1) !=
+        0) {
+        return -ENOMEM;
     }
     group->held[group->n_held++] =
         (struct held){ group->vote_serial, node, message };

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "storaged/raft/raft_message.h"
 #include "storaged/raft/raft_node_internal.h"
@@ -20,20 +21,16 @@
 
 static struct node_peer *find_peer(struct raft_node *node, uint32_t number)
 {
-    struct node_peer *more;
-
     for (size_t i = 0; i < node->n_peers; i++) {
         if (node->peers[i].node == number) {
             return &node->peers[i];
         }
     }
-    more = reallocarray(node->peers, node->n_peers + 1, sizeof *more);
-    if (more == NULL) {
+    if (ARRAY_GROW(&node->peers, node->n_peers) != 0) {
         return NULL;
     }
-    node->peers = more;
-    more[node->n_peers] = (struct node_peer){ .node = number };
-    return &more[node->n_peers++];
+    node->peers[node->n_peers] = (struct node_peer){ .node = number };
+    return &node->peers[node->n_peers++];
 }
 
 void node_queue_message(struct raft_node *node,
@@ -44,8 +41,8 @@ void node_queue_message(struct raft_node *node,
     struct node_peer *to =
         peer != node->config.node ? find_peer(node, peer) : NULL;
 
-    if (to == NULL || node_grow(&to->messages, to->n_messages, &to->capacity,
-                                sizeof(Gabion__RaftMessage *)) != 0) {
+    if (to == NULL ||
+        ARRAY_RESERVE(&to->messages, &to->capacity, to->n_messages + 1) != 0) {
         gabion__raft_message__free_unpacked(message, NULL); /* lost */
         return;
     }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "storaged/raft/raft_node_internal.h"
 
@@ -42,8 +43,7 @@ static struct log_item *add_item(struct raft_node *node,
     struct log_turn *turn = &node->gathering;
     struct log_item *item;
 
-    if (node_grow(&turn->items, turn->n_items, &turn->capacity, sizeof *item) !=
-        0) {
+    if (ARRAY_RESERVE(&turn->items, &turn->capacity, turn->n_items + 1) != 0) {
         return NULL;
     }
     item = &turn->items[turn->n_items++];
@@ -57,8 +57,8 @@ static int copy_entries(struct log_item *item, const struct raft_write *write)
     for (size_t i = 0; i < write->n_entries; i++) {
         struct log_entry *entry;
 
-        if (node_grow(&item->entries, item->write.n_entries, &item->capacity,
-                      sizeof *entry) != 0) {
+        if (ARRAY_RESERVE(&item->entries, &item->capacity,
+                          item->write.n_entries + 1) != 0) {
             return -ENOMEM;
         }
         entry = &item->entries[item->write.n_entries++];

@@ -31,15 +31,9 @@ void meta_create_remove(const char *path)
 
 static int sync_directory(const char *path)
 {
-    int fd = fd_open_parent(path);
-    int rc;
+    int rc = fd_sync_parent(path);
 
-    if (fd < 0) {
-        return fd == -ENOMEM ? fd : -EIO;
-    }
-    rc = fsync(fd) == 0 ? 0 : -EIO;
-    (void)close(fd);
-    return rc;
+    return rc == 0 || rc == -ENOMEM ? rc : -EIO;
 }
 
 int meta_create_move(const char *path, const char *new_path)

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -26,21 +27,18 @@ static uint32_t table_get(const struct page_table *table, uint32_t number)
 
 static int table_set(struct page_table *table, uint32_t number, uint32_t value)
 {
-    if (number >= table->capacity) {
-        size_t capacity = (size_t)number + number / 2 + 64;
-        uint32_t *values;
+    size_t old_capacity = table->capacity;
 
+    if (number >= old_capacity) {
         if (value == 0) {
             return 0;
         }
-        values = reallocarray(table->values, capacity, sizeof *values);
-        if (values == NULL) {
+        if (ARRAY_RESERVE(&table->values, &table->capacity,
+                          (size_t)number + 1) != 0) {
             return -ENOMEM;
         }
-        memset(values + table->capacity, 0,
-               (capacity - table->capacity) * sizeof *values);
-        table->values = values;
-        table->capacity = capacity;
+        memset(table->values + old_capacity, 0,
+               (table->capacity - old_capacity) * sizeof *table->values);
     }
     table->values[number] = value;
     return 0;

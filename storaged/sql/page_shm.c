@@ -6,6 +6,8 @@
 
 #include <sqlite3.h>
 
+#include "common/array.h"
+
 /* The locks of the index (https://sqlite.org/walformat.html). A restart of the
  * log takes all read locks from the second one on, by one call. */
 #define LOCK_CHECKPOINT  1
@@ -31,18 +33,13 @@ void page_shm_close(struct page_shm *shm)
 
 static int add_region_locked(struct page_shm *shm, size_t size)
 {
-    void **regions =
-        reallocarray(shm->regions, shm->n_regions + 1, sizeof *regions);
+    void *region = calloc(1, size);
 
-    if (regions == NULL) {
+    if (region == NULL || ARRAY_GROW(&shm->regions, shm->n_regions) != 0) {
+        free(region);
         return SQLITE_NOMEM;
     }
-    shm->regions = regions;
-    regions[shm->n_regions] = calloc(1, size);
-    if (regions[shm->n_regions] == NULL) {
-        return SQLITE_NOMEM;
-    }
-    shm->n_regions++;
+    shm->regions[shm->n_regions++] = region;
     return SQLITE_OK;
 }
 

@@ -5,11 +5,12 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "storaged/sql/page_vfs.h"
 
 struct page_watch {
-    struct page_watch *next; /* borrowed */
+    LIST_ENTRY(page_watch) link;
     page_watch_cb *damaged;
     void *context;        /* borrowed, for damaged */
     char given[PATH_MAX]; /* the path as the owner names it */
@@ -18,7 +19,7 @@ struct page_watch {
 
 /* Guards `watches`, and is held while a callback runs. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct page_watch *watches;
+static LIST_HEAD(, page_watch) watches;
 
 int page_watch_new(const char *path,
                    page_watch_cb *damaged,
@@ -42,8 +43,7 @@ int page_watch_new(const char *path,
     watch->damaged = damaged;
     watch->context = context;
     (void)pthread_mutex_lock(&lock);
-    watch->next = watches;
-    watches = watch;
+    LIST_INSERT_HEAD(&watches, watch, link);
     (void)pthread_mutex_unlock(&lock);
     *ret_watch = watch;
     return 0;
@@ -51,26 +51,21 @@ int page_watch_new(const char *path,
 
 void page_watch_free(struct page_watch *watch)
 {
-    struct page_watch **link = &watches;
-
     if (watch == NULL) {
         return;
     }
     (void)pthread_mutex_lock(&lock);
-    while (*link != watch) {
-        link = &(*link)->next;
-    }
-    *link = watch->next;
+    LIST_REMOVE(watch, link);
     (void)pthread_mutex_unlock(&lock);
     free(watch);
 }
 
 static struct page_watch *find_locked(const char *full_path)
 {
-    struct page_watch *watch = watches;
+    struct page_watch *watch = LIST_FIRST(&watches);
 
     while (watch != NULL && strcmp(watch->path, full_path) != 0) {
-        watch = watch->next;
+        watch = LIST_NEXT(watch, link);
     }
     return watch;
 }
@@ -79,9 +74,11 @@ bool page_watch_next(const char *directory, char path[PATH_MAX])
 {
     size_t length = strlen(directory);
     const char *next = NULL;
+    const struct page_watch *w;
 
     (void)pthread_mutex_lock(&lock);
-    for (const struct page_watch *w = watches; w != NULL; w = w->next) {
+    LIST_FOREACH(w, &watches, link)
+    {
         if (strncmp(w->given, directory, length) == 0 &&
             w->given[length] == '/' && strcmp(w->given, path) > 0 &&
             (next == NULL || strcmp(w->given, next) < 0)) {

@@ -12,6 +12,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/object/policy.h"
 #include "proto/session_number.h"
 #include "storaged/meta/apply/apply_internal.h"
@@ -44,17 +45,8 @@ int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
     static const struct meta_inode gone = { .ino = 0 };
     Gabion__OpResult *result = apply->result;
 
-    if (result->n_attr == apply->attr_capacity) {
-        size_t capacity =
-            apply->attr_capacity > 0 ? 2 * apply->attr_capacity : 4;
-        Gabion__Attr **attrs =
-            reallocarray(result->attr, capacity, sizeof(Gabion__Attr *));
-
-        if (attrs == NULL) {
-            return -ENOMEM;
-        }
-        result->attr = attrs;
-        apply->attr_capacity = capacity;
+    if (ARRAY_GROW(&result->attr, result->n_attr) != 0) {
+        return -ENOMEM;
     }
     if (inode == NULL || meta_lock_below(apply->db, inode->ino, NULL)) {
         inode = &gone;

@@ -24,7 +24,6 @@ struct apply {
     const Gabion__Op *op;     /* borrowed */
     uint32_t version;         /* of the batch */
     Gabion__OpResult *result; /* borrowed: being filled */
-    size_t attr_capacity;     /* of result->attr */
     bool is_done;             /* its handler has run, and succeeded */
 };
 

@@ -227,19 +227,10 @@ static int read_chunk(const struct meta_copy *copy,
 {
     uint64_t left = copy->state.size - offset;
     size_t size = left < META_COPY_CHUNK ? (size_t)left : META_COPY_CHUNK;
-    size_t done = 0;
+    ssize_t n = fd_pread_all(copy->fd, data, size, offset);
 
-    while (done < size) {
-        ssize_t n =
-            pread(copy->fd, data + done, size - done, (off_t)(offset + done));
-
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n <= 0) {
-            return n < 0 ? -EIO : -EBADMSG;
-        }
-        done += (size_t)n;
+    if (n != (ssize_t)size) {
+        return n < 0 ? -EIO : -EBADMSG;
     }
     *ret_size = size;
     return 0;

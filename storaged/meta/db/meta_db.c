@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
@@ -31,12 +32,6 @@
 /* How long the last stretch of a checkpoint waits for readers, the writer
  * waiting with it. */
 #define CHECKPOINT_BUSY_MS 100
-
-/* Sessions that fit at first. */
-#define SESSIONS_CAPACITY_MIN 16u
-
-/* Transactions that fit at first. */
-#define TXNS_CAPACITY_MIN 16u
 
 /* Place of the session, or where it belongs. */
 static size_t find_session(const struct meta_db *db, uint64_t id)
@@ -68,17 +63,9 @@ struct meta_session *meta_db_session_add(struct meta_db *db, uint64_t id)
 {
     size_t i = find_session(db, id);
 
-    if (db->n_sessions == db->sessions_capacity) {
-        size_t capacity = db->sessions_capacity > 0 ? 2 * db->sessions_capacity
-                                                    : SESSIONS_CAPACITY_MIN;
-        struct meta_session *sessions =
-            reallocarray(db->sessions, capacity, sizeof *sessions);
-
-        if (sessions == NULL) {
-            return NULL;
-        }
-        db->sessions = sessions;
-        db->sessions_capacity = capacity;
+    if (ARRAY_RESERVE(&db->sessions, &db->sessions_capacity,
+                      db->n_sessions + 1) != 0) {
+        return NULL;
     }
     memmove(&db->sessions[i + 1], &db->sessions[i],
             (db->n_sessions - i) * sizeof db->sessions[0]);
@@ -154,16 +141,8 @@ struct meta_txn *meta_db_txn(struct meta_db *db, uint64_t number)
 
 struct meta_txn *meta_db_txn_add(struct meta_db *db, uint64_t number)
 {
-    if (db->n_txns == db->txns_capacity) {
-        size_t capacity =
-            db->txns_capacity > 0 ? 2 * db->txns_capacity : TXNS_CAPACITY_MIN;
-        struct meta_txn *txns = reallocarray(db->txns, capacity, sizeof *txns);
-
-        if (txns == NULL) {
-            return NULL;
-        }
-        db->txns = txns;
-        db->txns_capacity = capacity;
+    if (ARRAY_RESERVE(&db->txns, &db->txns_capacity, db->n_txns + 1) != 0) {
+        return NULL;
     }
     db->txns[db->n_txns] = (struct meta_txn){ .number = number };
     return &db->txns[db->n_txns++];

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* What one collection may hold. */
@@ -252,17 +253,9 @@ static int list_add(struct meta_extent_list *list,
     if (bytes == NULL || extent.object.serial != 0) {
         extent.object_offset += skip;
     }
-    if (list->n == list->capacity) {
-        size_t capacity = list->capacity > 0 ? 2 * list->capacity : 16;
-        struct meta_extent *extents =
-            reallocarray(list->extents, capacity, sizeof *extents);
-
-        if (extents == NULL) {
-            free((void *)(uintptr_t)extent.data);
-            return -ENOMEM;
-        }
-        list->extents = extents;
-        list->capacity = capacity;
+    if (ARRAY_RESERVE(&list->extents, &list->capacity, list->n + 1) != 0) {
+        free((void *)(uintptr_t)extent.data);
+        return -ENOMEM;
     }
     list->extents[list->n++] = extent;
     return 0;

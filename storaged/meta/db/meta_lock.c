@@ -3,9 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
-
-#define LOCKS_CAPACITY_MIN 16u
 
 /* FNV-1a, never 0. */
 static uint64_t hash_name(const ProtobufCBinaryData *name)
@@ -73,17 +72,8 @@ bool meta_lock_below(const struct meta_db *db,
 
 static int add(struct meta_locks *locks, const struct meta_lock *lock)
 {
-    if (locks->n == locks->capacity) {
-        size_t capacity =
-            locks->capacity > 0 ? 2 * locks->capacity : LOCKS_CAPACITY_MIN;
-        struct meta_lock *grown =
-            reallocarray(locks->locks, capacity, sizeof *grown);
-
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        locks->locks = grown;
-        locks->capacity = capacity;
+    if (ARRAY_RESERVE(&locks->locks, &locks->capacity, locks->n + 1) != 0) {
+        return -ENOMEM;
     }
     locks->locks[locks->n++] = *lock;
     return 0;

@@ -4,15 +4,15 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
-#define TALLY_CAPACITY_MIN  64u
 #define TALLY_CAPACITY_KEPT 4096u
 
 void meta_object_tally_close(struct meta_object_tally *tally)
 {
     free(tally->changes);
-    free(tally->buckets);
+    hash_table_close(&tally->index);
     *tally = (struct meta_object_tally){ 0 };
 }
 
@@ -22,57 +22,43 @@ void meta_object_tally_reset(struct meta_object_tally *tally)
         meta_object_tally_close(tally);
         return;
     }
-    for (size_t i = 0; tally->n > 0 && i < tally->n_buckets; i++) {
-        tally->buckets[i] = 0;
+    for (size_t i = 0; i < tally->n; i++) {
+        hash_table_remove(&tally->index, &tally->changes[i].link);
     }
     tally->n = 0;
 }
 
-/* The bucket that holds the object, or the empty one where it belongs. */
-static size_t find_bucket(const struct meta_object_tally *tally,
-                          const struct object_id *id)
+static uint64_t hash_id(const struct object_id *id)
 {
-    uint64_t hash = (id->session * 0x9e3779b97f4a7c15u) ^ id->serial;
-    size_t mask = tally->n_buckets - 1;
-    size_t bucket;
+    return hash_u64(hash_u64(id->session) ^ id->serial);
+}
 
-    hash *= 0xff51afd7ed558ccdu;
-    bucket = (size_t)(hash >> 32) & mask;
-    while (tally->buckets[bucket] != 0) {
-        const struct meta_object_change *change =
-            &tally->changes[tally->buckets[bucket] - 1];
+static struct meta_object_change *find_change(
+    const struct meta_object_tally *tally,
+    const struct object_id *id)
+{
+    HASH_TABLE_FOR_EACH_MATCH (link, &tally->index, hash_id(id)) {
+        struct meta_object_change *change =
+            HASH_ENTRY(link, struct meta_object_change, link);
 
         if (change->id.serial == id->serial &&
             change->id.session == id->session) {
-            break;
+            return change;
         }
-        bucket = (bucket + 1) & mask;
     }
-    return bucket;
+    return NULL;
 }
 
+/* The changes move when their array grows, so the index is rebuilt. */
 static int tally_grow(struct meta_object_tally *tally)
 {
-    size_t capacity =
-        tally->capacity > 0 ? 2 * tally->capacity : TALLY_CAPACITY_MIN;
-    struct meta_object_change *changes;
-    uint32_t *buckets;
-
-    changes = reallocarray(tally->changes, capacity, sizeof *changes);
-    if (changes == NULL) {
+    if (ARRAY_RESERVE(&tally->changes, &tally->capacity, tally->n + 1) != 0) {
         return -ENOMEM;
     }
-    tally->changes = changes;
-    buckets = calloc(2 * capacity, sizeof *buckets);
-    if (buckets == NULL) {
-        return -ENOMEM;
-    }
-    free(tally->buckets);
-    tally->buckets = buckets;
-    tally->n_buckets = 2 * capacity;
-    tally->capacity = capacity;
+    hash_table_close(&tally->index);
     for (size_t i = 0; i < tally->n; i++) {
-        buckets[find_bucket(tally, &changes[i].id)] = (uint32_t)i + 1;
+        hash_table_insert(&tally->index, &tally->changes[i].link,
+                          hash_id(&tally->changes[i].id));
     }
     return 0;
 }
@@ -81,22 +67,17 @@ int meta_object_tally_find(struct meta_object_tally *tally,
                            const struct object_id *id,
                            size_t *ret_index)
 {
-    size_t bucket;
-    int rc;
+    struct meta_object_change *change = find_change(tally, id);
 
-    if (tally->n == tally->capacity) {
-        rc = tally_grow(tally);
-        if (rc != 0) {
-            return rc;
+    if (change == NULL) {
+        if (tally->n == tally->capacity && tally_grow(tally) != 0) {
+            return -ENOMEM;
         }
+        change = &tally->changes[tally->n++];
+        *change = (struct meta_object_change){ .id = *id };
+        hash_table_insert(&tally->index, &change->link, hash_id(id));
     }
-    bucket = find_bucket(tally, id);
-    if (tally->buckets[bucket] == 0) {
-        tally->changes[tally->n] = (struct meta_object_change){ .id = *id };
-        tally->n++;
-        tally->buckets[bucket] = (uint32_t)tally->n;
-    }
-    *ret_index = tally->buckets[bucket] - 1;
+    *ret_index = (size_t)(change - tally->changes);
     return 0;
 }
 
@@ -269,11 +250,10 @@ int meta_object_create(struct meta_db *db, const Gabion__ObjectInfo *info)
 
 bool meta_object_is_past(const struct meta_db *db, const struct object_id *id)
 {
-    const struct meta_object_tally *tally = &db->tally;
-    uint32_t place = tally->buckets[find_bucket(tally, id)];
+    const struct meta_object_change *change = find_change(&db->tally, id);
 
-    assert(place != 0);
-    return tally->changes[place - 1].is_past;
+    assert(change != NULL);
+    return change->is_past;
 }
 
 int meta_object_mark(struct meta_db *db,

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/hash_table.h"
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
 
@@ -24,6 +25,7 @@ struct meta_db;
 
 /* The changes that an op makes to one object. */
 struct meta_object_change {
+    struct hash_link link; /* in the tally's index */
     struct object_id id;
     int64_t live;                      /* change in live bytes */
     const Gabion__ObjectInfo *created; /* borrowed: new with this op, or NULL */
@@ -35,8 +37,7 @@ struct meta_object_tally {
     struct meta_object_change *changes; /* owned */
     size_t n;
     size_t capacity;
-    uint32_t *buckets; /* owned: 1 + index into changes; 0: empty */
-    size_t n_buckets;  /* a power of two, at least 2 * capacity; or 0 */
+    struct hash_table index; /* of `changes`, by id */
 };
 
 void meta_object_tally_close(struct meta_object_tally *tally);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/keeper.h"
@@ -96,16 +97,8 @@ static struct target *target_at(struct garbage *garbage,
 static int waiting_append(struct waiting_list *list,
                           const struct waiting *waiting)
 {
-    if (list->n == list->capacity) {
-        size_t capacity = list->capacity == 0 ? 256 : 2 * list->capacity;
-        struct waiting *items =
-            reallocarray(list->items, capacity, sizeof *items);
-
-        if (items == NULL) {
-            return -ENOMEM;
-        }
-        list->items = items;
-        list->capacity = capacity;
+    if (ARRAY_RESERVE(&list->items, &list->capacity, list->n + 1) != 0) {
+        return -ENOMEM;
     }
     list->items[list->n++] = *waiting;
     return 0;

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
+
 #define PORTION 256u
 
 void sparse_objects_close(struct sparse_objects *objects)
@@ -30,19 +32,6 @@ static int64_t find_since(const struct sparse_objects *objects,
     return order == 0 ? objects->items[*index].since_ms : now_ms;
 }
 
-/* Append room for a portion. */
-static int grow(struct sparse_objects *objects)
-{
-    struct sparse_object *items = reallocarray(
-        objects->items, objects->n + PORTION, sizeof objects->items[0]);
-
-    if (items == NULL) {
-        return -ENOMEM;
-    }
-    objects->items = items;
-    return 0;
-}
-
 int sparse_objects_update(struct sparse_objects *objects,
                           struct meta_reader *reader,
                           int64_t now_ms)
@@ -50,14 +39,15 @@ int sparse_objects_update(struct sparse_objects *objects,
     struct sparse_objects found = { 0 };
     struct object_id ids[PORTION];
     struct object_id last = { 0, 0 };
+    size_t capacity = 0;
     size_t index = 0;
     size_t n = PORTION;
     int rc = 0;
 
     while (rc == 0 && n == PORTION && found.n < SPARSE_OBJECTS_MAX) {
         rc = meta_read_sparse(reader, &last, PORTION, ids, &n);
-        if (rc == 0 && n > 0) {
-            rc = grow(&found);
+        if (rc == 0) {
+            rc = ARRAY_RESERVE(&found.items, &capacity, found.n + n);
         }
         for (size_t i = 0; i < n && rc == 0; i++) {
             found.items[found.n++] =

@@ -4,21 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
 /* Rows that one call looks through. */
 #define STRETCH 10000
-
-/* Room for one more in a message's array of pointers, which doubles when it is
- * full. NULL: out of memory, the array is as it was. */
-static void *grow(void *array, size_t n)
-{
-    return (n & (n - 1)) == 0
-               ? reallocarray(array, n > 0 ? 2 * n : 1, sizeof(void *))
-               : array;
-}
 
 static int copy_bytes(ProtobufCBinaryData *target,
                       const void *bytes,
@@ -141,19 +133,14 @@ static int take_extent(sqlite3_stmt *row,
                             (uint64_t)sqlite3_column_int64(row, 4) };
     long place = id.session != 0 ? find_object(request, &id) : -1;
     Gabion__FoundExtent *extent;
-    void *array;
 
     reply->ino = (uint64_t)sqlite3_column_int64(row, 0);
     reply->offset = (uint64_t)sqlite3_column_int64(row, 1);
     if (place < 0) {
         return 0;
     }
-    array = grow(reply->extent, reply->n_extent);
     extent = malloc(sizeof *extent);
-    if (array != NULL) {
-        reply->extent = array;
-    }
-    if (array == NULL || extent == NULL) {
+    if (extent == NULL || ARRAY_GROW(&reply->extent, reply->n_extent) != 0) {
         free(extent);
         return -ENOMEM;
     }
@@ -216,18 +203,13 @@ static int take_name(sqlite3_stmt *row,
 {
     uint64_t ino = (uint64_t)sqlite3_column_int64(row, 2);
     Gabion__FoundName *found;
-    void *array;
 
     if (bsearch(&ino, request->ino, request->n_ino, sizeof ino, compare_inos) ==
         NULL) {
         return 0;
     }
-    array = grow(reply->found, reply->n_found);
     found = malloc(sizeof *found);
-    if (array != NULL) {
-        reply->found = array;
-    }
-    if (array == NULL || found == NULL) {
+    if (found == NULL || ARRAY_GROW(&reply->found, reply->n_found) != 0) {
         free(found);
         return -ENOMEM;
     }

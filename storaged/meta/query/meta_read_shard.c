@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
@@ -164,20 +165,12 @@ int meta_read_sessions(struct meta_reader *reader,
     sqlite3_stmt *rows = meta_reader_statement(reader, READ_SESSIONS, NULL, 0);
     uint64_t *sessions = NULL;
     size_t n = 0;
-    size_t capacity = 0;
     int rc;
 
     while ((rc = meta_sql_row(rows)) == 0) {
-        if (n == capacity) {
-            uint64_t *grown;
-
-            capacity = capacity > 0 ? 2 * capacity : 16;
-            grown = reallocarray(sessions, capacity, sizeof *sessions);
-            if (grown == NULL) {
-                rc = -ENOMEM;
-                break;
-            }
-            sessions = grown;
+        rc = ARRAY_GROW(&sessions, n);
+        if (rc != 0) {
+            break;
         }
         sessions[n++] = (uint64_t)sqlite3_column_int64(rows, 0);
     }

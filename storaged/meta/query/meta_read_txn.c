@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/array.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* ------------------------------------------------------------------ answers */
@@ -125,15 +126,12 @@ int meta_read_txn(struct meta_reader *reader,
 
 static int add_txn(struct txn_records *records, sqlite3_stmt *row)
 {
-    struct txn_record *txns = reallocarray(records->txns, records->n_txns + 1,
-                                           sizeof records->txns[0]);
     struct txn_record *txn;
 
-    if (txns == NULL) {
+    if (ARRAY_GROW(&records->txns, records->n_txns) != 0) {
         return -ENOMEM;
     }
-    records->txns = txns;
-    txn = &txns[records->n_txns++];
+    txn = &records->txns[records->n_txns++];
     *txn = (struct txn_record){
         .number = (uint64_t)sqlite3_column_int64(row, 0),
         .state = (uint32_t)sqlite3_column_int64(row, 1),
@@ -148,14 +146,10 @@ static int add_txn(struct txn_records *records, sqlite3_stmt *row)
 
 static int add_intent(struct txn_records *records, sqlite3_stmt *row)
 {
-    struct txn_intent *intents = reallocarray(
-        records->intents, records->n_intents + 1, sizeof records->intents[0]);
-
-    if (intents == NULL) {
+    if (ARRAY_GROW(&records->intents, records->n_intents) != 0) {
         return -ENOMEM;
     }
-    records->intents = intents;
-    intents[records->n_intents++] = (struct txn_intent){
+    records->intents[records->n_intents++] = (struct txn_intent){
         .coordinator = (uint32_t)sqlite3_column_int64(row, 0),
         .part = (uint32_t)sqlite3_column_int64(row, 2),
         .number = (uint64_t)sqlite3_column_int64(row, 1),

@@ -3,113 +3,111 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/hash_table.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define BUCKETS 1024u
-
-/* Told in one answer; the others by the next. */
+/* Maximum number of directories in one reply; the next reply has the rest. */
 #define INOS_MAX 512u
 
-/* A lease that somebody has met. */
-struct wanted {
+/* A lease that has blocked a request. */
+struct conflict {
+    struct hash_link link;
+    TAILQ_ENTRY(conflict) by_age;
     struct meta_leased leased;
-    int64_t met_ms; /* last */
-    bool is_told;   /* since then */
-    struct wanted *next;
+    int64_t last_ms;  /* when it last blocked a request */
+    bool is_notified; /* its holder has been notified since then */
 };
 
-/* A request that is held, and then the memory of it until its time is over. */
+/* An AwaitRecall request. It is freed when its timer expires, even if it has
+ * been replied to earlier. */
 struct held {
     struct txn_later later;
     struct recall *recall;   /* borrowed */
-    struct rpc_request *rpc; /* owned, under lock; NULL: answered */
+    struct rpc_request *rpc; /* owned, under lock; NULL: replied to */
     uint64_t session;
-    struct held *next; /* under lock, as long as it is not answered */
+    LIST_ENTRY(held) link; /* under lock, while `rpc` is set */
 };
 
 struct recall {
     pthread_mutex_t lock; /* guards all below */
     bool is_leading;
-    struct wanted *buckets[BUCKETS]; /* owned, by inode */
-    size_t n_untold;                 /* of them */
-    struct held *helds;              /* the newest first */
+    struct hash_table conflicts;   /* owned, by inode */
+    TAILQ_HEAD(, conflict) by_age; /* the same, oldest first */
+    size_t n_pending;              /* conflicts that are not notified */
+    LIST_HEAD(, held) helds;       /* newest first */
 };
 
-/* ------------------------------------------------------------------- wanted */
+/* ---------------------------------------------------------------- conflicts */
 
-static struct wanted **bucket_of(struct recall *recall, uint64_t ino)
+static struct conflict *find_locked(struct recall *recall, uint64_t ino)
 {
-    return &recall->buckets[(ino * 0x9e3779b97f4a7c15u >> 32) % BUCKETS];
+    return HASH_ENTRY(hash_table_find(&recall->conflicts, hash_u64(ino)),
+                      struct conflict, link);
 }
 
-static struct wanted *find_locked(struct recall *recall, uint64_t ino)
+/* Drop the conflicts that last occurred before `until_ms`. */
+static void drop_old_locked(struct recall *recall, int64_t until_ms)
 {
-    struct wanted *wanted = *bucket_of(recall, ino);
+    struct conflict *oldest = TAILQ_FIRST(&recall->by_age);
 
-    while (wanted != NULL && wanted->leased.ino != ino) {
-        wanted = wanted->next;
-    }
-    return wanted;
-}
+    while (oldest != NULL && oldest->last_ms < until_ms) {
+        struct conflict *next = TAILQ_NEXT(oldest, by_age);
 
-/* Forget those of a bucket that were last met before `until_ms`. */
-static void drop_old_locked(struct recall *recall,
-                            struct wanted **link,
-                            int64_t until_ms)
-{
-    while (*link != NULL) {
-        struct wanted *wanted = *link;
-
-        if (wanted->met_ms < until_ms) {
-            *link = wanted->next;
-            recall->n_untold -= !wanted->is_told;
-            free(wanted);
-        } else {
-            link = &wanted->next;
-        }
+        TAILQ_REMOVE(&recall->by_age, oldest, by_age);
+        hash_table_remove(&recall->conflicts, &oldest->link);
+        recall->n_pending -= !oldest->is_notified;
+        free(oldest);
+        oldest = next;
     }
 }
 
 static void note_locked(struct recall *recall, const struct meta_leased *leased)
 {
-    struct wanted **bucket = bucket_of(recall, leased->ino);
-    struct wanted *wanted = find_locked(recall, leased->ino);
     int64_t now_ms = clock_mono_ms();
+    struct conflict *conflict;
 
-    if (wanted == NULL) {
-        drop_old_locked(recall, bucket, now_ms - RECALL_REST_MS);
-        wanted = malloc(sizeof *wanted);
-        if (wanted == NULL) {
-            return; /* who waits meets it again */
+    drop_old_locked(recall, now_ms - RECALL_REST_MS);
+    conflict = find_locked(recall, leased->ino);
+    if (conflict != NULL) {
+        TAILQ_REMOVE(&recall->by_age, conflict, by_age);
+        recall->n_pending += conflict->is_notified;
+    } else {
+        conflict = malloc(sizeof *conflict);
+        if (conflict == NULL) {
+            return; /* the blocked request reports it again */
         }
-        *wanted = (struct wanted){ .is_told = true, .next = *bucket };
-        *bucket = wanted;
+        hash_table_insert(&recall->conflicts, &conflict->link,
+                          hash_u64(leased->ino));
+        recall->n_pending++;
     }
-    recall->n_untold += wanted->is_told;
-    wanted->is_told = false;
-    wanted->leased = *leased;
-    wanted->met_ms = now_ms;
+    TAILQ_INSERT_TAIL(&recall->by_age, conflict, by_age);
+    conflict->is_notified = false;
+    conflict->leased = *leased;
+    conflict->last_ms = now_ms;
 }
 
-/* The session's directories that it has not been told of, which it is now. */
-static size_t take_untold_locked(struct recall *recall,
-                                 uint64_t session,
-                                 uint64_t ret_inos[INOS_MAX])
+/* List the session's pending conflicts, and mark them as notified. */
+static size_t take_pending_locked(struct recall *recall,
+                                  uint64_t session,
+                                  uint64_t ret_inos[INOS_MAX])
 {
+    struct conflict *conflict;
     size_t n = 0;
 
-    for (size_t i = 0; i < BUCKETS && recall->n_untold > 0; i++) {
-        for (struct wanted *wanted = recall->buckets[i];
-             wanted != NULL && n < INOS_MAX; wanted = wanted->next) {
-            if (!wanted->is_told && wanted->leased.holder == session) {
-                wanted->is_told = true;
-                recall->n_untold--;
-                ret_inos[n++] = wanted->leased.ino;
-            }
+    TAILQ_FOREACH(conflict, &recall->by_age, by_age)
+    {
+        if (recall->n_pending == 0 || n == INOS_MAX) {
+            break;
+        }
+        if (!conflict->is_notified && conflict->leased.holder == session) {
+            conflict->is_notified = true;
+            recall->n_pending--;
+            ret_inos[n++] = conflict->leased.ino;
         }
     }
     return n;
@@ -117,7 +115,7 @@ static size_t take_untold_locked(struct recall *recall,
 
 /* --------------------------------------------------------------------- held */
 
-/* What is to be answered once the lock is free. */
+/* A reply to send after the lock has been released. */
 struct answer {
     struct rpc_request *rpc; /* owned; NULL: nothing */
     int error;
@@ -143,42 +141,37 @@ static void reply(struct answer *answer)
     rpc_reply(answer->rpc, &message.base, NULL, 0, 0);
 }
 
-/* Take the request out of those that are held. */
-static struct rpc_request *release_locked(struct recall *recall,
-                                          struct held *held)
+/* Remove a held request from the list, and return its RPC. */
+static struct rpc_request *release_locked(struct held *held)
 {
-    struct held **link = &recall->helds;
     struct rpc_request *rpc = held->rpc;
 
-    while (*link != held) {
-        link = &(*link)->next;
-    }
-    *link = held->next;
+    LIST_REMOVE(held, link);
     held->rpc = NULL;
     return rpc;
 }
 
-/* Answer the newest request of the session, if it has something to hear. */
-static void tell_locked(struct recall *recall,
-                        uint64_t session,
-                        struct answer *answer)
+/* Prepare the reply to the session's newest request, if it has conflicts. */
+static void notify_locked(struct recall *recall,
+                          uint64_t session,
+                          struct answer *answer)
 {
-    struct held *held = recall->helds;
+    struct held *held = LIST_FIRST(&recall->helds);
 
     while (held != NULL && held->session != session) {
-        held = held->next;
+        held = LIST_NEXT(held, link);
     }
     if (held == NULL) {
         return;
     }
-    answer->n = take_untold_locked(recall, session, answer->inos);
+    answer->n = take_pending_locked(recall, session, answer->inos);
     if (answer->n > 0) {
-        answer->rpc = release_locked(recall, held);
+        answer->rpc = release_locked(held);
     }
 }
 
-/* txn_later.run: the time is over. */
-static void time_over(struct txn_later *later)
+/* txn_later.run: the request has timed out. */
+static void time_out(struct txn_later *later)
 {
     struct held *held = CONTAINER_OF(later, struct held, later);
     struct recall *recall = held->recall;
@@ -189,7 +182,7 @@ static void time_over(struct txn_later *later)
     answer.n = 0;
     (void)pthread_mutex_lock(&recall->lock);
     if (held->rpc != NULL) {
-        answer.rpc = release_locked(recall, held);
+        answer.rpc = release_locked(held);
     }
     (void)pthread_mutex_unlock(&recall->lock);
     reply(&answer);
@@ -213,20 +206,19 @@ void recall_serve(struct recall *recall,
                          NULL);
         return;
     }
-    *held = (struct held){ .later.run = time_over,
+    *held = (struct held){ .later.run = time_out,
                            .recall = recall,
                            .rpc = rpc,
                            .session = request->session };
     answer.rpc = NULL;
     answer.error = 0;
     (void)pthread_mutex_lock(&recall->lock);
-    held->next = recall->helds;
-    recall->helds = held;
+    LIST_INSERT_HEAD(&recall->helds, held, link);
     if (recall->is_leading) {
-        tell_locked(recall, held->session, &answer);
+        notify_locked(recall, held->session, &answer);
     } else {
         answer.error = EREMCHG;
-        answer.rpc = release_locked(recall, held);
+        answer.rpc = release_locked(held);
     }
     (void)pthread_mutex_unlock(&recall->lock);
     reply(&answer);
@@ -244,7 +236,7 @@ void recall_meet(struct recall *recall, const struct meta_leased *leased)
     (void)pthread_mutex_lock(&recall->lock);
     if (recall->is_leading) {
         note_locked(recall, leased);
-        tell_locked(recall, leased->holder, &answer);
+        notify_locked(recall, leased->holder, &answer);
     }
     (void)pthread_mutex_unlock(&recall->lock);
     reply(&answer);
@@ -252,13 +244,13 @@ void recall_meet(struct recall *recall, const struct meta_leased *leased)
 
 bool recall_is_wanted(struct recall *recall, uint64_t ino)
 {
-    const struct wanted *wanted;
+    const struct conflict *conflict;
     bool is_wanted;
 
     (void)pthread_mutex_lock(&recall->lock);
-    wanted = find_locked(recall, ino);
-    is_wanted =
-        wanted != NULL && clock_mono_ms() - wanted->met_ms < RECALL_REST_MS;
+    conflict = find_locked(recall, ino);
+    is_wanted = conflict != NULL &&
+                clock_mono_ms() - conflict->last_ms < RECALL_REST_MS;
     (void)pthread_mutex_unlock(&recall->lock);
     return is_wanted;
 }
@@ -270,11 +262,10 @@ void recall_lead(struct recall *recall, bool leads)
     answer.error = EREMCHG;
     (void)pthread_mutex_lock(&recall->lock);
     recall->is_leading = leads;
-    for (size_t i = 0; i < BUCKETS; i++) {
-        drop_old_locked(recall, &recall->buckets[i], INT64_MAX);
-    }
-    while (recall->helds != NULL) {
-        answer.rpc = release_locked(recall, recall->helds);
+    drop_old_locked(recall, INT64_MAX);
+    hash_table_close(&recall->conflicts);
+    while (!LIST_EMPTY(&recall->helds)) {
+        answer.rpc = release_locked(LIST_FIRST(&recall->helds));
         reply(&answer); /* only queues */
     }
     (void)pthread_mutex_unlock(&recall->lock);
@@ -287,6 +278,7 @@ int recall_new(struct recall **ret_recall)
     if (recall == NULL) {
         return -ENOMEM;
     }
+    TAILQ_INIT(&recall->by_age);
     (void)pthread_mutex_init(&recall->lock, NULL);
     *ret_recall = recall;
     return 0;

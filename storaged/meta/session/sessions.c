@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "proto/session_number.h"
 
 /* See sessions_take_room(). */
@@ -101,30 +102,16 @@ static struct session *find_locked(struct sessions *sessions, uint64_t id)
     return &sessions->entries[index];
 }
 
-static int grow_locked(struct sessions *sessions)
-{
-    size_t capacity = sessions->capacity == 0 ? 16 : 2 * sessions->capacity;
-    struct session *entries;
-
-    if (sessions->n < sessions->capacity) {
-        return 0;
-    }
-    entries = reallocarray(sessions->entries, capacity, sizeof *entries);
-    if (entries == NULL) {
-        return -ENOMEM;
-    }
-    sessions->entries = entries;
-    sessions->capacity = capacity;
-    return 0;
-}
-
 int sessions_add(struct sessions *sessions, uint64_t id)
 {
     size_t index;
     int rc;
 
     (void)pthread_mutex_lock(&sessions->lock);
-    rc = find_locked(sessions, id) != NULL ? -EEXIST : grow_locked(sessions);
+    rc = find_locked(sessions, id) != NULL
+             ? -EEXIST
+             : ARRAY_RESERVE(&sessions->entries, &sessions->capacity,
+                             sessions->n + 1);
     if (rc == 0) {
         index = lower_bound(sessions, id);
         memmove(&sessions->entries[index + 1], &sessions->entries[index],
@@ -320,17 +307,12 @@ int sessions_begin_grace(struct sessions *sessions,
 
     (void)pthread_mutex_lock(&sessions->lock);
     if (find_grace_locked(sessions, id) == NULL) {
-        struct grace *graces = reallocarray(
-            sessions->graces, sessions->n_graces + 1, sizeof *graces);
-
-        if (graces != NULL) {
-            sessions->graces = graces;
-            graces[sessions->n_graces++] =
+        rc = ARRAY_GROW(&sessions->graces, sessions->n_graces);
+        if (rc == 0) {
+            sessions->graces[sessions->n_graces++] =
                 (struct grace){ .id = id,
                                 .next_orphan = next_orphan,
                                 .since_ms = sessions->mono_ms() };
-        } else {
-            rc = -ENOMEM;
         }
     }
     (void)pthread_mutex_unlock(&sessions->lock);

@@ -5,9 +5,10 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
-#include "common/mix64.h"
+#include "common/hash_table.h"
 
-#define BUCKETS 16384u
+/* The size of shares.changed. */
+#define CHANGED_SLOTS 16384u
 
 /* Recalls are numbered from the leader's term of Raft on, shifted so. */
 #define NUMBER_SHIFT 36
@@ -31,7 +32,7 @@ struct holder {
 };
 
 struct share {
-    struct share *next;    /* in the bucket */
+    struct hash_link link;
     struct holder *holder; /* borrowed */
     uint64_t ino;
     uint64_t granted;  /* holder->last when it last was */
@@ -52,39 +53,34 @@ struct debt {
 
 /* Of an inode, as long as who has made it may be in debt for it. */
 struct change {
-    LIST_ENTRY(change) in_bucket;
+    struct hash_link link;
     STAILQ_ENTRY(change) by_age;
-    uint64_t ino;
     uint64_t session;
     uint64_t moment;
 };
 
-/* Inodes of one hash. */
-struct bucket {
-    struct share *shares;        /* owned */
-    LIST_HEAD(, change) changes; /* borrowed, the newest first */
-    uint64_t changed;            /* first moment that has their latest change */
-};
-
 struct shares {
     int64_t (*mono_ms)(void);
-    pthread_mutex_t lock;   /* guards all below */
-    struct bucket *buckets; /* owned, BUCKETS; NULL while it does not lead */
-    struct holder *holders; /* owned */
-    struct debt *debts;     /* owned, the newest first */
-    STAILQ_HEAD(, change) changes; /* owned, the oldest first */
-    size_t n_shares;
-    uint64_t first_number; /* see NUMBER_SHIFT */
-    uint64_t moment;       /* grows with each commit */
-    uint64_t first_moment; /* of this leader */
-    uint64_t ticket;       /* of the next debt */
-    uint64_t first_ticket; /* of this leader */
+    pthread_mutex_t lock; /* guards all below */
+    /* Owned; NULL unless this replica is the leader. For each slot, the first
+     * moment that includes the latest change of any inode that hashes to it. */
+    uint64_t *changed;
+    struct hash_table by_ino;         /* owned: struct share */
+    struct hash_table changes_by_ino; /* borrowed: struct change */
+    struct holder *holders;           /* owned */
+    struct debt *debts;               /* owned, the newest first */
+    STAILQ_HEAD(, change) changes;    /* owned, the oldest first */
+    uint64_t first_number;            /* see NUMBER_SHIFT */
+    uint64_t moment;                  /* grows with each commit */
+    uint64_t first_moment;            /* of this leader */
+    uint64_t ticket;                  /* of the next debt */
+    uint64_t first_ticket;            /* of this leader */
     int64_t unknown_ms; /* until when there are debts that memory lacked for */
 };
 
-static struct bucket *bucket_of(const struct shares *shares, uint64_t ino)
+static uint64_t *changed_of(const struct shares *shares, uint64_t ino)
 {
-    return &shares->buckets[mix64(ino) % BUCKETS];
+    return &shares->changed[hash_u64(ino) % CHANGED_SLOTS];
 }
 
 /* ------------------------------------------------------------------- debts */
@@ -166,7 +162,7 @@ int shares_check(struct shares *shares, uint64_t session, uint64_t *ticket)
 
     (void)pthread_mutex_lock(&shares->lock);
     *ticket = *ticket != 0 ? *ticket : shares->ticket;
-    if (shares->buckets != NULL && *ticket >= shares->first_ticket) {
+    if (shares->changed != NULL && *ticket >= shares->first_ticket) {
         drop_paid_locked(shares);
         rc = is_in_debt_locked(shares, session, *ticket) ? -EAGAIN : 0;
     }
@@ -212,21 +208,15 @@ static bool is_given_back(const struct share *share)
             share->recalled <= holder->acked);
 }
 
-static void sweep_locked(struct shares *shares, struct bucket *bucket)
+static void free_if_released_locked(struct shares *shares,
+                                    struct hash_link *link)
 {
-    struct share **link = &bucket->shares;
+    struct share *share = HASH_ENTRY(link, struct share, link);
 
-    while (*link != NULL) {
-        struct share *share = *link;
-
-        if (is_given_back(share)) {
-            *link = share->next;
-            share->holder->n_shares--;
-            shares->n_shares--;
-            free(share);
-        } else {
-            link = &share->next;
-        }
+    if (is_given_back(share)) {
+        hash_table_remove(&shares->by_ino, link);
+        share->holder->n_shares--;
+        free(share);
     }
 }
 
@@ -234,8 +224,11 @@ static void sweep_locked(struct shares *shares, struct bucket *bucket)
 static void end_all_locked(struct shares *shares, struct holder *holder)
 {
     holder->ended = holder->all;
-    for (size_t i = 0; i < BUCKETS && holder->n_shares > 0; i++) {
-        sweep_locked(shares, &shares->buckets[i]);
+    HASH_TABLE_FOR_EACH (link, &shares->by_ino) {
+        if (holder->n_shares == 0) {
+            break;
+        }
+        free_if_released_locked(shares, link);
     }
 }
 
@@ -250,8 +243,11 @@ static void acknowledge_locked(struct shares *shares,
         end_all_locked(shares, holder);
     } else {
         for (uint64_t i = before + 1; i <= number; i++) {
-            sweep_locked(
-                shares, bucket_of(shares, holder->inos[i % SHARE_RECALLS_MAX]));
+            uint64_t hash = hash_u64(holder->inos[i % SHARE_RECALLS_MAX]);
+
+            HASH_TABLE_FOR_EACH_MATCH (link, &shares->by_ino, hash) {
+                free_if_released_locked(shares, link);
+            }
         }
     }
     drop_paid_locked(shares);
@@ -275,7 +271,7 @@ static void remove_holder_locked(struct shares *shares, struct holder **link)
 void shares_open(struct shares *shares, uint64_t session)
 {
     (void)pthread_mutex_lock(&shares->lock);
-    if (shares->buckets != NULL && *link_of_locked(shares, session) == NULL) {
+    if (shares->changed != NULL && *link_of_locked(shares, session) == NULL) {
         (void)add_holder_locked(shares, session); /* else it gets no shares */
     }
     (void)pthread_mutex_unlock(&shares->lock);
@@ -353,7 +349,7 @@ int shares_list_recalled(struct shares *shares,
     if (holder != NULL) {
         list_recalled(holder, ret_recalled);
     } else {
-        rc = shares->buckets != NULL ? -ESTALE : -EREMCHG;
+        rc = shares->changed != NULL ? -ESTALE : -EREMCHG;
     }
     (void)pthread_mutex_unlock(&shares->lock);
     return rc;
@@ -383,11 +379,10 @@ static bool is_debt_for(const struct debt *debt, const struct change *change)
  * all debts of who did it, also those to himself. */
 static void see_locked(struct shares *shares, uint64_t session, uint64_t ino)
 {
-    const struct change *change = LIST_FIRST(&bucket_of(shares, ino)->changes);
+    const struct change *change =
+        HASH_ENTRY(hash_table_find(&shares->changes_by_ino, hash_u64(ino)),
+                   struct change, link);
 
-    while (change != NULL && change->ino != ino) {
-        change = LIST_NEXT(change, in_bucket);
-    }
     if (session == 0 || change == NULL || change->session == session) {
         return;
     }
@@ -404,7 +399,7 @@ static void see_locked(struct shares *shares, uint64_t session, uint64_t ino)
 void shares_see(struct shares *shares, uint64_t session, uint64_t ino)
 {
     (void)pthread_mutex_lock(&shares->lock);
-    if (shares->buckets != NULL) {
+    if (shares->changed != NULL) {
         see_locked(shares, session, ino);
     }
     (void)pthread_mutex_unlock(&shares->lock);
@@ -420,10 +415,8 @@ static void note_change_locked(struct shares *shares,
         shares->unknown_ms = shares->mono_ms() + SHARE_TERM_MS;
         return;
     }
-    *change = (struct change){ .ino = ino,
-                               .session = session,
-                               .moment = shares->moment };
-    LIST_INSERT_HEAD(&bucket_of(shares, ino)->changes, change, in_bucket);
+    *change = (struct change){ .session = session, .moment = shares->moment };
+    hash_table_insert(&shares->changes_by_ino, &change->link, hash_u64(ino));
     STAILQ_INSERT_TAIL(&shares->changes, change, by_age);
 }
 
@@ -438,7 +431,7 @@ static void forget_changes_locked(struct shares *shares)
             }
         }
         STAILQ_REMOVE_HEAD(&shares->changes, by_age);
-        LIST_REMOVE(oldest, in_bucket);
+        hash_table_remove(&shares->changes_by_ino, &oldest->link);
         free(oldest);
     }
 }
@@ -448,15 +441,15 @@ static void change_locked(struct shares *shares,
                           uint64_t ino,
                           bool waits)
 {
-    struct bucket *bucket = bucket_of(shares, ino);
-
     if (waits) {
         see_locked(shares, session, ino);
         note_change_locked(shares, session, ino);
     }
-    bucket->changed = shares->moment + 1;
-    for (struct share *s = bucket->shares; s != NULL; s = s->next) {
-        if (s->ino != ino || s->holder->session == session) {
+    *changed_of(shares, ino) = shares->moment + 1;
+    HASH_TABLE_FOR_EACH_MATCH (link, &shares->by_ino, hash_u64(ino)) {
+        struct share *s = HASH_ENTRY(link, struct share, link);
+
+        if (s->holder->session == session) {
             continue;
         }
         if (s->recalled <= s->granted) {
@@ -477,7 +470,7 @@ void shares_change(struct shares *shares,
                    bool waits)
 {
     (void)pthread_mutex_lock(&shares->lock);
-    if (shares->buckets != NULL) {
+    if (shares->changed != NULL) {
         change_locked(shares, session, ino, waits && session != 0);
     }
     (void)pthread_mutex_unlock(&shares->lock);
@@ -525,24 +518,34 @@ static struct share *add_share_locked(struct shares *shares,
                                       struct holder *holder,
                                       uint64_t ino)
 {
-    struct bucket *bucket = bucket_of(shares, ino);
     struct share *share;
 
     if (holder->n_shares >= SHARES_OF_SESSION_MAX ||
-        shares->n_shares >= SHARES_MAX) {
+        shares->by_ino.n_entries >= SHARES_MAX) {
         make_room_locked(shares, holder);
         return NULL;
     }
     share = malloc(sizeof *share);
     if (share != NULL) {
-        *share = (struct share){ .next = bucket->shares,
-                                 .holder = holder,
-                                 .ino = ino };
-        bucket->shares = share;
+        *share = (struct share){ .holder = holder, .ino = ino };
+        hash_table_insert(&shares->by_ino, &share->link, hash_u64(ino));
         holder->n_shares++;
-        shares->n_shares++;
     }
     return share;
+}
+
+static struct share *find_share_locked(const struct shares *shares,
+                                       const struct holder *holder,
+                                       uint64_t ino)
+{
+    HASH_TABLE_FOR_EACH_MATCH (link, &shares->by_ino, hash_u64(ino)) {
+        struct share *share = HASH_ENTRY(link, struct share, link);
+
+        if (share->holder == holder) {
+            return share;
+        }
+    }
+    return NULL;
 }
 
 static bool grant_locked(struct shares *shares,
@@ -551,17 +554,14 @@ static bool grant_locked(struct shares *shares,
                          uint64_t moment)
 {
     struct holder *holder = *link_of_locked(shares, session);
-    struct share *share = bucket_of(shares, ino)->shares;
+    struct share *share;
 
     see_locked(shares, session, ino);
     if (holder == NULL || shares->mono_ms() >= holder->until_ms ||
-        moment < shares->first_moment ||
-        moment < bucket_of(shares, ino)->changed) {
+        moment < shares->first_moment || moment < *changed_of(shares, ino)) {
         return false;
     }
-    while (share != NULL && (share->ino != ino || share->holder != holder)) {
-        share = share->next;
-    }
+    share = find_share_locked(shares, holder, ino);
     if (share == NULL) {
         share = add_share_locked(shares, holder, ino);
     }
@@ -580,7 +580,7 @@ bool shares_grant(struct shares *shares,
 
     (void)pthread_mutex_lock(&shares->lock);
     is_granted =
-        shares->buckets != NULL && grant_locked(shares, session, ino, moment);
+        shares->changed != NULL && grant_locked(shares, session, ino, moment);
     (void)pthread_mutex_unlock(&shares->lock);
     return is_granted;
 }
@@ -593,8 +593,10 @@ static void resign_locked(struct shares *shares)
         remove_holder_locked(shares, &shares->holders);
     }
     forget_changes_locked(shares);
-    free(shares->buckets);
-    shares->buckets = NULL;
+    hash_table_close(&shares->by_ino);
+    hash_table_close(&shares->changes_by_ino);
+    free(shares->changed);
+    shares->changed = NULL;
 }
 
 void shares_resign(struct shares *shares)
@@ -632,8 +634,8 @@ int shares_lead(struct shares *shares,
     shares->first_number = raft_term << NUMBER_SHIFT;
     shares->first_moment = ++shares->moment;
     shares->first_ticket = ++shares->ticket;
-    shares->buckets = calloc(BUCKETS, sizeof *shares->buckets);
-    rc = shares->buckets != NULL ? 0 : -ENOMEM;
+    shares->changed = calloc(CHANGED_SLOTS, sizeof *shares->changed);
+    rc = shares->changed != NULL ? 0 : -ENOMEM;
     for (size_t i = 0; i < n_sessions && rc == 0; i++) {
         rc = inherit_locked(shares, sessions[i]);
     }

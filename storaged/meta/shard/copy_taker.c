@@ -10,8 +10,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "proto/raft.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
@@ -148,16 +150,8 @@ static int remember_checksum(struct take *take, uint32_t checksum)
 {
     size_t i = (size_t)(take->offset / META_COPY_CHUNK);
 
-    if (i == take->capacity) {
-        size_t capacity = take->capacity > 0 ? 2 * take->capacity : 64;
-        uint32_t *checksums =
-            reallocarray(take->checksums, capacity, sizeof *checksums);
-
-        if (checksums == NULL) {
-            return -ENOMEM;
-        }
-        take->checksums = checksums;
-        take->capacity = capacity;
+    if (ARRAY_RESERVE(&take->checksums, &take->capacity, i + 1) != 0) {
+        return -ENOMEM;
     }
     take->checksums[i] = htole32(checksum);
     return 0;
@@ -165,21 +159,9 @@ static int remember_checksum(struct take *take, uint32_t checksum)
 
 static int write_piece(struct take *take, size_t size)
 {
-    size_t n_done = 0;
+    int rc = fd_pwrite_all(take->fd, take->data, size, take->offset);
 
-    while (n_done < size) {
-        ssize_t n = pwrite(take->fd, take->data + n_done, size - n_done,
-                           (off_t)(take->offset + n_done));
-
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n <= 0) {
-            return n < 0 && errno == ENOSPC ? -ENOSPC : -EIO;
-        }
-        n_done += (size_t)n;
-    }
-    return 0;
+    return rc == 0 || rc == -ENOSPC ? rc : -EIO;
 }
 
 /* The first piece of a copy says what it is of. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/buf.h"
 #include "common/container.h"
 #include "common/log.h"
@@ -27,31 +28,12 @@ struct applied {
 /* ---------------------------------------------------------------- queueing */
 
 /* Double an array when it is full. Errors: -ENOMEM */
-static int make_room(void **array, size_t n, size_t *capacity, size_t size)
-{
-    size_t wanted = *capacity > 0 ? 2 * *capacity : 16;
-    void *grown;
-
-    if (n < *capacity) {
-        return 0;
-    }
-    grown = reallocarray(*array, wanted, size);
-    if (grown == NULL) {
-        return -ENOMEM;
-    }
-    *array = grown;
-    *capacity = wanted;
-    return 0;
-}
-
 static int push_committed_locked(struct shard *shard,
                                  const struct log_entry *entry)
 {
-    void *array = shard->committed;
-    int rc = make_room(&array, shard->n_committed, &shard->committed_capacity,
-                       sizeof *shard->committed);
+    int rc = ARRAY_RESERVE(&shard->committed, &shard->committed_capacity,
+                           shard->n_committed + 1);
 
-    shard->committed = array;
     if (rc == 0) {
         shard->committed[shard->n_committed] = *entry;
         shard->committed[shard->n_committed].data =
@@ -80,14 +62,11 @@ int shard_queue_committed(struct shard *shard,
 
 int shard_queue_role(struct shard *shard, bool leads, uint64_t term)
 {
-    void *array;
     int rc;
 
     (void)pthread_mutex_lock(&shard->lock);
-    array = shard->roles;
-    rc = make_room(&array, shard->n_roles, &shard->roles_capacity,
-                   sizeof *shard->roles);
-    shard->roles = array;
+    rc = ARRAY_RESERVE(&shard->roles, &shard->roles_capacity,
+                       shard->n_roles + 1);
     if (rc == 0) {
         shard->roles[shard->n_roles++] = (struct shard_role){ leads, term };
     }

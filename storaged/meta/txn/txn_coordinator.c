@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/txn/txn_internal.h"
 
@@ -51,14 +52,10 @@ static void note_intent(struct txn_coordinator *c,
     struct txn_orphan *orphan = find_orphan(c, intent);
 
     if (orphan == NULL) {
-        struct txn_orphan *orphans =
-            reallocarray(c->orphans, c->n_orphans + 1, sizeof *orphans);
-
-        if (orphans == NULL) {
-            return; /* the next time */
+        if (ARRAY_GROW(&c->orphans, c->n_orphans) != 0) {
+            return; /* the next scan finds it again */
         }
-        c->orphans = orphans;
-        orphan = &orphans[c->n_orphans++];
+        orphan = &c->orphans[c->n_orphans++];
         *orphan = (struct txn_orphan){ .intent = *intent,
                                        .due_ms = now_ms + TXN_ORPHAN_MS };
     }
