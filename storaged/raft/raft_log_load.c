@@ -148,7 +148,6 @@ static int load_entries(struct raft_log *log,
                         struct errmsg *msg)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_ENTRY_ALL);
-
     int64_t key = group;
     int rc;
 

@@ -12,24 +12,6 @@
 #include "common/clock.h"
 #include "storaged/raft/raft_node_internal.h"
 
-int node_grow(void *array, size_t n, size_t *capacity, size_t size)
-{
-    void *old;
-    void *more;
-
-    if (n < *capacity) {
-        return 0;
-    }
-    memcpy(&old, array, sizeof old);
-    more = reallocarray(old, *capacity > 0 ? 2 * *capacity : 8, size);
-    if (more == NULL) {
-        return -ENOMEM;
-    }
-    memcpy(array, &more, sizeof more);
-    *capacity = *capacity > 0 ? 2 * *capacity : 8;
-    return 0;
-}
-
 /* --------------------------------------------------------------------- inbox
  */
 
@@ -326,15 +308,12 @@ static void set_defaults(struct raft_node *node)
 
 static void init_locks(struct raft_node *node)
 {
-
     (void)pthread_mutex_init(&node->inbox.lock, NULL);
     clock_cond_init(&node->inbox.wake);
     (void)pthread_cond_init(&node->inbox.done, NULL);
     (void)pthread_mutex_init(&node->writer.lock, NULL);
-    (void)pthread_cond_init(&node->writer.wake, NULL);
     (void)pthread_cond_init(&node->writer.idle, NULL);
-    (void)pthread_mutex_init(&node->keeper.lock, NULL);
-    (void)pthread_cond_init(&node->keeper.wake, NULL);
+    (void)pthread_mutex_init(&node->restarter.lock, NULL);
     (void)pthread_mutex_init(&node->log_lock, NULL);
     (void)pthread_mutex_init(&node->table_lock, NULL);
     (void)pthread_cond_init(&node->view_changed, NULL);
@@ -353,7 +332,7 @@ int raft_node_new(const struct raft_node_config *config,
     }
     init_locks(node);
     node_input_init(&node->inbox.input);
-    node->keeper.replicas_end = &node->keeper.replicas;
+    STAILQ_INIT(&node->restarter.replicas);
     node->next_due_ms = UINT64_MAX;
     node->now_ms = (uint64_t)clock_mono_ms();
     node->config = *config;
@@ -392,8 +371,8 @@ int raft_node_start(struct raft_node *node)
         }
     }
     if (rc != 0) {
-        restarter_stop(node);
-        writer_stop(node);
+        worker_stop(&node->restarter.worker);
+        worker_stop(&node->writer.worker);
     }
     return rc;
 }
@@ -429,9 +408,9 @@ void raft_node_stop(struct raft_node *node)
     (void)pthread_mutex_unlock(&node->inbox.lock);
     if (state == NODE_RUNNING) {
         (void)pthread_join(node->thread, NULL);
-        restarter_stop(node);
+        worker_stop(&node->restarter.worker);
         node_finish_writing(node);
-        writer_stop(node);
+        worker_stop(&node->writer.worker);
     }
     if (state == NODE_NEW || state == NODE_RUNNING) {
         cancel_all(node);
@@ -464,10 +443,8 @@ void raft_node_free(struct raft_node *node)
     (void)pthread_cond_destroy(&node->inbox.wake);
     (void)pthread_cond_destroy(&node->inbox.done);
     (void)pthread_mutex_destroy(&node->writer.lock);
-    (void)pthread_cond_destroy(&node->writer.wake);
     (void)pthread_cond_destroy(&node->writer.idle);
-    (void)pthread_mutex_destroy(&node->keeper.lock);
-    (void)pthread_cond_destroy(&node->keeper.wake);
+    (void)pthread_mutex_destroy(&node->restarter.lock);
     (void)pthread_mutex_destroy(&node->log_lock);
     (void)pthread_cond_destroy(&node->view_changed);
     (void)pthread_mutex_destroy(&node->table_lock);

@@ -5,22 +5,24 @@
  *   raft_replica.c one replica on the raft thread: its group's callbacks are
  *                  queued and delivered in order
  *   raft_writer.c  the log thread
- *   raft_restart.c adding and removing replicas; the restart thread ("keeper")
+ *   raft_restart.c adding and removing replicas; the restart thread
  *
  * Locks. None is taken while another is held, except inbox.lock inside
  * log_lock:
- *   inbox.lock   the input queued for the raft thread
- *   table_lock   the table of replicas, as other threads see it
- *   writer.lock  the turn passed between the raft thread and the log thread
- *   log_lock     the log; held during log operations
- *   keeper.lock  the work queued for the restart thread */
+ *   inbox.lock      the input queued for the raft thread
+ *   table_lock      the table of replicas, as other threads see it
+ *   writer.lock     the turn passed between the raft thread and the log thread
+ *   log_lock        the log; held during log operations
+ *   restarter.lock  the work queued for the restart thread */
 #pragma once
 
 #include <pthread.h>
 #include <stddef.h>
+#include <sys/queue.h>
 
 #include "common/log.h"
 #include "common/metrics.h"
+#include "common/thread/worker.h"
 #include "storaged/raft/raft_group.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/raft/raft_node.h"
@@ -67,13 +69,10 @@ struct log_turn {
 };
 
 struct log_writer {
-    pthread_t thread;
-    bool is_started;
+    struct worker worker;
     pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t wake;
     pthread_cond_t idle;
     bool has_turn; /* the log thread owns `turn` */
-    bool is_ending;
     struct log_turn turn;
     struct metric_calls syncs; /* atomic: turns that have written */
 };
@@ -146,7 +145,7 @@ struct node_replica {
     struct raft_saved saved;
     uint64_t applied;
     struct errmsg why;
-    struct node_replica *next_restart;
+    STAILQ_ENTRY(node_replica) restart_link;
 };
 
 /* ---------------------------------------------------------------------- node
@@ -195,14 +194,10 @@ struct node_inbox {
 };
 
 struct log_restarter {
-    pthread_t thread;
-    bool is_started;
-    pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t wake;
-    bool is_ending;
-    bool wants_log;                /* the log must be reopened */
-    struct node_replica *replicas; /* borrowed: to be restarted */
-    struct node_replica **replicas_end;
+    struct worker worker;
+    pthread_mutex_t lock;                 /* guards what follows */
+    bool wants_log;                       /* the log must be reopened */
+    STAILQ_HEAD(, node_replica) replicas; /* borrowed: to be restarted */
 };
 
 struct raft_node {
@@ -213,7 +208,7 @@ struct raft_node {
 
     struct node_inbox inbox;
     struct log_writer writer;
-    struct log_restarter keeper;
+    struct log_restarter restarter;
 
     pthread_mutex_t log_lock; /* guards the log */
     struct raft_log *log;     /* owned; NULL: failed, not open again yet */
@@ -267,8 +262,6 @@ void node_wake_locked(struct raft_node *node);
  * the notification arrives before the log is reopened. */
 void node_tell_log_failed(struct raft_node *node);
 void node_input_init(struct node_input *input);
-/* Make room for one more element in an owned array. Errors: -ENOMEM */
-MUST_CHECK int node_grow(void *array, size_t n, size_t *capacity, size_t size);
 
 /* raft_turn.c */
 void *node_raft_thread(void *arg);
@@ -318,8 +311,7 @@ void replica_free(struct node_replica *replica);
 
 /* raft_writer.c */
 MUST_CHECK int writer_start(struct raft_node *node);
-/* Stop the log thread, which must be idle. */
-void writer_stop(struct raft_node *node);
+
 /* Add to the turn that is being gathered. Raft thread. Errors: -ENOMEM */
 MUST_CHECK int writer_add(struct node_replica *replica,
                           const struct raft_write *write);
@@ -337,7 +329,7 @@ void log_turn_free(struct log_turn *turn);
 
 /* raft_restart.c */
 MUST_CHECK int restarter_start(struct raft_node *node);
-void restarter_stop(struct raft_node *node);
+
 /* Request the restart of a failed replica. Raft thread only. */
 void restarter_restart(struct node_replica *replica);
 void restarter_open_log(struct raft_node *node);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/container.h"
 #include "storaged/raft/raft_node_internal.h"
 
 #define COMPLAINT_PERIOD_MS 60000
@@ -261,8 +262,8 @@ struct remove_job {
     bool forget;
 };
 
-/* The replica is not with the keeper. What the log thread may have of it comes
- * before the item that the job waits for. */
+/* The restart thread must not own the replica. The job waits for a log item
+ * that follows all pending writes of the replica. */
 static bool take_out(struct node_replica *replica, struct node_job *job)
 {
     struct raft_node *node = replica->node;
@@ -309,12 +310,11 @@ int raft_node_remove(struct raft_node *node, uint32_t group, bool forget)
 /* ---------------------------------------------------------- starting again
  */
 
-/* The keeper has done what it can. */
+/* The restart thread has finished with the replica. */
 static bool run_restarted(struct raft_node *node, struct node_job *job)
 {
     struct node_replica *replica =
-        (struct node_replica *)((char *)job -
-                                offsetof(struct node_replica, restarted));
+        CONTAINER_OF(job, struct node_replica, restarted);
     bool is_started = job->rc == 0;
 
     if (replica->leaving != NULL) {
@@ -348,15 +348,13 @@ static bool run_restarted(struct raft_node *node, struct node_job *job)
 
 void restarter_restart(struct node_replica *replica)
 {
-    struct log_restarter *keeper = &replica->node->keeper;
+    struct log_restarter *restarter = &replica->node->restarter;
 
     replica->state = REPLICA_RESTARTING;
-    replica->next_restart = NULL;
-    (void)pthread_mutex_lock(&keeper->lock);
-    *keeper->replicas_end = replica;
-    keeper->replicas_end = &replica->next_restart;
-    (void)pthread_cond_signal(&keeper->wake);
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_lock(&restarter->lock);
+    STAILQ_INSERT_TAIL(&restarter->replicas, replica, restart_link);
+    (void)pthread_mutex_unlock(&restarter->lock);
+    worker_wake(&restarter->worker);
 }
 
 static bool run_reopened(struct raft_node *node, struct node_job *job)
@@ -382,10 +380,10 @@ static bool run_reopened(struct raft_node *node, struct node_job *job)
 void restarter_open_log(struct raft_node *node)
 {
     node->reopened.run = run_reopened;
-    (void)pthread_mutex_lock(&node->keeper.lock);
-    node->keeper.wants_log = true;
-    (void)pthread_cond_signal(&node->keeper.wake);
-    (void)pthread_mutex_unlock(&node->keeper.lock);
+    (void)pthread_mutex_lock(&node->restarter.lock);
+    node->restarter.wants_log = true;
+    (void)pthread_mutex_unlock(&node->restarter.lock);
+    worker_wake(&node->restarter.worker);
 }
 
 static int open_again(struct raft_node *node)
@@ -406,71 +404,34 @@ static int open_again(struct raft_node *node)
     return rc;
 }
 
-/* Wait for work: a replica, or NULL for the log. Says false at the end. */
-static bool restarter_wait(struct log_restarter *keeper,
-                           struct node_replica **ret_replica)
+/* worker_step: reopen the log or, after that, prepare one replica. */
+static int64_t restart_next(void *context)
 {
-    bool goes_on;
-
-    (void)pthread_mutex_lock(&keeper->lock);
-    while (!keeper->is_ending && !keeper->wants_log &&
-           keeper->replicas == NULL) {
-        (void)pthread_cond_wait(&keeper->wake, &keeper->lock);
-    }
-    goes_on = !keeper->is_ending;
-    *ret_replica = NULL;
-    if (goes_on && keeper->wants_log) {
-        keeper->wants_log = false;
-    } else if (goes_on) {
-        *ret_replica = keeper->replicas;
-        keeper->replicas = (*ret_replica)->next_restart;
-        if (keeper->replicas == NULL) {
-            keeper->replicas_end = &keeper->replicas;
-        }
-    }
-    (void)pthread_mutex_unlock(&keeper->lock);
-    return goes_on;
-}
-
-static void *restarter_thread(void *arg)
-{
-    struct raft_node *node = arg;
+    struct raft_node *node = context;
+    struct log_restarter *restarter = &node->restarter;
     struct node_replica *replica;
+    bool wants_log;
 
-    while (restarter_wait(&node->keeper, &replica)) {
-        if (replica == NULL) {
-            node->reopened.rc = open_again(node);
-            node_post_job(node, &node->reopened);
-        } else {
-            replica->restarted.rc = prepare(replica, NULL, &replica->why);
-            node_post_job(node, &replica->restarted);
-        }
+    (void)pthread_mutex_lock(&restarter->lock);
+    wants_log = restarter->wants_log;
+    restarter->wants_log = false;
+    replica = wants_log ? NULL : STAILQ_FIRST(&restarter->replicas);
+    if (replica != NULL) {
+        STAILQ_REMOVE_HEAD(&restarter->replicas, restart_link);
     }
-    return NULL;
+    (void)pthread_mutex_unlock(&restarter->lock);
+    if (wants_log) {
+        node->reopened.rc = open_again(node);
+        node_post_job(node, &node->reopened);
+    } else if (replica != NULL) {
+        replica->restarted.rc = prepare(replica, NULL, &replica->why);
+        node_post_job(node, &replica->restarted);
+    }
+    return wants_log || replica != NULL ? 0 : WORKER_NO_TIMER;
 }
 
 int restarter_start(struct raft_node *node)
 {
-    node->keeper.is_ending = false;
-    if (pthread_create(&node->keeper.thread, NULL, restarter_thread, node) !=
-        0) {
-        return -EAGAIN;
-    }
-    node->keeper.is_started = true;
-    return 0;
-}
-
-void restarter_stop(struct raft_node *node)
-{
-    struct log_restarter *keeper = &node->keeper;
-
-    if (!keeper->is_started) {
-        return;
-    }
-    (void)pthread_mutex_lock(&keeper->lock);
-    keeper->is_ending = true;
-    (void)pthread_cond_signal(&keeper->wake);
-    (void)pthread_mutex_unlock(&keeper->lock);
-    (void)pthread_join(keeper->thread, NULL);
-    keeper->is_started = false;
+    return worker_start(&node->restarter.worker, "raft_restart", restart_next,
+                        node, 0);
 }

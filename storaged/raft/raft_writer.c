@@ -219,25 +219,19 @@ static void do_turn(struct raft_node *node)
     (void)pthread_mutex_unlock(&node->log_lock);
 }
 
-static void *log_thread(void *arg)
+/* worker_step */
+static int64_t write_pending_turn(void *context)
 {
-    struct raft_node *node = arg;
-    struct log_writer *writer = &node->writer;
+    struct raft_node *node = context;
+    bool has_turn;
 
-    (void)pthread_mutex_lock(&writer->lock);
-    while (true) {
-        while (!writer->has_turn && !writer->is_ending) {
-            (void)pthread_cond_wait(&writer->wake, &writer->lock);
-        }
-        if (!writer->has_turn) {
-            break;
-        }
-        (void)pthread_mutex_unlock(&writer->lock);
+    (void)pthread_mutex_lock(&node->writer.lock);
+    has_turn = node->writer.has_turn;
+    (void)pthread_mutex_unlock(&node->writer.lock);
+    if (has_turn) {
         do_turn(node);
-        (void)pthread_mutex_lock(&writer->lock);
     }
-    (void)pthread_mutex_unlock(&writer->lock);
-    return NULL;
+    return WORKER_NO_TIMER;
 }
 
 void writer_hand_over(struct raft_node *node)
@@ -253,8 +247,8 @@ void writer_hand_over(struct raft_node *node)
     (void)pthread_mutex_lock(&writer->lock);
     writer->turn = node->gathering;
     writer->has_turn = true;
-    (void)pthread_cond_signal(&writer->wake);
     (void)pthread_mutex_unlock(&writer->lock);
+    worker_wake(&writer->worker);
     node->gathering = empty;
 }
 
@@ -272,27 +266,6 @@ void writer_take(struct raft_node *node)
 
 int writer_start(struct raft_node *node)
 {
-    struct log_writer *writer = &node->writer;
-
-    writer->is_ending = false;
-    if (pthread_create(&writer->thread, NULL, log_thread, node) != 0) {
-        return -EAGAIN;
-    }
-    writer->is_started = true;
-    return 0;
-}
-
-void writer_stop(struct raft_node *node)
-{
-    struct log_writer *writer = &node->writer;
-
-    if (!writer->is_started) {
-        return;
-    }
-    (void)pthread_mutex_lock(&writer->lock);
-    writer->is_ending = true;
-    (void)pthread_cond_signal(&writer->wake);
-    (void)pthread_mutex_unlock(&writer->lock);
-    (void)pthread_join(writer->thread, NULL);
-    writer->is_started = false;
+    return worker_start(&node->writer.worker, "raft_log", write_pending_turn,
+                        node, 0);
 }

@@ -35,10 +35,10 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
 #include "proto/validate.h"
 
@@ -51,9 +51,9 @@
  * that the reads rely on, to see whether it is well. */
 #define PROBE_MS 1000
 
-/* The keeper stays awake for so many of its rounds without reads: waking it up
- * is dearer than those. */
-#define KEEPER_ROUNDS 20
+/* The worker keeps its timer for this many rounds without reads, because that
+ * costs less than waking it for each read. */
+#define IDLE_ROUNDS 20
 
 /* Another node. Never freed before the check. */
 struct node {
@@ -74,12 +74,12 @@ struct node {
 struct read_check {
     struct read_check_config config;
     struct rpc_method method;
-    pthread_t keeper;
+    struct worker worker; /* handles timeouts */
 
     pthread_mutex_t lock; /* guards what follows; taken before the queue's */
-    pthread_cond_t wake;  /* for the keeper: is_asleep or is_running cleared */
     bool is_running;
-    bool is_asleep;               /* the keeper waits to be woken */
+    unsigned
+        n_idle; /* rounds without reads; at IDLE_ROUNDS the worker sleeps */
     struct rpc_queue *queue;      /* owned; on a poller of the server */
     uint64_t serial;              /* last one given */
     struct node *nodes;           /* owned */
@@ -475,7 +475,7 @@ static void on_answer(struct rpc_call *call)
     run_ready(check, &results);
 }
 
-/* ------------------------------------------------------------------- keeper */
+/* ------------------------------------------------------------------- worker */
 
 /* Give up reads that are too old, and ask all voters for those that wait. */
 static void look_after_locked(struct read_check *check, struct results *results)
@@ -502,50 +502,21 @@ static void look_after_locked(struct read_check *check, struct results *results)
     ask_wanted_locked(check);
 }
 
-static void sleep_locked(struct read_check *check)
-{
-    int64_t end_ns =
-        clock_mono_ns() + (int64_t)1000000 * READ_CHECK_FALLBACK_MS;
-    const struct timespec end = { .tv_sec = end_ns / 1000000000,
-                                  .tv_nsec = end_ns % 1000000000 };
-
-    if (check->is_running) {
-        (void)pthread_cond_clockwait(&check->wake, &check->lock,
-                                     CLOCK_MONOTONIC, &end);
-    }
-}
-
-static void sleep_until_woken_locked(struct read_check *check)
-{
-    check->is_asleep = true;
-    while (check->is_running && check->is_asleep) {
-        (void)pthread_cond_wait(&check->wake, &check->lock);
-    }
-    check->is_asleep = false;
-}
-
-static void *keep(void *context)
+/* worker_step */
+static int64_t watch_reads(void *context)
 {
     struct read_check *check = context;
     struct results results;
-    unsigned n_idle = 0;
+    bool sleeps;
 
+    results_init(&results);
     (void)pthread_mutex_lock(&check->lock);
-    while (check->is_running) {
-        n_idle = check->waiting == NULL ? n_idle + 1 : 0;
-        if (n_idle < KEEPER_ROUNDS) {
-            sleep_locked(check);
-        } else {
-            sleep_until_woken_locked(check);
-        }
-        results_init(&results);
-        look_after_locked(check, &results);
-        (void)pthread_mutex_unlock(&check->lock);
-        run_ready(check, &results);
-        (void)pthread_mutex_lock(&check->lock);
-    }
+    look_after_locked(check, &results);
+    check->n_idle = check->waiting == NULL ? check->n_idle + 1 : 0;
+    sleeps = check->n_idle >= IDLE_ROUNDS;
     (void)pthread_mutex_unlock(&check->lock);
-    return NULL;
+    run_ready(check, &results);
+    return sleeps ? WORKER_NO_TIMER : READ_CHECK_FALLBACK_MS;
 }
 
 /* --------------------------------------------------------------- submissions
@@ -557,9 +528,9 @@ static void append_locked(struct read_check *check,
     request->serial = ++check->serial;
     *check->waiting_end = request;
     check->waiting_end = &request->next;
-    if (check->is_asleep) {
-        check->is_asleep = false;
-        (void)pthread_cond_signal(&check->wake);
+    if (check->n_idle >= IDLE_ROUNDS) {
+        check->n_idle = 0;
+        worker_wake(&check->worker);
     }
 }
 
@@ -680,7 +651,6 @@ int read_check_new(const struct read_check_config *config,
     };
     check->waiting_end = &check->waiting;
     (void)pthread_mutex_init(&check->lock, NULL);
-    (void)pthread_cond_init(&check->wake, NULL);
     *ret_check = check;
     return 0;
 }
@@ -698,7 +668,7 @@ int read_check_start(struct read_check *check, struct rpc_server *server)
         return rc;
     }
     (void)pthread_mutex_lock(&check->lock);
-    rc = -pthread_create(&check->keeper, NULL, keep, check);
+    rc = worker_start(&check->worker, "read_check", watch_reads, check, 0);
     check->is_running = rc == 0;
     (void)pthread_mutex_unlock(&check->lock);
     if (rc != 0) {
@@ -717,14 +687,13 @@ void read_check_stop(struct read_check *check)
     (void)pthread_mutex_lock(&check->lock);
     was_running = check->is_running;
     check->is_running = false;
-    (void)pthread_cond_signal(&check->wake);
     while (check->waiting != NULL) {
         settle_locked(check, &check->waiting, -EREMCHG, &results);
     }
     (void)pthread_mutex_unlock(&check->lock);
     run_ready(check, &results);
     if (was_running) {
-        (void)pthread_join(check->keeper, NULL);
+        worker_stop(&check->worker);
         rpc_queue_free(check->queue);
         check->queue = NULL;
     }
@@ -742,7 +711,6 @@ void read_check_free(struct read_check *check)
         check->nodes = node->next;
         free(node);
     }
-    (void)pthread_cond_destroy(&check->wake);
     (void)pthread_mutex_destroy(&check->lock);
     free(check);
 }

@@ -190,13 +190,13 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
         rc = room_new(metadata);
     }
     if (rc == 0) {
-        rc = task_pool_new(APPLIERS, &metadata->appliers);
+        rc = thread_pool_new("apply", APPLIERS, &metadata->appliers);
     }
     if (rc == 0) {
-        rc = task_pool_new(KEEPERS, &metadata->keepers);
+        rc = thread_pool_new("checkpoint", KEEPERS, &metadata->keepers);
     }
     if (rc == 0) {
-        rc = task_pool_new(INSTALLERS, &metadata->installers);
+        rc = thread_pool_new("install", INSTALLERS, &metadata->installers);
     }
     return rc;
 }
@@ -258,9 +258,9 @@ void metadata_free(struct metadata *metadata)
         return;
     }
     assert(metadata->raft == NULL);
-    task_pool_free(metadata->installers);
-    task_pool_free(metadata->keepers);
-    task_pool_free(metadata->appliers);
+    thread_pool_free(metadata->installers);
+    thread_pool_free(metadata->keepers);
+    thread_pool_free(metadata->appliers);
     meta_room_free(metadata->room);
     txn_runner_free(metadata->txns);
     copy_source_free(metadata->copies);

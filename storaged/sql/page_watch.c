@@ -77,8 +77,7 @@ bool page_watch_next(const char *directory, char path[PATH_MAX])
     const struct page_watch *w;
 
     (void)pthread_mutex_lock(&lock);
-    LIST_FOREACH(w, &watches, link)
-    {
+    LIST_FOREACH (w, &watches, link) {
         if (strncmp(w->given, directory, length) == 0 &&
             w->given[length] == '/' && strcmp(w->given, path) > 0 &&
             (next == NULL || strcmp(w->given, next) < 0)) {

@@ -137,9 +137,9 @@ static void start_host(struct shard_world *world)
     ck_assert_msg(raft_node_new(&raft, &world->raft, &msg) == 0, "%s",
                   msg.text);
     ck_assert_int_eq(read_check_new(&reads, &world->reads), 0);
-    ck_assert_int_eq(task_pool_new(1, &world->appliers), 0);
-    ck_assert_int_eq(task_pool_new(1, &world->keepers), 0);
-    ck_assert_int_eq(task_pool_new(1, &world->installers), 0);
+    ck_assert_int_eq(thread_pool_new("apply", 1, &world->appliers), 0);
+    ck_assert_int_eq(thread_pool_new("checkpoint", 1, &world->keepers), 0);
+    ck_assert_int_eq(thread_pool_new("install", 1, &world->installers), 0);
     world->host =
         (struct shard_host){ world->raft,    world->reads,      world->appliers,
                              world->keepers, world->installers, NULL };
@@ -187,9 +187,9 @@ void shard_world_stop(struct shard_world *world)
     shard_free(world->shard);
     raft_node_free(world->raft);
     read_check_free(world->reads);
-    task_pool_free(world->installers);
-    task_pool_free(world->keepers);
-    task_pool_free(world->appliers);
+    thread_pool_free(world->installers);
+    thread_pool_free(world->keepers);
+    thread_pool_free(world->appliers);
     world->shard = NULL;
 }
 

@@ -10,7 +10,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/block.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/query/meta_read.h"
@@ -55,8 +55,8 @@ struct waiting_list {
 
 struct garbage {
     struct garbage_config config;
-    struct keeper *keeper;   /* owned */
-    struct rpc_queue *queue; /* owned; the keeper thread's */
+    struct worker worker;
+    struct rpc_queue *queue; /* owned; used by the worker only */
     struct target *targets;  /* owned: one for each node of the map */
     size_t n_calls;          /* under way */
 
@@ -231,7 +231,7 @@ static void tell_nodes(struct garbage *garbage)
     }
     while (garbage->n_calls > 0) {
         (void)rpc_queue_wait(garbage->queue, clock_mono_ms() + CALL_WAIT_MS);
-        for (size_t i = 0; keeper_is_stopping(garbage->keeper) && i < n_nodes;
+        for (size_t i = 0; worker_is_stopping(&garbage->worker) && i < n_nodes;
              i++) {
             if (garbage->targets[i].calling) {
                 rpc_call_cancel(&garbage->targets[i].call);
@@ -246,7 +246,7 @@ static bool is_stopping(void *context)
 {
     const struct garbage *garbage = context;
 
-    return keeper_is_stopping(garbage->keeper);
+    return worker_is_stopping(&garbage->worker);
 }
 
 /* Remove the objects from the portion that a majority of the replicas does not
@@ -520,7 +520,7 @@ static int pass(struct garbage *garbage)
             tell_nodes(garbage);
         }
         rc = settle_portion(garbage);
-    } while (rc == 0 && !keeper_is_stopping(garbage->keeper));
+    } while (rc == 0 && !worker_is_stopping(&garbage->worker));
     waiting_swap(garbage);
     return rc;
 }
@@ -562,10 +562,6 @@ int garbage_new(const struct garbage_config *config,
     garbage->config.map = cluster_map_ref(config->map);
     rc = make_targets(garbage, config->map, &garbage->targets);
     if (rc == 0) {
-        rc = keeper_new(garbage_step, garbage, GARBAGE_PERIOD_MS,
-                        &garbage->keeper);
-    }
-    if (rc == 0) {
         rc = rpc_queue_new(config->rpc, &garbage->queue);
     }
     if (rc < 0) {
@@ -584,7 +580,6 @@ void garbage_free(struct garbage *garbage)
     if (garbage->queue != NULL) {
         rpc_queue_free(garbage->queue);
     }
-    keeper_free(garbage->keeper);
     free(garbage->waiting.items);
     free(garbage->next.items);
     free(garbage->targets);
@@ -594,15 +589,16 @@ void garbage_free(struct garbage *garbage)
 
 int garbage_start(struct garbage *garbage)
 {
-    return keeper_start(garbage->keeper);
+    return worker_start(&garbage->worker, "garbage", garbage_step, garbage,
+                        GARBAGE_PERIOD_MS);
 }
 
 void garbage_stop(struct garbage *garbage)
 {
-    keeper_stop(garbage->keeper);
+    worker_stop(&garbage->worker);
 }
 
 void garbage_wake(struct garbage *garbage)
 {
-    keeper_wake(garbage->keeper);
+    worker_wake(&garbage->worker);
 }

@@ -8,7 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/meta/jobs/heal_verify.h"
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/speed.h"
@@ -32,7 +32,7 @@
 
 struct healer {
     struct healer_config config;
-    struct keeper *keeper;      /* owned */
+    struct worker worker;
     struct cluster_map *map;    /* counted: that `nodes` follows */
     struct heal_nodes *nodes;   /* owned */
     struct heal_work *work;     /* owned */
@@ -60,7 +60,7 @@ static bool is_stopping(void *context)
 {
     const struct healer *healer = context;
 
-    return keeper_is_stopping(healer->keeper) ||
+    return worker_is_stopping(&healer->worker) ||
            !healer->config.serves(healer->config.context);
 }
 
@@ -621,7 +621,7 @@ uint64_t healer_look(struct healer *healer)
     healer->is_wanted = true;
     pass = healer->n_passes + (healer->is_passing ? 2 : 1);
     (void)pthread_mutex_unlock(&healer->lock);
-    keeper_wake(healer->keeper);
+    worker_wake(&healer->worker);
     return pass;
 }
 
@@ -717,9 +717,6 @@ int healer_new(const struct healer_config *config, struct healer **ret_healer)
     if (rc == 0) {
         rc = heal_verify_new(config->rpc, config->map->id, &healer->verify);
     }
-    if (rc == 0) {
-        rc = keeper_new(healer_step, healer, PERIOD_MS, &healer->keeper);
-    }
     if (rc != 0) {
         healer_free(healer);
         return rc;
@@ -738,7 +735,6 @@ void healer_free(struct healer *healer)
     if (healer == NULL) {
         return;
     }
-    keeper_free(healer->keeper);
     heal_verify_free(healer->verify);
     heal_nodes_free(healer->nodes);
     free(healer->work);
@@ -750,16 +746,17 @@ void healer_free(struct healer *healer)
 
 int healer_start(struct healer *healer)
 {
-    return keeper_start(healer->keeper);
+    return worker_start(&healer->worker, "healer", healer_step, healer,
+                        PERIOD_MS);
 }
 
 void healer_stop(struct healer *healer)
 {
-    keeper_stop(healer->keeper);
+    worker_stop(&healer->worker);
     heal_verify_cancel(healer->verify);
 }
 
 void healer_wake(struct healer *healer)
 {
-    keeper_wake(healer->keeper);
+    worker_wake(&healer->worker);
 }

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* Orphans looked at, and so freed at most, per entry: others wait that long. */
@@ -27,7 +27,7 @@
 
 struct reaper {
     struct reaper_config config;
-    struct keeper *keeper; /* owned */
+    struct worker worker;
 };
 
 static int run_op(struct reaper *reaper, Gabion__Op *op)
@@ -188,7 +188,7 @@ static int reap(struct reaper *reaper, bool *ret_more)
 
     while (rc == 0 && (n == PORTION || n_freed > 0)) {
         if (n_entries == ENTRIES_MAX || clock_mono_ms() > end_ms ||
-            keeper_is_stopping(reaper->keeper)) {
+            worker_is_stopping(&reaper->worker)) {
             *ret_more = true;
             return 0;
         }
@@ -242,41 +242,32 @@ static int64_t reaper_step(void *context)
 int reaper_new(const struct reaper_config *config, struct reaper **ret_reaper)
 {
     struct reaper *reaper = calloc(1, sizeof *reaper);
-    int rc;
 
     if (reaper == NULL) {
         return -ENOMEM;
     }
     reaper->config = *config;
-    rc = keeper_new(reaper_step, reaper, REAPER_PERIOD_MS, &reaper->keeper);
-    if (rc < 0) {
-        reaper_free(reaper);
-        return rc;
-    }
     *ret_reaper = reaper;
     return 0;
 }
 
 void reaper_free(struct reaper *reaper)
 {
-    if (reaper == NULL) {
-        return;
-    }
-    keeper_free(reaper->keeper);
     free(reaper);
 }
 
 int reaper_start(struct reaper *reaper)
 {
-    return keeper_start(reaper->keeper);
+    return worker_start(&reaper->worker, "reaper", reaper_step, reaper,
+                        REAPER_PERIOD_MS);
 }
 
 void reaper_stop(struct reaper *reaper)
 {
-    keeper_stop(reaper->keeper);
+    worker_stop(&reaper->worker);
 }
 
 void reaper_wake(struct reaper *reaper)
 {
-    keeper_wake(reaper->keeper);
+    worker_wake(&reaper->worker);
 }

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/membership/replica_poll.h"
 #include "storaged/meta/db/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -44,16 +44,16 @@ struct outcome {
 
 struct replica_compare {
     struct replica_compare_config config;
-    struct keeper *keeper; /* owned */
+    struct worker worker;
 
-    /* The keeper's thread. */
+    /* Used by the worker only. */
     int64_t digested_ms;  /* when the last digest was finished; 0: never */
     int64_t requested_ms; /* when one was last requested, or the start */
 
     pthread_mutex_t lock; /* guards what follows */
     struct outcome outcome;
     struct meta_digest *captured; /* owned, with a hold on the shard's database;
-                                     NULL once the keeper has taken it */
+                                     NULL once the worker has taken it */
     uint64_t wanted; /* the comparison to begin as the leader; 0: none */
     bool is_stopped;
 };
@@ -86,7 +86,7 @@ static bool is_stopping(void *context)
     (void)pthread_mutex_lock(&compare->lock);
     is_superseded = compare->captured != NULL;
     (void)pthread_mutex_unlock(&compare->lock);
-    return is_superseded || keeper_is_stopping(compare->keeper) ||
+    return is_superseded || worker_is_stopping(&compare->worker) ||
            shard_is_wanted(compare->config.shard);
 }
 
@@ -358,7 +358,7 @@ void replica_compare_capture(struct replica_compare *compare,
     }
     (void)pthread_mutex_unlock(&compare->lock);
     release(compare, digest);
-    keeper_wake(compare->keeper);
+    worker_wake(&compare->worker);
 }
 
 /* The time serves as the id, which only has to differ from recent ones. */
@@ -370,7 +370,7 @@ static void begin_locked(struct replica_compare *compare,
     }
     if (compare->wanted == 0) {
         compare->wanted = (uint64_t)clock_real_ns() | 1;
-        keeper_wake(compare->keeper);
+        worker_wake(&compare->worker);
     }
     *outcome =
         (struct outcome){ .comparison = compare->wanted, .state = DIGESTING };
@@ -409,7 +409,6 @@ int replica_compare_new(const struct replica_compare_config *config,
                         struct replica_compare **ret_compare)
 {
     struct replica_compare *compare = calloc(1, sizeof *compare);
-    int rc;
 
     if (compare == NULL) {
         return -ENOMEM;
@@ -417,11 +416,6 @@ int replica_compare_new(const struct replica_compare_config *config,
     compare->config = *config;
     compare->requested_ms = clock_mono_ms();
     (void)pthread_mutex_init(&compare->lock, NULL);
-    rc = keeper_new(step, compare, 0, &compare->keeper);
-    if (rc != 0) {
-        replica_compare_free(compare);
-        return rc;
-    }
     *ret_compare = compare;
     return 0;
 }
@@ -431,21 +425,20 @@ void replica_compare_free(struct replica_compare *compare)
     if (compare == NULL) {
         return;
     }
-    keeper_free(compare->keeper);
     (void)pthread_mutex_destroy(&compare->lock);
     free(compare);
 }
 
 int replica_compare_start(struct replica_compare *compare)
 {
-    return keeper_start(compare->keeper);
+    return worker_start(&compare->worker, "replica_compare", step, compare, 0);
 }
 
 void replica_compare_stop(struct replica_compare *compare)
 {
     struct meta_digest *digest;
 
-    keeper_stop(compare->keeper);
+    worker_stop(&compare->worker);
     (void)pthread_mutex_lock(&compare->lock);
     compare->is_stopped = true;
     digest = compare->captured;

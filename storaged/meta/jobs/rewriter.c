@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/ino.h"
 #include "storaged/meta/jobs/inline_copy.h"
 #include "storaged/meta/jobs/put_off.h"
@@ -35,7 +35,7 @@
 
 struct rewriter {
     struct rewriter_config config;
-    struct keeper *keeper;     /* owned */
+    struct worker worker;
     struct cluster_map *map;   /* counted: of the step under way */
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t next_notes_ms;     /* when to look at the noted files */
@@ -48,7 +48,7 @@ static bool is_stopping(void *context)
 {
     const struct rewriter *rewriter = context;
 
-    return keeper_is_stopping(rewriter->keeper) ||
+    return worker_is_stopping(&rewriter->worker) ||
            !rewriter->config.serves(rewriter->config.context);
 }
 
@@ -523,7 +523,6 @@ int rewriter_new(const struct rewriter_config *config,
                  struct rewriter **ret_rewriter)
 {
     struct rewriter *rewriter = calloc(1, sizeof *rewriter);
-    int rc;
 
     if (rewriter == NULL) {
         return -ENOMEM;
@@ -531,11 +530,6 @@ int rewriter_new(const struct rewriter_config *config,
     speed_init(&rewriter->speed);
     rewriter->config = *config;
     rewriter->config.map = cluster_map_ref(config->map);
-    rc = keeper_new(rewriter_step, rewriter, PERIOD_MS, &rewriter->keeper);
-    if (rc != 0) {
-        rewriter_free(rewriter);
-        return rc;
-    }
     *ret_rewriter = rewriter;
     return 0;
 }
@@ -545,7 +539,6 @@ void rewriter_free(struct rewriter *rewriter)
     if (rewriter == NULL) {
         return;
     }
-    keeper_free(rewriter->keeper);
     sparse_objects_close(&rewriter->sparse);
     cluster_map_unref(rewriter->map);
     cluster_map_unref(rewriter->config.map);
@@ -555,17 +548,18 @@ void rewriter_free(struct rewriter *rewriter)
 
 int rewriter_start(struct rewriter *rewriter)
 {
-    return keeper_start(rewriter->keeper);
+    return worker_start(&rewriter->worker, "rewriter", rewriter_step, rewriter,
+                        PERIOD_MS);
 }
 
 void rewriter_stop(struct rewriter *rewriter)
 {
-    keeper_stop(rewriter->keeper);
+    worker_stop(&rewriter->worker);
 }
 
 void rewriter_wake(struct rewriter *rewriter)
 {
-    keeper_wake(rewriter->keeper);
+    worker_wake(&rewriter->worker);
 }
 
 uint64_t rewriter_get_speed(struct rewriter *rewriter)

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/key_client.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/access/access.h"
@@ -32,7 +32,7 @@ struct seen {
 struct job {
     enum planner_method method;
     struct rpc_request *rpc; /* owned */
-    struct job *next;
+    STAILQ_ENTRY(job) link;
 };
 
 static const ProtobufCMessageDescriptor *const reply_types[] = {
@@ -344,9 +344,9 @@ static struct job *take_job(struct planner *planner)
     struct job *job;
 
     (void)pthread_mutex_lock(&planner->lock);
-    job = planner->jobs;
+    job = STAILQ_FIRST(&planner->jobs);
     if (job != NULL) {
-        planner->jobs = job->next;
+        STAILQ_REMOVE_HEAD(&planner->jobs, link);
         planner->n_jobs--;
     }
     (void)pthread_mutex_unlock(&planner->lock);
@@ -374,18 +374,18 @@ static void run_job(struct planner *planner, const struct job *job)
     serve[job->method](planner, job->rpc);
 }
 
-/* As keeper_step. */
+/* worker_step */
 static int64_t plan(void *context)
 {
     struct planner *planner = context;
     struct job *job;
 
-    while (!keeper_is_stopping(planner->keeper) &&
+    while (!worker_is_stopping(&planner->worker) &&
            (job = take_job(planner)) != NULL) {
         run_job(planner, job);
         free(job);
     }
-    return keeper_is_stopping(planner->keeper) ? -1 : care(planner);
+    return worker_is_stopping(&planner->worker) ? -1 : care(planner);
 }
 
 void planner_serve(struct planner *planner,
@@ -393,7 +393,6 @@ void planner_serve(struct planner *planner,
                    struct rpc_request *rpc)
 {
     struct job *job;
-    struct job **end;
 
     if (planner == NULL) {
         meta_reply_error(rpc, reply_types[method], EINVAL,
@@ -413,9 +412,7 @@ void planner_serve(struct planner *planner,
     *job = (struct job){ .method = method, .rpc = rpc };
     (void)pthread_mutex_lock(&planner->lock);
     if (planner->n_jobs < JOBS_MAX) {
-        for (end = &planner->jobs; *end != NULL; end = &(*end)->next) {
-        }
-        *end = job;
+        STAILQ_INSERT_TAIL(&planner->jobs, job, link);
         planner->n_jobs++;
         job = NULL;
     }
@@ -425,7 +422,7 @@ void planner_serve(struct planner *planner,
         meta_reply_error(rpc, reply_types[method], EAGAIN, NULL);
         return;
     }
-    keeper_wake(planner->keeper);
+    worker_wake(&planner->worker);
 }
 
 /* -------------------------------------------------------------------- life */
@@ -434,18 +431,13 @@ int planner_new(const struct planner_config *config,
                 struct planner **ret_planner)
 {
     struct planner *planner = calloc(1, sizeof *planner);
-    int rc;
 
     if (planner == NULL) {
         return -ENOMEM;
     }
     planner->config = *config;
+    STAILQ_INIT(&planner->jobs);
     (void)pthread_mutex_init(&planner->lock, NULL);
-    rc = keeper_new(plan, planner, 0, &planner->keeper);
-    if (rc != 0) {
-        planner_free(planner);
-        return rc;
-    }
     *ret_planner = planner;
     return 0;
 }
@@ -455,8 +447,7 @@ void planner_free(struct planner *planner)
     if (planner == NULL) {
         return;
     }
-    assert(planner->jobs == NULL);
-    keeper_free(planner->keeper);
+    assert(STAILQ_EMPTY(&planner->jobs));
     free(planner->seen);
     (void)pthread_mutex_destroy(&planner->lock);
     free(planner);
@@ -464,7 +455,7 @@ void planner_free(struct planner *planner)
 
 int planner_start(struct planner *planner)
 {
-    return keeper_start(planner->keeper);
+    return worker_start(&planner->worker, "planner", plan, planner, 0);
 }
 
 void planner_stop(struct planner *planner)
@@ -474,7 +465,7 @@ void planner_stop(struct planner *planner)
     if (planner == NULL) {
         return;
     }
-    keeper_stop(planner->keeper);
+    worker_stop(&planner->worker);
     while ((job = take_job(planner)) != NULL) {
         meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
         free(job);

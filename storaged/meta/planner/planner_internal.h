@@ -6,12 +6,14 @@
 
 #include <pthread.h>
 #include <stddef.h>
+#include <sys/queue.h>
 
+#include "common/thread/worker.h"
 #include "storaged/meta/planner/planner.h"
 
 struct planner {
     struct planner_config config;
-    struct keeper *keeper; /* owned: the background thread */
+    struct worker worker;
 
     /* Accessed only by the planner's thread. */
     struct seen *seen; /* owned: one for each node of the last map */
@@ -19,8 +21,8 @@ struct planner {
     /* map version that needs no further placement changes */
     uint64_t settled_version;
 
-    pthread_mutex_t lock; /* guards what follows */
-    struct job *jobs;     /* queue, oldest first */
+    pthread_mutex_t lock;    /* guards what follows */
+    STAILQ_HEAD(, job) jobs; /* owned: oldest first */
     size_t n_jobs;
 };
 

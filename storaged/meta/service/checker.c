@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/query/meta_check.h"
 #include "storaged/meta/query/meta_crossings.h"
@@ -19,8 +19,8 @@
 #define LIST_KEPT_MS 10000
 
 struct checker {
-    struct shard *shard;   /* borrowed */
-    struct keeper *keeper; /* owned */
+    struct shard *shard; /* borrowed */
+    struct worker worker;
 
     pthread_mutex_t lock;          /* guards what follows */
     uint64_t check;                /* number of the latest; 0: none yet */
@@ -38,7 +38,7 @@ static bool is_stopping(void *context)
 {
     const struct checker *checker = context;
 
-    return keeper_is_stopping(checker->keeper) ||
+    return worker_is_stopping(&checker->worker) ||
            shard_is_wanted(checker->shard);
 }
 
@@ -93,7 +93,7 @@ static void run_listing(struct checker *checker)
     (void)pthread_mutex_unlock(&checker->lock);
 }
 
-/* The keeper's step: what is wanted. */
+/* worker_step: run the requested scans. */
 static int64_t run(void *context)
 {
     struct checker *checker = context;
@@ -123,7 +123,7 @@ static void begin_locked(struct checker *checker)
     meta_findings_clear(&checker->findings);
     checker->check++;
     checker->is_running = true;
-    keeper_wake(checker->keeper);
+    worker_wake(&checker->worker);
 }
 
 static void answer_locked(const struct checker *checker,
@@ -182,7 +182,7 @@ static void begin_list_locked(struct checker *checker, uint64_t listing)
     checker->list = NULL;
     checker->listing = listing;
     checker->is_listing = true;
-    keeper_wake(checker->keeper);
+    worker_wake(&checker->worker);
 }
 
 /* There is nothing to show yet. */
@@ -278,18 +278,12 @@ void checker_serve_list(struct checker *checker, struct rpc_request *rpc)
 int checker_new(struct shard *shard, struct checker **ret_checker)
 {
     struct checker *checker = calloc(1, sizeof *checker);
-    int rc;
 
     if (checker == NULL) {
         return -ENOMEM;
     }
     checker->shard = shard;
     (void)pthread_mutex_init(&checker->lock, NULL);
-    rc = keeper_new(run, checker, 0, &checker->keeper);
-    if (rc != 0) {
-        checker_free(checker);
-        return rc;
-    }
     *ret_checker = checker;
     return 0;
 }
@@ -299,7 +293,6 @@ void checker_free(struct checker *checker)
     if (checker == NULL) {
         return;
     }
-    keeper_free(checker->keeper);
     meta_findings_clear(&checker->findings);
     meta_crossings_free(checker->list);
     (void)pthread_mutex_destroy(&checker->lock);
@@ -308,10 +301,10 @@ void checker_free(struct checker *checker)
 
 int checker_start(struct checker *checker)
 {
-    return keeper_start(checker->keeper);
+    return worker_start(&checker->worker, "checker", run, checker, 0);
 }
 
 void checker_stop(struct checker *checker)
 {
-    keeper_stop(checker->keeper);
+    worker_stop(&checker->worker);
 }

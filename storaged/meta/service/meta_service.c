@@ -54,13 +54,13 @@ struct meta_service {
     uint64_t leads;          /* atomic: the term it leads in; 0: it does not */
     uint64_t serves;         /* atomic: the term it serves in; 0: not now */
     struct shard_read begin; /* makes sure that it leads, then it serves */
-    struct task begin_task;  /* beside the applying: loads the sessions */
-    int begin_rc;            /* what came of `begin` */
-    bool is_beginning;       /* `begin` is under way; the apply thread's */
-    uint64_t begin_term;     /* that it is about; the apply thread's */
-    int dir;                 /* owned: where the database is; -1 none */
-    bool has_space;          /* `space` is to be closed */
-    struct space space;      /* of the filesystem there */
+    struct pool_task begin_task; /* beside the applying: loads the sessions */
+    int begin_rc;                /* what came of `begin` */
+    bool is_beginning;           /* `begin` is under way; the apply thread's */
+    uint64_t begin_term;         /* that it is about; the apply thread's */
+    int dir;                     /* owned: where the database is; -1 none */
+    bool has_space;              /* `space` is to be closed */
+    struct space space;          /* of the filesystem there */
 };
 
 static void reply_not_leader(const struct meta_service *service,
@@ -372,10 +372,10 @@ static void begin_ready(struct shard_read *read, int rc)
         CONTAINER_OF(read, struct meta_service, begin);
 
     service->begin_rc = rc;
-    task_post(&service->begin_task);
+    pool_task_post(&service->begin_task);
 }
 
-static void begin_step(struct task *task)
+static void begin_step(struct pool_task *task)
 {
     struct meta_service *service =
         CONTAINER_OF(task, struct meta_service, begin_task);
@@ -575,8 +575,8 @@ int meta_service_new(const struct meta_service_config *config,
     shard.leased = leased;
     shard.led = led;
     shard.context = service;
-    task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
-              begin_step);
+    pool_task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
+                   begin_step);
     rc = shares_new(clock_mono_ms, &service->shares);
     if (rc == 0) {
         shard.observer = share_rules_observer(service->shares);
@@ -761,7 +761,7 @@ static void stop_users(struct meta_service *service)
 static void stop_rest(struct meta_service *service)
 {
     __atomic_store_n(&service->leads, 0, __ATOMIC_RELEASE);
-    task_cancel(&service->begin_task);
+    pool_task_cancel(&service->begin_task);
     shares_resign(service->shares);
     share_service_look(service->sharing);
     meta_submit_free(service->submit);

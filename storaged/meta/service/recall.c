@@ -99,8 +99,7 @@ static size_t take_pending_locked(struct recall *recall,
     struct conflict *conflict;
     size_t n = 0;
 
-    TAILQ_FOREACH(conflict, &recall->by_age, by_age)
-    {
+    TAILQ_FOREACH (conflict, &recall->by_age, by_age) {
         if (recall->n_pending == 0 || n == INOS_MAX) {
             break;
         }

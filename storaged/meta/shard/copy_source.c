@@ -9,14 +9,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <sqlite3.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -35,12 +36,12 @@ struct source_group {
     struct meta_copy *copy; /* owned or NULL: the thread's */
     int64_t asked_ms;       /* when it was last asked for; the thread's */
     int64_t began_ms;       /* when it was begun; the thread's */
-    struct source_group *next;
+    LIST_ENTRY(source_group) link;
 };
 
 struct waiting {
     struct rpc_request *rpc; /* owned */
-    struct waiting *next;
+    STAILQ_ENTRY(waiting) link;
 };
 
 struct copy_source {
@@ -50,17 +51,15 @@ struct copy_source {
     int64_t idle_ms;
     uint64_t next_id; /* the thread's: never the same after a restart */
 
-    pthread_mutex_t lock;        /* guards what follows */
-    pthread_cond_t changed;      /* something to do for the thread */
-    pthread_cond_t left;         /* a group has been let go of */
-    struct source_group *groups; /* owned, linked; links are changed, and groups
-                                    freed, by the thread while there is one */
-    struct waiting *first;       /* owned, linked */
-    struct waiting **end;        /* where the next one goes */
+    struct worker worker;
+
+    pthread_mutex_t lock; /* guards what follows */
+    pthread_cond_t left;  /* a group has been removed */
+    /* owned; while the worker runs, only it removes and frees groups */
+    LIST_HEAD(, source_group) groups;
+    STAILQ_HEAD(, waiting) waiting; /* owned */
     size_t n_waiting;
     bool is_running;
-    bool is_stopping;
-    pthread_t thread; /* if is_running */
 };
 
 /* ---------------------------------------------------------------- copies */
@@ -150,10 +149,10 @@ static bool is_in_the_making(const struct source_group *group)
 /* The copy that is being made: one at a time, in the order of the list. */
 static struct source_group *find_work(const struct copy_source *source)
 {
-    struct source_group *group = source->groups;
+    struct source_group *group = LIST_FIRST(&source->groups);
 
     while (group != NULL && !is_in_the_making(group)) {
-        group = group->next;
+        group = LIST_NEXT(group, link);
     }
     return group;
 }
@@ -280,33 +279,34 @@ static void answer(struct copy_source *source,
 
 static struct source_group *find_leaving(const struct copy_source *source)
 {
-    struct source_group *group = source->groups;
+    struct source_group *group = LIST_FIRST(&source->groups);
 
     while (group != NULL && !group->is_leaving) {
-        group = group->next;
+        group = LIST_NEXT(group, link);
     }
     return group;
 }
 
-/* A group whose copy nobody wants any more, or NULL; `*ret_due_ms` is then when
- * to look again, or -1. */
+/* A group whose copy has expired. If there is none, returns NULL and sets
+ * `*ret_delay_ms` to the time until the next expiry, or WORKER_NO_TIMER. */
 static struct source_group *find_idle(const struct copy_source *source,
-                                      int64_t *ret_due_ms)
+                                      int64_t *ret_delay_ms)
 {
     int64_t now_ms = clock_mono_ms();
+    struct source_group *g;
 
-    *ret_due_ms = -1;
-    for (struct source_group *g = source->groups; g != NULL; g = g->next) {
-        int64_t idle_ms = g->asked_ms + source->idle_ms;
+    *ret_delay_ms = WORKER_NO_TIMER;
+    LIST_FOREACH (g, &source->groups, link) {
+        int64_t left_ms = g->asked_ms + source->idle_ms - now_ms;
 
         if (g->copy == NULL) {
             continue;
         }
-        if (idle_ms <= now_ms) {
+        if (left_ms <= 0) {
             return g;
         }
-        if (*ret_due_ms < 0 || idle_ms < *ret_due_ms) {
-            *ret_due_ms = idle_ms;
+        if (*ret_delay_ms < 0 || left_ms < *ret_delay_ms) {
+            *ret_delay_ms = left_ms;
         }
     }
     return NULL;
@@ -315,26 +315,18 @@ static struct source_group *find_idle(const struct copy_source *source,
 static void unlink_group_locked(struct copy_source *source,
                                 struct source_group *group)
 {
-    struct source_group **link = &source->groups;
-
-    while (*link != group) {
-        link = &(*link)->next;
-    }
-    *link = group->next;
+    LIST_REMOVE(group, link);
     free(group);
     (void)pthread_cond_broadcast(&source->left);
 }
 
 static struct waiting *take_waiting_locked(struct copy_source *source)
 {
-    struct waiting *waiting = source->first;
+    struct waiting *waiting = STAILQ_FIRST(&source->waiting);
 
     if (waiting != NULL) {
-        source->first = waiting->next;
+        STAILQ_REMOVE_HEAD(&source->waiting, link);
         source->n_waiting--;
-    }
-    if (source->first == NULL) {
-        source->end = &source->first;
     }
     return waiting;
 }
@@ -342,10 +334,10 @@ static struct waiting *take_waiting_locked(struct copy_source *source)
 static struct source_group *find_group(const struct copy_source *source,
                                        uint32_t number)
 {
-    struct source_group *group = source->groups;
+    struct source_group *group = LIST_FIRST(&source->groups);
 
     while (group != NULL && group->group != number) {
-        group = group->next;
+        group = LIST_NEXT(group, link);
     }
     return group;
 }
@@ -362,10 +354,10 @@ static uint32_t group_of(const struct rpc_request *rpc)
  * each of which takes a millisecond, then a step of a copy. Groups stay
  * meanwhile, as only this thread frees them. Returns whether there was
  * something to do. */
-static bool work_locked(struct copy_source *source, int64_t *ret_due_ms)
+static bool work_locked(struct copy_source *source, int64_t *ret_delay_ms)
 {
     struct source_group *leaving = find_leaving(source);
-    struct source_group *idle = find_idle(source, ret_due_ms);
+    struct source_group *idle = find_idle(source, ret_delay_ms);
     struct source_group *work = find_work(source);
     struct source_group *asked = NULL;
     struct waiting *waiting = NULL;
@@ -396,20 +388,17 @@ static bool work_locked(struct copy_source *source, int64_t *ret_due_ms)
     return true;
 }
 
-static void *run(void *context)
+/* worker_step */
+static int64_t run(void *context)
 {
     struct copy_source *source = context;
-    int64_t due_ms;
+    int64_t delay_ms;
+    bool has_worked;
 
     (void)pthread_mutex_lock(&source->lock);
-    while (!source->is_stopping) {
-        if (!work_locked(source, &due_ms)) {
-            (void)clock_cond_wait(&source->changed, &source->lock,
-                                  due_ms < 0 ? INT64_MAX : due_ms);
-        }
-    }
+    has_worked = work_locked(source, &delay_ms);
     (void)pthread_mutex_unlock(&source->lock);
-    return NULL;
+    return has_worked ? 0 : delay_ms;
 }
 
 static void handle_fetch(struct rpc_request *rpc, void *context)
@@ -429,15 +418,14 @@ static void handle_fetch(struct rpc_request *rpc, void *context)
     }
     waiting->rpc = rpc;
     (void)pthread_mutex_lock(&source->lock);
-    if (!source->is_running || source->is_stopping) {
+    if (!source->is_running) {
         error = ECANCELED;
     } else if (source->n_waiting == WAITING_MAX) {
         error = EBUSY;
     } else {
-        *source->end = waiting;
-        source->end = &waiting->next;
+        STAILQ_INSERT_TAIL(&source->waiting, waiting, link);
         source->n_waiting++;
-        (void)pthread_cond_signal(&source->changed);
+        worker_wake(&source->worker);
     }
     (void)pthread_mutex_unlock(&source->lock);
     if (error != 0) {
@@ -462,8 +450,7 @@ int copy_source_add(struct copy_source *source,
     added->db = db;
     (void)pthread_mutex_lock(&source->lock);
     if (find_group(source, group) == NULL) {
-        added->next = source->groups;
-        source->groups = added;
+        LIST_INSERT_HEAD(&source->groups, added, link);
     } else {
         rc = -EEXIST;
     }
@@ -486,7 +473,7 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
             break;
         }
         found->is_leaving = true;
-        (void)pthread_cond_signal(&source->changed);
+        worker_wake(&source->worker);
         (void)pthread_cond_wait(&source->left, &source->lock);
     }
     (void)pthread_mutex_unlock(&source->lock);
@@ -527,9 +514,8 @@ static struct copy_source *source_new(const struct copy_source_config *config)
     source->reserve = config->reserve;
     source->idle_ms = config->idle_ms != 0 ? config->idle_ms : IDLE_MS;
     source->next_id = (uint64_t)clock_real_ns();
-    source->end = &source->first;
+    STAILQ_INIT(&source->waiting);
     (void)pthread_mutex_init(&source->lock, NULL);
-    clock_cond_init(&source->changed);
     (void)pthread_cond_init(&source->left, NULL);
     source->dir = strdup(config->dir);
     if (source->dir == NULL) {
@@ -563,9 +549,8 @@ void copy_source_free(struct copy_source *source)
     if (source == NULL) {
         return;
     }
-    assert(!source->is_running && source->groups == NULL);
+    assert(!source->is_running && LIST_EMPTY(&source->groups));
     (void)pthread_cond_destroy(&source->left);
-    (void)pthread_cond_destroy(&source->changed);
     (void)pthread_mutex_destroy(&source->lock);
     free(source->dir);
     free(source);
@@ -576,30 +561,22 @@ int copy_source_start(struct copy_source *source)
     int rc;
 
     (void)pthread_mutex_lock(&source->lock);
-    rc = pthread_create(&source->thread, NULL, run, source);
+    rc = worker_start(&source->worker, "copy_source", run, source, 0);
     source->is_running = rc == 0;
     (void)pthread_mutex_unlock(&source->lock);
-    return rc == 0 ? 0 : -EAGAIN;
+    return rc;
 }
 
 void copy_source_stop(struct copy_source *source)
 {
+    struct source_group *group;
     struct waiting *waiting;
 
-    (void)pthread_mutex_lock(&source->lock);
-    if (!source->is_running) {
-        (void)pthread_mutex_unlock(&source->lock);
-        return;
-    }
-    source->is_stopping = true;
-    (void)pthread_cond_signal(&source->changed);
-    (void)pthread_mutex_unlock(&source->lock);
-    (void)pthread_join(source->thread, NULL);
-
+    worker_stop(&source->worker);
     (void)pthread_mutex_lock(&source->lock);
     source->is_running = false;
-    for (struct source_group *g = source->groups; g != NULL; g = g->next) {
-        drop_copy(g);
+    LIST_FOREACH (group, &source->groups, link) {
+        drop_copy(group);
     }
     (void)pthread_cond_broadcast(&source->left);
     while ((waiting = take_waiting_locked(source)) != NULL) {

@@ -16,11 +16,11 @@
 static void cancel_tasks(struct shard *shard)
 {
     atomic_store(&shard->cancels, true);
-    task_cancel(&shard->install_task);
-    task_cancel(&shard->repair_task);
+    pool_task_cancel(&shard->install_task);
+    pool_task_cancel(&shard->repair_task);
     atomic_store(&shard->is_repairing, false);
-    task_cancel(&shard->keeper_task);
-    task_cancel(&shard->apply_task);
+    pool_task_cancel(&shard->keeper_task);
+    pool_task_cancel(&shard->apply_task);
     atomic_store(&shard->cancels, false);
 }
 
@@ -84,7 +84,7 @@ static void machine_install(void *context,
     shard->install.index = snapshot->index;
     shard->install.node = node;
     (void)pthread_mutex_unlock(&shard->lock);
-    task_post(&shard->install_task);
+    pool_task_post(&shard->install_task);
 }
 
 /* No longer the leader: what is under way is for others to answer. */
@@ -164,10 +164,11 @@ int shard_new(const struct shard_config *config, struct shard **ret_shard)
     (void)pthread_mutex_init(&shard->store_lock, NULL);
     (void)pthread_cond_init(&shard->store_idle, NULL);
     (void)pthread_cond_init(&shard->read_end, NULL);
-    task_init(&shard->apply_task, host->appliers, number, shard_apply);
-    task_init(&shard->keeper_task, host->keepers, number, shard_keep);
-    task_init(&shard->install_task, host->installers, number, shard_install);
-    task_init(&shard->repair_task, host->installers, number, shard_repair);
+    pool_task_init(&shard->apply_task, host->appliers, number, shard_apply);
+    pool_task_init(&shard->keeper_task, host->keepers, number, shard_keep);
+    pool_task_init(&shard->install_task, host->installers, number,
+                   shard_install);
+    pool_task_init(&shard->repair_task, host->installers, number, shard_repair);
     if (config->map != NULL) {
         (void)cluster_map_ref(config->map);
     }

@@ -26,7 +26,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/thread/task_pool.h"
+#include "common/thread/thread_pool.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/query/meta_read.h"
@@ -88,9 +88,9 @@ struct shard_read {
 struct shard_host {
     struct raft_node *raft;
     struct read_check *reads;
-    struct task_pool *appliers;   /* apply entries */
-    struct task_pool *keepers;    /* checkpoints and snapshots */
-    struct task_pool *installers; /* fetch copies of databases */
+    struct thread_pool *appliers;   /* apply entries */
+    struct thread_pool *keepers;    /* checkpoints and snapshots */
+    struct thread_pool *installers; /* fetch copies of databases */
     struct copy_source *copies; /* serves copies to other nodes; may be NULL */
 };
 

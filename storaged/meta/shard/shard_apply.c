@@ -56,7 +56,7 @@ int shard_queue_committed(struct shard *shard,
         rc = push_committed_locked(shard, &entries[i]);
     }
     (void)pthread_mutex_unlock(&shard->lock);
-    task_post_later(&shard->apply_task, leads ? 0 : GATHER_MS);
+    pool_task_post_later(&shard->apply_task, leads ? 0 : GATHER_MS);
     return rc;
 }
 
@@ -71,7 +71,7 @@ int shard_queue_role(struct shard *shard, bool leads, uint64_t term)
         shard->roles[shard->n_roles++] = (struct shard_role){ leads, term };
     }
     (void)pthread_mutex_unlock(&shard->lock);
-    task_post(&shard->apply_task);
+    pool_task_post(&shard->apply_task);
     return rc;
 }
 
@@ -246,7 +246,7 @@ static void finish(struct shard *shard, struct applied *applied, size_t n)
                           applied[i].results.results);
     }
     if (wants_keeping(shard)) {
-        task_post(&shard->keeper_task);
+        pool_task_post(&shard->keeper_task);
     }
 }
 
@@ -360,7 +360,7 @@ static void tell_roles(struct shard *shard)
     }
 }
 
-void shard_apply(struct task *task)
+void shard_apply(struct pool_task *task)
 {
     struct shard *shard = CONTAINER_OF(task, struct shard, apply_task);
     struct meta_db *db = shard_hold(shard);
@@ -399,7 +399,7 @@ static bool wait_for_applying(struct shard *shard, struct shard_read *read)
     }
     (void)pthread_mutex_unlock(&shard->lock);
     if (waits) { /* it may have been applied meanwhile */
-        task_post(&shard->apply_task);
+        pool_task_post(&shard->apply_task);
     }
     return waits;
 }

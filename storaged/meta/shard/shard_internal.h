@@ -67,9 +67,9 @@ struct shard {
     struct reader_pool *readers; /* owned, of db */
     size_t n_holders;
 
-    struct task apply_task;   /* applies committed entries */
-    struct task keeper_task;  /* checkpoints and snapshots */
-    struct task install_task; /* fetches a copy */
+    struct pool_task apply_task;   /* applies committed entries */
+    struct pool_task keeper_task;  /* checkpoints and snapshots */
+    struct pool_task install_task; /* fetches a copy */
     uint64_t told_term; /* apply thread only: term last passed to config.led */
     bool told_leads;    /* apply thread only: role last passed to config.led */
     /* atomic; set under store_lock: no new hold on the database is allowed */
@@ -86,7 +86,7 @@ struct shard {
     uint64_t expected;
     atomic_bool is_damaged;
     atomic_bool is_repairing; /* repair_task owns the database's files */
-    struct task repair_task;
+    struct pool_task repair_task;
     uint64_t repair_index; /* repair_task only: the log's snapshot index */
     struct log_limit repair_complaints; /* repair_task only */
 };
@@ -114,7 +114,7 @@ void shard_end_applied(struct shard *shard,
 /* ---- shard_apply.c ---- */
 
 /* The body of apply_task. */
-void shard_apply(struct task *task);
+void shard_apply(struct pool_task *task);
 
 /* Queue committed entries, or a role change, for the apply thread. Errors:
  * -ENOMEM */
@@ -148,8 +148,8 @@ void shard_store_close(struct shard *shard);
 bool shard_is_snapshot_due_locked(const struct shard *shard);
 
 /* The bodies of keeper_task and install_task. */
-void shard_keep(struct task *task);
-void shard_install(struct task *task);
+void shard_keep(struct pool_task *task);
+void shard_install(struct pool_task *task);
 
 /* ---- shard_repair.c ---- */
 
@@ -163,4 +163,4 @@ MUST_CHECK int shard_repair_open(struct shard *shard,
                                  struct errmsg *msg);
 
 /* The body of repair_task. */
-void shard_repair(struct task *task);
+void shard_repair(struct pool_task *task);

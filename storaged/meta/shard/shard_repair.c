@@ -90,7 +90,7 @@ int shard_repair_open(struct shard *shard,
     }
     shard->repair_index = applied_min;
     atomic_store(&shard->is_repairing, true);
-    task_post(&shard->repair_task);
+    pool_task_post(&shard->repair_task);
     return -EUCLEAN;
 }
 
@@ -139,7 +139,7 @@ static int start_over(struct shard *shard)
     return rc;
 }
 
-void shard_repair(struct task *task)
+void shard_repair(struct pool_task *task)
 {
     struct shard *shard = CONTAINER_OF(task, struct shard, repair_task);
     struct errmsg why = { "" };

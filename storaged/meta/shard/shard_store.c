@@ -193,7 +193,7 @@ static int keep(struct shard *shard, struct meta_db *db, uint64_t *ret_durable)
     return rc;
 }
 
-void shard_keep(struct task *task)
+void shard_keep(struct pool_task *task)
 {
     struct shard *shard = CONTAINER_OF(task, struct shard, keeper_task);
     struct meta_db *db = shard_hold(shard);
@@ -265,7 +265,7 @@ static int replace(struct shard *shard,
     if (rc == 0) {
         rc = shard_store_open(shard, msg);
     }
-    task_post(&shard->apply_task); /* it has left off */
+    pool_task_post(&shard->apply_task); /* it has left off */
     return rc;
 }
 
@@ -316,7 +316,7 @@ static int install(struct shard *shard,
     return rc == -EINVAL ? rc : 0; /* else it has failed, and says so itself */
 }
 
-void shard_install(struct task *task)
+void shard_install(struct pool_task *task)
 {
     struct shard *shard = CONTAINER_OF(task, struct shard, install_task);
     struct errmsg why = { "" };

@@ -6,6 +6,7 @@
 
 #include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
 
 /* ------------------------------------------------------ looks at the database
@@ -191,20 +192,6 @@ bool txn_coordinator_wants(const struct txn_coordinator *c,
     return txn_is_remote(op, &c->map);
 }
 
-static Gabion__Op *copy_op(const Gabion__Op *op)
-{
-    size_t size = gabion__op__get_packed_size(op);
-    uint8_t *packed = malloc(size > 0 ? size : 1);
-    Gabion__Op *copy = NULL;
-
-    if (packed != NULL) {
-        (void)gabion__op__pack(op, packed);
-        copy = gabion__op__unpack(NULL, size, packed);
-        free(packed);
-    }
-    return copy;
-}
-
 int txn_coordinator_start(struct txn_coordinator *c,
                           int64_t now_ms,
                           const Gabion__Op *op,
@@ -220,7 +207,7 @@ int txn_coordinator_start(struct txn_coordinator *c,
     if (carry == NULL) {
         return -ENOMEM;
     }
-    carry->op = copy_op(op);
+    carry->op = meta_reply_copy(&op->base);
     if (carry->op == NULL) {
         free(carry);
         return -ENOMEM;

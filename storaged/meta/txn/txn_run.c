@@ -5,6 +5,7 @@
 
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
 
 /* Before a directory on the way of a walk that is locked is looked at again,
@@ -347,18 +348,6 @@ static void go_on(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 
 /* ------------------------------------------------------------------ replies */
 
-static Gabion__Attr *copy_attr(const Gabion__Attr *attr)
-{
-    uint8_t packed[256];
-    size_t size = gabion__attr__get_packed_size(attr);
-
-    if (size > sizeof packed) {
-        return NULL;
-    }
-    (void)gabion__attr__pack(attr, packed);
-    return gabion__attr__unpack(NULL, size, packed);
-}
-
 static void take_attrs(struct txn *txn, const Gabion__OpResult *result)
 {
     for (size_t i = 0; i < result->n_attr && i < result->n_place; i++) {
@@ -366,7 +355,7 @@ static void take_attrs(struct txn *txn, const Gabion__OpResult *result)
 
         if (place >= 1 && place <= TXN_PLACES_MAX &&
             txn->attrs[place] == NULL) {
-            txn->attrs[place] = copy_attr(result->attr[i]);
+            txn->attrs[place] = meta_reply_copy(&result->attr[i]->base);
         }
     }
 }
@@ -580,20 +569,6 @@ static struct txn *add_txn(struct txn_coordinator *c,
     return txn;
 }
 
-static Gabion__TxnInode *copy_inode(const Gabion__TxnInode *inode)
-{
-    size_t size = gabion__txn_inode__get_packed_size(inode);
-    uint8_t *packed = malloc(size);
-    Gabion__TxnInode *copy = NULL;
-
-    if (packed != NULL) {
-        (void)gabion__txn_inode__pack(inode, packed);
-        copy = gabion__txn_inode__unpack(NULL, size, packed);
-        free(packed);
-    }
-    return copy;
-}
-
 void txn_run(struct txn_coordinator *c,
              struct txn_carry *carry,
              int64_t now_ms,
@@ -615,7 +590,8 @@ void txn_run(struct txn_coordinator *c,
     txn->late_ms = now_ms + TXN_PREPARE_MS;
     carry->state = CARRY_TXN;
     if (plan->insert != 0) {
-        txn->insert = begun->inode != NULL ? copy_inode(begun->inode) : NULL;
+        txn->insert =
+            begun->inode != NULL ? meta_reply_copy(&begun->inode->base) : NULL;
     }
     if (plan->insert != 0 && txn->insert == NULL) {
         abort_txn(c, txn, 0, now_ms);

@@ -4,10 +4,11 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <time.h>
+#include <sys/queue.h>
 
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/thread/worker.h"
 #include "proto/ino.h"
 #include "storaged/meta/session/share_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -36,7 +37,7 @@ enum event_kind {
 struct event {
     enum event_kind kind;
     struct txn_shard *shard; /* borrowed */
-    struct event *next;
+    STAILQ_ENTRY(event) link;
     const Gabion__Op *op;    /* START: borrowed */
     int was_refused;         /* START */
     void *cookie;            /* START */
@@ -53,30 +54,26 @@ struct txn_shard {
     struct shares *shares;               /* borrowed */
     struct txn_coordinator *coordinator; /* owned; the thread's, when it runs */
     void (*answer)(void *cookie, int rc, const Gabion__OpResult *result);
-    struct txn_shard *next; /* in the runner's list */
-    size_t n_calls;         /* under lock: under way for the coordinator */
-    bool is_removed;        /* under lock: the thread has let go of it */
-    bool is_gone;           /* under lock: nothing refers to it any more */
+    LIST_ENTRY(txn_shard) link; /* in the runner's list */
+    size_t n_calls;             /* under lock: under way for the coordinator */
+    bool is_removed;            /* under lock: the thread has let go of it */
+    bool is_gone;               /* under lock: nothing refers to it any more */
 };
 
 struct txn_runner {
     struct txn_runner_config config; /* map counted */
     struct rpc_queue *queue;         /* owned; when started */
-    pthread_t thread;
-    bool is_started;
+    struct worker worker;
 
-    pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t wake;  /* the thread: there are events, or is_ending */
-    pthread_cond_t idle;  /* a call has ended, or a shard is removed */
-    struct event *events; /* owned, in order */
-    struct event **events_end;
-    bool is_ending;
-    struct cluster_map *map; /* counted: the newest */
+    pthread_mutex_t lock;        /* guards what follows */
+    pthread_cond_t idle;         /* a call has ended, or a shard is removed */
+    STAILQ_HEAD(, event) events; /* owned, in order */
+    struct cluster_map *map;     /* counted: the newest */
     uint32_t *leaders; /* owned, by shard: node believed to lead; 0: unknown */
 
     /* The thread's. */
-    struct txn_shard *shards; /* borrowed, linked */
-    struct txn_later *laters; /* borrowed, by due_ms */
+    LIST_HEAD(, txn_shard) shards; /* borrowed */
+    struct txn_later *laters;      /* borrowed, by due_ms */
 };
 
 /* A call of a coordinator to the leader of a shard. */
@@ -102,11 +99,9 @@ static void push(struct txn_runner *runner, const struct event *event)
     /* An event that is lost would leave somebody waiting for ever. */
     assert(copy != NULL);
     *copy = *event;
-    copy->next = NULL;
     (void)pthread_mutex_lock(&runner->lock);
-    *runner->events_end = copy;
-    runner->events_end = &copy->next;
-    (void)pthread_cond_signal(&runner->wake);
+    STAILQ_INSERT_TAIL(&runner->events, copy, link);
+    worker_wake(&runner->worker);
     (void)pthread_mutex_unlock(&runner->lock);
 }
 
@@ -309,20 +304,6 @@ static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
     end_when_recalled(&call->later);
 }
 
-static Gabion__TxnRequest *copy_request(const Gabion__TxnRequest *request)
-{
-    size_t size = gabion__txn_request__get_packed_size(request);
-    uint8_t *packed = malloc(size + 1);
-    Gabion__TxnRequest *copy = NULL;
-
-    if (packed != NULL) {
-        (void)gabion__txn_request__pack(request, packed);
-        copy = gabion__txn_request__unpack(NULL, size, packed);
-    }
-    free(packed);
-    return copy;
-}
-
 /* --------------------------------------------------- the coordinator's host */
 
 static void host_call(void *context,
@@ -339,7 +320,7 @@ static void host_call(void *context,
     }
     call->shard = shard;
     call->tag = tag;
-    call->request = copy_request(request);
+    call->request = meta_reply_copy(&request->base);
     if (call->request == NULL) {
         free(call);
         return;
@@ -466,14 +447,9 @@ static void tell_idle(struct txn_runner *runner, bool *flag)
 
 static void do_remove(struct txn_runner *runner, struct txn_shard *shard)
 {
-    struct txn_shard **place = &runner->shards;
-
     txn_coordinator_lose(shard->coordinator);
     run_laters(runner, shard, false);
-    while (*place != shard) {
-        place = &(*place)->next;
-    }
-    *place = shard->next;
+    LIST_REMOVE(shard, link);
     tell_idle(runner, &shard->is_removed);
 }
 
@@ -481,8 +457,7 @@ static void do_event(struct txn_runner *runner, const struct event *event)
 {
     switch (event->kind) {
     case EVENT_ADD:
-        event->shard->next = runner->shards;
-        runner->shards = event->shard;
+        LIST_INSERT_HEAD(&runner->shards, event->shard, link);
         break;
     case EVENT_START:
         do_start(event);
@@ -518,6 +493,7 @@ static int64_t do_timers(struct txn_runner *runner)
 {
     int64_t now_ms = clock_mono_ms();
     int64_t next_ms = INT64_MAX;
+    struct txn_shard *s;
 
     while (runner->laters != NULL && runner->laters->due_ms <= now_ms) {
         run_later(&runner->laters);
@@ -525,7 +501,7 @@ static int64_t do_timers(struct txn_runner *runner)
     if (runner->laters != NULL) {
         next_ms = runner->laters->due_ms;
     }
-    for (struct txn_shard *s = runner->shards; s != NULL; s = s->next) {
+    LIST_FOREACH (s, &runner->shards, link) {
         int64_t due_ms = txn_coordinator_due(s->coordinator);
 
         if (due_ms <= now_ms) {
@@ -537,56 +513,28 @@ static int64_t do_timers(struct txn_runner *runner)
     return next_ms;
 }
 
-/* Wait for events until `until_ms`, and take them all. */
-static struct event *take_events(struct txn_runner *runner, int64_t until_ms)
-{
-    struct timespec until = { .tv_sec = until_ms / 1000,
-                              .tv_nsec = until_ms % 1000 * 1000000 };
-    struct event *events;
-    int rc = 0;
-
-    (void)pthread_mutex_lock(&runner->lock);
-    while (runner->events == NULL && !runner->is_ending && rc == 0) {
-        if (until_ms == INT64_MAX) {
-            (void)pthread_cond_wait(&runner->wake, &runner->lock);
-        } else {
-            rc = pthread_cond_clockwait(&runner->wake, &runner->lock,
-                                        CLOCK_MONOTONIC, &until);
-        }
-    }
-    events = runner->events;
-    runner->events = NULL;
-    runner->events_end = &runner->events;
-    (void)pthread_mutex_unlock(&runner->lock);
-    return events;
-}
-
-static bool is_ending(struct txn_runner *runner)
-{
-    bool ending;
-
-    (void)pthread_mutex_lock(&runner->lock);
-    ending = runner->is_ending;
-    (void)pthread_mutex_unlock(&runner->lock);
-    return ending;
-}
-
-static void *run(void *context)
+/* worker_step: handle the queued events, then the timers. */
+static int64_t run(void *context)
 {
     struct txn_runner *runner = context;
+    struct event *event;
+    int64_t next_ms;
+    int64_t now_ms;
 
-    while (!is_ending(runner)) {
-        struct event *event = take_events(runner, do_timers(runner));
+    (void)pthread_mutex_lock(&runner->lock);
+    event = STAILQ_FIRST(&runner->events);
+    STAILQ_INIT(&runner->events);
+    (void)pthread_mutex_unlock(&runner->lock);
+    while (event != NULL) {
+        struct event *next = STAILQ_NEXT(event, link);
 
-        while (event != NULL) {
-            struct event *next = event->next;
-
-            do_event(runner, event);
-            free(event);
-            event = next;
-        }
+        do_event(runner, event);
+        free(event);
+        event = next;
     }
-    return NULL;
+    next_ms = do_timers(runner);
+    now_ms = clock_mono_ms();
+    return next_ms > now_ms ? next_ms - now_ms : 0;
 }
 
 /* --------------------------------------------------------------------- life */
@@ -602,9 +550,8 @@ int txn_runner_new(const struct txn_runner_config *config,
     runner->config = *config;
     runner->config.map = cluster_map_ref(config->map);
     runner->map = cluster_map_ref(config->map);
-    runner->events_end = &runner->events;
+    STAILQ_INIT(&runner->events);
     (void)pthread_mutex_init(&runner->lock, NULL);
-    (void)pthread_cond_init(&runner->wake, NULL);
     (void)pthread_cond_init(&runner->idle, NULL);
     runner->leaders = calloc(config->map->n_shards, sizeof *runner->leaders);
     if (runner->leaders == NULL) {
@@ -631,12 +578,11 @@ void txn_runner_free(struct txn_runner *runner)
     if (runner == NULL) {
         return;
     }
-    assert(!runner->is_started && runner->shards == NULL);
+    assert(runner->queue == NULL && LIST_EMPTY(&runner->shards));
     free(runner->leaders);
     cluster_map_unref(runner->map);
     cluster_map_unref(runner->config.map);
     (void)pthread_cond_destroy(&runner->idle);
-    (void)pthread_cond_destroy(&runner->wake);
     (void)pthread_mutex_destroy(&runner->lock);
     free(runner);
 }
@@ -646,11 +592,9 @@ int txn_runner_start(struct txn_runner *runner, struct rpc_server *server)
     int rc = rpc_server_queue(server, runner->config.rpc, &runner->queue);
 
     if (rc == 0) {
-        rc = -pthread_create(&runner->thread, NULL, run, runner);
+        rc = worker_start(&runner->worker, "txn_runner", run, runner, 0);
     }
-    if (rc == 0) {
-        runner->is_started = true;
-    } else if (runner->queue != NULL) {
+    if (rc != 0 && runner->queue != NULL) {
         rpc_queue_free(runner->queue);
         runner->queue = NULL;
     }
@@ -659,17 +603,12 @@ int txn_runner_start(struct txn_runner *runner, struct rpc_server *server)
 
 void txn_runner_stop(struct txn_runner *runner)
 {
-    if (!runner->is_started) {
+    if (runner->queue == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&runner->lock);
-    runner->is_ending = true;
-    (void)pthread_cond_signal(&runner->wake);
-    (void)pthread_mutex_unlock(&runner->lock);
-    (void)pthread_join(runner->thread, NULL);
+    worker_stop(&runner->worker);
     rpc_queue_free(runner->queue);
     runner->queue = NULL;
-    runner->is_started = false;
 }
 
 int txn_runner_add(struct txn_runner *runner,

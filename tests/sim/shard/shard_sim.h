@@ -5,7 +5,7 @@
  * batches requests, applies, takes snapshots and installs copies), the state
  * machine and its SQLite databases, the coordinators of transactions between
  * shards (txn_*.c). Simulated are the threads and disks around them (raft_node,
- * task_pool, read_check, txn_runner: shard_sim_raft.c, shard_sim_host.c,
+ * thread_pool, read_check, txn_runner: shard_sim_raft.c, shard_sim_host.c,
  * shard_sim_txn.c), time, the network between nodes and to clients, the
  * clients, and the loss of power: what a database has not synced goes away in
  * part or whole, in pieces of a page.

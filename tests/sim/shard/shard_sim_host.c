@@ -15,9 +15,15 @@
 /* ---------------------------------------------------------------- task pools
  */
 
-static void push_task(struct task *task, uint64_t delay)
+/* A simulated pool is its own only thread. */
+static struct thread_pool *pool_of(const struct pool_task *task)
 {
-    struct sim_node *node = task->pool->node;
+    return (void *)task->thread;
+}
+
+static void push_task(struct pool_task *task, uint64_t delay)
+{
+    struct sim_node *node = pool_of(task)->node;
     struct sim_event event = {
         .kind = EV_TASK, .node = node->number, .life = node->life, .task = task
     };
@@ -25,24 +31,24 @@ static void push_task(struct task *task, uint64_t delay)
     sim_push(node->world, delay, &event);
 }
 
-void task_init(struct task *task,
-               struct task_pool *pool,
-               unsigned number,
-               void (*run)(struct task *task))
+void pool_task_init(struct pool_task *task,
+                    struct thread_pool *pool,
+                    unsigned number,
+                    void (*run)(struct pool_task *task))
 {
     (void)number;
-    *task = (struct task){ .run = run, .pool = pool };
+    *task = (struct pool_task){ .run = run, .thread = (void *)pool };
 }
 
-void task_post(struct task *task)
+void pool_task_post(struct pool_task *task)
 {
-    struct sim_world *world = task->pool->node->world;
+    struct sim_world *world = pool_of(task)->node->world;
 
     if (task->is_posted) {
         return;
     }
     task->is_posted = true;
-    switch (task->pool->kind) {
+    switch (pool_of(task)->kind) {
     case POOL_APPLIERS:
         push_task(task, sim_one_in(world, 30) ? sim_below(world, 200)
                                               : sim_below(world, 3));
@@ -57,24 +63,24 @@ void task_post(struct task *task)
 }
 
 /* Any task may be late here. */
-void task_post_later(struct task *task, int64_t ms)
+void pool_task_post_later(struct pool_task *task, int64_t ms)
 {
     (void)ms;
-    task_post(task);
+    pool_task_post(task);
 }
 
-void task_cancel(struct task *task)
+void pool_task_cancel(struct pool_task *task)
 {
     task->is_posted = false;
 }
 
 /* Fetching a copy blocks until there is one: so it begins when there is. */
-static bool must_wait(struct sim_node *node, struct task *task)
+static bool must_wait(struct sim_node *node, struct pool_task *task)
 {
     struct shard *shard;
     struct sim_replica *replica;
 
-    if (task->pool->kind != POOL_INSTALLERS) {
+    if (pool_of(task)->kind != POOL_INSTALLERS) {
         return false;
     }
     shard = CONTAINER_OF(task, struct shard, install_task);
@@ -86,7 +92,7 @@ static bool must_wait(struct sim_node *node, struct task *task)
 /* In the middle of another task: what its thread would do at that time. */
 void sim_host_apply_now(struct sim_replica *replica)
 {
-    struct task *task = &replica->shard->apply_task;
+    struct pool_task *task = &replica->shard->apply_task;
 
     if (task->is_posted && sim_one_in(sim_world, 3)) {
         task->is_posted = false;
@@ -96,7 +102,7 @@ void sim_host_apply_now(struct sim_replica *replica)
 
 void sim_host_task(struct sim_node *node, const struct sim_event *event)
 {
-    struct task *task = event->task;
+    struct pool_task *task = event->task;
 
     if (!task->is_posted) {
         return;

@@ -376,9 +376,9 @@ void sim_node_boot(struct sim_node *node)
     node->crash_in = 0;
     node->raft.node = node;
     node->reads.node = node;
-    node->appliers = (struct task_pool){ node, POOL_APPLIERS };
-    node->keepers = (struct task_pool){ node, POOL_KEEPERS };
-    node->installers = (struct task_pool){ node, POOL_INSTALLERS };
+    node->appliers = (struct thread_pool){ node, POOL_APPLIERS };
+    node->keepers = (struct thread_pool){ node, POOL_KEEPERS };
+    node->installers = (struct thread_pool){ node, POOL_INSTALLERS };
     node->host = (struct shard_host){ .raft = &node->raft,
                                       .reads = &node->reads,
                                       .appliers = &node->appliers,

@@ -53,11 +53,11 @@ struct sim_event {
     uint64_t time;
     uint64_t number; /* equal times: first in, first out */
     enum sim_kind kind;
-    uint32_t node;     /* where it happens, 0: nowhere */
-    uint64_t life;     /* of the node, when it is bound to one */
-    struct buf *data;  /* counted, or NULL */
-    struct task *task; /* borrowed, of the node's life */
-    uint64_t a, b, c;  /* by kind */
+    uint32_t node;          /* where it happens, 0: nowhere */
+    uint64_t life;          /* of the node, when it is bound to one */
+    struct buf *data;       /* counted, or NULL */
+    struct pool_task *task; /* borrowed, of the node's life */
+    uint64_t a, b, c;       /* by kind */
 };
 
 /* A write that is not synced yet. */
@@ -142,7 +142,7 @@ struct raft_node {
 struct read_check {
     struct sim_node *node;
 };
-struct task_pool {
+struct thread_pool {
     struct sim_node *node;
     enum {
         POOL_APPLIERS,
@@ -168,7 +168,7 @@ struct sim_node {
     struct sim_check checks[SIM_READS];
     struct raft_node raft;
     struct read_check reads;
-    struct task_pool appliers, keepers, installers;
+    struct thread_pool appliers, keepers, installers;
     struct shard_host host;
 };
 
