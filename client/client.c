@@ -1,3 +1,5 @@
+/* Connecting and disconnecting: creates the components of a client, and wires
+ * their callbacks to each other. */
 #include "client/client.h"
 
 #include <errno.h>
@@ -11,22 +13,23 @@
 #include "proto/cluster_client.h"
 
 #include "client/cluster/confines.h"
+#include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
-/* A program that mounts at boot may be ahead of the nodes, but not for ever. */
+/* How long to wait for the first node, which may still be booting. */
 #define CONNECT_MS 10000
 
-/* A block that takes longer is also rebuilt from others. */
+/* A block that takes longer to read is also reconstructed from the others. */
 #define HEDGE_MS 500
 
-/* Files that nobody has open keep their extents, and their bytes if these are
- * in the shard: one for so much of cache_size, which is four times as much as
- * they have at most. */
+/* Closed files keep their extents and inline data cached. One such file is kept
+ * per this many bytes of cache_size: four times its maximum inline size. */
 #define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
 
-/* Listings of directories take that part of cache_size, on top of it. */
+/* Cached listings may use this fraction of cache_size, in addition to it. */
 #define LISTINGS_PART 4
 
+/* session_config.is_open */
 static bool is_open(void *context, uint64_t ino)
 {
     struct client *client = context;
@@ -57,7 +60,7 @@ static void lost(void *context, uint64_t number)
 
     (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
     session_mark_set(client->mark, number);
-    share_keeper_lose(client->shares);
+    share_keeper_lose(client->renewer);
     leases_lost(client->leases);
     if (client->locks != NULL) {
         file_store_lose(client->files);
@@ -73,7 +76,7 @@ static void attached(void *context,
 {
     struct client *client = context;
 
-    share_keeper_attach(client->shares, shard, number, since_ms);
+    share_keeper_attach(client->renewer, shard, number, since_ms);
 }
 
 /* session_config.unanswered */
@@ -81,7 +84,7 @@ static void unanswered(void *context, uint32_t shard)
 {
     struct client *client = context;
 
-    share_keeper_doubt(client->shares, shard);
+    share_keeper_doubt(client->renewer, shard);
 }
 
 /* session_config.is_fenced */
@@ -134,8 +137,8 @@ static int find_cluster(struct client *client, struct errmsg *msg)
                : cluster_client_get_map(client->rpc, &query, &client->map, msg);
 }
 
-/* objio_config.find_newest, mount_keys_config.find_newest. The first reads come
- * after the watch. */
+/* objio_config.find_newest, mount_keys_config.find_newest. The watch exists
+ * before the first read. */
 static void find_newest(void *context)
 {
     struct client *client = context;
@@ -143,7 +146,7 @@ static void find_newest(void *context)
     map_watch_confirm(client->watch);
 }
 
-static int open_metadata(struct client *client, bool (*is_interrupted)(void))
+static int open_metadata(struct client *client)
 {
     const struct client_config *settings = &client->config;
     struct meta_client_config config = {
@@ -151,12 +154,12 @@ static int open_metadata(struct client *client, bool (*is_interrupted)(void))
         .map = client->map,
         .timeout_ms = settings->timeout_ms,
         .hard = settings->hard,
-        .is_interrupted = is_interrupted,
+        .is_interrupted = client->is_interrupted,
     };
     int rc = meta_client_new(&config, &client->meta);
 
     if (rc == 0) {
-        rc = share_keeper_new(client->meta, client->inodes, &client->shares);
+        rc = share_keeper_new(client->meta, client->inodes, &client->renewer);
     }
     if (rc == 0) {
         rc = statfs_cache_new(client->rpc, client->map, client->meta,
@@ -176,7 +179,8 @@ static int open_metadata(struct client *client, bool (*is_interrupted)(void))
                                        .map = client->map,
                                        .keys = mount_keys_ring(client->keys),
                                        .timeout_ms = settings->timeout_ms,
-                                       .is_interrupted = is_interrupted },
+                                       .is_interrupted =
+                                           client->is_interrupted },
             &client->policies);
     }
     return rc;
@@ -203,7 +207,7 @@ static int open_data(struct client *client)
     return objio_new(&objio, &client->objio);
 }
 
-static void heed_limits(struct client *client, const struct cluster_map *map)
+static void apply_limits(struct client *client, const struct cluster_map *map)
 {
     struct cluster_limits limits = confines_limits(&client->config, map);
 
@@ -211,8 +215,8 @@ static void heed_limits(struct client *client, const struct cluster_map *map)
     objio_set_patient(client->objio, limits.ops != 0 || limits.bytes != 0);
 }
 
-/* Shards first: they say whether this can be the map of the cluster. The
- * placement last: its nodes must be known. */
+/* The shards come first, because they validate the map. The placement comes
+ * last, because its nodes must be known by then. */
 static int follow_map(void *context, struct cluster_map *newer)
 {
     struct client *client = context;
@@ -222,7 +226,7 @@ static int follow_map(void *context, struct cluster_map *newer)
         rc = block_client_set_map(client->blocks, newer);
     }
     if (rc == 0) {
-        heed_limits(client, newer);
+        apply_limits(client, newer);
         statfs_cache_set_map(client->statfs, newer);
         policies_set_map(client->policies, newer);
         mount_keys_set_map(client->keys, newer);
@@ -256,20 +260,21 @@ static int register_mount(struct client *client, struct errmsg *msg)
     return session_open(&session, &client->session, msg);
 }
 
-/* Without a mark the mount is as good, but not the one after its crash. */
+/* Record the session, so that the next client on this machine can close it if
+ * this one crashes. */
 static void mark_session(struct client *client)
 {
     int rc = session_mark_new(client->meta, client->map->id,
                               session_number(client->session), &client->mark);
 
     if (rc != 0) {
-        log_info("if this mount is killed its locks stay for some seconds "
-                 "error=\"cannot keep its session's number: %s\"",
+        log_info("cannot record the session: if this mount is killed, its "
+                 "locks are held until the session times out error=\"%s\"",
                  err_text(rc));
     }
 }
 
-static int open_files(struct client *client, bool (*is_interrupted)(void))
+static int open_files(struct client *client)
 {
     struct file_store_config config = {
         .objio = client->objio,
@@ -277,7 +282,7 @@ static int open_files(struct client *client, bool (*is_interrupted)(void))
         .policy = client->map->policy,
         .cache_size = client->config.cache_size,
         .writeback_ms = client->config.writeback_ms,
-        .is_interrupted = is_interrupted,
+        .is_interrupted = client->is_interrupted,
     };
     int rc;
 
@@ -291,8 +296,8 @@ static int open_files(struct client *client, bool (*is_interrupted)(void))
     return rc;
 }
 
-/* Tables that need nothing of the network. The inode table is there before the
- * session, whose keeper asks it. */
+/* Create the caches that need no network. The inode table must exist before the
+ * session, whose heartbeat thread uses it. */
 static int make_tables(struct client *client)
 {
     size_t cache_size = (size_t)client->config.cache_size;
@@ -304,10 +309,11 @@ static int make_tables(struct client *client)
     }
     if (rc == 0) {
         rc = dir_ahead_new(client->inodes, cache_size / LISTINGS_PART,
-                           &client->ahead);
+                           &client->listings);
     }
     if (rc == 0) {
-        rc = layout_ahead_new(client->inodes, client->ahead, &client->layouts);
+        rc = layout_ahead_new(client->inodes, client->listings,
+                              &client->layouts);
     }
     return rc;
 }
@@ -343,7 +349,7 @@ static int find_root(struct client *client, struct errmsg *msg)
     }
     client->root = ino;
     free(path);
-    return rc != 0 ? rc : inode_get(client->inodes, ino, &client->top);
+    return rc != 0 ? rc : inode_get(client->inodes, ino, &client->root_inode);
 }
 
 static int open_locks(struct client *client)
@@ -357,7 +363,7 @@ static int open_locks(struct client *client)
     return file_locks_new(&config, &client->locks);
 }
 
-/* leases_config.recalled: directories have no locks of files. */
+/* leases_config.recalled: sends the leased file locks to the shard. */
 static int recalled(void *context, uint64_t ino)
 {
     struct client *client = context;
@@ -371,7 +377,7 @@ static int open_leases(struct client *client)
                                           .session = client->session,
                                           .inodes = client->inodes,
                                           .files = client->files,
-                                          .listings = client->ahead,
+                                          .listings = client->listings,
                                           .root = client->root,
                                           .writeback_ms =
                                               client->config.writeback_ms,
@@ -396,24 +402,22 @@ static int open_read_times(struct client *client)
 
     return !settings->read_only && !client->is_read_only &&
                    settings->atime != ATIME_NONE
-               ? read_times_new(&config, &client->reads)
+               ? read_times_new(&config, &client->atimes)
                : 0;
 }
 
-static int connect_all(struct client *client,
-                       bool (*is_interrupted)(void),
-                       struct errmsg *msg)
+static int connect_all(struct client *client, struct errmsg *msg)
 {
     int rc = find_cluster(client, msg);
 
     if (rc == 0) {
-        rc = open_metadata(client, is_interrupted);
+        rc = open_metadata(client);
     }
     if (rc == 0) {
         rc = open_data(client);
     }
     if (rc == 0) {
-        heed_limits(client, client->map);
+        apply_limits(client, client->map);
         rc = map_watch_new(client->rpc, client->map, client->config.identity,
                            follow_map, client, &client->watch);
     }
@@ -427,7 +431,7 @@ static int connect_all(struct client *client,
         rc = find_root(client, msg);
     }
     if (rc == 0) {
-        rc = open_files(client, is_interrupted);
+        rc = open_files(client);
     }
     if (rc == 0) {
         rc = open_leases(client);
@@ -436,12 +440,15 @@ static int connect_all(struct client *client,
         rc = open_locks(client);
     }
     if (rc == 0) {
+        rc = fs_appends_new(client, &client->appends);
+    }
+    if (rc == 0) {
         rc = open_read_times(client);
     }
     return rc;
 }
 
-int client_new(const struct client_config *settings,
+int fs_connect(const struct client_config *config,
                bool (*is_interrupted)(void),
                struct client **ret_client,
                struct errmsg *msg)
@@ -452,59 +459,82 @@ int client_new(const struct client_config *settings,
     if (client == NULL) {
         return -ENOMEM;
     }
-    client->config = *settings;
+    client->config = *config;
+    client->is_interrupted = is_interrupted;
     rc = make_tables(client);
     if (rc == 0) {
-        rc = connect_all(client, is_interrupted, msg);
+        rc = connect_all(client, msg);
     }
     if (rc != 0) {
         if (msg->text[0] == '\0') {
             errmsg_set(msg, "cannot set up the mount: %s", err_text(rc));
         }
-        (void)client_free(client);
+        (void)fs_disconnect(client);
         return rc;
     }
     *ret_client = client;
     return 0;
 }
 
-static void tell_unsaved(size_t n_names,
-                         uint64_t n_bytes,
-                         int rc,
-                         struct errmsg *msg)
+uint64_t fs_root(const struct client *client)
+{
+    return client->root;
+}
+
+bool fs_is_read_only(const struct client *client)
+{
+    return client->is_read_only;
+}
+
+int fs_statfs(struct client *client, struct statvfs *ret_stat)
+{
+    return statfs_cache_get(client->statfs, ret_stat);
+}
+
+void fs_cancel_waits(struct client *client)
+{
+    fs_appends_stop(client->appends);
+    file_locks_stop(client->locks);
+}
+
+static void describe_unsaved(size_t n_names,
+                             uint64_t n_bytes,
+                             int rc,
+                             struct errmsg *msg)
 {
     if (n_names > 0 && n_bytes > 0) {
         errmsg_set(msg,
-                   "%llu bytes and %zu changes of names could not be saved: %s",
+                   "%llu bytes and %zu metadata changes could not be saved: %s",
                    (unsigned long long)n_bytes, n_names, err_text(rc));
     } else if (n_names > 0) {
-        errmsg_set(msg, "%zu changes of names could not be saved: %s", n_names,
+        errmsg_set(msg, "%zu metadata changes could not be saved: %s", n_names,
                    err_text(rc));
     } else if (n_bytes > 0) {
         errmsg_set(msg, "%llu bytes could not be saved: %s",
                    (unsigned long long)n_bytes, err_text(rc));
     } else {
-        errmsg_set(msg, "the last changes are not known to be durable: %s",
+        errmsg_set(msg,
+                   "cannot confirm that the latest changes are durable: %s",
                    err_text(rc));
     }
 }
 
-int client_save(struct client *client, struct errmsg *msg)
+int fs_syncfs(struct client *client, struct errmsg *msg)
 {
-    uint64_t told = leases_losses_told(client->leases);
+    uint64_t error_seq = leases_losses_told(client->leases);
     uint64_t n_bytes = 0;
-    int names_rc = leases_sync(client->leases, &told);
+    int names_rc = leases_sync(client->leases, &error_seq);
     size_t n_names = names_rc != 0 ? session_n_deferred(client->session) : 0;
     int rc = file_store_sync(client->files, &n_bytes);
 
     rc = rc != 0 ? rc : names_rc;
     if (rc != 0) {
-        tell_unsaved(n_names, n_bytes, rc, msg);
+        describe_unsaved(n_names, n_bytes, rc, msg);
     }
     return rc;
 }
 
-static int save_at_end(struct client *client)
+static int flush_at_end(struct client *client)
 {
     struct errmsg why;
     int rc;
@@ -513,42 +543,43 @@ static int save_at_end(struct client *client)
         return 0;
     }
     leases_stop(client->leases);
-    rc = client_save(client, &why);
+    rc = fs_syncfs(client, &why);
     if (rc != 0) {
-        log_error("unmounted with a loss reason=\"%s\"", why.text);
+        log_error("data was lost at unmount reason=\"%s\"", why.text);
     }
     return rc;
 }
 
-/* In the reverse order of connect_all(). A file store that could not save
- * everything is left to the end of the process: it must not be freed. */
-int client_free(struct client *client)
+/* In the reverse order of connect_all(). A file store with unsaved data must
+ * not be freed, and is left until the process exits. */
+int fs_disconnect(struct client *client)
 {
     int rc;
-    int bye;
+    int close_rc;
 
     if (client == NULL) {
         return 0;
     }
-    file_locks_stop(client->locks);
-    rc = save_at_end(client);
+    fs_cancel_waits(client);
+    rc = flush_at_end(client);
     if (client->meta != NULL) {
         meta_client_stop_retrying(client->meta);
     }
     inode_pages_join(client->inodes);
-    read_times_free(client->reads);
-    bye = session_close(client->session);
-    if (bye != 0) {
-        log_warn("the metadata service did not hear the session's end error=%s",
-                 err_text(bye));
+    read_times_free(client->atimes);
+    close_rc = session_close(client->session);
+    if (close_rc != 0) {
+        log_warn("cannot close the session; it will time out error=%s",
+                 err_text(close_rc));
     }
-    share_keeper_free(client->shares);
-    session_mark_free(client->mark, bye == 0);
+    share_keeper_free(client->renewer);
+    session_mark_free(client->mark, close_rc == 0);
     if (rc != 0) {
         return rc;
     }
     map_watch_free(client->watch);
     leases_free(client->leases);
+    fs_appends_free(client->appends);
     file_locks_free(client->locks);
     inode_table_free(client->inodes);
     file_store_free(client->files);
@@ -562,7 +593,7 @@ int client_free(struct client *client)
     rpc_client_free(client->rpc);
     name_hints_free(client->hints);
     layout_ahead_free(client->layouts);
-    dir_ahead_free(client->ahead);
+    dir_ahead_free(client->listings);
     free(client);
     return 0;
 }

@@ -1,4 +1,4 @@
-/* What a mount tells Prometheus. */
+/* The client's Prometheus metrics. */
 #include "common/clock.h"
 #include "common/metrics.h"
 #include "common/rpc/rpc_metrics.h"
@@ -11,14 +11,14 @@ static void write_files(FILE *page, struct file_store *files)
 
     file_store_get_stats(files, &stats);
     metric_write(page, "gabion_mount_dirty_bytes", METRIC_GAUGE,
-                 "Memory of bytes that are written and not yet with the nodes",
+                 "Memory used by dirty data that is not yet stored",
                  (double)stats.write_bytes);
     metric_write(page, "gabion_mount_cache_bytes", METRIC_GAUGE,
-                 "Memory of the read cache", (double)stats.read_bytes);
+                 "Memory used by the read cache", (double)stats.read_bytes);
     metric_write(page, "gabion_mount_cache_hits_total", METRIC_COUNTER,
-                 "Reads of what was in the read cache", (double)stats.hits);
+                 "Reads served from the read cache", (double)stats.hits);
     metric_write(page, "gabion_mount_cache_misses_total", METRIC_COUNTER,
-                 "Reads that had to wait for nodes", (double)stats.misses);
+                 "Reads that missed the read cache", (double)stats.misses);
     metric_write(page, "gabion_mount_cache_read_bytes_total", METRIC_COUNTER,
                  "Bytes read through the read cache",
                  (double)stats.copied_bytes);
@@ -27,20 +27,20 @@ static void write_files(FILE *page, struct file_store *files)
 static void write_session(FILE *page, struct client *client)
 {
     metric_write(page, "gabion_mount_session_alive", METRIC_GAUGE,
-                 "1 while all shards are known to know this mount",
+                 "1 while the session is alive on all shards",
                  session_alive_until(client->session) > clock_boot_ms());
     metric_write(page, "gabion_mount_sessions_lost_total", METRIC_COUNTER,
-                 "How often shards had forgotten it",
+                 "Sessions that have expired",
                  (double)__atomic_load_n(&client->n_lost, __ATOMIC_RELAXED));
     metric_write(page, "gabion_mount_leases", METRIC_GAUGE,
-                 "Directories that it has to itself",
+                 "Directories under an exclusive lease",
                  (double)leases_count(client->leases));
     metric_write(page, "gabion_mount_deferred_ops", METRIC_GAUGE,
-                 "Changes of names that are not with their shards yet",
+                 "Metadata changes not yet sent to their shards",
                  (double)session_n_deferred(client->session));
 }
 
-void client_write_metrics(struct client *client, FILE *page)
+void fs_write_metrics(struct client *client, FILE *page)
 {
     write_files(page, client->files);
     write_session(page, client);

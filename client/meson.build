@@ -1,6 +1,20 @@
 client_sources = files(
   'client.c',
   'client_metrics.c',
+  'fs_append.c',
+  'fs_attr.c',
+  'fs_cache.c',
+  'fs_change.c',
+  'fs_dir.c',
+  'fs_file.c',
+  'fs_io.c',
+  'fs_lock.c',
+  'fs_lookup.c',
+  'fs_name.c',
+  'fs_policy.c',
+  'fs_rename.c',
+  'fs_setattr.c',
+  'fs_xattr.c',
 )
 subdir('meta')
 subdir('cluster')

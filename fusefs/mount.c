@@ -27,10 +27,6 @@
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/ops.h"
-#include "fusefs/ops/ops_append.h"
-#include "fusefs/ops/ops_pages.h"
-
-#include "client/inode/inode_pages.h"
 
 /* A worker serves one request and may wait for the cluster. There must always
  * be one more to read INTERRUPT and other programs' requests, so the maximum is
@@ -103,7 +99,7 @@ static int add_options(const struct mount *mount, char **list)
     if (ok && options->allow_other) {
         ok = fuse_opt_add_opt(list, "allow_other") == 0;
     }
-    if (ok && (options->read_only || mount->ops.client->is_read_only)) {
+    if (ok && (options->read_only || fs_is_read_only(mount->ops.client))) {
         ok = fuse_opt_add_opt(list, "ro") == 0;
     }
     if (ok && options->mount_flags[0] != '\0') {
@@ -216,15 +212,6 @@ static void reply_early(void *context, uint64_t unique, int rc)
     channel_reply(fuse_session_fd(mount->ops.session), unique, rc);
 }
 
-/* An inode_prune. */
-static int prune(void *context, uint64_t ino)
-{
-    struct mount *mount = context;
-
-    return channel_prune(fuse_session_fd(mount->ops.session),
-                         ops_node(mount->ops.client, ino));
-}
-
 static int watch_callers(struct mount *mount)
 {
     const struct inflight_config config = {
@@ -256,7 +243,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
     fuse_set_log_func(log_fuse);
     rc = new_session(mount);
     if (rc == 0) {
-        rc = ops_pages_start(&mount->ops);
+        rc = ops_attach_cache(&mount->ops);
     }
     (void)pthread_mutex_lock(&mount->lock);
     if (rc == 0) {
@@ -273,9 +260,6 @@ static int attach(struct mount *mount, struct errmsg *msg)
         rc = watch_callers(mount);
     }
     if (rc == 0) {
-        inode_table_set_kernel(mount->ops.client->inodes, ops_invalidate,
-                               &mount->ops);
-        inode_table_set_prune(mount->ops.client->inodes, prune, mount);
         mount->ops.channel.ready = ready;
         mount->ops.channel.context = mount;
         rc = fuse_session_custom_io(mount->ops.session, &device_io,
@@ -291,9 +275,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
 static void detach(struct mount *mount)
 {
     if (mount->ops.session != NULL) {
-        inode_pages_stop(mount->ops.client->inodes);
-        inode_table_set_kernel(mount->ops.client->inodes, NULL, NULL);
-        inode_table_set_prune(mount->ops.client->inodes, NULL, NULL);
+        fs_cache_detach(mount->ops.client);
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
         /* libfuse unmounts whatever is at the original path. */
@@ -372,7 +354,7 @@ static void end_loop(struct mount *mount)
 {
     const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
 
-    inode_pages_stop(mount->ops.client->inodes); /* needs the workers */
+    fs_cache_stop(mount->ops.client); /* needs the workers */
     fuse_session_exit(mount->ops.session);
     while (!__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE)) {
         (void)pthread_kill(mount->main_thread, SIGUSR1);
@@ -454,7 +436,7 @@ static void write_metrics(void *context, FILE *page)
     struct mount *mount = context;
 
     metric_write_table(page, &names, mount->ops.channel.requests);
-    client_write_metrics(mount->ops.client, page);
+    fs_write_metrics(mount->ops.client, page);
 }
 
 /* A mount without them is better than none. */
@@ -505,7 +487,7 @@ static int connect_once(struct mount *mount, struct errmsg *msg)
     const struct client_config config = options_client_config(mount->options);
 
     msg->text[0] = '\0';
-    return client_new(&config, ops_is_interrupted, &mount->ops.client, msg);
+    return fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
 }
 
 /* Whether the error may only mean that the nodes are not up, or have no quorum.
@@ -566,7 +548,7 @@ static int begin(struct mount *mount, struct errmsg *msg)
 static int fail(struct mount *mount, const struct errmsg *msg)
 {
     detach(mount);
-    (void)client_free(mount->ops.client);
+    (void)fs_disconnect(mount->ops.client);
     daemon_failed(mount->daemon, DAEMON_EXIT_MOUNT, msg->text);
     return DAEMON_EXIT_MOUNT;
 }
@@ -595,13 +577,12 @@ int mount_run(const struct options *options,
     rc = serve(&mount);
     stop_signal_thread(&mount);
     stop_metrics(&mount);
-    ops_append_stop(&mount.ops);
-    file_locks_stop(mount.ops.client->locks); /* its waits are requests */
+    fs_cancel_waits(mount.ops.client); /* they are requests of the session */
     detach(&mount);
     if (rc != 0) {
         log_error("serving the mount failed error=%s", err_text(rc));
     }
-    rc = client_free(mount.ops.client) != 0 || rc != 0;
+    rc = fs_disconnect(mount.ops.client) != 0 || rc != 0;
     log_info("unmounted mountpoint=%s", mountpoint);
     return rc;
 }

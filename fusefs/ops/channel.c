@@ -23,11 +23,10 @@ struct prune_message {
     uint64_t node;
 };
 
-/* A thread of libfuse reads a request and serves it before it reads the next.
- */
+/* A libfuse thread serves each request before it reads the next. */
 static _Thread_local bool must_kill_suidgid;
 static _Thread_local struct {
-    uint64_t unique; /* 0: it has been answered, or needs no answer */
+    uint64_t unique; /* 0: it has its reply, or needs none */
     uint32_t opcode;
     int64_t begin_ns; /* clock_mono_ns() */
 } serving;
@@ -81,7 +80,8 @@ static void begin_request(const struct channel *channel,
     }
 }
 
-/* Count the request that this is the reply to; notifications are none. */
+/* Count the request to which this message replies, unless it is a notification.
+ */
 static void end_request(const struct channel *channel, const struct iovec *iov)
 {
     const struct fuse_out_header *header = iov->iov_base;
@@ -99,7 +99,7 @@ static void end_request(const struct channel *channel, const struct iovec *iov)
     serving.unique = 0;
 }
 
-/* The argument of a request, if it is long enough to be one. */
+/* The argument of a request, or NULL if it is too short. */
 static const void *argument(const void *buf, size_t size, size_t wanted)
 {
     return size >= sizeof(struct fuse_in_header) + wanted
@@ -107,10 +107,10 @@ static const void *argument(const void *buf, size_t size, size_t wanted)
                : NULL;
 }
 
-static void look_at_init(struct channel *channel,
-                         const void *buf,
-                         size_t size,
-                         uint64_t unique)
+static void parse_init(struct channel *channel,
+                       const void *buf,
+                       size_t size,
+                       uint64_t unique)
 {
     /* Older kernels send a shorter fuse_init_in. */
     const struct fuse_init_in *init =
@@ -175,7 +175,7 @@ static uint64_t second_node(uint32_t opcode, const void *buf, size_t size)
 
     switch (opcode) {
     case FUSE_RENAME:
-    case FUSE_RENAME2: /* its arguments begin alike */
+    case FUSE_RENAME2: /* its arguments have the same prefix */
         rename = argument(buf, size, sizeof *rename);
         return rename != NULL ? rename->newdir : 0;
     case FUSE_LINK:
@@ -245,7 +245,7 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
         return n;
     }
     if (header->opcode == FUSE_INIT) {
-        look_at_init(channel, buf, (size_t)n, header->unique);
+        parse_init(channel, buf, (size_t)n, header->unique);
     }
     begin_request(channel, header);
     must_kill_suidgid =
@@ -265,8 +265,8 @@ static bool is_init_reply(const struct channel *channel,
            iov[1].iov_len >= offsetof(struct fuse_init_out, max_background);
 }
 
-static void take_offers(const struct channel *channel,
-                        struct fuse_init_out *init)
+static void add_capabilities(const struct channel *channel,
+                             struct fuse_init_out *init)
 {
     if (channel->kills_priv) {
         init->flags |= FUSE_HANDLE_KILLPRIV_V2;
@@ -290,7 +290,7 @@ ssize_t channel_writev(struct channel *channel,
         inflight_remove(channel->inflight, header->unique);
     }
     if (is_init) {
-        take_offers(channel, iov[1].iov_base);
+        add_capabilities(channel, iov[1].iov_base);
     }
     end_request(channel, iov);
     n = writev(fd, iov, n_iov);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/thread/worker.h"
 
 /* How often the watchdog checks callers. */
 #define TICK_MS 100
@@ -21,15 +22,13 @@ struct entry {
 
 struct inflight {
     struct inflight_config config;
-    pthread_t watchdog;
+    struct worker watchdog;
     pthread_mutex_t lock; /* guards all below, and the entries */
     pthread_cond_t ended; /* an abandoned request has ended */
-    pthread_cond_t stop;  /* is_stopping has been set */
     struct entry *newest; /* owned */
     size_t n_entries;
     size_t n_abandoned; /* also read atomically without the lock */
     size_t n_signaled;  /* also read atomically without the lock */
-    bool is_stopping;
 };
 
 /* The request that this thread has added and not yet entered. Only this thread
@@ -315,12 +314,18 @@ static void abandon(struct inflight *table, uint64_t unique)
     }
 }
 
-/* Releases the lock while it reads /proc. */
-static void check_callers_locked(struct inflight *table)
+/* The watchdog's step. It reads /proc without the lock. */
+static int64_t check_callers(void *context)
 {
-    struct suspect *suspects = calloc(table->n_entries, sizeof *suspects);
-    size_t n = suspects != NULL ? list_suspects_locked(table, suspects) : 0;
+    struct inflight *table = context;
+    struct suspect *suspects = NULL;
+    size_t n = 0;
 
+    (void)pthread_mutex_lock(&table->lock);
+    if (table->n_entries > 0) {
+        suspects = calloc(table->n_entries, sizeof *suspects);
+        n = suspects != NULL ? list_suspects_locked(table, suspects) : 0;
+    }
     (void)pthread_mutex_unlock(&table->lock);
     for (size_t i = 0; i < n; i++) {
         if (must_abandon(&table->config, &suspects[i])) {
@@ -328,37 +333,10 @@ static void check_callers_locked(struct inflight *table)
         }
     }
     free(suspects);
-    (void)pthread_mutex_lock(&table->lock);
+    return TICK_MS;
 }
 
-static void *watch(void *context)
-{
-    struct inflight *table = context;
-
-    (void)pthread_mutex_lock(&table->lock);
-    while (!table->is_stopping) {
-        (void)clock_cond_wait(&table->stop, &table->lock,
-                              clock_mono_ms() + TICK_MS);
-        if (table->n_entries > 0) {
-            check_callers_locked(table);
-        }
-    }
-    (void)pthread_mutex_unlock(&table->lock);
-    return NULL;
-}
-
-/* --------------------------------------------------------------------- life */
-
-static void destroy(struct inflight *table)
-{
-    while (table->newest != NULL) {
-        inflight_remove(table, table->newest->request.unique);
-    }
-    (void)pthread_cond_destroy(&table->stop);
-    (void)pthread_cond_destroy(&table->ended);
-    (void)pthread_mutex_destroy(&table->lock);
-    free(table);
-}
+/* --------------------------------------------------------------- life cycle */
 
 int inflight_new(const struct inflight_config *config,
                  struct inflight **ret_table)
@@ -372,10 +350,9 @@ int inflight_new(const struct inflight_config *config,
     table->config = *config;
     (void)pthread_mutex_init(&table->lock, NULL);
     (void)pthread_cond_init(&table->ended, NULL);
-    clock_cond_init(&table->stop);
-    rc = -pthread_create(&table->watchdog, NULL, watch, table);
+    rc = worker_start(&table->watchdog, "inflight", check_callers, table, 0);
     if (rc != 0) {
-        destroy(table);
+        inflight_free(table);
         return rc;
     }
     *ret_table = table;
@@ -387,10 +364,11 @@ void inflight_free(struct inflight *table)
     if (table == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&table->lock);
-    table->is_stopping = true;
-    (void)pthread_cond_signal(&table->stop);
-    (void)pthread_mutex_unlock(&table->lock);
-    (void)pthread_join(table->watchdog, NULL);
-    destroy(table);
+    worker_stop(&table->watchdog);
+    while (table->newest != NULL) {
+        inflight_remove(table, table->newest->request.unique);
+    }
+    (void)pthread_cond_destroy(&table->ended);
+    (void)pthread_mutex_destroy(&table->lock);
+    free(table);
 }

@@ -5,6 +5,8 @@
 #include "fusefs/ops/ops.h"
 #include "tests/sim/mount/mount_sim.h"
 
+#include "client/fs_impl.h"
+
 /* A request, and what its reply brings. */
 struct fuse_req {
     struct ops_context *context; /* borrowed */

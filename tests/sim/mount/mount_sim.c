@@ -16,8 +16,6 @@
 #include "tests/lib/mount_sim_request.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
-
 #define LOCKS 64u  /* of directories, by hash */
 #define HELD  128u /* inodes that the kernel remembers */
 #define PIECE 4096u
@@ -482,7 +480,7 @@ int mount_sim_read(struct mount_sim *mount,
     }
     rc = mount_sim_end(&req);
     if (rc == 0) {
-        const struct handle *handle = ops_handle(&file);
+        const struct fs_file *handle = ops_handle(&file);
 
         rc = get_attr(
             mount, ops_node(mount->context.client, inode_number(handle->inode)),
@@ -566,7 +564,7 @@ static int remove_once(struct mount_sim *mount,
         return rc;
     }
     (void)pthread_mutex_lock(lock_of(mount, parent));
-    victim = ops_known_ino(mount->context.client,
+    victim = fs_cached_ino(mount->context.client,
                            ops_ino(mount->context.client, parent), name);
     (is_directory ? ops_table.rmdir : ops_table.unlink)(&req, parent, name);
     rc = mount_sim_end(&req);
@@ -754,7 +752,7 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards)
     for (size_t i = 0; i < LOCKS; i++) {
         (void)pthread_mutex_init(&mount->locks[i], NULL);
     }
-    if (client_new(&mount->options, ops_is_interrupted, &mount->context.client,
+    if (fs_connect(&mount->options, ops_is_interrupted, &mount->context.client,
                    &msg) != 0) {
         (void)fprintf(stderr, "cannot mount: %s\n", msg.text);
         abort();
@@ -764,7 +762,7 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards)
 
 int mount_sim_free(struct mount_sim *mount)
 {
-    int rc = client_free(mount->context.client);
+    int rc = fs_disconnect(mount->context.client);
 
     free(mount);
     if (--n_mounts == 0) {

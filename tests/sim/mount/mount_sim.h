@@ -17,7 +17,7 @@ struct mount_sim;
 /* Never fails. `n_shards`: as in shards_sim_open() */
 struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards);
 
-/* Unmount. Errors: of client_free() */
+/* Unmount. Errors: of fs_disconnect() */
 int mount_sim_free(struct mount_sim *mount);
 
 /* Paths begin at this directory from now on, unless with "/". No names are kept

@@ -1,67 +1,65 @@
-/* rename(2).
+/* Renaming.
  *
- * Programs write a new file and rename it over the old one without fsync(2);
- * after a crash the name must lead to the old bytes or to the new ones, never
- * to a file without its bytes. So the bytes of a file that takes over a name
- * are made durable first; a rename to a free name need not wait for that. What
- * the name stands for is known by a hint; if it is not, the rename is tried
- * without replacing first. */
-#include <errno.h>
+ * Applications write a new file and rename it over the old one without
+ * fsync(2). After a crash the name must lead to the old data or to the new
+ * data, never to a file without its data. So the data of a file that replaces
+ * another is made durable first. A rename to an unused name need not wait for
+ * that. Unless the cache shows that the new name exists, the rename is first
+ * tried with RENAME_NOREPLACE. */
 #include <inttypes.h>
-#include <stdio.h>
-#include <sys/stat.h>
 
 #include "common/clock.h"
-#include "fusefs/ops/ops.h"
 #include "proto/ino.h"
 #include "proto/wire.h"
 
-#define FLAG_NOREPLACE 1u
-#define FLAG_EXCHANGE  2u
-#define FLAG_WHITEOUT  4u /* not for shards, which know no such op */
+#include "client/fs_impl.h"
+
+_Static_assert(RENAME_NOREPLACE == 1 && RENAME_EXCHANGE == 2,
+               "metadata.proto's Rename.flags has the bits of renameat2(2)");
 
 struct rename {
     uint64_t parent;
-    const char *name;
+    const char *name; /* borrowed */
     uint64_t new_parent;
-    const char *new_name;
-    uint64_t source; /* inode that the name stands for, as far as is known; 0 */
-    uint64_t target; /* inode of the new name; 0: free or not known */
+    const char *new_name; /* borrowed */
+    uint64_t source;      /* cached inode of the name; 0: unknown */
+    uint64_t target;      /* cached inode of the new name; 0: none or unknown */
 };
 
-/* It is not known what the names stand for now. */
-static void doubt(struct client *client, const struct rename *rename)
+static void invalidate_names(struct client *client, const struct rename *rename)
 {
-    ops_doubt_name(client, rename->parent, rename->name, rename->source);
-    ops_doubt_name(client, rename->new_parent, rename->new_name,
-                   rename->target);
+    fs_invalidate_name(client, rename->parent, rename->name, rename->source);
+    fs_invalidate_name(client, rename->new_parent, rename->new_name,
+                       rename->target);
 }
 
-/* What the result says of an inode; NULL: nothing, as of a directory that
- * others are changing, too. */
-static const Gabion__Attr *told_of(const Gabion__OpResult *result, size_t index)
+/* Attributes from the result; NULL if it has none, as for a directory that
+ * other clients are changing too. */
+static const Gabion__Attr *result_attr(const Gabion__OpResult *result,
+                                       size_t index)
 {
     return index < result->n_attr && result->attr[index]->ino != 0
                ? result->attr[index]
                : NULL;
 }
 
-static void renamed(struct client *client,
-                    const struct rename *rename,
-                    uint32_t flags,
-                    const Gabion__OpResult *result)
+static void cache_result(struct client *client,
+                         const struct rename *rename,
+                         uint32_t flags,
+                         const Gabion__OpResult *result)
 {
     inode_stamp now = inode_table_now(client->inodes);
-    const Gabion__Attr *moved = told_of(result, 0);
-    const Gabion__Attr *other =
-        flags == FLAG_EXCHANGE ? told_of(result, result->n_attr - 1) : NULL;
+    const Gabion__Attr *moved = result_attr(result, 0);
+    const Gabion__Attr *other = flags == RENAME_EXCHANGE
+                                    ? result_attr(result, result->n_attr - 1)
+                                    : NULL;
 
-    if (moved == NULL || (flags == FLAG_EXCHANGE && other == NULL)) {
-        doubt(client, rename);
+    if (moved == NULL || (flags == RENAME_EXCHANGE && other == NULL)) {
+        invalidate_names(client, rename);
         return;
     }
     if (moved->ino == rename->target) {
-        return; /* two names of one inode: nothing has happened */
+        return; /* two names of one inode: nothing has changed */
     }
     leases_note_name(client->leases, rename->new_parent, rename->new_name,
                      moved->ino, moved->mode);
@@ -74,7 +72,7 @@ static void renamed(struct client *client,
                    other != NULL ? other->ino : 0, now);
 }
 
-/* What changes with a rename. */
+/* The inodes that a rename changes. */
 struct rename_changes {
     struct inode_change parent;
     struct inode_change new_parent; /* unless it is the same */
@@ -88,7 +86,7 @@ static void begin_changes(struct client *client,
                           struct rename_changes *changes)
 {
     *changes = (struct rename_changes){ .parent = { .inode = NULL } };
-    if (rename->target != 0 && flags != FLAG_EXCHANGE) {
+    if (rename->target != 0 && flags != RENAME_EXCHANGE) {
         inode_removal_begin(client->inodes, rename->target, &changes->target);
     } else if (rename->target != 0) {
         inode_change_begin(client->inodes, rename->target, &changes->target);
@@ -113,14 +111,15 @@ static void end_change(struct inode_change *change,
     }
 }
 
-/* Bring to the shards what others will see, and what was done before. */
-static int settle(struct client *client,
-                  const struct rename *rename,
-                  uint32_t flags)
+/* Commit the data that the rename makes visible to other clients, and all
+ * earlier local changes. */
+static int flush_before(struct client *client,
+                        const struct rename *rename,
+                        uint32_t flags)
 {
     int rc = leases_expose(client->leases, rename->source, rename->new_parent);
 
-    if (rc == 0 && flags == FLAG_EXCHANGE) {
+    if (rc == 0 && flags == RENAME_EXCHANGE) {
         rc = leases_expose(client->leases, rename->target, rename->parent);
     }
     return rc != 0 ? rc : leases_settle(client->leases);
@@ -141,17 +140,17 @@ static int submit_rename(struct client *client,
     body.new_parent = rename->new_parent;
     body.new_name = wire_text(rename->new_name);
     body.flags = flags;
-    rc = settle(client, rename, flags);
+    rc = flush_before(client, rename, flags);
     if (rc != 0) {
         return rc;
     }
     inode_move_name(client->inodes, rename->source, rename->parent,
                     rename->new_parent);
-    if (flags == FLAG_EXCHANGE) {
+    if (flags == RENAME_EXCHANGE) {
         inode_move_name(client->inodes, rename->target, rename->new_parent,
                         rename->parent);
     }
-    op.held_open = true; /* by the kernel, which has just looked it up */
+    op.held_open = true; /* the front end may have a reference */
     begin_changes(client, rename, flags, &changes);
     op.body_case = GABION__OP__BODY_RENAME;
     op.rename = &body;
@@ -161,19 +160,19 @@ static int submit_rename(struct client *client,
     end_change(&changes.parent, &result);
     end_change(&changes.new_parent, &result);
     if (rc == 0) {
-        ops_doubt_others(client, result.op,
-                         (uint64_t[]){ rename->parent, rename->new_parent,
-                                       rename->source, rename->target },
-                         4);
-        renamed(client, rename, flags, result.op);
+        fs_invalidate_others(client, result.op,
+                             (uint64_t[]){ rename->parent, rename->new_parent,
+                                           rename->source, rename->target },
+                             4);
+        cache_result(client, rename, flags, result.op);
     } else {
-        doubt(client, rename);
+        invalidate_names(client, rename);
     }
     session_result_clear(&result);
     return rc;
 }
 
-/* Make the bytes of the file that is renamed durable. */
+/* Make the data of the renamed file durable. */
 static int sync_source(struct client *client, uint64_t ino)
 {
     struct inode *inode;
@@ -193,12 +192,12 @@ static int sync_source(struct client *client, uint64_t ino)
     return rc;
 }
 
-/* The inode that a name stands for, by hint or from the shard. */
+/* Find the old name's inode and its type, in the cache or at the shard. */
 static int find_source(struct client *client,
                        struct rename *rename,
                        bool *ret_regular)
 {
-    inode_stamp asked = inode_table_now(client->inodes);
+    inode_stamp stamp = inode_table_now(client->inodes);
     Gabion__Attr attr;
     struct inode *inode;
     uint32_t mode = 0;
@@ -218,7 +217,7 @@ static int find_source(struct client *client,
         rename->source = attr.ino;
         mode = attr.mode;
         name_hints_set(client->hints, rename->parent, rename->name, attr.ino,
-                       asked);
+                       stamp);
     }
     *ret_regular = S_ISREG(mode);
     return 0;
@@ -233,7 +232,7 @@ static int rename_and_replace(struct client *client, struct rename *rename)
         return rc;
     }
     if (is_regular && rename->target == 0) {
-        rc = submit_rename(client, rename, FLAG_NOREPLACE);
+        rc = submit_rename(client, rename, RENAME_NOREPLACE);
         if (rc != -EEXIST) {
             return rc;
         }
@@ -263,35 +262,35 @@ static int exchange(struct client *client, struct rename *rename)
         }
     }
     rename->target = back.source;
-    return rc != 0 ? rc : submit_rename(client, rename, FLAG_EXCHANGE);
+    return rc != 0 ? rc : submit_rename(client, rename, RENAME_EXCHANGE);
 }
 
-static int do_rename(struct client *client,
+static int move_name(struct client *client,
                      struct rename *rename,
                      unsigned flags)
 {
-    int rc = ops_check_name(rename->name);
+    int rc = fs_check_name(rename->name);
 
     if (rc == 0) {
-        rc = ops_check_name(rename->new_name);
+        rc = fs_check_name(rename->new_name);
     }
     if (rc != 0) {
         return rc;
     }
-    if (flags > FLAG_EXCHANGE) {
+    if (flags > RENAME_EXCHANGE) {
         return -EINVAL;
     }
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
-        return -EXDEV; /* programs copy, as between filesystems */
+        return -EXDEV; /* applications copy, as between filesystems */
     }
     inode_move_name(client->inodes,
-                    ops_known_ino(client, rename->parent, rename->name),
+                    fs_cached_ino(client, rename->parent, rename->name),
                     rename->parent, rename->new_parent);
-    rc = flags <= FLAG_NOREPLACE
+    rc = flags <= RENAME_NOREPLACE
              ? leases_rename(client->leases, rename->parent, rename->name,
                              rename->new_parent, rename->new_name)
              : -EREMOTE;
-    if (rc == 0) { /* 0 goes for "not known", too */
+    if (rc == 0) { /* a hint of 0 also means "unknown" */
         inode_stamp now = inode_table_now(client->inodes);
 
         name_hints_set(client->hints, rename->parent, rename->name, 0, now);
@@ -302,26 +301,27 @@ static int do_rename(struct client *client,
         return rc;
     }
     rename->target =
-        ops_known_ino(client, rename->new_parent, rename->new_name);
-    rename->source = ops_known_ino(client, rename->parent, rename->name);
+        fs_cached_ino(client, rename->new_parent, rename->new_name);
+    rename->source = fs_cached_ino(client, rename->parent, rename->name);
     if (flags == 0) {
         return rename_and_replace(client, rename);
     }
-    return flags == FLAG_EXCHANGE ? exchange(client, rename)
-                                  : submit_rename(client, rename, flags);
+    return flags == RENAME_EXCHANGE ? exchange(client, rename)
+                                    : submit_rename(client, rename, flags);
 }
 
-/* overlayfs asks for this when it moves what its lower layers have, too: from
- * then on the old name is to stand for a "whiteout", a device 0:0, which hides
- * that. It is made under a name of its own first, so that want of room shows
- * before anything has moved. A mount that dies between the renames, or an error
- * of the second one, leaves the file at its new name, the lower layers' one to
- * be seen at the old one, and the whiteout under its own name. */
-static int rename_and_cover(fuse_req_t req,
-                            struct rename *rename,
-                            unsigned flags)
+/* overlayfs requests RENAME_WHITEOUT when it moves a name that its lower layers
+ * have too. The old name must then refer to a *whiteout*, a device 0:0 that
+ * hides theirs. Shards have no such op, so the whiteout is created under a
+ * temporary name first; a lack of space then shows before anything has moved.
+ * If the client dies between the two renames, or the second fails, the file has
+ * its new name, the lower layers' file is visible at the old one, and the
+ * whiteout keeps its temporary name. */
+static int rename_with_whiteout(const struct fs_caller *caller,
+                                struct rename *rename,
+                                unsigned flags)
 {
-    struct client *client = ops_context(req)->client;
+    struct client *client = caller->client;
     char name[sizeof ".whiteout-" + 16];
     struct rename cover = { .parent = rename->parent,
                             .name = name,
@@ -336,36 +336,34 @@ static int rename_and_cover(fuse_req_t req,
                    (uint64_t)clock_real_ns());
     whiteout.parent = rename->parent;
     whiteout.mode = S_IFCHR;
-    rc = ops_create(req, &whiteout, name, &inode, &attr);
+    rc = fs_create_inode(caller, &whiteout, name, &inode, &attr);
     if (rc != 0) {
         return rc;
     }
     inode_put(inode);
-    rc = do_rename(client, rename, flags);
+    rc = move_name(client, rename, flags);
     if (rc != 0) {
-        (void)ops_remove(client, rename->parent, name, false);
+        int cleanup_rc = fs_unlink(client, rename->parent, name);
+
+        (void)cleanup_rc; /* the first error is the one to report */
         return rc;
     }
-    return do_rename(client, &cover, 0);
+    return move_name(client, &cover, 0);
 }
 
-void ops_rename(fuse_req_t req,
-                fuse_ino_t parent,
-                const char *name,
-                fuse_ino_t new_parent,
-                const char *new_name,
-                unsigned flags)
+int fs_rename(const struct fs_caller *caller,
+              uint64_t parent,
+              const char *name,
+              uint64_t new_parent,
+              const char *new_name,
+              unsigned flags)
 {
-    struct client *client = ops_begin(req);
-    struct rename rename = {
-        .parent = ops_ino(client, parent),
-        .name = name,
-        .new_parent = ops_ino(client, new_parent),
-        .new_name = new_name,
-    };
+    struct rename rename = { .parent = parent,
+                             .name = name,
+                             .new_parent = new_parent,
+                             .new_name = new_name };
+    unsigned others = flags & ~(unsigned)RENAME_WHITEOUT;
 
-    ops_reply_error(req,
-                    (flags & FLAG_WHITEOUT) != 0
-                        ? rename_and_cover(req, &rename, flags & ~FLAG_WHITEOUT)
-                        : do_rename(client, &rename, flags));
+    return flags != others ? rename_with_whiteout(caller, &rename, others)
+                           : move_name(caller->client, &rename, flags);
 }

@@ -1,0 +1,532 @@
+/* Appending to a file that other clients may append to as well.
+ *
+ * One client at a time holds the file's *append lock*. That is a flock(2)-style
+ * lock of one byte that flock(2) itself never covers. A client that is alone
+ * with the file leases it with the other locks, and then needs no RPC for it.
+ *
+ * The kernel splits a long write(2) into several requests and marks none as the
+ * last, but it keeps other writes to the file out meanwhile. So after a request
+ * that may continue, the lock is *retained* for the client's next append to
+ * that file. A timer releases it if none comes.
+ *
+ * The kernel sends all requests of an asynchronous direct write (io_uring,
+ * Linux AIO) at once, and different threads serve them. An append is stored at
+ * the end of the file, not at its offset, so each waits for the one before it.
+ */
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/thread/worker.h"
+
+#include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+/* A retained lock is released after this many ticks. Counting ticks instead of
+ * reading the clock keeps a pause of the whole process from releasing it. */
+#define RETAINED_TICKS 20u
+#define TICK_MS        50
+
+/* How long a request waits for an earlier one that no thread has begun yet: if
+ * there very likely is one, and if there may be one. */
+#define LIKELY_MS   1000
+#define POSSIBLE_MS 100
+
+/* A request that the kernel has filled is at least this large. */
+#define FULL_REQUEST_SIZE (768u << 10)
+
+struct append_lock {
+    Gabion__LockFile lock;
+    struct file_lock_holder holder;
+    struct inode *inode; /* held by inode_open() */
+    struct file *file;   /* borrowed from inode */
+    /* While it is retained; guarded by fs_appends.mutex. */
+    LIST_ENTRY(append_lock) link;
+    const struct fs_file *handle; /* that wrote last; only compared */
+    bool is_expiring;             /* ticks are being counted */
+    unsigned n_ticks;
+};
+LIST_HEAD(append_locks, append_lock);
+
+/* An append in progress, on its thread's stack. */
+struct append_request {
+    LIST_ENTRY(append_request) link;
+    struct inode *inode; /* borrowed */
+    uint64_t offset;
+};
+
+struct fs_appends {
+    struct client *client; /* borrowed */
+    struct worker timer;
+    pthread_mutex_t mutex;        /* guards the next three members */
+    struct append_locks retained; /* owned */
+    size_t n_retained;            /* also read atomically without the mutex */
+    bool is_ticking;              /* the timer will run again */
+    pthread_mutex_t order_mutex;  /* guards `requests` */
+    pthread_cond_t request_ended;
+    LIST_HEAD(, append_request) requests; /* borrowed */
+};
+
+/* --------------------------------------------------------- the append lock */
+
+/* A thread that sleeps while the lock is retried in the background. */
+struct waiter {
+    struct file_lock_wait wait;
+    const struct fs_caller *caller; /* borrowed */
+    pthread_mutex_t mutex;          /* guards what follows */
+    pthread_cond_t finished;
+    bool is_finished;
+    int rc;
+    struct file_lock_view *view; /* borrowed */
+};
+
+static bool is_wait_cancelled(struct file_lock_wait *wait)
+{
+    return fs_wait_is_interrupted(
+        CONTAINER_OF(wait, struct waiter, wait)->caller);
+}
+
+static void wait_done(struct file_lock_wait *wait,
+                      int rc,
+                      const struct file_lock_view *view)
+{
+    struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
+
+    fs_wait_end(waiter->caller);
+    (void)pthread_mutex_lock(&waiter->mutex);
+    waiter->rc = rc;
+    if (rc == 0) {
+        *waiter->view = *view;
+    }
+    waiter->is_finished = true;
+    (void)pthread_cond_signal(&waiter->finished);
+    (void)pthread_mutex_unlock(&waiter->mutex);
+}
+
+static int wait_for_lock(const struct fs_caller *caller,
+                         struct append_lock *lock,
+                         struct file_lock_view *ret_view)
+{
+    struct waiter waiter = { .wait = { .lock = lock->lock,
+                                       .holder = &lock->holder,
+                                       .is_given_up = is_wait_cancelled,
+                                       .done = wait_done },
+                             .caller = caller,
+                             .mutex = PTHREAD_MUTEX_INITIALIZER,
+                             .finished = PTHREAD_COND_INITIALIZER,
+                             .view = ret_view };
+
+    file_locks_wait(caller->client->locks, &waiter.wait);
+    (void)pthread_mutex_lock(&waiter.mutex);
+    while (!waiter.is_finished) {
+        (void)pthread_cond_wait(&waiter.finished, &waiter.mutex);
+    }
+    (void)pthread_mutex_unlock(&waiter.mutex);
+    return waiter.rc;
+}
+
+/* Find the end of the file, now that no other client can append. Pending writes
+ * are committed first, because the commit also returns the attributes. */
+static int find_end(struct client *client,
+                    const struct append_lock *lock,
+                    const struct file_lock_view *view)
+{
+    Gabion__Attr unused;
+    int rc;
+
+    if (view->attr.ino == 0) { /* but another client may have truncated it */
+        return fs_stale_if_missing(fs_attr_get(client, lock->inode, &unused));
+    }
+    rc = file_flush(lock->file);
+    if (rc == 0) {
+        const struct file_attr attr = fs_data_attr(&view->attr);
+
+        file_revalidate(lock->file, &attr);
+    }
+    return rc;
+}
+
+/* A lock that is not held yet; release() frees it. Errors: -ENOMEM */
+static int new_lock(struct inode *inode, struct append_lock **ret_lock)
+{
+    struct append_lock *lock = calloc(1, sizeof *lock);
+    int rc = lock != NULL ? inode_open(inode, true, &lock->file) : -ENOMEM;
+
+    if (rc != 0) {
+        free(lock);
+        return rc;
+    }
+    lock->inode = inode;
+    lock->holder.is_idle = true;
+    gabion__lock_file__init(&lock->lock);
+    lock->lock.ino = inode_number(inode);
+    lock->lock.owner = (uintptr_t)lock; /* unique while the lock exists */
+    lock->lock.whole = true;
+    lock->lock.type = FILE_LOCK_EXCLUSIVE;
+    lock->lock.first = FS_APPEND_BYTE;
+    lock->lock.last = FS_APPEND_BYTE;
+    *ret_lock = lock;
+    return 0;
+}
+
+static int acquire(const struct fs_caller *caller, struct append_lock *lock)
+{
+    struct client *client = caller->client;
+    struct file_lock_view view = { .attr.ino = 0 };
+    int rc = file_locks_set(client->locks, &lock->lock, &lock->holder, &view);
+
+    if (rc == -EBUSY) {
+        rc = wait_for_lock(caller, lock, &view);
+    }
+    return rc != 0 ? rc : find_end(client, lock, &view);
+}
+
+/* Unless the lock is leased, the data is committed first, for the next holder.
+ * `commit` is file_flush(), or file_show() if no caller gets the error. */
+static int release(struct client *client,
+                   struct append_lock *lock,
+                   int (*commit)(struct file *file))
+{
+    int rc;
+
+    lock->lock.type = FILE_LOCK_NONE;
+    rc = file_locks_set_own(client->locks, &lock->lock, &lock->holder);
+    if (rc == -EREMOTE) {
+        rc = commit(lock->file);
+    }
+    (void)file_locks_begin_close(client->locks, lock->lock.ino, &lock->holder);
+    file_locks_close(client->locks, lock->lock.ino, &lock->holder, false);
+    inode_close(lock->inode);
+    free(lock);
+    return rc;
+}
+
+static bool is_lost(const struct append_lock *lock)
+{
+    return __atomic_load_n(&lock->holder.is_lost, __ATOMIC_SEQ_CST);
+}
+
+/* Continue with the retained lock `*lock`, or acquire one if that is NULL. A
+ * lock that has expired with the session is replaced, because no application
+ * relies on it. The caller releases `*lock`, unless it is NULL, also after an
+ * error. */
+static int ensure_lock(const struct fs_caller *caller,
+                       struct inode *inode,
+                       struct append_lock **lock)
+{
+    struct client *client = caller->client;
+
+    for (;;) {
+        int rc = 0;
+
+        if (*lock == NULL) {
+            rc = new_lock(inode, lock);
+            rc = rc != 0 ? rc : acquire(caller, *lock);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+        rc = file_locks_check(client->locks, (*lock)->lock.ino,
+                              &(*lock)->holder);
+        if (!is_lost(*lock)) {
+            return rc;
+        }
+        (void)release(client, *lock, file_show);
+        *lock = NULL;
+    }
+}
+
+/* Only a lock that expires during the write fences the file. Earlier appends
+ * are treated like any other pending data: see file_store_lose(). */
+static int write_under_lock(struct append_lock *lock,
+                            const void *data,
+                            size_t size)
+{
+    int rc;
+
+    __atomic_store_n(&lock->holder.is_idle, false, __ATOMIC_SEQ_CST);
+    rc = is_lost(lock) ? -EIO : file_write(lock->file, 0, size, data, true);
+    __atomic_store_n(&lock->holder.is_idle, true, __ATOMIC_SEQ_CST);
+    return rc;
+}
+
+/* ---------------------------------------------------------- retained locks */
+
+/* Lets small appends and closes skip the mutex. */
+static bool has_retained(const struct fs_appends *appends)
+{
+    return __atomic_load_n(&appends->n_retained, __ATOMIC_ACQUIRE) > 0;
+}
+
+static void retain(struct fs_appends *appends,
+                   struct append_lock *lock,
+                   const struct fs_file *handle)
+{
+    (void)pthread_mutex_lock(&appends->mutex);
+    lock->handle = handle;
+    lock->is_expiring = false;
+    lock->n_ticks = 0;
+    LIST_INSERT_HEAD(&appends->retained, lock, link);
+    (void)__atomic_add_fetch(&appends->n_retained, 1, __ATOMIC_RELEASE);
+    if (!appends->is_ticking) {
+        appends->is_ticking = true;
+        worker_wake(&appends->timer);
+    }
+    (void)pthread_mutex_unlock(&appends->mutex);
+}
+
+static void remove_locked(struct fs_appends *appends, struct append_lock *lock)
+{
+    LIST_REMOVE(lock, link);
+    (void)__atomic_sub_fetch(&appends->n_retained, 1, __ATOMIC_RELEASE);
+}
+
+/* Take over the file's retained lock, or return NULL. If `handle` is not NULL,
+ * only a lock that was retained through it. */
+static struct append_lock *take_retained(struct fs_appends *appends,
+                                         const struct inode *inode,
+                                         const struct fs_file *handle)
+{
+    struct append_lock *lock;
+
+    if (!has_retained(appends)) {
+        return NULL;
+    }
+    (void)pthread_mutex_lock(&appends->mutex);
+    lock = LIST_FIRST(&appends->retained);
+    while (lock != NULL && (lock->inode != inode ||
+                            (handle != NULL && lock->handle != handle))) {
+        lock = LIST_NEXT(lock, link);
+    }
+    if (lock != NULL) {
+        remove_locked(appends, lock);
+    }
+    (void)pthread_mutex_unlock(&appends->mutex);
+    return lock;
+}
+
+/* Count a tick, and release the locks that have expired, or `all` of them.
+ * Returns whether any is left. */
+static bool expire(struct fs_appends *appends, bool all)
+{
+    struct append_locks expired = LIST_HEAD_INITIALIZER(expired);
+    struct append_lock *lock;
+    struct append_lock *next;
+    bool has_more;
+
+    (void)pthread_mutex_lock(&appends->mutex);
+    for (lock = LIST_FIRST(&appends->retained); lock != NULL; lock = next) {
+        next = LIST_NEXT(lock, link);
+        if (all || (lock->is_expiring && ++lock->n_ticks >= RETAINED_TICKS)) {
+            remove_locked(appends, lock);
+            LIST_INSERT_HEAD(&expired, lock, link);
+        }
+    }
+    has_more = !LIST_EMPTY(&appends->retained);
+    appends->is_ticking = has_more;
+    (void)pthread_mutex_unlock(&appends->mutex);
+    for (lock = LIST_FIRST(&expired); lock != NULL; lock = next) {
+        next = LIST_NEXT(lock, link);
+        (void)release(appends->client, lock, file_show);
+    }
+    return has_more;
+}
+
+static int64_t tick(void *context)
+{
+    return expire(context, false) ? TICK_MS : WORKER_NO_TIMER;
+}
+
+void fs_append_start_timeout(const struct fs_file *handle)
+{
+    struct fs_appends *appends = handle->client->appends;
+
+    if (!has_retained(appends)) {
+        return;
+    }
+    (void)pthread_mutex_lock(&appends->mutex);
+    for (struct append_lock *lock = LIST_FIRST(&appends->retained);
+         lock != NULL; lock = LIST_NEXT(lock, link)) {
+        lock->is_expiring = lock->is_expiring || lock->handle == handle;
+    }
+    (void)pthread_mutex_unlock(&appends->mutex);
+}
+
+void fs_append_release(const struct fs_file *handle)
+{
+    struct append_lock *lock =
+        take_retained(handle->client->appends, handle->inode, handle);
+
+    if (lock != NULL) {
+        (void)release(handle->client, lock, file_show);
+    }
+}
+
+/* ------------------------------------------------------- order of requests */
+
+static uint64_t cached_size(const struct fs_file *handle)
+{
+    struct file_attr data = { .size = 0 };
+    Gabion__Attr attr;
+
+    if (inode_attr(handle->inode, &attr)) {
+        data = fs_data_attr(&attr);
+    }
+    file_overlay_attr(handle->file, &data);
+    return data.size;
+}
+
+/* How long to wait for an earlier request. The first request of a write begins
+ * where the kernel expects the file to end. That is the end of the previous
+ * append or of the file, unless another client has changed the size. */
+static int64_t max_wait_ms(const struct fs_file *handle, uint64_t offset)
+{
+    uint64_t previous_end = inode_pages_append_end(handle->inode);
+    uint64_t size = offset != previous_end ? cached_size(handle) : offset;
+
+    if (offset > size) {
+        return LIKELY_MS;
+    }
+    return offset < size && offset >= previous_end + FULL_REQUEST_SIZE
+               ? POSSIBLE_MS
+               : 0;
+}
+
+static bool has_earlier_locked(const struct fs_appends *appends,
+                               const struct append_request *request)
+{
+    const struct append_request *other = LIST_FIRST(&appends->requests);
+
+    while (other != NULL && (other->inode != request->inode ||
+                             other->offset >= request->offset)) {
+        other = LIST_NEXT(other, link);
+    }
+    return other != NULL;
+}
+
+/* Wait until the requests before this one are done. */
+static void begin_request(const struct fs_file *handle,
+                          struct append_request *request)
+{
+    struct fs_appends *appends = handle->client->appends;
+    int64_t wait_ms = max_wait_ms(handle, request->offset);
+    int64_t until_ms = wait_ms > 0 ? clock_mono_ms() + wait_ms : 0;
+
+    (void)pthread_mutex_lock(&appends->order_mutex);
+    LIST_INSERT_HEAD(&appends->requests, request, link);
+    for (;;) {
+        if (has_earlier_locked(appends, request)) {
+            (void)pthread_cond_wait(&appends->request_ended,
+                                    &appends->order_mutex);
+        } else if (wait_ms > 0 && clock_mono_ms() < until_ms &&
+                   inode_pages_append_end(request->inode) != request->offset) {
+            (void)clock_cond_wait(&appends->request_ended,
+                                  &appends->order_mutex, until_ms);
+        } else {
+            break;
+        }
+    }
+    (void)pthread_mutex_unlock(&appends->order_mutex);
+}
+
+static void end_request(struct fs_appends *appends,
+                        struct append_request *request,
+                        size_t size)
+{
+    inode_pages_appended(request->inode, request->offset + size);
+    (void)pthread_mutex_lock(&appends->order_mutex);
+    LIST_REMOVE(request, link);
+    (void)pthread_cond_broadcast(&appends->request_ended);
+    (void)pthread_mutex_unlock(&appends->order_mutex);
+}
+
+/* ----------------------------------------------------------------- appends */
+
+static int append(const struct fs_caller *caller,
+                  struct fs_file *handle,
+                  const struct fs_io *io,
+                  const void *data)
+{
+    struct fs_appends *appends = handle->client->appends;
+    struct append_lock *lock = take_retained(appends, handle->inode, NULL);
+    int release_rc;
+    int rc;
+
+    if (lock == NULL && !io->may_continue && inode_is_own(handle->inode)) {
+        return file_write(handle->file, 0, io->size, data, true);
+    }
+    rc = ensure_lock(caller, handle->inode, &lock);
+    if (lock == NULL) {
+        return rc;
+    }
+    if (rc == 0) {
+        rc = write_under_lock(lock, data, io->size);
+    }
+    if (rc == 0 && io->may_continue) {
+        retain(appends, lock, handle);
+        return 0;
+    }
+    release_rc = release(handle->client, lock, file_flush);
+    return rc != 0 ? rc : release_rc;
+}
+
+int fs_append_data(const struct fs_caller *caller,
+                   struct fs_file *handle,
+                   const struct fs_io *io,
+                   const void *data)
+{
+    struct append_request request = { .inode = handle->inode,
+                                      .offset = io->offset };
+    int rc;
+
+    if (!handle->has_cache) { /* only a cache splits writes */
+        return append(caller, handle, io, data);
+    }
+    begin_request(handle, &request);
+    rc = append(caller, handle, io, data);
+    end_request(handle->client->appends, &request, io->size);
+    return rc;
+}
+
+/* -------------------------------------------------------------- life cycle */
+
+int fs_appends_new(struct client *client, struct fs_appends **ret_appends)
+{
+    struct fs_appends *appends = calloc(1, sizeof *appends);
+    int rc;
+
+    if (appends == NULL) {
+        return -ENOMEM;
+    }
+    appends->client = client;
+    (void)pthread_mutex_init(&appends->mutex, NULL);
+    (void)pthread_mutex_init(&appends->order_mutex, NULL);
+    clock_cond_init(&appends->request_ended);
+    rc = worker_start(&appends->timer, "append_timer", tick, appends, 0);
+    if (rc != 0) {
+        fs_appends_free(appends);
+        return rc;
+    }
+    *ret_appends = appends;
+    return 0;
+}
+
+void fs_appends_stop(struct fs_appends *appends)
+{
+    if (appends != NULL) {
+        worker_stop(&appends->timer);
+        (void)expire(appends, true);
+    }
+}
+
+void fs_appends_free(struct fs_appends *appends)
+{
+    if (appends != NULL) {
+        (void)pthread_cond_destroy(&appends->request_ended);
+        (void)pthread_mutex_destroy(&appends->order_mutex);
+        (void)pthread_mutex_destroy(&appends->mutex);
+        free(appends);
+    }
+}

@@ -1,0 +1,230 @@
+/* Reading attributes: from the cache while a lease covers them, otherwise from
+ * the shard, and with this client's uncommitted changes laid over them. */
+#include <string.h>
+
+#include "proto/ino.h"
+
+#include "client/fs_impl.h"
+
+#define NS_PER_S INT64_C(1000000000)
+
+ino_t fs_st_ino(const struct client *client, uint64_t ino)
+{
+    return client->config.legacy_inode_numbers ? ino : ino_to_st_ino(ino);
+}
+
+struct file_attr fs_data_attr(const Gabion__Attr *attr)
+{
+    return (struct file_attr){ .size = attr->size,
+                               .allocated = attr->allocated,
+                               .mtime_ns = attr->mtime_ns,
+                               .data_version = attr->data_version };
+}
+
+/* Drop the inode's cached data if it is older than the attributes.
+ * `is_current`: no change by this client has superseded them. */
+static void revalidate_data(struct inode *inode,
+                            const Gabion__Attr *attr,
+                            bool is_current)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+
+    if (file != NULL) {
+        const struct file_attr data = fs_data_attr(attr);
+
+        file_revalidate(file, &data);
+        if (is_current) {
+            file_set_policy(file, attr->policy);
+        }
+        inode_file_unpin(inode);
+    }
+}
+
+bool fs_attr_cached(struct inode *inode, Gabion__Attr *ret_attr)
+{
+    bool is_fresh = inode_attr(inode, ret_attr);
+
+    if (is_fresh && S_ISREG(ret_attr->mode) && !inode_is_own(inode)) {
+        revalidate_data(inode, ret_attr, true);
+    }
+    return is_fresh;
+}
+
+void fs_attr_update(struct inode *inode,
+                    inode_stamp stamp,
+                    const Gabion__Attr *attr,
+                    Gabion__Attr *ret_attr)
+{
+    /* The local state of an owned inode is newer than the shard's. */
+    if (inode_is_own(inode) && inode_attr(inode, ret_attr)) {
+        return;
+    }
+    revalidate_data(inode, attr, inode_attr_answer(inode, stamp, attr));
+    *ret_attr = *attr;
+}
+
+int fs_attr_fetch(struct client *client,
+                  struct inode *inode,
+                  Gabion__Attr *ret_attr)
+{
+    Gabion__Attr attr;
+    inode_stamp stamp;
+    int rc = leases_settle_inode(client->leases, inode_number(inode));
+
+    if (rc != 0) {
+        return rc;
+    }
+    stamp = inode_table_now(client->inodes);
+    rc = meta_client_get_attr(client->meta, inode_number(inode), &attr);
+    if (rc == 0) {
+        fs_attr_update(inode, stamp, &attr, ret_attr);
+    }
+    return rc;
+}
+
+int fs_attr_get(struct client *client,
+                struct inode *inode,
+                Gabion__Attr *ret_attr)
+{
+    return fs_attr_cached(inode, ret_attr)
+               ? 0
+               : fs_attr_fetch(client, inode, ret_attr);
+}
+
+/* ------------------------------------------------------- for the front end */
+
+static struct timespec to_timespec(int64_t ns)
+{
+    struct timespec time = { .tv_sec = ns / NS_PER_S,
+                             .tv_nsec = ns % NS_PER_S };
+
+    if (time.tv_nsec < 0) {
+        time.tv_nsec += NS_PER_S;
+        time.tv_sec--;
+    }
+    return time;
+}
+
+static void fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
+{
+    memset(ret_stat, 0, sizeof *ret_stat);
+    ret_stat->st_mode = attr->mode;
+    ret_stat->st_nlink = attr->nlink;
+    ret_stat->st_uid = attr->uid;
+    ret_stat->st_gid = attr->gid;
+    ret_stat->st_rdev = attr->rdev;
+    ret_stat->st_size = (off_t)attr->size;
+    ret_stat->st_blksize = FILE_BLOCK_SIZE;
+    ret_stat->st_blocks = (blkcnt_t)((attr->allocated + 511) / 512);
+    ret_stat->st_atim = to_timespec(attr->atime_ns);
+    ret_stat->st_mtim = to_timespec(attr->mtime_ns);
+    ret_stat->st_ctim = to_timespec(attr->ctime_ns);
+}
+
+/* Apply the time of this client's last read, unless the inode changed since. */
+static void overlay_atime(struct inode *inode,
+                          const Gabion__Attr *attr,
+                          struct stat *stat)
+{
+    int64_t read_ns = inode_last_read(inode);
+
+    if (read_ns > attr->ctime_ns && read_ns > attr->atime_ns) {
+        stat->st_atim = to_timespec(read_ns);
+    }
+}
+
+/* Apply the file's uncommitted writes and attribute changes. */
+static void overlay_pending(struct file *file,
+                            const Gabion__Attr *attr,
+                            struct stat *stat)
+{
+    struct file_attr data = fs_data_attr(attr);
+    struct file_set set;
+
+    file_overlay_attr(file, &data);
+    file_held(file, &set);
+    stat->st_size = (off_t)data.size;
+    stat->st_blocks = (blkcnt_t)((data.allocated + 511) / 512);
+    stat->st_mtim = to_timespec(data.mtime_ns);
+    if (set.ctime_ns > attr->ctime_ns) {
+        stat->st_ctim = to_timespec(set.ctime_ns);
+    }
+    if ((set.valid & FS_SET_MODE) != 0) {
+        stat->st_mode = (stat->st_mode & S_IFMT) | set.mode;
+    }
+    if ((set.valid & FS_SET_UID) != 0) {
+        stat->st_uid = set.uid;
+    }
+    if ((set.valid & FS_SET_GID) != 0) {
+        stat->st_gid = set.gid;
+    }
+    if ((set.valid & FS_SET_ATIME) != 0) {
+        stat->st_atim = to_timespec(set.atime_ns);
+    }
+}
+
+void fs_fill_attr(const struct client *client,
+                  struct inode *inode,
+                  const Gabion__Attr *attr,
+                  struct fs_attr *ret_attr)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
+    Gabion__Attr latest = *attr;
+
+    ret_attr->cache_ms = inode_tell_attr(inode, &latest);
+    /* Data that was pending when `attr` was requested may have been committed
+     * since. The reply to that commit has the current attributes. */
+    inode_later_attr(inode, &latest);
+    fill_stat(&latest, &ret_attr->stat);
+    ret_attr->stat.st_ino = fs_st_ino(client, latest.ino);
+    overlay_atime(inode, &latest, &ret_attr->stat);
+    if (file != NULL) {
+        overlay_pending(file, &latest, &ret_attr->stat);
+        inode_file_unpin(inode);
+    }
+}
+
+void fs_fill_entry(const struct client *client,
+                   struct inode *inode,
+                   const Gabion__Attr *attr,
+                   int64_t name_ms,
+                   struct fs_entry *ret_entry)
+{
+    int64_t min_ms = client->config.entry_ms;
+
+    ret_entry->ino = attr->ino;
+    ret_entry->cache_ms = name_ms > min_ms ? name_ms : min_ms;
+    fs_fill_attr(client, inode, attr, &ret_entry->attr);
+}
+
+void fs_grant_entry(const struct client *client,
+                    struct inode *inode,
+                    const Gabion__Attr *attr,
+                    int64_t name_ms,
+                    struct fs_entry *ret_entry)
+{
+    fs_fill_entry(client, inode, attr, name_ms, ret_entry);
+    inode_lookup_add(inode);
+}
+
+void fs_forget(struct client *client, uint64_t ino, uint64_t n)
+{
+    inode_forget(client->inodes, ino, n);
+}
+
+int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
+{
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc = inode_get(client->inodes, ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_attr_get(client, inode, &attr);
+    if (rc == 0) {
+        fs_fill_attr(client, inode, &attr, ret_attr);
+    }
+    inode_put(inode);
+    return fs_stale_if_missing(rc);
+}

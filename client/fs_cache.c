@@ -1,0 +1,232 @@
+/* Coherence of a front end's cache: see fs_cache.h. Cached pages stay valid for
+ * as long as the file keeps the data version from which they were read. */
+#include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+/* ------------------------------------------------------------------- hooks */
+
+void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
+{
+    if (client->cache.invalidate_attr != NULL) {
+        (void)client->cache.invalidate_attr(client->cache.context, ino);
+    }
+}
+
+void fs_cache_invalidate_data(const struct client *client,
+                              uint64_t ino,
+                              uint64_t offset)
+{
+    if (client->cache.invalidate_data != NULL) {
+        client->cache.invalidate_data(client->cache.context, ino, offset);
+    }
+}
+
+/* inode_pages_hooks.invalidate */
+static void invalidate(void *context, uint64_t ino, uint64_t offset)
+{
+    fs_cache_invalidate_data(context, ino, offset);
+}
+
+/* inode_pages_hooks.revalidate */
+static int revalidate(void *context, struct inode *inode)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(context, inode, &attr);
+
+    if (rc == 0) {
+        (void)inode_pages_check(inode, attr.data_version);
+    }
+    return rc;
+}
+
+int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
+{
+    const struct inode_pages_hooks pages = { .invalidate = invalidate,
+                                             .revalidate = revalidate,
+                                             .context = client };
+
+    client->cache = *hooks;
+    inode_table_set_kernel(client->inodes, hooks->invalidate_attr,
+                           hooks->context);
+    inode_table_set_prune(client->inodes, hooks->prune, hooks->context);
+    return inode_pages_start(client->inodes, &pages);
+}
+
+void fs_cache_stop(struct client *client)
+{
+    inode_pages_stop(client->inodes);
+}
+
+void fs_cache_detach(struct client *client)
+{
+    fs_cache_stop(client);
+    inode_table_set_kernel(client->inodes, NULL, NULL);
+    inode_table_set_prune(client->inodes, NULL, NULL);
+    client->cache = (struct fs_cache_hooks){ .context = NULL };
+}
+
+/* -------------------------------------------------------------------- open */
+
+/* A reader bypasses the cache if other clients keep changing the file. The
+ * kernel ignores attributes that cross a write or an invalidation, and would
+ * cut the read for which it has requested them at the old size.
+ *
+ * An appender bypasses it because the kernel would cache the data at its own
+ * idea of the end of the file, and split writes at page boundaries. Other
+ * writers do not, because their direct writes would cross mapped pages. Only a
+ * write-only file never needs a shared mapping. */
+static bool must_bypass(const struct fs_file *handle, bool can_map_uncached)
+{
+    if (!fs_is_writable(handle)) {
+        return can_map_uncached && !handle->is_new &&
+               inode_is_contended(handle->inode, handle->data_version);
+    }
+    return (handle->flags & O_APPEND) != 0 &&
+           (can_map_uncached || !fs_is_read_write(handle));
+}
+
+struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
+{
+    struct client *client = file->client;
+
+    file->has_cache = true;
+    file->bypasses_cache = must_bypass(file, can_map_uncached);
+    inode_pages_open(file->inode, fs_is_read_write(file));
+    if ((file->flags & O_TRUNC) != 0) {
+        inode_pages_emptied(file->inode);
+    }
+    /* Reads from the cache do not reach the client, so the open updates the
+     * access time in their place. */
+    if (file->has_valid_pages &&
+        (file->flags & (O_ACCMODE | O_NOATIME)) == O_RDONLY &&
+        read_times_note(client->atimes, file->inode)) {
+        fs_cache_invalidate_attr(client, inode_number(file->inode));
+    }
+    return (struct fs_cache_mode){ .bypass = file->bypasses_cache,
+                                   .is_valid = file->has_valid_pages };
+}
+
+/* -------------------------------------------------------------- attributes */
+
+struct getattr_result {
+    struct client *client; /* borrowed */
+    struct inode *inode;   /* borrowed */
+    Gabion__Attr attr;
+    fs_attr_cb *done;
+    void *context;
+};
+
+static void finish_getattr(const void *argument)
+{
+    const struct getattr_result *result = argument;
+    struct fs_attr attr;
+
+    fs_fill_attr(result->client, result->inode, &result->attr, &attr);
+    result->done(result->context, 0, &attr);
+}
+
+/* A change of size does not wait for an invalidation. The kernel drops its
+ * pages when it sees the new size, whereas after an invalidation it would
+ * ignore the attributes and keep the old size. */
+void fs_cache_getattr(struct client *client,
+                      uint64_t ino,
+                      fs_attr_cb *done,
+                      void *context)
+{
+    struct getattr_result result = { .client = client,
+                                     .done = done,
+                                     .context = context };
+    int rc = inode_get(client->inodes, ino, &result.inode);
+
+    if (rc != 0) {
+        done(context, rc, NULL);
+        return;
+    }
+    inode_pages_begin_read(result.inode);
+    rc = fs_attr_get(client, result.inode, &result.attr);
+    if (rc != 0) {
+        done(context, fs_stale_if_missing(rc), NULL);
+    } else if (inode_pages_check(result.inode, result.attr.data_version) ||
+               inode_pages_are_resized(result.inode, &result.attr)) {
+        finish_getattr(&result);
+    } else {
+        inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
+    }
+    inode_pages_end_read(result.inode);
+    inode_put(result.inode);
+}
+
+void fs_cache_write_mapped(struct client *client,
+                           uint64_t ino,
+                           void (*done)(const void *argument),
+                           const void *argument,
+                           size_t size)
+{
+    struct inode *inode = inode_find(client->inodes, ino);
+
+    if (inode != NULL && inode_pages_mark_mapped(inode)) {
+        inode_pages_sync(inode, done, argument, size);
+    } else {
+        done(argument);
+    }
+    inode_put(inode);
+}
+
+/* ------------------------------------------------------------------- write */
+
+struct write_result {
+    const struct fs_file *appender; /* borrowed; NULL unless it is an append */
+    size_t size;
+    fs_written_cb *done;
+    void *context;
+};
+
+static void finish_write(const void *argument)
+{
+    const struct write_result *result = argument;
+
+    if (result->appender != NULL) {
+        fs_append_start_timeout(result->appender);
+    }
+    result->done(result->context, result->size);
+}
+
+/* Whether the file ends elsewhere than the cache expects after the append. */
+static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
+{
+    struct file_attr attr = { .size = 0 };
+
+    file_overlay_attr(handle->file, &attr);
+    return attr.size != io->offset + io->size;
+}
+
+/* A direct write bypasses the pages of other handles. They are dropped before
+ * it completes, or readers would see the zeros after the old end of the file. A
+ * cached write cannot wait for that, because it may have a page locked. */
+int fs_cache_write(const struct fs_caller *caller,
+                   struct fs_file *file,
+                   const struct fs_io *io,
+                   const void *data,
+                   fs_written_cb *done)
+{
+    const struct write_result result = { io->is_append ? file : NULL, io->size,
+                                         done, caller->context };
+    int rc = fs_write_io(caller, file, io, data);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (io->is_cached && !io->is_writeback) {
+        inode_pages_written(file->inode);
+    }
+    if (io->is_append && has_other_end(file, io)) {
+        inode_pages_mark_stale(file->inode, 0);
+    }
+    if (file->bypasses_cache && !io->is_cached) {
+        inode_pages_mark_stale(file->inode, io->offset);
+        inode_pages_sync(file->inode, finish_write, &result, sizeof result);
+    } else {
+        finish_write(&result);
+    }
+    return 0;
+}

@@ -1,0 +1,200 @@
+/* The steps that all changes of one inode share: lock fencing, submitting the
+ * op, and dropping privileges. */
+#include "proto/wire.h"
+
+#include "client/file/file_fence.h"
+#include "client/fs_impl.h"
+
+/* ------------------------------------------------------------ lock fencing */
+
+/* The change is registered first, so a lock that expires after the check still
+ * fences it. */
+static int begin_change(struct client *client,
+                        uint64_t ino,
+                        struct file *file,
+                        const struct fs_file *handle,
+                        bool is_writeback)
+{
+    const struct file_lock_holder *holder =
+        handle != NULL ? &handle->locks : NULL;
+    int rc = file_begin_change(file);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = holder != NULL ? file_locks_check(client->locks, ino, holder) : 0;
+    if (rc == 0) {
+        rc = file_locks_check_change(client->locks, ino, holder, is_writeback);
+    }
+    if (rc != 0) {
+        file_end_change(file);
+    }
+    return rc;
+}
+
+int fs_change_begin_open(const struct fs_file *handle, bool is_writeback)
+{
+    return begin_change(handle->client, inode_number(handle->inode),
+                        handle->file, handle, is_writeback);
+}
+
+int fs_change_begin(struct client *client,
+                    uint64_t ino,
+                    const struct fs_file *handle,
+                    struct file **ret_file)
+{
+    struct file *file = file_find(client->files, ino);
+    int rc = file != NULL ? begin_change(client, ino, file, handle, false) : 0;
+
+    if (rc != 0) {
+        file_put(file);
+        return rc;
+    }
+    *ret_file = file;
+    return 0;
+}
+
+void fs_change_end(struct file *file)
+{
+    if (file != NULL) {
+        file_end_change(file);
+        file_put(file);
+    }
+}
+
+/* -------------------------------------------------------------- submitting */
+
+int fs_commit_deferred_attr(struct inode *inode)
+{
+    struct file *file = inode_file_pin(inode);
+    int rc = 0;
+
+    if (file != NULL) {
+        rc = file_settle(file);
+        inode_file_unpin(inode);
+    }
+    return rc;
+}
+
+int fs_submit_change(struct client *client,
+                     struct inode *inode,
+                     Gabion__Op *op,
+                     Gabion__Attr *ret_attr)
+{
+    uint64_t ino = inode_number(inode);
+    struct inode_change change;
+    struct session_result result;
+    const Gabion__Attr *attr;
+    int rc = leases_settle(client->leases);
+
+    if (rc == 0) {
+        rc = fs_commit_deferred_attr(inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    inode_change_begin(client->inodes, ino, &change);
+    rc = session_submit(client->session, ino, op, &result);
+    attr = session_result_attr(&result, ino);
+    inode_change_end(&change, attr);
+    if (rc == 0 && attr == NULL) {
+        rc = -EPROTO;
+    }
+    if (rc == 0 && !fs_attr_cached(inode, ret_attr)) {
+        *ret_attr = *attr;
+    }
+    session_result_clear(&result);
+    return rc;
+}
+
+/* -------------------------------------------------------------- privileges */
+
+bool fs_is_privileged(const struct fs_caller *caller)
+{
+    return caller->uid == 0;
+}
+
+bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
+{
+    return caller->gid == gid || (caller->is_in_group != NULL &&
+                                  caller->is_in_group(caller->context, gid));
+}
+
+int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Attr attr;
+
+    body.ino = inode_number(inode);
+    body.valid = FS_SET_MODE;
+    body.mode = inode_mode(inode) & 07777u & ~bits;
+    op.body_case = GABION__OP__BODY_SET_ATTR;
+    op.set_attr = &body;
+    return fs_submit_change(client, inode, &op, &attr);
+}
+
+static int remove_capability(struct client *client, struct inode *inode)
+{
+    static const char name[] = "security.capability";
+    uint8_t value[INODE_XATTR_VALUE_MAX];
+    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Attr attr;
+    size_t size;
+    int rc = inode_xattr(inode, name, value, &size);
+
+    if (rc == -ENODATA) {
+        return 0;
+    }
+    body.ino = inode_number(inode);
+    body.name = wire_text(name);
+    op.body_case = GABION__OP__BODY_REMOVE_XATTR;
+    op.remove_xattr = &body;
+    rc = fs_submit_change(client, inode, &op, &attr);
+    if (rc != -ENODATA) {
+        return rc;
+    }
+    rc = fs_attr_get(client, inode, &attr);
+    if (rc == 0) {
+        inode_xattr_answer(inode, inode_table_now(client->inodes), name, NULL,
+                           0);
+    }
+    return rc;
+}
+
+/* For a set-group-ID file that is not group-executable. */
+static bool must_drop_sgid(const struct fs_caller *caller, struct inode *inode)
+{
+    Gabion__Attr attr;
+
+    if (fs_is_privileged(caller)) {
+        return false;
+    }
+    return fs_attr_get(caller->client, inode, &attr) != 0 ||
+           !fs_is_in_group(caller, attr.gid);
+}
+
+int fs_drop_privileges(const struct fs_caller *caller,
+                       struct inode *inode,
+                       bool setid)
+{
+    struct client *client = caller->client;
+    uint32_t mode = setid ? inode_mode(inode) : 0;
+    uint32_t bits = mode & S_ISUID;
+
+    if ((mode & S_ISGID) != 0 &&
+        ((mode & S_IXGRP) != 0 || must_drop_sgid(caller, inode))) {
+        bits |= S_ISGID;
+    }
+    if (bits != 0) {
+        int rc = fs_clear_mode(client, inode, bits);
+
+        if (rc != 0) {
+            return rc;
+        }
+        /* After a direct write the kernel would keep the old mode. */
+        fs_cache_invalidate_attr(client, inode_number(inode));
+    }
+    return inode_has_xattrs(inode) ? remove_capability(client, inode) : 0;
+}

@@ -1,0 +1,382 @@
+/* Listing directories.
+ *
+ * The offset after "." is 1, after ".." 2, and after an entry the entry's
+ * cookie + 2. Cookies only grow and stay with their entries, so a reader that
+ * continues from an offset neither misses nor repeats a name that existed
+ * throughout. Names created after its first page are omitted, as POSIX allows;
+ * otherwise an application that renames what it reads would never finish.
+ *
+ * A handle keeps its last page of entries. The names in it are always good
+ * enough for readdir(3), but attributes must not undo a change made since the
+ * page was requested. Such entries are returned without attributes, as are
+ * those whose inodes are in another shard. Pages also serve later lookups and
+ * listings (client/inode/dir_ahead.h).
+ *
+ * A namespace change is durable once its shard has it, so fs_fsyncdir() only
+ * has to flush the changes that were made locally under leases. */
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/fs_impl.h"
+
+#define OFFSET_DOT    1u
+#define OFFSET_DOTDOT 2u
+#define PAGE_ENTRIES  2048u /* requested for each page after the first */
+
+struct fs_dir {
+    struct client *client; /* borrowed */
+    struct inode *inode;   /* held by inode_open() */
+    uint64_t parent;       /* inode number of ".." */
+    uint64_t error_seq;    /* for leases_sync() */
+    bool is_cached;        /* the front end caches what it reads */
+    pthread_mutex_t lock;
+    /* Guarded by lock. */
+    struct dir_page *page; /* counted; NULL: none yet */
+    size_t next;           /* index of the next entry in it */
+    inode_stamp started;   /* with a page: when the first was requested */
+    uint64_t end;          /* first cookie assigned since then; 0: unknown */
+};
+
+static void drop_page(struct fs_dir *dir)
+{
+    dir_page_unref(dir->page);
+    dir->page = NULL;
+    dir->next = 0;
+}
+
+void fs_closedir(struct fs_dir *dir)
+{
+    drop_page(dir);
+    inode_close(dir->inode);
+    (void)pthread_mutex_destroy(&dir->lock);
+    free(dir);
+}
+
+static int open_dir(struct client *client,
+                    struct inode *inode,
+                    struct fs_dir **ret_dir)
+{
+    struct fs_dir *dir = calloc(1, sizeof *dir);
+    struct file *none;
+    Gabion__Attr attr;
+    int rc = dir != NULL ? inode_open(inode, false, &none) : -ENOMEM;
+
+    if (rc != 0) {
+        free(dir);
+        return rc;
+    }
+    (void)pthread_mutex_init(&dir->lock, NULL);
+    dir->client = client;
+    dir->inode = inode;
+    dir->error_seq = leases_losses_told(client->leases);
+    rc = fs_attr_get(client, inode, &attr);
+    if (rc == 0 && !S_ISDIR(attr.mode)) {
+        rc = -ENOTDIR;
+    }
+    if (rc != 0) {
+        fs_closedir(dir);
+        return fs_stale_if_missing(rc);
+    }
+    dir->parent = inode_number(inode);
+    if (dir->parent != client->root && attr.parent != 0) {
+        dir->parent = attr.parent;
+    }
+    *ret_dir = dir;
+    return 0;
+}
+
+int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
+{
+    struct inode *inode;
+    int rc = inode_get(client->inodes, ino, &inode);
+
+    if (rc == 0) {
+        rc = open_dir(client, inode, ret_dir);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+/* The front end may cache the listing of a directory that no other client can
+ * change. Reads from its cache do not reach the client, so the open updates the
+ * access time in their place. */
+struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
+{
+    bool is_valid;
+
+    dir->is_cached = inode_may_list(dir->inode, &is_valid);
+    if (is_valid) {
+        (void)read_times_note(dir->client->atimes, dir->inode);
+    }
+    return (struct fs_cache_mode){ .bypass = !dir->is_cached,
+                                   .is_valid = is_valid };
+}
+
+int fs_fsyncdir(struct fs_dir *dir)
+{
+    return leases_sync(dir->client->leases, &dir->error_seq);
+}
+
+/* ------------------------------------------------------------------- pages */
+
+int fs_fetch_dir_page(struct client *client,
+                      uint64_t ino,
+                      uint64_t after,
+                      struct dir_page **ret_page)
+{
+    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
+    Gabion__ReadDirReply *reply;
+    inode_stamp stamp;
+    int rc = leases_settle_inode(client->leases, ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    stamp = inode_table_now(client->inodes);
+    query.ino = ino;
+    query.after = after;
+    query.limit = after == 0 ? DIR_AHEAD_ENTRIES : PAGE_ENTRIES;
+    query.plus = true;
+    rc = meta_client_read_dir(client->meta, &query, &reply);
+    if (rc == 0) {
+        rc = dir_page_new(&query, reply, stamp, ret_page);
+    }
+    if (rc == 0) {
+        dir_ahead_put(client->listings, ino, *ret_page);
+    }
+    return rc;
+}
+
+static int load_page(struct fs_dir *dir, uint64_t after)
+{
+    struct client *client = dir->client;
+    uint64_t ino = inode_number(dir->inode);
+    struct dir_page *page = dir_ahead_read(client->listings, ino, after);
+    int rc = page == NULL ? fs_fetch_dir_page(client, ino, after, &page) : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (dir->page == NULL) {
+        dir->started = page->asked;
+        dir->end = page->reply->next_cookie;
+    }
+    drop_page(dir);
+    dir->page = page;
+    return 0;
+}
+
+/* Seek to the position after the cookie `after`. Returns false if that is not
+ * in the current page. */
+static bool seek_in_page(struct fs_dir *dir, uint64_t after)
+{
+    const Gabion__ReadDirReply *page;
+
+    if (dir->page == NULL || after < dir->page->after) {
+        return false;
+    }
+    page = dir->page->reply;
+    if (dir->next > 0 && page->entry[dir->next - 1]->cookie > after) {
+        dir->next = 0; /* seekdir(3) has gone back */
+    }
+    while (dir->next < page->n_entry &&
+           page->entry[dir->next]->cookie <= after) {
+        dir->next++;
+    }
+    return dir->next < page->n_entry || page->end;
+}
+
+/* Get the entry after the cookie `after`; NULL at the end of the directory. A
+ * directory that has been removed is empty. */
+static int next_entry(struct fs_dir *dir,
+                      uint64_t after,
+                      const Gabion__DirEntry **ret_entry)
+{
+    const Gabion__ReadDirReply *page;
+    int rc = seek_in_page(dir, after) ? 0 : load_page(dir, after);
+
+    *ret_entry = NULL;
+    if (rc != 0) {
+        return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
+    }
+    page = dir->page->reply;
+    if (dir->next < page->n_entry &&
+        (dir->end == 0 || page->entry[dir->next]->cookie < dir->end)) {
+        *ret_entry = page->entry[dir->next];
+    }
+    return 0;
+}
+
+/* ----------------------------------------------------------------- listing */
+
+/* One call of fs_readdir(). */
+struct listing {
+    struct fs_dir *dir; /* borrowed */
+    bool with_attr;
+    fs_dirent_cb *add;
+    void *context;
+    bool has_entries;
+    /* An entry with a cache timeout has been added. That time is running, so
+     * the call must not wait for a shard. */
+    bool has_timeout;
+};
+
+/* Returns whether the entry was accepted. */
+static bool add_dirent(struct listing *listing, const struct fs_dirent *dirent)
+{
+    bool is_added = listing->add(listing->context, dirent);
+
+    listing->has_entries = listing->has_entries || is_added;
+    return is_added;
+}
+
+static bool add_dots(struct listing *listing,
+                     const char *name,
+                     uint64_t ino,
+                     uint64_t offset)
+{
+    const struct fs_dirent dirent = {
+        .name = name,
+        .st_ino = fs_st_ino(listing->dir->client, ino),
+        .mode = S_IFDIR,
+        .offset = offset,
+    };
+
+    return add_dirent(listing, &dirent);
+}
+
+/* Whether a lease still covers the entry's name and attributes. */
+static bool is_entry_valid(const struct fs_dir *dir,
+                           const Gabion__DirEntry *entry)
+{
+    struct inode_table *inodes = dir->client->inodes;
+
+    return dir->page->reply->is_shared &&
+           dir_page_has_attr(dir->page, entry, inodes) &&
+           inode_is_unchanged(inodes, inode_number(dir->inode),
+                              dir->page->asked);
+}
+
+/* Add the entry with its attributes, which counts as a lookup. They are omitted
+ * for a front end with a cache in which it may not keep the name. */
+static bool add_with_attr(struct listing *listing,
+                          struct fs_dirent dirent,
+                          const Gabion__DirEntry *entry,
+                          struct inode *inode)
+{
+    struct client *client = listing->dir->client;
+    uint64_t parent = inode_number(listing->dir->inode);
+    inode_stamp stamp = listing->dir->page->asked;
+    int64_t name_ms = inode_tell_name(inode, parent, stamp, true);
+    struct fs_entry result;
+    Gabion__Attr attr;
+
+    if (name_ms == 0 && client->config.entry_ms == 0 &&
+        client->cache.invalidate_attr != NULL) {
+        return add_dirent(listing, &dirent);
+    }
+    fs_attr_update(inode, stamp, entry->attr, &attr);
+    fs_fill_entry(client, inode, &attr, name_ms, &result);
+    dirent.entry = &result;
+    if (!add_dirent(listing, &dirent)) {
+        return false;
+    }
+    listing->has_timeout = true;
+    inode_lookup_add(inode);
+    inode_set_found_in(inode, parent);
+    name_hints_set_shared(client->hints, parent, dirent.name, entry->ino,
+                          stamp);
+    return true;
+}
+
+static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
+{
+    struct client *client = listing->dir->client;
+    char name[NAME_MAX + 1];
+    const struct fs_dirent dirent = { .name = name,
+                                      .st_ino = fs_st_ino(client, entry->ino),
+                                      .mode = entry->mode,
+                                      .offset = entry->cookie + OFFSET_DOTDOT };
+    struct inode *inode;
+
+    memcpy(name, entry->name.data, entry->name.len);
+    name[entry->name.len] = '\0';
+    if (listing->with_attr && is_entry_valid(listing->dir, entry) &&
+        inode_get(client->inodes, entry->ino, &inode) == 0) {
+        bool is_added = add_with_attr(listing, dirent, entry, inode);
+
+        inode_put(inode);
+        return is_added;
+    }
+    return add_dirent(listing, &dirent);
+}
+
+/* Add entries from `offset` until one is refused or the directory ends. An
+ * error after the first entry is left for the next call. */
+static int list_locked(struct listing *listing, uint64_t offset)
+{
+    struct fs_dir *dir = listing->dir;
+    uint64_t after = offset > OFFSET_DOTDOT ? offset - OFFSET_DOTDOT : 0;
+
+    if (offset < OFFSET_DOT) {
+        if (!add_dots(listing, ".", inode_number(dir->inode), OFFSET_DOT)) {
+            return 0;
+        }
+        drop_page(dir); /* a new listing must show the current names */
+    }
+    if (offset < OFFSET_DOTDOT &&
+        !add_dots(listing, "..", dir->parent, OFFSET_DOTDOT)) {
+        return 0;
+    }
+    while (!listing->has_timeout || seek_in_page(dir, after)) {
+        const Gabion__DirEntry *entry;
+        int rc = next_entry(dir, after, &entry);
+
+        if (rc != 0) {
+            return listing->has_entries ? 0 : rc;
+        }
+        if (entry == NULL || !add_entry(listing, entry)) {
+            return 0;
+        }
+        after = entry->cookie;
+    }
+    return 0;
+}
+
+/* All readers of a directory fill the one listing that the kernel caches. What
+ * is good enough for a reader that began before a change is stale for later
+ * ones. Dropping its first pages makes the kernel restart that listing. */
+static void invalidate_if_changed_locked(const struct fs_dir *dir)
+{
+    uint64_t ino = inode_number(dir->inode);
+
+    if (dir->is_cached &&
+        !inode_is_untouched(dir->client->inodes, ino, dir->started)) {
+        fs_cache_invalidate_data(dir->client, ino, 0);
+    }
+}
+
+int fs_readdir(struct fs_dir *dir,
+               uint64_t offset,
+               bool with_attr,
+               fs_dirent_cb *add,
+               void *context)
+{
+    struct listing listing = {
+        .dir = dir, .with_attr = with_attr, .add = add, .context = context
+    };
+    int rc;
+
+    (void)pthread_mutex_lock(&dir->lock);
+    rc = list_locked(&listing, offset);
+    invalidate_if_changed_locked(dir);
+    if (rc == 0 && !listing.has_entries) {
+        drop_page(dir); /* the kernel may serve a rewind from its cache */
+    }
+    (void)pthread_mutex_unlock(&dir->lock);
+    if (rc == 0 && offset == 0) {
+        (void)read_times_note(dir->client->atimes, dir->inode);
+    }
+    return rc;
+}

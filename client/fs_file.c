@@ -1,0 +1,291 @@
+/* Opening, flushing and closing regular files.
+ *
+ * Close-to-open consistency: an open gets the file's data version, under a
+ * lease or from the shard, so it sees what any client has written and closed
+ * before. A close commits the data, unless no other client can reach the file.
+ */
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+#include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+#define LOG_PERIOD_MS 5000
+
+int fs_log_failure(const struct fs_file *handle, const char *what, int rc)
+{
+    uint64_t dropped;
+
+    if (rc != 0 &&
+        log_limit_pass(&handle->client->io_errors, LOG_PERIOD_MS, &dropped)) {
+        log_error("cannot %s ino=%#llx error=%s more=%llu", what,
+                  (unsigned long long)inode_number(handle->inode), err_text(rc),
+                  (unsigned long long)dropped);
+    }
+    return rc;
+}
+
+int fs_check_locks(const struct fs_file *handle)
+{
+    return file_locks_check(handle->client->locks, inode_number(handle->inode),
+                            &handle->locks);
+}
+
+/* ------------------------------------------------------------ open, create */
+
+static int new_handle(struct client *client,
+                      struct inode *inode,
+                      int flags,
+                      struct fs_file **ret_handle)
+{
+    struct fs_file *handle = calloc(1, sizeof *handle);
+    int rc;
+
+    if (handle == NULL) {
+        return -ENOMEM;
+    }
+    handle->client = client;
+    handle->inode = inode;
+    handle->flags = flags;
+    handle->error_seq = leases_losses_told(client->leases);
+    rc = inode_open(inode, true, &handle->file);
+    if (rc != 0) {
+        free(handle);
+        return rc;
+    }
+    (void)file_check_losses(handle->file, &handle->file_losses);
+    *ret_handle = handle;
+    return 0;
+}
+
+static void free_handle(struct fs_file *handle)
+{
+    inode_close(handle->inode);
+    free(handle);
+}
+
+/* Fetch the attributes. For a file that is about to be read, fetch the layout
+ * instead: the attributes come with it. */
+static int fetch_attr(const struct fs_file *handle,
+                      bool will_read,
+                      Gabion__Attr *ret_attr)
+{
+    bool has_fetched = false;
+    uint64_t version = 0;
+    int rc = will_read ? file_look_up(handle->file, &has_fetched, &version) : 0;
+
+    if (rc == 0 && has_fetched) {
+        rc = fs_attr_get(handle->client, handle->inode, ret_attr);
+    }
+    if (rc == 0 && (!has_fetched || ret_attr->data_version != version)) {
+        rc = fs_attr_fetch(handle->client, handle->inode, ret_attr);
+    }
+    return rc;
+}
+
+/* Get the current attributes. An inode without a name can be opened only while
+ * this client holds it, because otherwise the shard may free it. */
+static int revalidate(const struct fs_file *handle, Gabion__Attr *ret_attr)
+{
+    struct inode *inode = handle->inode;
+    bool will_read = !fs_is_writable(handle) && !inode_has_pages(inode);
+    int rc = fs_attr_cached(inode, ret_attr)
+                 ? 0
+                 : fetch_attr(handle, will_read, ret_attr);
+
+    if (rc != 0) {
+        return fs_stale_if_missing(rc);
+    }
+    if (!S_ISREG(ret_attr->mode)) {
+        return S_ISDIR(ret_attr->mode) ? -EISDIR : -EINVAL;
+    }
+    return ret_attr->nlink == 0 && !inode_may_open_orphan(inode) ? -ESTALE : 0;
+}
+
+/* Whether the front end may keep its cached pages. If they are stale, it must
+ * also request the attributes again. */
+static bool check_pages(const struct fs_file *handle)
+{
+    if (!inode_pages_check(handle->inode, handle->data_version)) {
+        fs_cache_invalidate_attr(handle->client, inode_number(handle->inode));
+        return false;
+    }
+    return inode_has_pages(handle->inode);
+}
+
+static int prepare_handle(const struct fs_caller *caller,
+                          struct fs_file *handle)
+{
+    Gabion__Attr attr;
+    int rc = revalidate(handle, &attr);
+
+    if (rc != 0) {
+        return rc;
+    }
+    file_set_policy(handle->file, attr.policy);
+    handle->data_version = attr.data_version;
+    handle->has_valid_pages = check_pages(handle);
+    if ((handle->flags & O_TRUNC) == 0) {
+        return 0;
+    }
+    rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
+    return rc != 0 ? rc : file_truncate(handle->file, 0, clock_real_ns());
+}
+
+static int open_inode(const struct fs_caller *caller,
+                      uint64_t ino,
+                      int flags,
+                      struct fs_file **ret_handle)
+{
+    struct fs_file *handle;
+    struct inode *inode;
+    int rc = inode_get(caller->client->inodes, ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = new_handle(caller->client, inode, flags, &handle);
+    if (rc == 0) {
+        rc = prepare_handle(caller, handle);
+        if (rc == 0) {
+            *ret_handle = handle;
+        } else {
+            free_handle(handle);
+        }
+    }
+    inode_put(inode);
+    return rc;
+}
+
+int fs_open(const struct fs_caller *caller,
+            uint64_t ino,
+            int flags,
+            struct fs_file **ret_file)
+{
+    struct file *changed = NULL;
+    int rc = (flags & O_TRUNC) != 0
+                 ? fs_change_begin(caller->client, ino, NULL, &changed)
+                 : 0;
+
+    if (rc == 0) {
+        rc = open_inode(caller, ino, flags, ret_file);
+        fs_change_end(changed);
+    }
+    return rc;
+}
+
+/* Attribute changes of a file with set-ID bits or an ACL cannot be buffered
+ * (file_hold()): its resulting mode depends on more than the mode that is set.
+ */
+static void mark_created(struct file *file, const Gabion__Attr *attr)
+{
+    if ((attr->mode & (S_ISUID | S_ISGID)) == 0 && !attr->has_xattrs) {
+        const struct file_attr data = fs_data_attr(attr);
+
+        file_created(file, &data);
+    }
+}
+
+int fs_create(const struct fs_caller *caller,
+              uint64_t parent,
+              const char *name,
+              mode_t mode,
+              int flags,
+              struct fs_created *ret_created)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+    struct fs_file *handle;
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc;
+
+    body.parent = parent;
+    body.mode = S_IFREG | (mode & 07777u);
+    rc = fs_create_inode(caller, &body, name, &inode, &attr);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = new_handle(caller->client, inode, flags & ~O_TRUNC, &handle);
+    if (rc == 0) {
+        handle->is_new = true;
+        file_set_policy(handle->file, attr.policy);
+        mark_created(handle->file, &attr);
+        fs_grant_entry(caller->client, inode, &attr, 0, &ret_created->entry);
+        ret_created->file = handle;
+    }
+    inode_put(inode);
+    return rc;
+}
+
+void fs_cache_cancel_open(struct fs_file *file)
+{
+    inode_pages_close(file->inode, fs_is_read_write(file));
+    free_handle(file);
+}
+
+/* ----------------------------------------------------- flush, fsync, close */
+
+/* Commit the data that other clients must see after a close. A read-only handle
+ * matters only if it releases locks: other handles may have written under them.
+ */
+static int flush_on_close(const struct fs_file *handle, bool has_locks)
+{
+    if (!fs_is_writable(handle)) {
+        return has_locks ? file_show(handle->file) : 0;
+    }
+    return inode_is_own(handle->inode) ? file_close(handle->file)
+                                       : file_flush(handle->file);
+}
+
+int fs_flush(struct fs_file *file, uint64_t lock_owner)
+{
+    struct file_locks *locks = file->client->locks;
+    uint64_t ino = inode_number(file->inode);
+    bool has_locks = file_locks_has(locks, ino, lock_owner, false);
+    int rc = fs_log_failure(file, "flush", flush_on_close(file, has_locks));
+
+    /* Also after an error: the process may be exiting. */
+    file_locks_give(locks, ino, lock_owner);
+    return rc;
+}
+
+int fs_sync_file(struct fs_file *handle)
+{
+    int rc = leases_sync(handle->client->leases, &handle->error_seq);
+
+    if (rc == 0) {
+        rc = file_fsync(handle->file);
+    }
+    if (file_check_losses(handle->file, &handle->file_losses)) {
+        return -EIO;
+    }
+    return rc != 0 ? rc : fs_check_locks(handle);
+}
+
+int fs_fsync(struct fs_file *file)
+{
+    return fs_log_failure(file, "fsync", fs_sync_file(file));
+}
+
+int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
+{
+    struct file_locks *locks = file->client->locks;
+    uint64_t ino = inode_number(file->inode);
+    bool has_locks = file_locks_begin_close(locks, ino, &file->locks);
+    int rc;
+
+    if (file->has_cache) {
+        inode_pages_close(file->inode, fs_is_read_write(file));
+    }
+    rc = flush_on_close(file, has_locks);
+    fs_append_release(file);
+    (void)fs_log_failure(file, "write back after close", rc);
+    file_locks_close(locks, ino, &file->locks, inode_n_open(file->inode) == 1);
+    if (closed != NULL) {
+        closed(context, rc);
+    }
+    file_fold(file->file, true);
+    free_handle(file);
+    return rc;
+}

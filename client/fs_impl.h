@@ -1,0 +1,268 @@
+/* What the files that implement client/fs.h share. Not for front ends. */
+#pragma once
+
+#include <errno.h>
+#include <fcntl.h>
+
+#include "client/client.h"
+
+struct fs_file {
+    struct client *client; /* borrowed */
+    struct inode *inode;   /* held by inode_open() */
+    struct file *file;     /* borrowed from inode */
+    int flags;             /* of open(2) */
+    uint64_t error_seq;    /* for leases_sync() */
+    uint64_t file_losses;  /* for file_check_losses() */
+    struct file_lock_holder locks;
+    /* For the front end's cache; constant after fs_cache_open(). */
+    uint64_t data_version; /* when it was opened, unless it is new */
+    bool is_new;           /* opened by fs_create() */
+    bool has_valid_pages;  /* when it was opened */
+    bool has_cache;        /* fs_cache_open() was called */
+    bool bypasses_cache;
+};
+
+/* The byte that is locked to serialize appends. flock(2) locks cover only the
+ * bytes after it. */
+#define FS_APPEND_BYTE 0u
+
+static inline bool fs_is_writable(const struct fs_file *handle)
+{
+    return (handle->flags & O_ACCMODE) != O_RDONLY;
+}
+
+static inline bool fs_is_read_write(const struct fs_file *handle)
+{
+    return (handle->flags & O_ACCMODE) == O_RDWR;
+}
+
+/* The result of an operation on an inode that the caller has by number. If it
+ * no longer exists, the caller must look up its name again. */
+static inline int fs_stale_if_missing(int rc)
+{
+    return rc == -ENOENT ? -ESTALE : rc;
+}
+
+/* --------------------------------------------------------------- fs_attr.c */
+
+/* The inode number that applications see, in st_ino and d_ino. */
+ino_t fs_st_ino(const struct client *client, uint64_t ino);
+
+/* Extract the attributes that describe the file's data. */
+struct file_attr fs_data_attr(const Gabion__Attr *attr);
+
+/* As inode_attr(), and also revalidate the inode's cached data against the
+ * attributes. */
+bool fs_attr_cached(struct inode *inode, Gabion__Attr *ret_attr);
+
+/* Update the inode's caches with `attr`, the shard's reply to a request stamped
+ * `stamp`. `*ret_attr` receives the attributes to use. */
+void fs_attr_update(struct inode *inode,
+                    inode_stamp stamp,
+                    const Gabion__Attr *attr,
+                    Gabion__Attr *ret_attr);
+
+/* Get the inode's attributes from its shard. */
+MUST_CHECK int fs_attr_fetch(struct client *client,
+                             struct inode *inode,
+                             Gabion__Attr *ret_attr);
+
+/* Get the inode's attributes from the cache if they are fresh, otherwise from
+ * its shard. */
+MUST_CHECK int fs_attr_get(struct client *client,
+                           struct inode *inode,
+                           Gabion__Attr *ret_attr);
+
+/* Combine `attr` with the pending local changes, for the front end. */
+void fs_fill_attr(const struct client *client,
+                  struct inode *inode,
+                  const Gabion__Attr *attr,
+                  struct fs_attr *ret_attr);
+
+/* As fs_fill_attr(), for a name that a lease covers for `name_ms`. */
+void fs_fill_entry(const struct client *client,
+                   struct inode *inode,
+                   const Gabion__Attr *attr,
+                   int64_t name_ms,
+                   struct fs_entry *ret_entry);
+
+/* fs_fill_entry(), and add the front end's reference to the inode. */
+void fs_grant_entry(const struct client *client,
+                    struct inode *inode,
+                    const Gabion__Attr *attr,
+                    int64_t name_ms,
+                    struct fs_entry *ret_entry);
+
+/* ------------------------------------------------------------- fs_change.c */
+
+/* Begin a call that changes the inode (client/file/file_fence.h). `handle` is
+ * the open file of the call, or NULL. On success the caller passes `*ret_file`,
+ * which may be NULL, to fs_change_end().
+ * Errors: -EIO the file is fenced because a lock on it has expired */
+MUST_CHECK int fs_change_begin(struct client *client,
+                               uint64_t ino,
+                               const struct fs_file *handle,
+                               struct file **ret_file);
+void fs_change_end(struct file *file);
+
+/* As fs_change_begin(), for a change through an open file. It ends with
+ * file_end_change(). For `is_writeback`, see struct fs_io. */
+MUST_CHECK int fs_change_begin_open(const struct fs_file *handle,
+                                    bool is_writeback);
+
+/* Commit the attributes that file_hold() has buffered for the inode. Call
+ * before an op that changes the inode or gives it a name. */
+MUST_CHECK int fs_commit_deferred_attr(struct inode *inode);
+
+/* Submit an op that changes only this inode, and cache the new attributes. */
+MUST_CHECK int fs_submit_change(struct client *client,
+                                struct inode *inode,
+                                Gabion__Op *op,
+                                Gabion__Attr *ret_attr);
+
+/* Whether the caller is the superuser, or a member of the group. */
+bool fs_is_privileged(const struct fs_caller *caller);
+bool fs_is_in_group(const struct fs_caller *caller, gid_t gid);
+
+/* Clear these bits of the inode's mode. */
+MUST_CHECK int fs_clear_mode(struct client *client,
+                             struct inode *inode,
+                             uint32_t bits);
+
+/* Remove the file capabilities, which must not survive a change of the inode's
+ * data or owner. With `setid`, also clear set-user-ID and set-group-ID. The
+ * latter is kept if the file is not group-executable and the caller is in the
+ * group (Linux's setattr_should_drop_sgid()). */
+MUST_CHECK int fs_drop_privileges(const struct fs_caller *caller,
+                                  struct inode *inode,
+                                  bool setid);
+
+/* ------------------------------------------------------------ fs_setattr.c */
+
+/* chmod(2), within a change that has begun. */
+MUST_CHECK int fs_chmod(const struct fs_caller *caller,
+                        struct inode *inode,
+                        mode_t mode);
+
+/* --------------------------------------------------------------- fs_name.c */
+
+bool fs_is_dots(const char *name); /* "." or ".." */
+
+/* Errors: -ENAMETOOLONG; -EINVAL empty, with a slash, "." or ".." */
+MUST_CHECK int fs_check_name(const char *name);
+
+/* Create the inode and name. The caller fills in the parent, mode, device and
+ * link target of `body`, and on success owns a reference to `*ret_inode`. */
+MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
+                               Gabion__Create *body,
+                               const char *name,
+                               struct inode **ret_inode,
+                               Gabion__Attr *ret_attr);
+
+/* The inode that the name refers to, as far as is known without an RPC; 0 if
+ * the name does not exist or is not cached. */
+uint64_t fs_cached_ino(struct client *client,
+                       uint64_t parent,
+                       const char *name);
+
+/* Invalidate everything cached about the name, after a shard was sent a change
+ * of it and did not confirm it. `ino` is the name's inode, or 0 if unknown. */
+void fs_invalidate_name(struct client *client,
+                        uint64_t parent,
+                        const char *name,
+                        uint64_t ino);
+
+/* Invalidate the cached state of the inodes in `result`, except the `n`
+ * expected ones. A name may have referred to another inode than the cache
+ * indicated. */
+void fs_invalidate_others(struct client *client,
+                          const Gabion__OpResult *result,
+                          const uint64_t *expected,
+                          size_t n);
+
+/* ---------------------------------------------------------------- fs_dir.c */
+
+/* Fetch the entries after the cookie `after`, with attributes, from the
+ * directory's shard, and cache them. The caller gets a reference. */
+MUST_CHECK int fs_fetch_dir_page(struct client *client,
+                                 uint64_t ino,
+                                 uint64_t after,
+                                 struct dir_page **ret_page);
+
+/* --------------------------------------------------------------- fs_file.c */
+
+/* fs_fsync() without logging. */
+MUST_CHECK int fs_sync_file(struct fs_file *handle);
+
+/* Errors: -EIO the locks taken through the file have expired */
+MUST_CHECK int fs_check_locks(const struct fs_file *handle);
+
+/* Log, rate-limited, that the operation `what` has failed, unless `rc` is 0.
+ * Returns `rc`. */
+int fs_log_failure(const struct fs_file *handle, const char *what, int rc);
+
+/* ----------------------------------------------------------------- fs_io.c */
+
+/* The write that fs_write(), fs_append() and fs_cache_write() share. */
+MUST_CHECK int fs_write_io(const struct fs_caller *caller,
+                           struct fs_file *handle,
+                           const struct fs_io *io,
+                           const void *data);
+
+/* ------------------------------------------------------------- fs_append.c */
+
+/* Errors: -ENOMEM; -EAGAIN no thread */
+MUST_CHECK int fs_appends_new(struct client *client,
+                              struct fs_appends **ret_appends);
+
+/* Stop the timer and release the retained append locks. No append may be in
+ * progress or follow. Call before file_locks_stop(); may be repeated. */
+void fs_appends_stop(struct fs_appends *appends); /* NULL is allowed */
+void fs_appends_free(struct fs_appends *appends); /* stop first; may be NULL */
+
+/* Write at the current end of the file, even if other clients have moved it.
+ * Errors: those of file_write() and file_locks_set(); -EINTR */
+MUST_CHECK int fs_append_data(const struct fs_caller *caller,
+                              struct fs_file *handle,
+                              const struct fs_io *io,
+                              const void *data);
+
+/* Start the timeout of a lock that the handle's last append has retained. Call
+ * when the append is reported as complete. */
+void fs_append_start_timeout(const struct fs_file *handle);
+
+/* Release a lock that the handle's last append has retained, because the write
+ * has failed or the file is being closed. */
+void fs_append_release(const struct fs_file *handle);
+
+/* --------------------------------------------------------------- fs_lock.c */
+
+/* For the thread that retries a lock on behalf of `caller`: bind the thread to
+ * the call and return whether that was interrupted; unbind it. */
+bool fs_wait_is_interrupted(const struct fs_caller *caller);
+void fs_wait_end(const struct fs_caller *caller);
+
+/* ------------------------------------------------------------- fs_policy.c */
+
+/* Test for the extended attributes of the storage policy, set one and get one.
+ */
+bool fs_is_policy_xattr(const char *name);
+MUST_CHECK int fs_set_policy_xattr(const struct fs_caller *caller,
+                                   uint64_t ino,
+                                   const char *name,
+                                   const char *value,
+                                   size_t size);
+MUST_CHECK int fs_get_policy_xattr(const struct fs_caller *caller,
+                                   uint64_t ino,
+                                   const char *name,
+                                   struct errmsg *ret_text);
+
+/* -------------------------------------------------------------- fs_cache.c */
+
+/* Invalidate the attributes in the front end's cache, if it has one. */
+void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
+
+/* Invalidate its pages from `offset` on, or its listing of a directory. */
+void fs_cache_invalidate_data(const struct client *client,
+                              uint64_t ino,
+                              uint64_t offset);

@@ -1,0 +1,237 @@
+/* Reading and writing open files, and operations on ranges of them. */
+#include <linux/falloc.h>
+#include <unistd.h>
+
+#include "client/file/file_fence.h"
+#include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+/* metadata.proto's Allocate.how */
+#define HOW_EXTEND      1u
+#define HOW_PUNCH       2u
+#define HOW_ZERO        3u
+#define HOW_ZERO_EXTEND 4u
+
+/* -------------------------------------------------------------------- read */
+
+/* Every read revalidates the file, because direct reads and page faults do not
+ * request the attributes first. Under a lease that needs no RPC. */
+static int read_current(const struct fs_file *handle,
+                        const struct fs_io *io,
+                        void *data,
+                        size_t *ret_length)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(handle->client, handle->inode, &attr);
+
+    if (rc != 0) {
+        return fs_stale_if_missing(rc);
+    }
+    if (io->is_cached) {
+        inode_pages_begin_read(handle->inode);
+        inode_pages_fill(handle->inode, attr.data_version);
+    }
+    rc = file_read(handle->file, io->offset, io->size, data, ret_length);
+    if (io->is_cached) {
+        inode_pages_end_read(handle->inode);
+    }
+    return rc;
+}
+
+int fs_cache_read(struct fs_file *file,
+                  const struct fs_io *io,
+                  void *data,
+                  size_t *ret_length)
+{
+    int rc = fs_check_locks(file);
+
+    if (rc == 0) {
+        rc = read_current(file, io, data, ret_length);
+    }
+    if (rc == 0 && !io->no_atime) {
+        (void)read_times_note(file->client->atimes, file->inode);
+    }
+    return fs_log_failure(file, "read", rc);
+}
+
+int fs_read(struct fs_file *file,
+            uint64_t offset,
+            void *data,
+            size_t size,
+            size_t *ret_length)
+{
+    const struct fs_io io = { .offset = offset,
+                              .size = size,
+                              .no_atime = (file->flags & O_NOATIME) != 0 };
+
+    return fs_cache_read(file, &io, data, ret_length);
+}
+
+/* ------------------------------------------------------------------- write */
+
+static int write_data(const struct fs_caller *caller,
+                      struct fs_file *handle,
+                      const struct fs_io *io,
+                      const void *data)
+{
+    int rc = fs_check_locks(handle);
+
+    if (rc == 0) {
+        rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
+    }
+    if (rc == 0) {
+        rc = io->is_append
+                 ? fs_append_data(caller, handle, io, data)
+                 : file_write(handle->file, io->offset, io->size, data, false);
+    }
+    if (rc == 0 && (io->is_sync || handle->client->config.sync_data)) {
+        rc = fs_sync_file(handle);
+    }
+    return rc;
+}
+
+int fs_write_io(const struct fs_caller *caller,
+                struct fs_file *handle,
+                const struct fs_io *io,
+                const void *data)
+{
+    int rc = fs_change_begin_open(handle, io->is_writeback);
+
+    if (rc != 0) {
+        if (io->is_writeback) {
+            /* The kernel keeps a page that it has failed to write. */
+            inode_pages_mark_stale(handle->inode, 0);
+        }
+        return rc;
+    }
+    rc = fs_log_failure(handle, "write", write_data(caller, handle, io, data));
+    if (rc != 0 && io->is_append) {
+        fs_append_release(handle);
+    }
+    file_end_change(handle->file);
+    return rc;
+}
+
+static bool is_sync(const struct fs_file *handle)
+{
+    return (handle->flags & (O_SYNC | O_DSYNC)) != 0;
+}
+
+int fs_write(const struct fs_caller *caller,
+             struct fs_file *file,
+             uint64_t offset,
+             const void *data,
+             size_t size)
+{
+    const struct fs_io io = { .offset = offset,
+                              .size = size,
+                              .is_sync = is_sync(file) };
+
+    return fs_is_writable(file) ? fs_write_io(caller, file, &io, data) : -EBADF;
+}
+
+int fs_append(const struct fs_caller *caller,
+              struct fs_file *file,
+              const void *data,
+              size_t size)
+{
+    const struct fs_io io = { .size = size,
+                              .is_sync = is_sync(file),
+                              .is_append = true };
+
+    return fs_is_writable(file) ? fs_write_io(caller, file, &io, data) : -EBADF;
+}
+
+/* ------------------------------------------------------------------ ranges */
+
+/* Space is allocated when data is written, so there is nothing to do for a mode
+ * that only reserves it: `*ret_how` is 0 then. Errors: -EOPNOTSUPP */
+static int allocate_how(int mode, unsigned *ret_how)
+{
+    switch (mode) {
+    case 0:
+        *ret_how = HOW_EXTEND;
+        return 0;
+    case FALLOC_FL_KEEP_SIZE:
+        *ret_how = 0;
+        return 0;
+    case FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE:
+        *ret_how = HOW_PUNCH;
+        return 0;
+    case FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE:
+        *ret_how = HOW_ZERO;
+        return 0;
+    case FALLOC_FL_ZERO_RANGE:
+        *ret_how = HOW_ZERO_EXTEND;
+        return 0;
+    default:
+        return -EOPNOTSUPP;
+    }
+}
+
+int fs_fallocate(const struct fs_caller *caller,
+                 struct fs_file *file,
+                 int mode,
+                 uint64_t offset,
+                 uint64_t length)
+{
+    unsigned how;
+    int rc = fs_is_writable(file) ? fs_change_begin_open(file, false) : -EBADF;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = allocate_how(mode, &how);
+    if (rc == 0 && how != 0) {
+        rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
+    }
+    if (rc == 0 && how != 0) {
+        rc = file_allocate(file->file, offset, length, how);
+    }
+    file_end_change(file->file);
+    return rc;
+}
+
+int fs_seek(struct fs_file *file,
+            uint64_t offset,
+            int whence,
+            uint64_t *ret_offset)
+{
+    if (offset > INT64_MAX) {
+        return -ENXIO;
+    }
+    return whence == SEEK_DATA || whence == SEEK_HOLE
+               ? file_seek(file->file, offset, whence, ret_offset)
+               : -EINVAL;
+}
+
+int fs_copy_range(const struct fs_caller *caller,
+                  struct fs_file *source,
+                  uint64_t source_offset,
+                  struct fs_file *target,
+                  uint64_t target_offset,
+                  uint64_t *length)
+{
+    Gabion__Attr attr;
+    int rc =
+        fs_is_writable(target) ? fs_change_begin_open(target, false) : -EBADF;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_check_locks(source);
+    if (rc == 0) {
+        /* file_clone() must know whether it replaces data. */
+        rc = fs_attr_get(target->client, target->inode, &attr);
+    }
+    if (rc == 0) {
+        rc = fs_drop_privileges(caller, target->inode,
+                                !fs_is_privileged(caller));
+    }
+    if (rc == 0) {
+        rc = file_clone(source->file, source_offset, target->file,
+                        target_offset, *length, length);
+    }
+    file_end_change(target->file);
+    return rc;
+}

@@ -1,0 +1,220 @@
+/* Advisory locks: fcntl(2) and flock(2).
+ *
+ * The next holder of a lock, on any client, must see what was written under it.
+ * So data is committed before a lock is released, and a client that acquires
+ * one invalidates what it has cached of an older version of the file. */
+#include <stdlib.h>
+
+#include "common/container.h"
+
+#include "client/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+/* Where the result of fs_setlk() goes. */
+struct completion {
+    fs_done_cb *done;
+    void *context;
+};
+
+/* A request that waits for a lock. */
+struct waiter {
+    struct file_lock_wait wait;
+    struct fs_caller caller;
+    struct inode *inode; /* borrowed from the open file */
+    fs_done_cb *done;
+};
+
+static uint32_t encode_type(int type)
+{
+    switch (type) {
+    case F_RDLCK:
+        return FILE_LOCK_SHARED;
+    case F_WRLCK:
+        return FILE_LOCK_EXCLUSIVE;
+    default:
+        return FILE_LOCK_NONE;
+    }
+}
+
+static Gabion__LockFile encode(const struct fs_file *handle,
+                               const struct fs_lock *lock)
+{
+    Gabion__LockFile wire = GABION__LOCK_FILE__INIT;
+
+    wire.ino = inode_number(handle->inode);
+    wire.owner = lock->owner;
+    wire.type = encode_type(lock->type);
+    wire.pid = (uint32_t)lock->pid;
+    wire.whole = lock->is_flock;
+    if (lock->is_flock) {
+        wire.first = wire.type != FILE_LOCK_NONE ? FS_APPEND_BYTE + 1 : 0;
+        wire.last = INT64_MAX;
+    } else {
+        wire.first = lock->start;
+        wire.last =
+            lock->length > 0 ? lock->start + lock->length - 1 : INT64_MAX;
+    }
+    return wire;
+}
+
+static void report_granted(const void *argument)
+{
+    const struct completion *completion = argument;
+
+    completion->done(completion->context, 0);
+}
+
+/* Report the result `rc` and `view` of file_locks_set(). If other clients may
+ * have held the lock in the meantime, revalidate the file first. */
+static void complete(struct inode *inode,
+                     int rc,
+                     const struct file_lock_view *view,
+                     struct completion completion)
+{
+    Gabion__Attr attr;
+
+    if (rc != 0 || view->attr.ino == 0) {
+        completion.done(completion.context, rc);
+        return;
+    }
+    fs_attr_update(inode, view->asked, &view->attr, &attr);
+    (void)inode_pages_check(inode, view->attr.data_version);
+    inode_pages_sync(inode, report_granted, &completion, sizeof completion);
+}
+
+/* ----------------------------------------------------------------- waiting */
+
+/* The thread stays bound, so an interrupt also ends its RPCs for this wait. */
+bool fs_wait_is_interrupted(const struct fs_caller *caller)
+{
+    const struct client *client = caller->client;
+
+    if (caller->bind_thread != NULL) {
+        caller->bind_thread(caller->context);
+    }
+    return client->is_interrupted != NULL && client->is_interrupted();
+}
+
+void fs_wait_end(const struct fs_caller *caller)
+{
+    if (caller->bind_thread != NULL) {
+        caller->bind_thread(NULL);
+    }
+}
+
+static bool is_wait_cancelled(struct file_lock_wait *wait)
+{
+    return fs_wait_is_interrupted(
+        &CONTAINER_OF(wait, struct waiter, wait)->caller);
+}
+
+static void wait_done(struct file_lock_wait *wait,
+                      int rc,
+                      const struct file_lock_view *view)
+{
+    struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
+
+    fs_wait_end(&waiter->caller);
+    complete(waiter->inode, rc, view,
+             (struct completion){ waiter->done, waiter->caller.context });
+    free(waiter);
+}
+
+/* Leave the request to the thread that retries locks. */
+static void start_wait(const struct fs_caller *caller,
+                       struct fs_file *handle,
+                       const Gabion__LockFile *lock,
+                       fs_done_cb *done)
+{
+    struct waiter *waiter = calloc(1, sizeof *waiter);
+
+    if (waiter == NULL) {
+        done(caller->context, -ENOLCK);
+        return;
+    }
+    waiter->wait.lock = *lock;
+    waiter->wait.holder = &handle->locks;
+    waiter->wait.is_given_up = is_wait_cancelled;
+    waiter->wait.done = wait_done;
+    waiter->caller = *caller;
+    waiter->inode = handle->inode;
+    waiter->done = done;
+    file_locks_wait(handle->client->locks, &waiter->wait);
+}
+
+/* ------------------------------------------------------------ set and test */
+
+/* A flock(2) conversion that cannot be granted releases the old lock. Otherwise
+ * two holders of a shared lock that both upgrade it would deadlock. */
+static void release_old_flock(struct fs_file *handle,
+                              const Gabion__LockFile *lock)
+{
+    Gabion__LockFile none = *lock;
+    struct file_lock_view unused;
+    int rc;
+
+    none.type = FILE_LOCK_NONE;
+    none.first = 0;
+    rc = file_locks_set(handle->client->locks, &none, &handle->locks, &unused);
+    (void)rc; /* it is released at the latest when the file is closed */
+}
+
+/* Whether the request releases or downgrades a lock of its owner. */
+static bool may_release(struct file_locks *locks, const Gabion__LockFile *lock)
+{
+    return lock->type != FILE_LOCK_EXCLUSIVE &&
+           file_locks_has(locks, lock->ino, lock->owner, lock->whole);
+}
+
+void fs_setlk(const struct fs_caller *caller,
+              struct fs_file *file,
+              const struct fs_lock *lock,
+              bool may_wait,
+              fs_done_cb *done)
+{
+    struct file_locks *locks = file->client->locks;
+    const Gabion__LockFile wire = encode(file, lock);
+    struct file_lock_view view = { .attr.ino = 0 };
+    int rc = file_locks_set_own(locks, &wire, &file->locks);
+
+    if (rc == -EREMOTE) {
+        rc = may_release(locks, &wire) ? file_show(file->file) : 0;
+        if (rc == 0) {
+            rc = file_locks_set(locks, &wire, &file->locks, &view);
+        }
+    }
+    if (rc == -EBUSY && lock->is_flock) {
+        release_old_flock(file, &wire);
+    }
+    if (rc == -EBUSY && may_wait) {
+        start_wait(caller, file, &wire, done);
+    } else {
+        complete(file->inode, rc, &view,
+                 (struct completion){ done, caller->context });
+    }
+}
+
+int fs_getlk(struct fs_file *file,
+             const struct fs_lock *lock,
+             struct fs_lock *ret_conflict)
+{
+    static const int types[] = { [FILE_LOCK_NONE] = F_UNLCK,
+                                 [FILE_LOCK_SHARED] = F_RDLCK,
+                                 [FILE_LOCK_EXCLUSIVE] = F_WRLCK };
+    const Gabion__LockFile wire = encode(file, lock);
+    Gabion__LockFile found;
+    int rc = file_locks_find(file->client->locks, &wire, &found);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_conflict = (struct fs_lock){
+        .type = types[found.type],
+        .is_flock = lock->is_flock,
+        .owner = found.owner,
+        .start = found.first,
+        .length = found.last < INT64_MAX ? found.last - found.first + 1 : 0,
+        .pid = (pid_t)found.pid,
+    };
+    return 0;
+}

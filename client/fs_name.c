@@ -1,0 +1,441 @@
+/* Creating, linking and removing names. A change is made locally if the
+ * directory is leased (client/lease/leases.h), and otherwise by its shard. */
+#include <string.h>
+
+#include "proto/ino.h"
+#include "proto/root_only.h"
+#include "proto/validate.h"
+#include "proto/wire.h"
+
+#include "client/fs_impl.h"
+#include "client/inode/dir_slot.h"
+
+bool fs_is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
+int fs_check_name(const char *name)
+{
+    size_t length = (size_t)(strchrnul(name, '/') - name);
+
+    if (length > NAME_LENGTH_MAX) {
+        return -ENAMETOOLONG;
+    }
+    return length == 0 || name[length] != '\0' || fs_is_dots(name) ? -EINVAL
+                                                                   : 0;
+}
+
+/* ------------------------------------------------------------ cached names */
+
+/* This client has made the name refer to `ino`, or removed it if `ino` is 0. */
+static void cache_name(struct client *client,
+                       uint64_t parent,
+                       const char *name,
+                       uint64_t ino)
+{
+    name_hints_set(client->hints, parent, name, ino,
+                   inode_table_now(client->inodes));
+}
+
+uint64_t fs_cached_ino(struct client *client, uint64_t parent, const char *name)
+{
+    uint64_t ino = 0;
+
+    if (leases_find(client->leases, parent, name, &ino) == -EREMOTE &&
+        !name_hints_get(client->hints, parent, name, &ino)) {
+        ino = 0;
+    }
+    return ino;
+}
+
+void fs_invalidate_name(struct client *client,
+                        uint64_t parent,
+                        const char *name,
+                        uint64_t ino)
+{
+    cache_name(client, parent, name, 0);
+    leases_doubt(client->leases, parent, ino);
+}
+
+void fs_invalidate_others(struct client *client,
+                          const Gabion__OpResult *result,
+                          const uint64_t *expected,
+                          size_t n)
+{
+    for (size_t i = 0; i < result->n_attr; i++) {
+        uint64_t ino = result->attr[i]->ino;
+        bool is_expected = ino == 0;
+        struct inode_change change;
+
+        for (size_t j = 0; j < n; j++) {
+            is_expected = is_expected || expected[j] == ino;
+        }
+        if (!is_expected) {
+            inode_change_begin(client->inodes, ino, &change);
+            inode_change_end(&change, NULL);
+            inode_recall(client->inodes, ino);
+        }
+    }
+}
+
+/* ---------------------------------------------------------------- creating */
+
+/* For an inode in another shard than its directory. */
+static int fetch_remote_attr(struct client *client,
+                             uint64_t ino,
+                             Gabion__Attr *ret_attr)
+{
+    struct inode *inode;
+    int rc = inode_get(client->inodes, ino, &inode);
+
+    if (rc == 0) {
+        rc = fs_attr_fetch(client, inode, ret_attr);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+/* Submit the op that gives `ino` a name in the directory, and cache the new
+ * attributes of both. */
+static int submit_name(struct client *client,
+                       Gabion__Op *op,
+                       uint64_t parent,
+                       const char *name,
+                       uint64_t ino,
+                       Gabion__Attr *ret_attr)
+{
+    struct inode_change directory;
+    struct inode_change child;
+    struct session_result result;
+    const Gabion__Attr *attr;
+    int rc;
+
+    rc = leases_settle(client->leases);
+    if (rc != 0) {
+        return rc;
+    }
+    inode_change_begin(client->inodes, parent, &directory);
+    inode_change_begin(client->inodes, ino, &child);
+    rc = session_submit(client->session, parent, op, &result);
+    attr = session_result_attr(&result, ino);
+    inode_change_end(&child, attr);
+    inode_change_end(&directory, session_result_attr(&result, parent));
+    if (rc == 0 && attr == NULL) {
+        rc = fetch_remote_attr(client, ino, ret_attr);
+    } else if (rc == 0) {
+        *ret_attr = *attr;
+    }
+    if (rc == 0) {
+        cache_name(client, parent, name, ino);
+        leases_note_name(client->leases, parent, name, ino, ret_attr->mode);
+    } else {
+        fs_invalidate_name(client, parent, name, ino);
+    }
+    session_result_clear(&result);
+    return rc;
+}
+
+static unsigned choose_slot(const struct client *client,
+                            const Gabion__Create *body,
+                            const char *name)
+{
+    const struct dir_slot_tree tree = {
+        .inodes = client->inodes,
+        .top = client->root,
+        .top_depth = client->root_depth,
+        .n_shards = meta_client_n_shards(client->meta),
+        .is_leased = leases_has(client->leases, body->parent),
+    };
+
+    return S_ISDIR(body->mode) ? dir_slot(&tree, body->parent, name)
+                               : ino_slot(body->parent);
+}
+
+/* Create locally if the directory is leased, otherwise at its shard. */
+static int create_name(struct client *client,
+                       Gabion__Create *body,
+                       const char *name,
+                       Gabion__Attr *ret_attr)
+{
+    Gabion__Op op = GABION__OP__INIT;
+    int rc = leases_create(client->leases, body, name, ret_attr);
+
+    if (rc == 0) {
+        cache_name(client, body->parent, name, body->ino);
+    }
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    op.body_case = GABION__OP__BODY_CREATE;
+    op.create = body;
+    rc = submit_name(client, &op, body->parent, name, body->ino, ret_attr);
+    if (rc == 0) {
+        leases_note_change(client->leases, body->parent);
+    }
+    if (rc == 0 && S_ISDIR(body->mode)) {
+        leases_note_new(client->leases, body->ino);
+    }
+    return rc;
+}
+
+int fs_create_inode(const struct fs_caller *caller,
+                    Gabion__Create *body,
+                    const char *name,
+                    struct inode **ret_inode,
+                    Gabion__Attr *ret_attr)
+{
+    struct client *client = caller->client;
+    int rc = fs_check_name(name);
+
+    if (rc == 0) {
+        rc = session_new_ino(client->session, choose_slot(client, body, name),
+                             &body->ino);
+        body->ino = ino_in_realm(body->ino, ino_realm(body->parent));
+    }
+    if (rc == 0) {
+        rc = inode_get(client->inodes, body->ino, ret_inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    body->name = wire_text(name);
+    body->umask = caller->umask & 0777u;
+    body->uid = caller->uid;
+    body->gid = caller->gid;
+    body->exclusive = true;
+    rc = create_name(client, body, name, ret_attr);
+    if (rc != 0) {
+        inode_put(*ret_inode);
+        *ret_inode = NULL;
+    }
+    return rc;
+}
+
+static int create_entry(const struct fs_caller *caller,
+                        Gabion__Create *body,
+                        const char *name,
+                        struct fs_entry *ret_entry)
+{
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc = fs_create_inode(caller, body, name, &inode, &attr);
+
+    if (rc == 0) {
+        fs_grant_entry(caller->client, inode, &attr, 0, ret_entry);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+int fs_mknod(const struct fs_caller *caller,
+             uint64_t parent,
+             const char *name,
+             mode_t mode,
+             dev_t rdev,
+             struct fs_entry *ret_entry)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+
+    if (caller->client->is_squashed && root_only_node(mode, rdev)) {
+        return -EPERM;
+    }
+    body.parent = parent;
+    body.mode = mode;
+    body.rdev = rdev;
+    return create_entry(caller, &body, name, ret_entry);
+}
+
+int fs_mkdir(const struct fs_caller *caller,
+             uint64_t parent,
+             const char *name,
+             mode_t mode,
+             struct fs_entry *ret_entry)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+
+    body.parent = parent;
+    body.mode = S_IFDIR | (mode & 07777u);
+    return create_entry(caller, &body, name, ret_entry);
+}
+
+int fs_symlink(const struct fs_caller *caller,
+               uint64_t parent,
+               const char *name,
+               const char *target,
+               struct fs_entry *ret_entry)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+
+    body.parent = parent;
+    body.mode = S_IFLNK | 0777u;
+    body.target = wire_text(target);
+    return create_entry(caller, &body, name, ret_entry);
+}
+
+int fs_readlink(struct client *client,
+                uint64_t ino,
+                char ret_target[PATH_MAX + 1])
+{
+    Gabion__ReadLinkReply *reply;
+    struct inode *inode;
+    int rc = meta_client_read_link(client->meta, ino, &reply);
+
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(ret_target, reply->target.data, reply->target.len);
+    ret_target[reply->target.len] = '\0';
+    gabion__read_link_reply__free_unpacked(reply, NULL);
+    inode = inode_find(client->inodes, ino);
+    if (inode != NULL) {
+        (void)read_times_note(client->atimes, inode);
+        inode_put(inode);
+    }
+    return 0;
+}
+
+static int submit_link(struct client *client,
+                       struct inode *inode,
+                       uint64_t parent,
+                       const char *name,
+                       Gabion__Attr *ret_attr)
+{
+    uint64_t ino = inode_number(inode);
+    Gabion__Link body = GABION__LINK__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int rc = leases_expose(client->leases, ino, parent);
+
+    if (rc == 0) {
+        rc = fs_commit_deferred_attr(inode);
+    }
+    body.ino = ino;
+    body.parent = parent;
+    body.name = wire_text(name);
+    op.body_case = GABION__OP__BODY_LINK;
+    op.link = &body;
+    return rc != 0 ? rc : submit_name(client, &op, parent, name, ino, ret_attr);
+}
+
+int fs_link(struct client *client,
+            uint64_t ino,
+            uint64_t parent,
+            const char *name,
+            struct fs_entry *ret_entry)
+{
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc = fs_check_name(name);
+
+    if (rc == 0 && ino_realm(ino) != ino_realm(parent)) {
+        rc = -EXDEV;
+    }
+    if (rc == 0) {
+        rc = inode_get(client->inodes, ino, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = leases_link(client->leases, ino, parent, name, &attr);
+    if (rc == 0) {
+        cache_name(client, parent, name, ino);
+    } else if (rc == -EREMOTE) {
+        rc = submit_link(client, inode, parent, name, &attr);
+    }
+    if (rc == 0) {
+        fs_grant_entry(client, inode, &attr, 0, ret_entry);
+    }
+    inode_put(inode);
+    return rc;
+}
+
+/* ---------------------------------------------------------------- removing */
+
+/* Remove under leases, taking them first if that is likely to pay off.
+ * Errors: those of leases_remove() */
+static int remove_locally(struct client *client,
+                          uint64_t parent,
+                          const char *name,
+                          bool is_directory)
+{
+    struct leases *leases = client->leases;
+    int rc = leases_remove(leases, parent, name, is_directory);
+    uint64_t ino;
+
+    if (is_directory) {
+        leases_note_rmdir(leases);
+    }
+    if (rc == -EREMOTE && leases_take_ahead(leases, parent)) {
+        rc = leases_remove(leases, parent, name, is_directory);
+    }
+    if (rc == -EREMOTE && is_directory &&
+        leases_find(leases, parent, name, &ino) == 0 &&
+        leases_take_ahead(leases, ino)) {
+        rc = leases_remove(leases, parent, name, is_directory);
+    }
+    return rc;
+}
+
+static int remove_name(struct client *client,
+                       uint64_t parent,
+                       const char *name,
+                       bool is_directory)
+{
+    Gabion__Unlink body = GABION__UNLINK__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct inode_change directory;
+    struct inode_change victim = { .inode = NULL };
+    struct session_result result;
+    uint64_t ino;
+    int rc = fs_check_name(name);
+
+    if (rc == 0) {
+        rc = remove_locally(client, parent, name, is_directory);
+    }
+    if (rc == 0) {
+        cache_name(client, parent, name, 0);
+    }
+    if (rc != -EREMOTE) {
+        return rc;
+    }
+    rc = leases_settle(client->leases);
+    if (rc != 0) {
+        return rc;
+    }
+    ino = fs_cached_ino(client, parent, name);
+    if (ino != 0) {
+        inode_removal_begin(client->inodes, ino, &victim);
+    }
+    inode_change_begin(client->inodes, parent, &directory);
+    body.parent = parent;
+    body.name = wire_text(name);
+    body.directory = is_directory;
+    op.held_open = true; /* the front end may have a reference */
+    op.body_case = GABION__OP__BODY_UNLINK;
+    op.unlink = &body;
+    rc = session_submit(client->session, parent, &op, &result);
+    inode_change_end(&victim, session_result_attr(&result, ino));
+    inode_change_end(&directory, session_result_attr(&result, parent));
+    if (rc == 0) {
+        fs_invalidate_others(client, result.op, (uint64_t[]){ parent, ino }, 2);
+        cache_name(client, parent, name, 0);
+        leases_note_name(client->leases, parent, name, 0, 0);
+    } else {
+        fs_invalidate_name(client, parent, name, ino);
+    }
+    session_result_clear(&result);
+    if (rc == 0) {
+        leases_note_change(client->leases, parent);
+    }
+    return rc;
+}
+
+int fs_unlink(struct client *client, uint64_t parent, const char *name)
+{
+    return remove_name(client, parent, name, false);
+}
+
+int fs_rmdir(struct client *client, uint64_t parent, const char *name)
+{
+    return remove_name(client, parent, name, true);
+}

@@ -1,0 +1,116 @@
+/* The storage policy of a file or directory, as a virtual extended attribute.
+ * It is not listed, so a copy made with all attributes inherits the policy of
+ * its destination. A second attribute returns why a policy was refused. */
+#include <string.h>
+
+#include "client/fs_impl.h"
+
+#define POLICY_XATTR  "gabion.policy"
+#define REFUSAL_XATTR "gabion.policy.refusal"
+
+/* metadata.proto's SetAttr.valid */
+#define VALID_POLICY 64u
+
+bool fs_is_policy_xattr(const char *name)
+{
+    return strcmp(name, POLICY_XATTR) == 0 || strcmp(name, REFUSAL_XATTR) == 0;
+}
+
+static int submit(struct client *client, struct inode *inode, uint32_t policy)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Attr attr;
+    struct file *file;
+    int rc;
+
+    body.ino = inode_number(inode);
+    body.valid = VALID_POLICY;
+    body.policy = policy;
+    op.body_case = GABION__OP__BODY_SET_ATTR;
+    op.set_attr = &body;
+    rc = fs_submit_change(client, inode, &op, &attr);
+    file = rc == 0 ? inode_file_pin(inode) : NULL;
+    if (file != NULL) {
+        file_set_policy(file, policy);
+        inode_file_unpin(inode);
+    }
+    return rc;
+}
+
+/* As with chmod(2), only the owner and the superuser may change the policy. */
+static int set_policy(const struct fs_caller *caller,
+                      struct inode *inode,
+                      const char *text)
+{
+    struct client *client = caller->client;
+    struct errmsg msg = { "" };
+    Gabion__Attr attr;
+    uint32_t policy;
+    int rc = fs_attr_get(client, inode, &attr);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (!fs_is_privileged(caller) && caller->uid != attr.uid) {
+        return -EPERM;
+    }
+    rc = policies_find(client->policies, text, &policy, &msg);
+    if (rc == 0) {
+        rc = policies_admit(client->policies, policy, &msg);
+    }
+    if (rc != 0) {
+        policies_refuse(client->policies, caller->pid, &msg);
+        return rc;
+    }
+    return submit(client, inode, policy);
+}
+
+int fs_set_policy_xattr(const struct fs_caller *caller,
+                        uint64_t ino,
+                        const char *name,
+                        const char *value,
+                        size_t size)
+{
+    char text[4 * POLICY_TEXT_SIZE] = "";
+    struct inode *inode;
+    int rc;
+
+    if (strcmp(name, POLICY_XATTR) != 0) {
+        return -EOPNOTSUPP;
+    }
+    if (size >= sizeof text || memchr(value, '\0', size) != NULL) {
+        return -EINVAL;
+    }
+    memcpy(text, value, size);
+    rc = inode_get(caller->client->inodes, ino, &inode);
+    if (rc == 0) {
+        rc = set_policy(caller, inode, text);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+int fs_get_policy_xattr(const struct fs_caller *caller,
+                        uint64_t ino,
+                        const char *name,
+                        struct errmsg *ret_text)
+{
+    struct client *client = caller->client;
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc;
+
+    if (strcmp(name, REFUSAL_XATTR) == 0) {
+        return policies_reason(client->policies, caller->pid, ret_text);
+    }
+    rc = inode_get(client->inodes, ino, &inode);
+    if (rc == 0) {
+        rc = fs_attr_get(client, inode, &attr);
+        inode_put(inode);
+    }
+    if (rc == 0) {
+        policies_name(client->policies, attr.policy, ret_text->text);
+    }
+    return rc;
+}

@@ -1,0 +1,230 @@
+/* Changing attributes. A change is buffered with the data of a new file, made
+ * locally for an owned inode, or else submitted to the shard. */
+#include "common/clock.h"
+
+#include "client/fs_impl.h"
+
+#define NS_PER_S INT64_C(1000000000)
+
+/* The attributes that one SetAttr op changes. Its `valid` has the same bits. */
+#define OP_BITS \
+    (FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME)
+#define NOW_BITS (FS_SET_ATIME_NOW | FS_SET_MTIME_NOW)
+
+_Static_assert(FS_SET_MODE == 1 && FS_SET_UID == 2 && FS_SET_GID == 4 &&
+                   FS_SET_ATIME == 16 && FS_SET_MTIME == 32,
+               "FS_SET_* are the bits of metadata.proto's SetAttr.valid");
+
+/* Clamps the time to what 64 bits hold: the years 1677 to 2262. */
+static int64_t to_ns(struct timespec time)
+{
+    int64_t last_s = INT64_MAX / NS_PER_S - 1;
+    int64_t s = time.tv_sec;
+
+    s = s > last_s ? last_s : s;
+    s = s < -last_s ? -last_s : s;
+    return s * NS_PER_S + time.tv_nsec;
+}
+
+static int truncate_file(const struct fs_caller *caller,
+                         struct inode *inode,
+                         uint64_t size)
+{
+    struct file *file;
+    int rc = fs_drop_privileges(caller, inode, !caller->keeps_setid);
+
+    if (rc == 0) {
+        rc = inode_open(inode, true, &file);
+    }
+    if (rc == 0) {
+        rc = file_truncate(file, size, clock_real_ns());
+        inode_close(inode);
+    }
+    return rc;
+}
+
+/* chown(2) clears set-user-ID and set-group-ID, except on directories. */
+static int drop_privileges_for_chown(const struct fs_caller *caller,
+                                     struct inode *inode,
+                                     unsigned valid)
+{
+    Gabion__Attr attr;
+    int rc;
+
+    if ((valid & (FS_SET_UID | FS_SET_GID)) == 0 ||
+        (valid & FS_SET_MODE) != 0) {
+        return 0;
+    }
+    rc = fs_attr_get(caller->client, inode, &attr);
+    if (rc != 0 || S_ISDIR(attr.mode)) {
+        return rc;
+    }
+    return fs_drop_privileges(caller, inode, true);
+}
+
+static void fill_body(const struct fs_setattr *set,
+                      int64_t now_ns,
+                      Gabion__SetAttr *body)
+{
+    body->valid = set->valid & OP_BITS;
+    body->mode = set->mode & 07777u;
+    body->uid = set->uid;
+    body->gid = set->gid;
+    body->atime_ns = to_ns(set->atime);
+    body->mtime_ns = to_ns(set->mtime);
+    if ((set->valid & FS_SET_ATIME_NOW) != 0) {
+        body->valid |= FS_SET_ATIME;
+        body->atime_ns = now_ns;
+    }
+    if ((set->valid & FS_SET_MTIME_NOW) != 0) {
+        body->valid |= FS_SET_MTIME;
+        body->mtime_ns = now_ns;
+    }
+}
+
+/* Try to buffer the change until the first commit of a new file. Set-ID bits
+ * are not buffered, because later calls may have to clear them. Nor is an mtime
+ * of 0, which in a commit means "unchanged". */
+static bool buffer_change(struct client *client,
+                          struct inode *inode,
+                          const Gabion__SetAttr *body,
+                          int64_t now_ns)
+{
+    const struct file_set set = { .valid = body->valid,
+                                  .mode = body->mode,
+                                  .uid = body->uid,
+                                  .gid = body->gid,
+                                  .atime_ns = body->atime_ns,
+                                  .mtime_ns = body->mtime_ns,
+                                  .ctime_ns = now_ns };
+    bool sets_privileges = (body->valid & FS_SET_MODE) != 0 &&
+                           (body->mode & (S_ISUID | S_ISGID)) != 0;
+    bool sets_zero = (body->valid & FS_SET_MTIME) != 0 && body->mtime_ns == 0;
+    struct file *file =
+        sets_privileges || sets_zero ? NULL : inode_file_pin(inode);
+    bool is_buffered = false;
+
+    if (file != NULL) {
+        is_buffered = file_hold(file, &set, false) ||
+                      leases_hold(client->leases, inode, file, &set);
+        inode_file_unpin(inode);
+    }
+    return is_buffered;
+}
+
+/* A file's pending data may be committed before the ops that were deferred
+ * after its first write. A write that follows the new attributes sets times and
+ * must not overtake them, so the earlier data is committed first. */
+static int commit_pending(struct inode *inode)
+{
+    struct file *file = inode_file_pin(inode);
+    int rc = 0;
+
+    if (file != NULL) {
+        rc = file_show(file);
+        inode_file_unpin(inode);
+    }
+    return rc;
+}
+
+/* Apply the op locally if the inode is owned, otherwise at its shard. */
+static int apply_change(struct client *client,
+                        struct inode *inode,
+                        Gabion__Op *op,
+                        Gabion__Attr *ret_attr)
+{
+    int rc = inode_is_own(inode) ? commit_pending(inode) : -EREMOTE;
+
+    if (rc == 0) {
+        rc =
+            leases_set_attr(client->leases, op->set_attr, op->now_ns, ret_attr);
+    }
+    return rc == -EREMOTE ? fs_submit_change(client, inode, op, ret_attr) : rc;
+}
+
+/* Set everything but the size. */
+static int set_metadata(const struct fs_caller *caller,
+                        struct inode *inode,
+                        const struct fs_setattr *set,
+                        Gabion__Attr *ret_attr)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct client *client = caller->client;
+    struct file *file;
+    int rc = drop_privileges_for_chown(caller, inode, set->valid);
+
+    if (rc != 0) {
+        return rc;
+    }
+    op.now_ns = clock_real_ns();
+    op.body_case = GABION__OP__BODY_SET_ATTR;
+    op.set_attr = &body;
+    body.ino = inode_number(inode);
+    fill_body(set, op.now_ns, &body);
+    if (buffer_change(client, inode, &body, op.now_ns)) {
+        return fs_attr_get(client, inode, ret_attr);
+    }
+
+    /* Before the op, so that a concurrent flush does not change the mtime. */
+    file = (body.valid & FS_SET_MTIME) != 0 ? inode_file_pin(inode) : NULL;
+    if (file != NULL) {
+        file_mtime_was_set(file);
+    }
+    rc = apply_change(client, inode, &op, ret_attr);
+    if (file != NULL) {
+        inode_file_unpin(inode);
+    }
+    return rc;
+}
+
+int fs_chmod(const struct fs_caller *caller, struct inode *inode, mode_t mode)
+{
+    const struct fs_setattr set = { .valid = FS_SET_MODE, .mode = mode };
+    Gabion__Attr attr;
+
+    return set_metadata(caller, inode, &set, &attr);
+}
+
+static int set_all(const struct fs_caller *caller,
+                   struct inode *inode,
+                   const struct fs_setattr *set,
+                   Gabion__Attr *ret_attr)
+{
+    if ((set->valid & FS_SET_SIZE) != 0) {
+        int rc = truncate_file(caller, inode, set->size);
+
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return (set->valid & (OP_BITS | NOW_BITS)) != 0
+               ? set_metadata(caller, inode, set, ret_attr)
+               : fs_attr_get(caller->client, inode, ret_attr);
+}
+
+int fs_setattr(const struct fs_caller *caller,
+               uint64_t ino,
+               const struct fs_setattr *set,
+               struct fs_attr *ret_attr)
+{
+    struct client *client = caller->client;
+    Gabion__Attr attr;
+    struct inode *inode;
+    struct file *file;
+    int rc = inode_get(client->inodes, ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_change_begin(client, ino, set->file, &file);
+    if (rc == 0) {
+        rc = fs_stale_if_missing(set_all(caller, inode, set, &attr));
+        fs_change_end(file);
+    }
+    if (rc == 0) {
+        fs_fill_attr(client, inode, &attr, ret_attr);
+    }
+    inode_put(inode);
+    return rc;
+}

@@ -1,0 +1,366 @@
+/* Extended attributes, including POSIX ACLs. */
+#include <string.h>
+#include <sys/xattr.h>
+
+#include "common/acl.h"
+#include "proto/root_only.h"
+#include "proto/validate.h"
+#include "proto/wire.h"
+
+#include "client/fs_impl.h"
+
+static bool has_prefix(const char *name, const char *prefix)
+{
+    return strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_access_acl(const char *name)
+{
+    return strcmp(name, ACL_XATTR_ACCESS) == 0;
+}
+
+static bool is_acl(const char *name)
+{
+    return is_access_acl(name) || strcmp(name, ACL_XATTR_DEFAULT) == 0;
+}
+
+/* Errors: -ERANGE, -EINVAL, -EOPNOTSUPP, as on local filesystems */
+static int check_xattr_name(const char *name)
+{
+    static const char *const spaces[] = { "user.", "trusted.", "security." };
+
+    if (strlen(name) > NAME_LENGTH_MAX) {
+        return -ERANGE;
+    }
+    for (size_t i = 0; i < sizeof spaces / sizeof *spaces; i++) {
+        if (has_prefix(name, spaces[i])) {
+            return name[strlen(spaces[i])] != '\0' ? 0 : -EINVAL;
+        }
+    }
+    return is_acl(name) ? 0 : -EOPNOTSUPP;
+}
+
+/* ------------------------------------------------------------- set, remove */
+
+/* An access ACL changes the mode. As with chmod(2), that clears set-group-ID
+ * unless the caller is in the group. */
+static int drop_sgid_for_acl(const struct fs_caller *caller,
+                             struct inode *inode)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(caller->client, inode, &attr);
+
+    if (rc != 0 || (attr.mode & S_ISGID) == 0 || fs_is_privileged(caller) ||
+        fs_is_in_group(caller, attr.gid)) {
+        return rc;
+    }
+    return fs_clear_mode(caller->client, inode, S_ISGID);
+}
+
+/* cp(1) sets modes with ACLs that are equivalent to a mode, and removes ACLs
+ * that do not exist. For an owned inode without extended attributes, neither
+ * needs an RPC.
+ * Errors: -EREMOTE the shard must make the change; those of fs_chmod() */
+static int change_locally(const struct fs_caller *caller,
+                          struct inode *inode,
+                          const char *name,
+                          const Gabion__Op *op)
+{
+    const ProtobufCBinaryData *acl;
+    Gabion__Attr attr;
+    struct fs_attr current;
+
+    if (!inode_is_own(inode) || !inode_attr(inode, &attr) || attr.has_xattrs) {
+        return -EREMOTE;
+    }
+    if (op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
+        return -ENODATA;
+    }
+    acl = &op->set_xattr->value;
+    if (!is_access_acl(name) || S_ISLNK(attr.mode) ||
+        acl_check(acl->data, acl->len) != 0 ||
+        !acl_is_minimal(acl->data, acl->len)) {
+        return -EREMOTE;
+    }
+    fs_fill_attr(caller->client, inode, &attr, &current);
+    return fs_chmod(caller, inode,
+                    (current.stat.st_mode & 07000u) |
+                        acl_mode(acl->data, acl->len));
+}
+
+/* Apply `op`, which sets or removes the attribute `name`. */
+static int change(const struct fs_caller *caller,
+                  uint64_t ino,
+                  const char *name,
+                  Gabion__Op *op)
+{
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc = inode_get(caller->client->inodes, ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = change_locally(caller, inode, name, op);
+    if (rc == -EREMOTE) {
+        rc = fs_submit_change(caller->client, inode, op, &attr);
+    }
+    if (rc == 0 && op->body_case == GABION__OP__BODY_SET_XATTR &&
+        is_access_acl(name)) {
+        rc = drop_sgid_for_acl(caller, inode);
+    }
+    inode_put(inode);
+    return rc;
+}
+
+static int set_xattr(const struct fs_caller *caller,
+                     uint64_t ino,
+                     const char *name,
+                     const void *value,
+                     size_t size,
+                     int flags)
+{
+    Gabion__SetXattr body = GABION__SET_XATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int rc = check_xattr_name(name);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (size > XATTR_VALUE_MAX) {
+        return -E2BIG;
+    }
+    if ((flags & ~(XATTR_CREATE | XATTR_REPLACE)) != 0) {
+        return -EINVAL;
+    }
+    if (caller->client->is_squashed && root_only_xattr(name, strlen(name))) {
+        return -EPERM;
+    }
+    body.ino = ino;
+    body.name = wire_text(name);
+    body.value = wire_bytes(value, size);
+    body.flags = (uint32_t)flags;
+    op.body_case = GABION__OP__BODY_SET_XATTR;
+    op.set_xattr = &body;
+    return change(caller, ino, name, &op);
+}
+
+int fs_setxattr(const struct fs_caller *caller,
+                uint64_t ino,
+                const char *name,
+                const void *value,
+                size_t size,
+                int flags)
+{
+    struct file *file;
+    int rc = fs_change_begin(caller->client, ino, NULL, &file);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_is_policy_xattr(name)
+             ? fs_set_policy_xattr(caller, ino, name, value, size)
+             : set_xattr(caller, ino, name, value, size, flags);
+    fs_change_end(file);
+    return rc;
+}
+
+static int remove_xattr(const struct fs_caller *caller,
+                        uint64_t ino,
+                        const char *name)
+{
+    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    int rc = check_xattr_name(name);
+
+    if (rc != 0) {
+        return rc;
+    }
+    body.ino = ino;
+    body.name = wire_text(name);
+    op.body_case = GABION__OP__BODY_REMOVE_XATTR;
+    op.remove_xattr = &body;
+    rc = change(caller, ino, name, &op);
+    /* Removing an ACL that does not exist is not an error. */
+    return rc == -ENODATA && is_acl(name) ? 0 : rc;
+}
+
+int fs_removexattr(const struct fs_caller *caller,
+                   uint64_t ino,
+                   const char *name)
+{
+    static const char reset[] = "default";
+    struct file *file;
+    int rc = fs_change_begin(caller->client, ino, NULL, &file);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_is_policy_xattr(name)
+             ? fs_set_policy_xattr(caller, ino, name, reset, strlen(reset))
+             : remove_xattr(caller, ino, name);
+    fs_change_end(file);
+    return rc;
+}
+
+/* --------------------------------------------------------------- get, list */
+
+/* The caller's buffer. `length` counts all bytes, also those that do not fit.
+ */
+struct output {
+    char *data; /* borrowed: `size` bytes */
+    size_t size;
+    size_t length;
+};
+
+static void output_add(struct output *output, const void *data, size_t length)
+{
+    if (length > 0 && output->length + length <= output->size) {
+        memcpy(output->data + output->length, data, length);
+    }
+    output->length += length;
+}
+
+static int output_finish(const struct output *output, size_t *ret_length)
+{
+    *ret_length = output->length;
+    return output->size == 0 || output->length <= output->size ? 0 : -ERANGE;
+}
+
+static int fetch_value(struct client *client,
+                       struct inode *inode,
+                       const char *name,
+                       struct output *output)
+{
+    inode_stamp stamp = inode_table_now(client->inodes);
+    Gabion__GetXattrReply *reply;
+    int rc =
+        meta_client_get_xattr(client->meta, inode_number(inode), name, &reply);
+
+    if (rc == -ENODATA) {
+        inode_xattr_answer(inode, stamp, name, NULL, 0);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    inode_xattr_answer(inode, stamp, name,
+                       reply->value.len > 0 ? reply->value.data
+                                            : (const uint8_t *)"",
+                       reply->value.len);
+    output_add(output, reply->value.data, reply->value.len);
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+static int get_value(struct client *client,
+                     struct inode *inode,
+                     const char *name,
+                     struct output *output)
+{
+    uint8_t value[INODE_XATTR_VALUE_MAX];
+    size_t length;
+    Gabion__Attr attr;
+    int rc = fs_attr_get(client, inode, &attr);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = attr.has_xattrs ? inode_xattr(inode, name, value, &length) : -ENODATA;
+    if (rc == 0) {
+        output_add(output, value, length);
+    }
+    return rc == -EAGAIN ? fetch_value(client, inode, name, output) : rc;
+}
+
+static int get_xattr(struct client *client,
+                     uint64_t ino,
+                     const char *name,
+                     struct output *output)
+{
+    struct inode *inode;
+    int rc = check_xattr_name(name);
+
+    if (rc == 0) {
+        rc = inode_get(client->inodes, ino, &inode);
+    }
+    if (rc == 0) {
+        rc = get_value(client, inode, name, output);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+int fs_getxattr(const struct fs_caller *caller,
+                uint64_t ino,
+                const char *name,
+                void *value,
+                size_t size,
+                size_t *ret_length)
+{
+    struct output output = { .data = value, .size = size };
+    int rc;
+
+    if (fs_is_policy_xattr(name)) {
+        struct errmsg text = { "" };
+
+        rc = fs_get_policy_xattr(caller, ino, name, &text);
+        output_add(&output, text.text, strlen(text.text));
+    } else {
+        rc = get_xattr(caller->client, ino, name, &output);
+    }
+    return rc != 0 ? rc : output_finish(&output, ret_length);
+}
+
+/* Only the superuser sees "trusted." names. */
+static bool is_listed(const struct fs_caller *caller,
+                      const ProtobufCBinaryData *name)
+{
+    static const char trusted[] = "trusted.";
+    size_t n = sizeof trusted - 1;
+
+    return fs_is_privileged(caller) || name->len < n ||
+           memcmp(name->data, trusted, n) != 0;
+}
+
+static int list_names(const struct fs_caller *caller,
+                      struct inode *inode,
+                      struct output *output)
+{
+    struct client *client = caller->client;
+    Gabion__GetXattrReply *reply;
+    Gabion__Attr attr;
+    int rc = fs_attr_get(client, inode, &attr);
+
+    if (rc != 0 || !attr.has_xattrs) {
+        return rc;
+    }
+    rc = meta_client_get_xattr(client->meta, inode_number(inode), NULL, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < reply->n_name; i++) {
+        if (is_listed(caller, &reply->name[i])) {
+            output_add(output, reply->name[i].data, reply->name[i].len);
+            output_add(output, "", 1);
+        }
+    }
+    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+int fs_listxattr(const struct fs_caller *caller,
+                 uint64_t ino,
+                 void *list,
+                 size_t size,
+                 size_t *ret_length)
+{
+    struct output output = { .data = list, .size = size };
+    struct inode *inode;
+    int rc = inode_get(caller->client->inodes, ino, &inode);
+
+    if (rc == 0) {
+        rc = list_names(caller, inode, &output);
+        inode_put(inode);
+    }
+    return rc != 0 ? rc : output_finish(&output, ret_length);
+}
