@@ -2,9 +2,9 @@
  * at a time and whatever it answers, until killed. For tests/mount/isolated.sh:
  * a mount would turn to another node.
  *
- *     read_register ADDRESS CLUSTER INO
+ *     read_register ADDRESS CLUSTER INO PAUSE_MS
  *
- * It is who the file in GABION_IDENTITY says.
+ * It is who the file in GABION_IDENTITY says. It pauses after each answer.
  *
  * For each answer a line: when the request began and when it was answered, in
  * seconds of the monotonic clock, and the mtime in microseconds, or below 0 the
@@ -22,13 +22,14 @@
 
 #define IN_FLIGHT  16
 #define TIMEOUT_MS 20000
-#define PAUSE_NS   2000000 /* after a call that found nobody */
+#define PAUSE_MS   2 /* at least, after a call that found nobody */
 
 struct reader {
     struct rpc_queue *queue; /* owned */
     struct rpc_peer *peer;   /* borrowed */
     uint64_t cluster;
     uint64_t ino;
+    long pause_ms;
 };
 
 struct look {
@@ -69,9 +70,9 @@ static void begin(struct look *look)
 
 static void answered(struct rpc_call *call)
 {
-    const struct timespec pause = { .tv_nsec = PAUSE_NS };
     struct look *look = call->context;
     const Gabion__AttrReply *reply = (const Gabion__AttrReply *)call->reply;
+    long pause_ms = look->reader->pause_ms;
     int64_t value;
 
     if (call->rc != 0) {
@@ -82,7 +83,12 @@ static void answered(struct rpc_call *call)
         value = reply->attr->mtime_ns / 1000;
     }
     (void)printf("%.6f %.6f %" PRId64 "\n", look->began, now_seconds(), value);
-    if (value < 0) {
+    if (value < 0 && pause_ms < PAUSE_MS) {
+        pause_ms = PAUSE_MS;
+    }
+    if (pause_ms > 0) {
+        const struct timespec pause = { .tv_nsec = pause_ms * 1000000 };
+
         (void)nanosleep(&pause, NULL);
     }
     rpc_call_clear(call);
@@ -101,8 +107,9 @@ int main(int argc, char **argv)
         (void)fprintf(stderr, "%s\n", msg.text);
         return 1;
     }
-    if (argc != 4 || rpc_client_new(false, &client) != 0) {
-        (void)fprintf(stderr, "usage: %s ADDRESS CLUSTER INO\n", argv[0]);
+    if (argc != 5 || rpc_client_new(false, &client) != 0) {
+        (void)fprintf(stderr, "usage: %s ADDRESS CLUSTER INO PAUSE_MS\n",
+                      argv[0]);
         return 1;
     }
     rpc_client_identify(client, identity);
@@ -114,6 +121,7 @@ int main(int argc, char **argv)
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     reader.cluster = strtoull(argv[2], NULL, 16);
     reader.ino = strtoull(argv[3], NULL, 10);
+    reader.pause_ms = strtol(argv[4], NULL, 10);
     for (size_t i = 0; i < IN_FLIGHT; i++) {
         looks[i].reader = &reader;
         begin(&looks[i]);

@@ -4,10 +4,11 @@
 # containers keep on the mount what they change.
 #
 #   applications.sh BUILD-FOLDER [ROWS]    ROWS that each program saves before it is
-#                                          killed (10)
+#                                          killed
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
-n_rows=${2:-10}
+short_form_cluster 1 1
+n_rows=${2:-$(sized 3 10)}
 
 # ------------------------------------------------------------ databases
 
@@ -25,9 +26,16 @@ start_postgres() {
 
 make_postgres() {
     install -d -o nobody -g nogroup "$mnt/postgres" "$PGHOST"
-    "${nobody[@]}" "$programs/initdb" -D "$mnt/postgres/data" --auth=trust >/dev/null
+    if is_long_form; then
+        "${nobody[@]}" "$programs/initdb" -D "$mnt/postgres/data" --auth=trust >/dev/null
+    else # copying its result costs a fraction of running it on the mount
+        install -d -o nobody -g nogroup "$work/data"
+        "${nobody[@]}" "$programs/initdb" -D "$work/data" --auth=trust --no-sync --wal-segsize=1 >/dev/null
+        cp -a "$work/data" "$mnt/postgres/"
+        sync "$mnt"
+    fi
     start_postgres
-    "$programs/pgbench" --initialize --quiet 2>/dev/null
+    "$programs/pgbench" --initialize --quiet --no-vacuum 2>/dev/null
     "$programs/psql" -qc "CREATE TABLE saved(row text PRIMARY KEY)"
 }
 

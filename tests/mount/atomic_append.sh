@@ -3,6 +3,7 @@
 # whether or not the mounts take leases.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 1
 other=$work/other
 
 up_and_mount

@@ -4,11 +4,13 @@
 # nothing from a newer one, which can still be restored after it.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 2
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 
 write_files() {
     mkdir "$1"
-    python3 "$here/content.py" write "$1" 100 20000 5000000 30000000
+    python3 "$here/content.py" write "$1" 100 20000 1100000
+    ! is_long_form || python3 "$here/content.py" write "$1" 5000000 30000000
 }
 
 stop_all() {
@@ -38,9 +40,10 @@ check_all() {
 up_and_mount --tls --set orphan_after=5
 be_admin
 mkdir "$mnt/kept"
-cp -a "$top/common" "$top/proto" "$mnt/kept/"
+cp -a "$top/proto" "$mnt/kept/"
+! is_long_form || cp -a "$top/common" "$mnt/kept/"
 write_files "$mnt/kept/large"
-ln "$mnt/kept/large/f5000000" "$mnt/kept/proto/link"
+ln "$mnt/kept/large/f1100000" "$mnt/kept/proto/link"
 setfattr -n user.note -v of-old "$mnt/kept/large"
 kept=$(fingerprint "$mnt/kept")
 
@@ -61,7 +64,7 @@ expect_error "has metadata" "$build/ctl/gabion" restore --config "$work/cluster/
 echo "nodes without metadata do not begin anew"
 lose_metadata
 cluster up >/dev/null
-! wait_until 10 is_healthy || fail "an empty cluster has come into being: $(cat "$work/status")"
+! wait_until "$(sized 4 10)" is_healthy || fail "an empty cluster has come into being: $(cat "$work/status")"
 cluster down
 
 echo "files by the backup, without a cluster"
@@ -69,8 +72,8 @@ echo "files by the backup, without a cluster"
     fail "not extracted: $(cat "$work/said")"
 [ "$(fingerprint "$work/out/kept")" = "$kept" ] || fail "extracted files are not what they were"
 
-echo "the first backup, on node 4"
-restore 4 "$work/first"
+echo "the first backup, on node $(sized 3 4)"
+restore "$(sized 3 4)" "$work/first"
 cluster up >/dev/null
 cluster mount "$mnt" >/dev/null
 [ ! -e "$mnt/newer" ] || fail "a file is there that is newer than the backup"

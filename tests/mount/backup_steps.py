@@ -9,6 +9,8 @@ there to the next directory."""
 import os
 import sys
 
+from forms import pace
+
 N = 16
 
 
@@ -30,6 +32,7 @@ def run(mount, stop):
         os.pwrite(files[step % N], b"%012d" % step, 0)
         os.fsync(files[step % N])
         os.rename(f"{directory(mount, step)}/token", f"{directory(mount, step + 1)}/token")
+        pace(0.02)
     print(step)
 
 

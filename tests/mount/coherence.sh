@@ -7,8 +7,11 @@
 #   SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 4
 RANDOM=$seed
-calls=${2:-5000}
+calls=${2:-$(sized 1000 100000)}
+stride=$(sized 1 3) # periods from one trouble to the next
+period_ms=$(sized 1500 3000)
 options=${MOUNT_OPTIONS:-}
 control=$work/control
 period=0
@@ -59,7 +62,7 @@ hear() {
 
 kill_leader() {
     local node
-    node=$(leader_of $((RANDOM % 16)))
+    node=$(leader_of $((RANDOM % N_SHARDS)))
     cluster kill "$node"
     pause 3000
     cluster start "$node"
@@ -70,7 +73,7 @@ kill_mount() {
     hear lost "$1"
     fusermount3 -uz "$work/mnt$1"
     cluster umount "$work/mnt$1" 2>/dev/null || true
-    pause 20000 # others get what it had leased once its session has expired
+    pause "$(sized 3000 20000)" # others get what it had leased once its session has expired
     do_mount "$1"
 }
 
@@ -93,12 +96,12 @@ for i in 0 1 2; do
     do_mount $i
 done
 start_loads
-while [ "$(n_calls)" -lt "$calls" ] || [ $period -lt 9 ]; do # all troubles at least once
+while [ "$(n_calls)" -lt "$calls" ] || [ $period -lt $((3 * stride)) ]; do # all troubles at least once
     period=$((period + 1))
     phase $period alone
-    pause 3000
-    if [ $((period % 3)) -eq 0 ]; then
-        case ${trouble[period / 3 % 3]} in
+    pause "$period_ms"
+    if [ $((period % stride)) -eq 0 ]; then
+        case ${trouble[period / stride % 3]} in
         leader) kill_leader ;;
         death) kill_mount $((RANDOM % 3)) ;;
         freeze) freeze_mount $((RANDOM % 3)) ;;
@@ -106,7 +109,7 @@ while [ "$(n_calls)" -lt "$calls" ] || [ $period -lt 9 ]; do # all troubles at l
     fi
     phase $period together
     check_loads "period $period"
-    pause 3000
+    pause "$period_ms"
 done
 phase end
 end_loads

@@ -22,6 +22,8 @@ import random
 import sys
 import time
 
+from forms import pace
+
 MOUNTS = 3
 NAMES = [f"{directory}/{name}" for directory in "ab" for name in "xyz"]
 RECORD = 20
@@ -264,6 +266,7 @@ class Load:
                     raise
                 self.return_to_mount()
                 is_quiet = False
+            pace(0.05 if is_quiet else 0.4)
         self.look_at_all()
 
 

@@ -7,7 +7,8 @@
 # And what was fetched ahead does not hide what another mount has done from who must know.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
-n_dirs=${DIRS:-20}
+short_form_cluster 1 4
+n_dirs=${DIRS:-$(sized 10 20)}
 n_files=${FILES:-50}
 total=$((n_dirs * n_files))
 own=$((port + 10007))

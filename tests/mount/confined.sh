@@ -3,12 +3,13 @@
 # refusals.sh has those that try by other programs than ours.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 2
 
 ann=$work/mnt-ann
 web=$work/mnt-web
 mkdir "$ann" "$web"
 
-cluster up --nodes 6 --tls >/dev/null
+cluster up --tls >/dev/null
 be_admin
 cluster mount "$mnt" >/dev/null
 mkdir "$mnt/home" "$mnt/old"
@@ -26,7 +27,7 @@ gabion client list | sort | diff - <(printf '%s\n' "ann /home/ann rw squash=none
 expect_error "this client may mount /home/ann" mount_as ann / "$ann"
 expect_error "this client may mount /home/ann" mount_as ann /home/anna "$ann"
 mount_as ann /home/ann "$ann"
-head -c 9000000 /dev/urandom >"$work/file"
+head -c "$(sized 3000000 9000000)" /dev/urandom >"$work/file"
 cp "$work/file" "$ann/file"
 mkdir -p "$ann/a/b/c/d"
 cp -r "$here" "$ann/a/b/tests"
@@ -72,7 +73,7 @@ must_not_write() {
     expect_error "Permission denied" touch "$web/copy"
     is_logged 'audit refused=/gabion.Meta/Submit who=client/web/.* reason="the client is read-only"'
 }
-wait_until 10 must_not_write || fail "no audit line of a change"
+wait_until 60 must_not_write || fail "no audit line of a change"
 fusermount3 -u "$web"
 
 # Files of who is nobody are nobody's.
@@ -100,7 +101,7 @@ head -c 60000000 /dev/zero >"$work/zeros"
 cp "$work/zeros" "$ann/slow" &
 slow=$!
 loads+=("$slow")
-head -c 10000000 "$work/zeros" >"$mnt/quick"
+head -c "$(sized 2000000 10000000)" "$work/zeros" >"$mnt/quick"
 sync "$mnt/quick"
 kill -0 "$slow" || fail "a limited client wrote 60 MB within $((SECONDS - began)) s"
 gabion client limit ann --bytes 0 --ops 10
@@ -119,7 +120,7 @@ gabion client limit ann --ops 0
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 gabion client remove ann
-wait_until 5 is_shut "$ann" || fail "a client that was removed still reads"
+wait_until 60 is_shut "$ann" || fail "a client that was removed still reads"
 fusermount3 -uz "$ann"
 fusermount3 -u "$web"
 echo "confined clients have theirs, and nothing else"

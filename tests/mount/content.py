@@ -2,7 +2,7 @@
 
     content.py write DIR SIZE...   make them, fsynced
     content.py verify DIR          every byte of each is right
-    content.py lost DIR [all]      files beyond the inline limit give EIO or the
+    content.py lost DIR some|all   files beyond the inline limit give EIO or the
                                    right bytes, at least one EIO, never others;
                                    looks at a block of most stripes, or at all"""
 import errno

@@ -6,14 +6,15 @@
 # every byte is there, and the nodes hold what the metadata names and nothing else.
 #
 #   controller.sh BUILD-FOLDER [ROUNDS [FILES]]
-#                               with so many files of 1 MiB (250): the more, the
+#                               with so many files of 1 MiB: the more, the
 #                               longer blocks are on their way
 #   SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 7 2
 RANDOM=$seed
-rounds=${2:-5}
-files=${3:-250}
+rounds=${2:-$(sized 2 50)}
+files=${3:-$(sized 15 250)}
 changes=(drain wipe add gap weight undrain dead)
 
 members=(1 2 3 4 5 6 7) # nodes that are to have their share

@@ -5,21 +5,23 @@
 #   ROUNDS=n SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 2
 RANDOM=$seed
-rounds=${ROUNDS:-12}
+rounds=${ROUNDS:-$(sized 3 12)}
 
-export MOUNT_OPTIONS=timeout=20s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
+export MOUNT_OPTIONS=timeout=60s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 up_and_mount
 mkdir "$work/journal" "$mnt/dir"
 for round in $(seq "$rounds"); do
     python3 "$here/crash_load.py" "$mnt/dir" "$work/journal/$round" "$((seed * 100 + round))" 2>"$work/load.err" &
     load=$!
-    sleep "$((RANDOM % 3)).$((RANDOM % 10))"
+    wait_until 60 grep -qs synced "$work/journal/$round" || fail "round $round: nothing is synced: $(cat "$work/load.err")"
+    pause "$(sized 500 3000)"
     if [ $((round % 3)) -eq 0 ]; then
         victim=mount
         kill -9 "$(mount_pid)"
     else
-        victim="node $((RANDOM % 6 + 1))"
+        victim="node $((RANDOM % N_NODES + 1))"
         cluster kill "${victim#node }"
         sleep "0.$((RANDOM % 10))"
         cluster start "${victim#node }"

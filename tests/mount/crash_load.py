@@ -11,6 +11,7 @@ import random
 import sys
 
 from crash_names import content_of, mode_of, mtime_of, size_of
+from forms import pace
 
 
 def main():
@@ -23,6 +24,7 @@ def main():
     for step in range(100000):
         if os.path.exists(journal_path + ".stop"):
             break
+        pace(0.05)
         name = f"{seed}-{rng.randrange(40)}"
         version = versions.get(name, 0) + 1
         data = content_of(name, version, size_of(name, version))

@@ -69,7 +69,7 @@ wait_healthy "after the node was declared dead"
 is_in_state dead || fail "the node has come back on a read-only disk"
 
 echo "the disk is not mounted"
-wait_until 20 umount "$disk" || fail "the node keeps its failed disk busy"
+wait_until 60 umount "$disk" || fail "the node keeps its failed disk busy"
 must_log "waiting for the disk.*is not mounted"
 cluster stop 4
 expect_error "$disk is no longer a mount point" timeout 20 "$build/storaged/gabion-storaged" --config "$conf"

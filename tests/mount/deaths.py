@@ -9,6 +9,8 @@ import os
 import random
 import sys
 
+from forms import pace
+
 DIRECTORIES = ["a", "b", "a/c", "b/d", "a/e"]
 SLOT_SHIFT = 41  # see ino_to_st_ino() in proto/ino.h
 FILES = 8  # names in each
@@ -109,6 +111,7 @@ class Writer:
                 self.choose()
             kinds = [self.make, self.replace] * 2 + [self.move, self.link] + [self.remove] * 4
             self.rng.choice(kinds if len(self.there) > 2 else kinds[:2])()
+            pace(0.002)
 
 
 # ------------------------------------------------------------------ checking

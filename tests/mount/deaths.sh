@@ -7,9 +7,10 @@
 #   SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 4
 RANDOM=$seed
-deaths=${2:-8}
-at_once=4
+deaths=${2:-$(sized 2 200)}
+at_once=$(sized 2 4)
 
 # Near the root directories are spread over the shards, further down they are of one.
 tree_of() {
@@ -28,7 +29,7 @@ mount_and_write() {
 
 # kill_mount I LOAD
 kill_mount() {
-    pause 2000
+    pause "$(sized 700 2000)"
     kill -9 "$(cat "$work"/cluster/mounts/*"mnt$1")"
     wait "$2" || true # its calls fail with ENOTCONN
     fusermount3 -u "$work/mnt$1" || fail "the mount point of a killed mount cannot be unmounted"
@@ -37,7 +38,7 @@ kill_mount() {
 
 mkdir "$work/journal"
 up_and_mount
-for first in $(seq 1 $at_once "$deaths"); do
+for first in $(seq 1 "$at_once" "$deaths"); do
     for i in $(seq 0 $((at_once - 1))); do
         mount_and_write "$i" $((first + i))
     done
@@ -49,7 +50,7 @@ for first in $(seq 1 $at_once "$deaths"); do
     done
     loads=()
     for i in $(seq 0 $((at_once - 1))); do
-        timeout 60 python3 "$here/deaths.py" check "$mnt/$(tree_of $((first + i)))" "$work/journal/$((first + i))" ||
+        timeout 120 python3 "$here/deaths.py" check "$mnt/$(tree_of $((first + i)))" "$work/journal/$((first + i))" ||
             fail "what the mount of directory $((first + i)) has left"
     done
 done

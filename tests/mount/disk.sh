@@ -3,33 +3,17 @@
 # is well again the node catches up without a restart.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 1
 [ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
-
-loads=()
-leave() {
-    local rc=$? pid id
-    set +e
-    for pid in "${loads[@]}"; do
-        kill -9 "$pid" 2>/dev/null
-    done
-    cluster down >/dev/null 2>&1
-    for id in $(node_ids); do
-        umount "$work/small$id" 2>/dev/null
-    done
-    (exit $rc)
-    cleanup
-}
-trap leave EXIT
 
 # Each data folder in a filesystem of its own.
 make_disks() {
     local id
-    cluster up >/dev/null
-    cluster down
+    cluster init
     for id in $(node_ids); do
         mkdir "$work/small$id"
-        mount -t tmpfs -o size=300m gabion-test "$work/small$id"
-        rm -rf "$work/cluster/node$id"/{data,log} # leader_of would believe the old log
+        mount -t tmpfs -o "size=$(sized 100m 300m)" gabion-test "$work/small$id"
+        rmdir "$work/cluster/node$id/data"
         mkdir "$work/small$id/data"
         ln -s "$work/small$id/data" "$work/cluster/node$id/data"
         echo "reserve = 32M" >>"$work/cluster/node$id/storaged.conf"
@@ -66,7 +50,7 @@ no_call_failed() {
 loads_go_on() {
     local n
     n=$(wc -l <"$work/journal/one")
-    wait_until 30 grows "$work/journal/one" $((n + 100)) || fail "$what: no more operations: $(cat "$work"/load.*)"
+    wait_until 60 grows "$work/journal/one" $((n + $(sized 10 100))) || fail "$what: no more operations: $(cat "$work"/load.*)"
     no_call_failed
 }
 
@@ -124,10 +108,10 @@ try() {
     "$1"
     wait_until 60 says 'error .*(out of service|log failed|has failed)' || fail "$what: the node does not say so"
     loads_go_on
-    sleep 2
+    sleep "$(sized 1 2)"
     loads_go_on
     "not_$1"
-    wait_until 30 says 'started again|opened again' || fail "$what: the node does not come back"
+    wait_until 60 says 'started again|opened again' || fail "$what: the node does not come back"
     python3 "$here/replicas.py" caught-up "$work/cluster" 60 || fail "$what: it does not catch up"
     kill -0 "$pid" || fail "$what: the node has ended"
     loads_go_on
@@ -152,7 +136,7 @@ try_short_of_room() {
     from=$(stat -c %s "$work/cluster/node$victim/log")
     wait_until 60 gives_way || fail "$what: it keeps the lead"
     loads_go_on
-    sleep 2
+    sleep "$(sized 1 2)"
     loads_go_on
     not_full
     wait_until 60 leads_again || fail "$what: it does not get the lead back"

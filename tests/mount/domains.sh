@@ -48,7 +48,7 @@ survives_without() {
 }
 
 mkdir "$work/cluster" "$work/files"
-printf '[cluster]\nid = 0123456789abcdef\nshards = 4\n' >"$conf"
+printf '[cluster]\nid = 0123456789abcdef\nshards = %d\n' "$(sized 2 4)" >"$conf"
 for id in $(node_ids); do
     printf '[node %d]\naddress = 127.0.0.%d:%d\n' "$id" $(((id + 2) / 3)) $((port + id)) >>"$conf"
     mkdir -p "$work/cluster/node$id/data"
@@ -59,7 +59,7 @@ up_and_mount
 
 # One object for each file, so that many partitions are used.
 mkdir "$mnt/files"
-for i in {1..40}; do
+for i in $(seq "$(sized 15 40)"); do
     head -c 200k /dev/urandom >"$work/files/$i"
     dd if="$work/files/$i" of="$mnt/files/$i" bs=1M conv=fsync status=none
 done

@@ -5,6 +5,7 @@
 # disks. Without its key it does not, and everybody says why.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 # The test looks inodes up in the shards by their stored numbers.
 MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 PATH=$build/storaged:$PATH
@@ -52,7 +53,7 @@ verify_files() {
     done
 }
 
-up_and_mount --set rewrite_after=5 --set-node "keys=$keys"
+up_and_mount --set "rewrite_after=$(sized 2 5)" --set-node "keys=$keys"
 mkdir "$mnt"/{plain,secret,later}
 
 echo "what is plain is found"

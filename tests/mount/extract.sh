@@ -4,6 +4,7 @@
 # nothing is written to them.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 8
 # The test looks inodes up in the shards by their stored numbers.
 MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 PATH=$build/storaged:$PATH
@@ -32,8 +33,9 @@ for i in $(seq 12); do
     echo "small $i" >"$mnt/dir $i/small"
     head -c $((i * 77777)) /dev/urandom >"$mnt/dir $i/sub/below/file"
 done
-head -c 70000000 /dev/urandom >"$mnt/big"
-printf x | dd of="$mnt/big" bs=1 seek=12345678 conv=notrunc status=none
+big=$(sized 3000000 70000000)
+head -c "$big" /dev/urandom >"$mnt/big"
+printf x | dd of="$mnt/big" bs=1 seek=$((big / 6 + 1)) conv=notrunc status=none
 truncate -s 9M "$mnt/sparse"
 printf end >>"$mnt/sparse"
 ln "$mnt/big" "$mnt/dir 3/another name"
@@ -49,9 +51,9 @@ touch -d "1999-12-31 23:59:59.123456789" "$mnt/dir 11/small" "$mnt/dir 12"
 touch "$mnt/empty"
 fingerprint "$mnt" >"$work/before"
 
-# The shard that has a file: sixteen share the slots, the high bits of inode numbers.
+# The shard that has a file: they share the 1024 slots, the high bits of inode numbers.
 shard_of() {
-    echo $(($(stat -c %i "$1") >> 53 >> 6))
+    echo $((($(stat -c %i "$1") >> 53) * N_SHARDS / 1024))
 }
 for i in 1 2 3 4 5 8 9 10 11 12; do
     lost=$(shard_of "$mnt/dir $i")

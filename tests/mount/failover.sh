@@ -7,22 +7,19 @@
 #   SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 2
 RANDOM=$seed
-rounds=${2:-4}
+rounds=${2:-$(sized 4 50)}
 mounts=2
-loads_per_mount=2
+loads_per_mount=$(sized 1 2)
 timeout=30
 export MOUNT_OPTIONS=timeout=${timeout}s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
-
-n_shards() {
-    find "$work/cluster" -path '*/data/meta/shard-*.db' -printf '%f\n' | sort -u | wc -l
-}
 
 # Two nodes: a leader, mostly, and any other.
 choose_two() {
     local one other
     one=$((RANDOM % 6 + 1))
-    [ $((RANDOM % 4)) -eq 0 ] || one=$(leader_of $((RANDOM % $(n_shards))))
+    [ $((RANDOM % 4)) -eq 0 ] || one=$(leader_of $((RANDOM % N_SHARDS)))
     other=$(((one + RANDOM % 5) % 6 + 1))
     echo "$one $other"
 }
@@ -55,12 +52,12 @@ run_round() {
         signal_nodes STOP "$@"
         echo "$round $kind $EPOCHREALTIME" >>"$work/rounds"
         sleep 1
-        pause 9000
+        pause "$(sized 3000 9000)"
         signal_nodes CONT "$@"
     else
         signal_nodes KILL "$@"
         echo "$round $kind $EPOCHREALTIME" >>"$work/rounds"
-        pause 3000
+        pause "$(sized 1500 3000)"
         start_nodes "$@"
     fi
     all_caught_up
@@ -111,7 +108,7 @@ check_replicas() {
 cluster up >/dev/null
 start_loads
 for name in meta11 bulk$mounts; do
-    wait_until 30 test -s "$work/journal/$name" || fail "no operations: $(cat "$work"/load.*)"
+    wait_until 60 test -s "$work/journal/$name" || fail "no operations: $(cat "$work"/load.*)"
 done
 pause 2000
 for round in $(seq "$rounds"); do

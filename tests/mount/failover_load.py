@@ -16,6 +16,7 @@ import sys
 import time
 
 from failover_tree import Tree
+from forms import pace
 
 SHARED_NAME = "shared"
 
@@ -104,6 +105,7 @@ class Load:
             self.step(self.tree.choose(self.rng))
             if self.rng.random() < 0.1:
                 self.step(None)
+            pace(0.5 if self.is_bulk else 0.15)
 
 
 def main():

@@ -3,6 +3,7 @@
 # has timed out is completed when the nodes return.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 1
 
 other=$work/other
 mkdir "$other"

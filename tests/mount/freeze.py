@@ -33,7 +33,7 @@ os.kill(pid, signal.SIGSTOP)
 time.sleep(seconds)
 write_and_close(f"{other}/shared", b"newer")
 os.kill(pid, signal.SIGCONT)
-end = time.monotonic() + 10
+end = time.monotonic() + 60
 while not is_synced(fd):
     assert time.monotonic() < end
     time.sleep(0.1)

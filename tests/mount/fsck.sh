@@ -4,6 +4,7 @@
 # that are concerned, and what is left of them.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 2
 # The test looks inodes up in the shards by their stored numbers.
 MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 
@@ -30,7 +31,7 @@ for i in 1 2 3 4; do
     python3 "$here/fsck_load.py" "$mnt" "$i" "$work/stop" 2>"$work/load$i" &
     pids+=($!)
 done
-for _ in $(seq "${ROUNDS:-10}"); do
+for _ in $(seq "${ROUNDS:-$(sized 3 10)}"); do
     check_metadata
 done
 touch "$work/stop"
@@ -69,7 +70,7 @@ assert data["objects"]["lost"] == 1, data
 assert data["files"][0]["paths"] == ["/1/deep/victim"], data
 ' || fail "the JSON is another"
 status=0
-timeout 60 "$build/ctl/gabion" repair --cluster "127.0.0.1:$((port + 1))" >"$work/repair" 2>&1 || status=$?
+timeout 120 "$build/ctl/gabion" repair --cluster "127.0.0.1:$((port + 1))" >"$work/repair" 2>&1 || status=$?
 grep -q "gabion fsck lists" "$work/repair" && [ $status -eq 1 ] || fail "repair does not tell of what is lost ($status): $(cat "$work/repair")"
 gabion fsck --quick >"$work/fsck" 2>/dev/null && fail "a quick look does not see it: $(cat "$work/fsck")"
 rm "$mnt/1/deep/victim"

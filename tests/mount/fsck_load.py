@@ -9,9 +9,11 @@ import os
 import random
 import sys
 
+from forms import pace, sized
+
 AT_FDCWD = -100
 RENAME_EXCHANGE = 2
-TURNS_MIN = 10
+TURNS_MIN = sized(3, 10)
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -44,6 +46,7 @@ def main(top, number, stop):
         os.rmdir(f"{there}/new{number}")
         exchange(names["hot"], names["swap"])
         n += 1
+        pace(0.1)
 
 
 main(*sys.argv[1:])

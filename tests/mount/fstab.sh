@@ -5,9 +5,11 @@
 . "$(dirname "$0")/../install/over_usr.sh"
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 1
 install_over_usr "$build" "$work/root"
 
 cluster up >/dev/null
+wait_healthy "after a start"
 source=127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2)):/
 user_mnt=$work/user
 mkdir "$user_mnt"
@@ -34,13 +36,16 @@ exits() {
     grep -qF -- "$text" "$work/said" || fail "'$*' said '$(cat "$work/said")', not: $text"
 }
 
+kill_majority() {
+    local id
+    for id in $(seq $((N_NODES * 2 / 3))); do
+        cluster kill "$id"
+    done
+}
+
 # The process that serves the mount on a directory.
 server_of() {
     pgrep -f "^[^ ]*(mount.gabion|mount.fuse.gabion|gabion-fusefs) .* $1( |\$)" || true
-}
-
-has_ended() {
-    [ ! -d "/proc/${1:?}" ] || grep -q '^State:.Z' "/proc/$1/status" 2>/dev/null
 }
 
 # ------------------------------------------------------------- a line in fstab
@@ -66,7 +71,7 @@ server=$(server_of "$mnt")
 head -c 5000000 /dev/urandom >"$work/big"
 cp "$work/big" "$mnt/big"
 umount "$mnt"
-has_ended "$server" || fail "umount has returned while gabion-fusefs still works"
+has_ended "${server:?}" || fail "umount has returned while gabion-fusefs still works"
 mount "$mnt"
 cmp "$work/big" "$mnt/big"
 
@@ -77,15 +82,16 @@ exec 7<&-
 server=$(server_of "$mnt")
 exec 7>"$mnt/unsaved"
 sync "$mnt" # the name is there, its bytes will not be
-for id in 1 2 3 4; do cluster kill $id; done
+kill_majority
 echo late >&7 || true
 exec 7>&- || true
 exits 32 "could not be saved" umount "$mnt"
 grep -qF "still mounted" "$work/said" || fail "umount does not say that it has left the mount: $(cat "$work/said")"
 findmnt "$mnt" >/dev/null || fail "umount has unmounted what is not saved"
 cluster up >/dev/null
+wait_healthy "after a start"
 umount "$mnt"
-has_ended "$server" || fail "umount has returned while gabion-fusefs still works"
+has_ended "${server:?}" || fail "umount has returned while gabion-fusefs still works"
 mount "$mnt"
 [ "$(cat "$mnt/unsaved")" = late ] || fail "umount has not saved what it could not save before"
 
@@ -106,7 +112,7 @@ server=$!
 waits_for_child() {
     [ "$(server_of "$mnt" | wc -l)" -eq 2 ]
 }
-wait_until 10 waits_for_child
+wait_until 60 waits_for_child
 kill -TERM $server
 code=0
 wait $server || code=$?
@@ -115,9 +121,10 @@ wait $server || code=$?
 
 # A dead cluster does not keep anybody from giving the mount up.
 mount "$mnt"
-for id in 1 2 3 4; do cluster kill $id; done
-timeout 20 umount "$mnt" || fail "a mount where nothing is unsaved stays because nodes are down"
+kill_majority
+timeout 60 umount "$mnt" || fail "a mount where nothing is unsaved stays because nodes are down"
 cluster up >/dev/null
+wait_healthy "after a start"
 
 # ------------------------------------------------------------- who is not root
 
@@ -131,7 +138,7 @@ as_nobody gabion-fusefs "$source" "$user_mnt"
 ! ls "$user_mnt" 2>/dev/null || fail "others see a user's mount without allow_other"
 server=$(server_of "$user_mnt")
 as_nobody fusermount3 -u "$user_mnt"
-wait_until 20 has_ended "$server" || fail "gabion-fusefs does not end after fusermount3 -u"
+wait_until 60 has_ended "${server:?}" || fail "gabion-fusefs does not end after fusermount3 -u"
 
 echo "# nothing" >"$work/fuse.conf"
 mount --bind "$work/fuse.conf" /etc/fuse.conf

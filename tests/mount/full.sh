@@ -2,22 +2,18 @@
 # Full nodes: ENOSPC, nothing half-written, deleting works and gives room again.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 [ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
 
-unmount_small() {
-    cluster down >/dev/null 2>&1
-    for id in $(node_ids); do
-        umount "$work/small$id" 2>/dev/null
-    done
-}
-trap 'rc=$?; set +e; unmount_small; (exit $rc); cleanup' EXIT
+disk_mib=$(sized 48 120)
+good_mib=$(sized 4 20)
+part_mib=$(sized 16 60)
 
-cluster up >/dev/null
-cluster down
+cluster init
 for id in $(node_ids); do
     mkdir "$work/small$id"
-    mount -t tmpfs -o size=120m gabion-test "$work/small$id"
-    rm -rf "$work/cluster/node$id/data"
+    mount -t tmpfs -o "size=${disk_mib}m" gabion-test "$work/small$id"
+    rmdir "$work/cluster/node$id/data"
     mkdir "$work/small$id/data"
     ln -s "$work/small$id/data" "$work/cluster/node$id/data"
     echo "reserve = 8M" >>"$work/cluster/node$id/storaged.conf"
@@ -31,34 +27,35 @@ room() {
 size=$(df --output=size -B1M "$mnt" | tail -1)
 room_at_first=$(room)
 
-# df_follows MIB: so much less room than at first, within 2 % of the size.
+# df_follows MIB: so much less room than at first, within 2 % of the size and what the
+# metadata has grown by.
 df_follows() {
     local off=$((room_at_first - $(room) - $1))
-    [ ${off#-} -le $((size / 50 + 1)) ]
+    [ ${off#-} -le $((size / 50 + $(sized 5 1))) ]
 }
 
 echo "keep" >"$mnt/keep"
-head -c 20M /dev/urandom >"$work/good"
+head -c "${good_mib}M" /dev/urandom >"$work/good"
 cp "$work/good" "$mnt/good"
 sync "$mnt"
 
 echo "df follows what is written"
 for n in 1 2 3; do
-    head -c 60M /dev/urandom >"$mnt/part$n"
+    head -c "${part_mib}M" /dev/urandom >"$mnt/part$n"
     sync "$mnt"
-    wait_until 20 df_follows $((20 + 60 * n)) || fail "$((20 + 60 * n)) MiB written: $(df -m "$mnt"), $room_at_first available at first"
+    wait_until 60 df_follows $((good_mib + part_mib * n)) || fail "$((good_mib + part_mib * n)) MiB written: $(df -m "$mnt"), $room_at_first available at first"
 done
 rm "$mnt"/part*
-wait_until 20 df_follows 20 || fail "deleted: $(df -m "$mnt"), $room_at_first available at first"
+wait_until 60 df_follows "$good_mib" || fail "deleted: $(df -m "$mnt"), $room_at_first available at first"
 
 echo "filling"
 if dd if=/dev/urandom of="$mnt/fill" bs=1M count=700 conv=fsync 2>"$work/dd"; then
-    fail "700 MiB fit into 6 x 120 MiB at 4+2"
+    fail "700 MiB fit into 6 x $disk_mib MiB at 4+2"
 fi
 grep -q 'No space left' "$work/dd" || fail "not ENOSPC: $(cat "$work/dd")"
 cmp "$work/good" "$mnt/good" || fail "an older file is damaged"
 [ "$(cat "$mnt/keep")" = keep ] || fail "a small file is damaged"
-[ "$(df --output=avail -B1M "$mnt" | tail -1)" -lt 40 ] || fail "df: $(df -h "$mnt")"
+[ "$(df --output=avail -B1M "$mnt" | tail -1)" -lt $((disk_mib / 3)) ] || fail "df: $(df -h "$mnt")"
 
 echo "filling with small files: they lie with the metadata"
 mkdir "$mnt/small"

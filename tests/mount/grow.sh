@@ -3,10 +3,11 @@
 # two mounts write and read all the time. No call fails, no byte is lost, df
 # follows, and in the end each node that was drained is really not needed.
 #
-#   grow.sh BUILD-FOLDER [FILES]    so many small ones (500): the more, the less
+#   grow.sh BUILD-FOLDER [FILES]    so many small ones: the more, the less
 #                                   has chance to do with how they spread
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 2
 
 other=$work/other
 
@@ -48,7 +49,7 @@ up_and_mount --set orphan_after=5
 mkdir "$other" "$work/journal" "$mnt/old" "$mnt/shared"
 cluster mount "$other" "${MOUNT_OPTIONS:-}" >/dev/null
 # shellcheck disable=SC2046
-python3 "$here/content.py" write "$mnt/old" 100 16385 1048577 5000000 30000000 $(seq 20001 $((20000 + ${2:-500})))
+python3 "$here/content.py" write "$mnt/old" 100 16385 1048577 $(sized "" "5000000 30000000") $(seq 20001 $((20000 + ${2:-$(sized 80 500)})))
 note_blocks
 python3 "$here/failover_load.py" "$mnt" bulk1 "$work/journal/bulk1" "$seed" bulk 2>"$work/load.1" &
 loads+=($!)

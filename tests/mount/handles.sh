@@ -2,6 +2,7 @@
 # open_by_handle_at(2) finds what the kernel has forgotten.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 4
 
 handles() {
     python3 "$here/handles.py" "$@"

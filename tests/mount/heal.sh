@@ -4,6 +4,7 @@
 # Afterwards any two nodes may go, and every byte is there.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 8 2
 
 # Every byte is there without these two nodes.
 check_without() {
@@ -21,15 +22,15 @@ write_files() {
     python3 "$here/content.py" write "$mnt" "$@"
 }
 
-up_and_mount --nodes 8 --dead-after 20
+up_and_mount --nodes 8 --dead-after "$(sized 10 20)"
 
 echo "gaps of nodes that were down"
 cluster kill 5
-write_files 16385 1048577 20000000
+write_files 16385 1048577 "$(sized 2000000 20000000)"
 ! is_whole || fail "nothing is to be repaired without a node"
 cluster start 5
 cluster kill 6
-write_files 262144 3000000 70000000
+write_files 262144 3000000 "$(sized 5000000 70000000)"
 cluster start 6
 wait_whole "gaps"
 check_without 1 2
@@ -42,10 +43,10 @@ check_without 4 5
 echo "nodes and leaders die while a lost disk is restored, seed $seed"
 RANDOM=$seed
 wipe_node 2
-for round in 1 2 3 4 5 6; do
+for round in $(seq "$(sized 2 6)"); do
     sleep "0.$((RANDOM % 10))"
     victim=$((1 + RANDOM % 8))
-    [ $((round % 2)) -eq 0 ] || victim=$(leader_of $((RANDOM % 16)))
+    [ $((round % 2)) -eq 0 ] || victim=$(leader_of $((RANDOM % N_SHARDS)))
     cluster kill "$victim"
     sleep "0.$((RANDOM % 10))"
     cluster start "$victim"

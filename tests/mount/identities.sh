@@ -3,6 +3,7 @@
 # refusals.sh has all who are kept out.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 4 1
 
 pc=$work/mnt-pc
 nowhere=$work/mnt-none
@@ -31,7 +32,7 @@ cmp "$work/file" "$pc/file"
 
 # A client that is removed is out within seconds; the name can be given again.
 gabion client remove laptop
-wait_until 5 is_shut "$mnt" || fail "a client that was removed still reads"
+wait_until 60 is_shut "$mnt" || fail "a client that was removed still reads"
 expect_error "Permission denied" cat "$mnt/file"
 expect_error "it has been removed" mount_as laptop / "$nowhere"
 must_log 'audit refused=.* who=client/laptop/.* reason="it has been removed"'

@@ -3,6 +3,7 @@
 # legacy_inode_numbers shows the stored numbers.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 16
 other=$work/other
 
 # numbers MOUNTPOINT: "NUMBER PATH" for each inode below it

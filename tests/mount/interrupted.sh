@@ -3,9 +3,10 @@
 # there was, or all of the new, and the next attempt needs nobody to clean up.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 2
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 etc=$work/etc
-moments=8
+moments=$(sized 2 8)
 
 # took COMMAND...: how many milliseconds
 took() {
@@ -83,6 +84,7 @@ kill_first() {
 
 echo "joining before the cluster is founded"
 "$build/ctl/gabion" cluster create "$etc" "127.0.0.1:$((port + 1))" "127.0.0.1:$((port + 2))" "127.0.0.1:$((port + 3))" >/dev/null
+sed -i "/^\[cluster\]/a shards = $N_SHARDS" "$etc/cluster.conf"
 export GABION_IDENTITY=$etc/admin.pem
 adopt 1
 cp "$etc/cluster.conf" "$work/cluster/"
@@ -114,16 +116,17 @@ wait_until 60 is_there || fail "node 4: $(gabion node list)"
 # ------------------------------------------------------------------- backup
 
 echo "backup"
-cp -r "$top/common" "$top/proto" "$mnt/"
-sync "$mnt/common/err.h"
-tree=$(fingerprint "$mnt/common")
+cp -r "$top/proto" "$mnt/"
+! is_long_form || cp -r "$top/common" "$mnt/"
+sync "$mnt/proto/ino.h"
+tree=$(fingerprint "$mnt/proto")
 nodes=127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2))
 ms=$(took "$build/ctl/gabion" backup "$work/whole" --cluster "$nodes")
 for ((i = 0; i < moments; i++)); do
     cut_short $((ms * i / moments)) "$build/ctl/gabion" backup "$work/copy" --cluster "$nodes"
     all_or_nothing "$work/copy" "$(names "$work/whole")" "moment $i: a backup"
     cp "$top/README.md" "$mnt/written-$i"
-    timeout 10 sync "$mnt/written-$i" || fail "moment $i: the shards still pause"
+    timeout 60 sync "$mnt/written-$i" || fail "moment $i: the shards still pause"
     rm "$mnt/written-$i"
 done
 gabion backup "$work/copy" >/dev/null || fail "no backup after those that were killed"
@@ -146,6 +149,6 @@ done
 "${restore[@]}" >"$work/said" || fail "not restored after attempts that were killed: $(cat "$work/said")"
 start_nodes 1 2 3 4
 cluster mount "$mnt" >/dev/null
-[ "$(fingerprint "$mnt/common")" = "$tree" ] || fail "files are not what they were"
+[ "$(fingerprint "$mnt/proto")" = "$tree" ] || fail "files are not what they were"
 check_metadata
 echo "what was killed has left nothing half done"

@@ -2,7 +2,7 @@
 
     isolated.py write FILE LOG      set it to 1, 2, 3, ... microseconds; log each
                                     with the time when it was acknowledged
-    isolated.py read FILE LOG       look at it, without a pause, by name and by
+    isolated.py read FILE LOG       look at it, again and again, by name and by
                                     descriptor; log each value, when the call began
                                     and when it ended
     isolated.py check WRITES READS  no read that began after a write had been
@@ -16,6 +16,8 @@ import os
 import sys
 import threading
 import time
+
+from forms import pace
 
 MAY_FAIL = (errno.ETIMEDOUT, errno.EHOSTUNREACH)
 
@@ -31,6 +33,7 @@ def write(path, log_path):
             value += 1
             os.utime(path, ns=(value * 1000, value * 1000))
             log.write(f"{time.monotonic()} {value}\n")
+            pace(0.05)
 
 
 def read_loop(look, log, log_path):
@@ -44,6 +47,7 @@ def read_loop(look, log, log_path):
                 os._exit(1)
             value = -error.errno
         log.write(f"{began} {time.monotonic()} {value}\n")
+        pace(0.2)
 
 
 def read(path, log_path):

@@ -9,10 +9,10 @@
 # without a word.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
-rounds=${2:-4}
-N_NODES=5
+rounds=${2:-$(sized 4 12)}
+N_NODES=$(sized 3 5)
 cluster_id=1234567812345678
-# The hosts: nodes 1 to 5, the clients 101 (near the leader), 102 (with the rest)
+# The hosts: the nodes, the clients 101 (near the leader), 102 (with the rest)
 # and 103 (reaches all).
 hosts="$(node_ids) 101 102 103"
 
@@ -96,7 +96,7 @@ another_leads() {
 
 # goes_on LOG: calls that begin from now on are answered.
 goes_on() {
-    wait_until 30 has_grown "$1" $(($(n_lines "$1") + 20)) || fail "$round: no more calls in $(basename "$1"): $(cat "$1.err")"
+    wait_until 60 has_grown "$1" $(($(n_lines "$1") + 20)) || fail "$round: no more calls in $(basename "$1"): $(cat "$1.err")"
 }
 
 good_reads() {
@@ -112,9 +112,9 @@ look_at() {
     # Without inside(): $! is to be the program.
     nsenter --net="$(network_of 101)" \
         "$build/tests/cluster/read_register" "10.77.0.$1:7700" $cluster_id \
-        "$(stat -c %i "$work/mnt103/register")" >"$work/reads-round$round" 2>/dev/null &
+        "$(stat -c %i "$work/mnt103/register")" "$(sized 20 0)" >"$work/reads-round$round" 2>/dev/null &
     looker=$!
-    wait_until 30 test -s "$work/reads-round$round" || fail "$round: node $1 answers nothing"
+    wait_until 60 test -s "$work/reads-round$round" || fail "$round: node $1 answers nothing"
 }
 
 # run_round CUT [freeze]
@@ -130,7 +130,7 @@ run_round() {
     look_at "$old"
     [ $# -eq 1 ] || kill -STOP "$pid"
     cut_off "$1" "$old"
-    wait_until 30 another_leads "$old" || fail "$round: no other leader"
+    wait_until 60 another_leads "$old" || fail "$round: no other leader"
     # The majority takes writes, and who reaches all sees them.
     goes_on "$work/writes"
     goes_on "$work/reads103"
@@ -141,7 +141,7 @@ run_round() {
     wait "$looker" 2>/dev/null || true
     heal
     good=$(good_reads "$work/reads101")
-    wait_until 30 more_good_reads || fail "$round: the client of the old leader does not recover"
+    wait_until 60 more_good_reads || fail "$round: the client of the old leader does not recover"
     goes_on "$work/writes"
 }
 
@@ -158,7 +158,7 @@ make_network
 make_config "id = $cluster_id" "policy = copies:3" "shards = 1"
 start_nodes
 start_clients
-wait_until 30 test -s "$work/reads101" || fail "no reads"
+wait_until 60 test -s "$work/reads101" || fail "no reads"
 for round in $(seq "$rounds"); do
     case $((round % 4)) in
     1) run_round both freeze ;;
@@ -168,7 +168,7 @@ for round in $(seq "$rounds"); do
     esac
 done
 stop_clients
-for reads in "$work"/reads101 "$work"/reads103 "$work"/reads-round?; do
+for reads in "$work"/reads101 "$work"/reads103 "$work"/reads-round*; do
     python3 "$here/isolated.py" check "$work/writes" "$reads" || fail "$(basename "$reads"): seen the past"
 done
 [ "$(good_reads "$work/reads101")" -lt "$(n_lines "$work/reads101")" ] || fail "the client near the leader was never without an answer"

@@ -3,6 +3,7 @@
 # replaced while programs work.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 4 1
 
 etc=$work/etc
 mkdir "$etc"
@@ -62,14 +63,14 @@ must_refuse() {
     ! join "$2" >"$work/said" 2>&1 && grep -qF "$1" "$work/said" &&
         is_logged "audit refused=join who=node/5 from=ipv4:127.0.0.1:.* reason=\"$1" # of some within a second only one is told
 }
-wait_until 10 must_refuse "the join token has been used" "$token" || fail "no audit line of a token that was used"
-wait_until 10 must_refuse "the join token has expired" "$brief" || fail "no audit line of a token that has expired"
+wait_until 60 must_refuse "the join token has been used" "$token" || fail "no audit line of a token that was used"
+wait_until 60 must_refuse "the join token has expired" "$brief" || fail "no audit line of a token that has expired"
 
 # A later leader of the cluster map knows it, too.
 old=$(leadership leader)
 term=$(leadership term)
 cluster stop "$old"
-wait_until 30 is_later_than "$term" || fail "nobody leads in place of node $old"
+wait_until 60 is_later_than "$term" || fail "nobody leads in place of node $old"
 cluster start 1
 expect_error "the join token has been used" join "$token"
 cluster start "$old"
@@ -82,6 +83,7 @@ write() {
         mv "$work/next.round" "$work/round"
         head -c 300000 /dev/urandom >"$work/copy"
         cp "$work/copy" "$mnt/file" && sync "$mnt/file" && cmp "$work/copy" "$mnt/file" || break
+        sleep "$(sized 0.3 0)"
     done
     echo "round $i failed" >"$work/load.write"
 }
@@ -96,7 +98,7 @@ mv "$work/next.pem" "$identities/node-2.pem"
 must_log 'a new certificate is in use'
 gabion client add pc "$work/next.pem" --authority "$identities/authority.pem"
 mv "$work/next.pem" "$work/laptop.pem"
-wait_until 20 grep -q 'the mount has another identity' "$work/cluster/mount.log" || fail "the mount keeps its identity"
+wait_until 60 grep -q 'the mount has another identity' "$work/cluster/mount.log" || fail "the mount keeps its identity"
 wait_until 60 is_round $(($(cat "$work/round") + 3)) || fail "the mount hangs"
 gabion client remove laptop
 cluster stop 2 # all connect anew

@@ -6,9 +6,10 @@
 #   OPS=n ROUNDS=n SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 4
 RANDOM=$seed
-ops=${OPS:-1500}
-rounds=${ROUNDS:-5}
+ops=${OPS:-$(sized 400 1500)}
+rounds=${ROUNDS:-$(sized 1 5)}
 
 cluster up >/dev/null
 for i in 1 2; do
@@ -50,12 +51,12 @@ for round in $(seq "$rounds"); do
     load=$!
     wait_until 60 test -e "$work/mnt1/left$round/20" || fail "round $round: nothing gets done"
     sync "$work/mnt1/left$round/20"
-    pause 3000
+    pause "$(sized 500 3000)"
     kill -9 "$(cat "$work"/cluster/mounts/*mnt1*)"
     wait $load || true # its calls fail with ENOTCONN
     fusermount3 -u "$work/mnt1"
     cluster umount "$work/mnt1" 2>/dev/null || true
-    timeout 30 ls "$work/mnt2/left$round" >/dev/null || fail "a dead mount's lease was not ended"
+    timeout 90 ls "$work/mnt2/left$round" >/dev/null || fail "a dead mount's lease was not ended"
     n=$(python3 "$here/prefix.py" check "$work/mnt2/left$round") || fail "round $round: a mount has left a hole"
     [ "$n" -gt 20 ] || fail "round $round: what was synced is gone"
     cluster mount "$work/mnt1" >/dev/null

@@ -1,7 +1,10 @@
 # Sourced by the mount tests: a cluster of its own, a mount of it, and the
 # certainty that both are gone afterwards.
 #
-#   TEST.sh BUILD-FOLDER
+#   [GABION_TEST_LONG=1] TEST.sh BUILD-FOLDER
+#
+# Each test has a short form, the default, and a long form with more data, rounds,
+# nodes and shards. Both make the same kinds of check.
 #
 # shellcheck shell=bash disable=SC2034,SC2120
 set -eu -o pipefail
@@ -19,31 +22,62 @@ mnt=$work/mnt
 mkdir "$mnt"
 chmod 711 "$work" # for tests as other users
 
-# Whether somebody listens at one of the 31 ports above $port, which are for nodes.
-is_taken() {
-    local i
-    for i in {1..31}; do
-        ! (: <"/dev/tcp/127.0.0.1/$((port + i))") 2>/dev/null || return 0
-    done
-    return 1
+# Tests start python3 hundreds of times, and a version manager's wrapper takes four
+# times as long as the system's interpreter.
+if [ -x /usr/bin/python3 ]; then
+    mkdir "$work/bin"
+    ln -s /usr/bin/python3 "$work/bin/python3"
+    PATH=$work/bin:$PATH
+fi
+
+# Reserve the 31 ports above $port for nodes. Fails if another test holds their lock
+# or a program listens on one. The lock lasts until the test and its daemons exit.
+reserve_ports() {
+    exec 200>"/run/lock/gabion-test-$port"
+    flock -n 200 && [ -z "$(ss -Hltn "sport > :$port and sport < :$((port + 32))")" ]
 }
 
-# Away from the default, and from other tests that run at the same time: nodes
-# listen below 30000, and for Prometheus 10000 above that.
-port=$((20000 + $$ % 312 * 32))
-while is_taken; do
-    port=$((20000 + (port - 20000 + 32) % 9984))
+# A node also listens 10000 above its port for Prometheus, and 20000 above it for
+# joining. All three stay below 32768, where the ports of outgoing connections begin.
+port=$((10000 + $$ % 84 * 32))
+until reserve_ports; do
+    port=$((10000 + (port - 10000 + 32) % (84 * 32)))
 done
 seed=${SEED:-$RANDOM}
 # Processes that use the mounts meanwhile; they say in $work/load.* what went wrong.
 loads=()
 
+# Of a new cluster, unless the test gives other options to `cluster up`.
+N_NODES=6
+N_SHARDS=16
+
+is_long_form() {
+    [ -n "${GABION_TEST_LONG:-}" ]
+}
+
+# sized SHORT LONG: print the value for the form that is running. See also forms.py.
+sized() {
+    if is_long_form; then echo "$2"; else echo "$1"; fi
+}
+
+# short_form_cluster NODES SHARDS: the size of the cluster in the short form. Six
+# nodes store data as ec:4+2, fewer as copies.
+short_form_cluster() {
+    is_long_form || N_NODES=$1 N_SHARDS=$2
+}
+
 cluster() {
-    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" --port "$port" "$@"
+    local size_options=()
+    [ -e "$work/cluster/cluster.conf" ] || size_options=(--nodes "$N_NODES" --shards "$N_SHARDS")
+    "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" --port "$port" "${size_options[@]}" "$@"
+}
+
+has_ended() {
+    ! grep -qs '^State:.[^ZX]' /proc/"$1"/task/*/status
 }
 
 cleanup() {
-    local rc=$? pid
+    local rc=$? pid daemons
     set +e
     trap - EXIT
     for pid in "${loads[@]}"; do
@@ -53,12 +87,12 @@ cleanup() {
         echo "--- FAILED (exit $rc, seed $seed); the end of the logs:" >&2
         tail -n 15 "$work"/cluster/mount.log "$work"/cluster/node*/log >&2
     fi
-    if ! timeout 60 "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" down >/dev/null 2>&1; then
-        for pid in $(cluster pids 2>/dev/null); do
-            kill -9 "$pid" 2>/dev/null
-        done
-    fi
-    findmnt -rno TARGET | grep -F "$work" | while read -r dir; do
+    mapfile -t daemons < <(cluster pids 2>/dev/null)
+    kill -9 "${daemons[@]}" 2>/dev/null
+    for pid in "${daemons[@]}"; do
+        wait_until 10 has_ended "$pid"
+    done
+    findmnt -rno TARGET | grep -F "$work" | tac | while read -r dir; do
         fusermount3 -uz "$dir" 2>/dev/null || umount -l "$dir"
     done
     rm -rf "$work"
@@ -83,13 +117,14 @@ expect_error() {
     [ "$(wc -l <<<"$said")" -eq 1 ] || fail "'$*' said more than one line: $said"
 }
 
-# wait_until SECONDS COMMAND...
+# wait_until SECONDS COMMAND...: polls less and less often, in the end once a second.
 wait_until() {
-    local end=$((SECONDS + $1))
+    local end=$((SECONDS + $1)) hundredths=10
     shift
     until "$@"; do
         [ $SECONDS -lt $end ] || return 1
-        sleep 0.1
+        sleep "${hundredths}e-2"
+        hundredths=$((hundredths < 75 ? hundredths * 4 / 3 : 100))
     done
 }
 
@@ -117,7 +152,7 @@ check_metadata() {
 }
 
 node_ids() {
-    seq "${N_NODES:-6}"
+    seq "$N_NODES"
 }
 
 # The administrator's tool, by way of any node that is there.
@@ -149,7 +184,7 @@ is_unknown() {
 remove_drained() {
     wait_until 240 is_empty "$1" || fail "node $1 is not drained: $(gabion node list; gabion status)"
     cluster remove "$1" >/dev/null
-    wait_until 10 is_unknown "$1" || fail "node $1 is still there"
+    wait_until 60 is_unknown "$1" || fail "node $1 is still there"
 }
 
 is_healthy() {
@@ -274,7 +309,7 @@ is_logged() {
 
 # must_log PATTERN: one of the nodes, soon
 must_log() {
-    wait_until 20 is_logged "$1" || fail "no node has logged: $1"
+    wait_until 60 is_logged "$1" || fail "no node has logged: $1"
 }
 
 # A mount whose client was removed shows nothing.

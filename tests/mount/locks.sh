@@ -4,6 +4,7 @@
 # They end with the process, and with the mount, and who has lost one learns it.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 1
 
 other=$work/other
 mkdir "$other"
@@ -28,22 +29,24 @@ locks circle "$mnt"/circle{1,2,3}
 # The other mount has a lock too, so that the shard decides.
 flock "$other/circle1" python3 "$here/locks.py" circle "$mnt"/circle{1,2}
 
-victims=(1 2 3 4 5 6)
+n=$(sized 15 50)
+mapfile -t victims < <(node_ids)
+at_once=$((N_NODES / 3))
 for kind in fcntl flock ofd; do
     echo 0 >"$mnt/$kind"
     for dir in "$mnt" "$mnt" "$other" "$other"; do
-        start count $kind "$dir/$kind" 50
+        start count $kind "$dir/$kind" "$n"
     done
     # Whoever leads the file's shard may be one of them.
-    signal_nodes KILL "${victims[@]:0:2}"
-    start_nodes "${victims[@]:0:2}"
-    victims=("${victims[@]:2}")
+    signal_nodes KILL "${victims[@]:0:at_once}"
+    start_nodes "${victims[@]:0:at_once}"
+    victims=("${victims[@]:at_once}")
     end_loads
-    [ "$(cat "$mnt/$kind")" = 200 ] || fail "$kind: $(cat "$mnt/$kind") of 200 were counted"
+    [ "$(cat "$mnt/$kind")" = $((4 * n)) ] || fail "$kind: $(cat "$mnt/$kind") of $((4 * n)) were counted"
 done
 
 for dir in "$mnt" "$other" "$other"; do
-    start upgrade "$dir/file" 20
+    start upgrade "$dir/file" "$(sized 5 20)"
 done
 end_loads
 
@@ -53,23 +56,24 @@ for dir in "$mnt" "$other"; do
     cluster mount "$dir" >/dev/null
 done
 for dir in "$mnt" "$other" "$other"; do
-    start append "$dir/log" 150
+    start append "$dir/log" $((3 * n))
 done
 end_loads
-[ "$(sort -u "$mnt/log" | wc -l) $(wc -l <"$other/log")" = "450 450" ] ||
-    fail "of 450 lines there are $(sort -u "$mnt/log" | wc -l)"
+[ "$(sort -u "$mnt/log" | wc -l) $(wc -l <"$other/log")" = "$((9 * n)) $((9 * n))" ] ||
+    fail "of $((9 * n)) lines there are $(sort -u "$mnt/log" | wc -l)"
 
 echo "a database of two mounts"
 sqlite3 "$mnt/db" "CREATE TABLE t(a, b)"
+n=$(sized 5 30)
 for dir in "$mnt" "$other"; do
-    start insert "$dir/db" 30
+    start insert "$dir/db" "$n"
 done
 end_loads
-[ "$(sqlite3 "$other/db" "PRAGMA integrity_check; SELECT count(*) FROM t" | xargs)" = "ok 60" ] ||
+[ "$(sqlite3 "$other/db" "PRAGMA integrity_check; SELECT count(*) FROM t" | xargs)" = "ok $((2 * n))" ] ||
     fail "the database is damaged"
 
 echo "one program after the other"
-for _ in $(seq 100); do
+for _ in $(seq "$(sized 20 100)"); do
     flock -n "$mnt/file" true || fail "a lock outlived its process"
 done
 

@@ -2,22 +2,23 @@
 # Lost and damaged blocks: any two of six block sets gone, every byte reads back;
 # three gone, EIO; flipped bits anywhere are read around.
 #
-#   loss.sh BUILD-FOLDER [all]
+#   loss.sh BUILD-FOLDER
 #   SEED=s
 #
-# all: all 15 pairs of nodes, and with three lost every block of the files.
+# The long form tries all 15 pairs of nodes, and with three lost every block of the files.
 # Otherwise three pairs by chance, in which each node is once: so is each block of
 # every stripe.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 
 up_and_mount
 
 # Sizes at every boundary: inline limit, unit, stripe, object, several objects.
 mkdir "$work/files"
 python3 "$here/content.py" write "$work/files" 0 1 16383 16384 16385 \
-    262143 262144 262145 1048575 1048576 1048577 \
-    67108863 67108864 67108865 150000000
+    262143 262144 262145 1048575 1048576 1048577 67108865
+! is_long_form || python3 "$here/content.py" write "$work/files" 67108863 67108864 150000000
 cp "$work/files"/* "$mnt"
 cluster umount "$mnt"
 
@@ -44,11 +45,12 @@ bring_back() {
 check_files() {
     cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
     diff -rq "$work/files" "$mnt" || fail "$1"
+    is_long_form || rm -f {"$work/files","$mnt"}/f67108865 # one degraded read of it will do
     cluster umount "$mnt"
 }
 
 pairs=()
-if [ "${2:-}" = all ]; then
+if is_long_form; then
     for a in 1 2 3 4 5; do
         for b in $(seq $((a + 1)) 6); do
             pairs+=("$a $b")
@@ -69,7 +71,7 @@ done
 echo "three lost"
 lose 2 4 5
 cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
-python3 "$here/content.py" lost "$mnt" "${@:2}" || fail "three lost: not EIO"
+python3 "$here/content.py" lost "$mnt" "$(sized some all)" || fail "three lost: not EIO"
 cluster umount "$mnt"
 bring_back 2 4 5
 

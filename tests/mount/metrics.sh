@@ -2,6 +2,7 @@
 # What nodes and mounts tell Prometheus is a valid page, and true of known work.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 2
 
 own=$((port + 10007)) # of the mount; those of the nodes are port + 10001..10006
 MOUNT_OPTIONS=metrics=127.0.0.1:$own
@@ -34,7 +35,7 @@ up_and_mount
 # Each shard has one leader, once the first elections are over.
 all_led() {
     scrape "$work/led" $(seq $((port + 10001)) $((port + 10006))) &&
-        [ "$(grep -c '^gabion_raft_leader{.* 1$' "$work/led")" -eq 16 ]
+        [ "$(grep -c '^gabion_raft_leader{.* 1$' "$work/led")" -eq "$N_SHARDS" ]
 }
 wait_until 60 all_led || fail "leaders: $(grep gabion_raft_leader "$work/led")"
 
@@ -68,7 +69,7 @@ is_clean() {
     scrape "$work/clean" "$own"
     grep -q '^gabion_mount_dirty_bytes 0$' "$work/clean"
 }
-wait_until 30 is_clean || fail "still dirty: $(grep dirty "$work/clean")"
+wait_until 60 is_clean || fail "still dirty: $(grep dirty "$work/clean")"
 
 gabion top --once >"$work/top"
 [ "$(grep -c '^[1-6] .*/s' "$work/top")" -eq 6 ] && grep -q '^mounts 1,' "$work/top" ||

@@ -5,8 +5,9 @@
 #   OPS=n SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 RANDOM=$seed
-ops=${OPS:-3000}
+ops=${OPS:-$(sized 200 3000)}
 
 up_and_mount
 mkdir "$mnt/quiet" "$mnt/storm"

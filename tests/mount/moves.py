@@ -3,7 +3,8 @@ files, which are so many that chance evens out.
 
     moves.py note CLUSTER-FOLDER FILE    remember which node has which block
     moves.py check CLUSTER-FOLDER FILE   since then no more than 1.2 times the least
-                                         has moved, and each node has its share
+                                         has moved (short form, with few files: twice),
+                                         and each node has its share
 
 Standard input is what `gabion node list --json` says. Fails, too, while a block is
 at two nodes, for it is still moving."""
@@ -12,6 +13,7 @@ import json
 import math
 import sys
 
+from forms import sized
 from inventory import INDEX_KEY, rows
 
 SMALL = 32768  # bytes of a block
@@ -53,14 +55,14 @@ def check(before, old_weights, after, weights):
     # As many objects of equal size would scatter as much.
     objects = total ** 2 / sum(after[name][1] ** 2 for name in common) / HOMES
     print(f"{len(common)} blocks: {moved} bytes have moved, {moved / least:.2f} times the least")
-    bad = moved > 1.2 * least
+    bad = moved > sized(2, 1.2) * least
     for node in sorted(new, key=int):
         has = sum(after[name][1] for name in common if after[name][0] == node)
         part = new[node] * HOMES / total  # of the objects
         chance = math.sqrt(max(0, 1 - part) / (part * objects))
         off = has / new[node] - 1
         print(f"node {node}, weight {weights[node]}: {has} bytes, {100 * off:+.1f} %, by chance {100 * chance:.1f} %")
-        bad = bad or abs(off) > 0.05 + 3 * chance
+        bad = bad or abs(off) > 0.05 + sized(5, 3) * chance
     return bad
 
 

@@ -3,6 +3,7 @@
 # unlinked them, and over a pause of the mount. The others are freed.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 1
 
 other=$work/other
 export MOUNT_OPTIONS=timeout=15s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
@@ -23,7 +24,7 @@ await_reaping() {
     cmp "$other/plain" "$mnt/plain"
     ino=$(python3 "$here/orphans.py" inode "$work/cluster" plain)
     rm "$other/plain"
-    wait_until 40 is_freed "$ino" || fail "$1: a deleted file is not freed"
+    wait_until 60 is_freed "$ino" || fail "$1: a deleted file is not freed"
 }
 
 echo "in use without being open"
@@ -69,7 +70,7 @@ pid=$(cat "$work"/cluster/mounts/*mnt)
     cmp "$work/data" - <&4 || fail "a file unlinked during the pause is lost"
 ) 2>"$work/load.reader" &
 loads=($!)
-wait_until 30 test -s "$work/reader.out" || fail "the files cannot be opened"
+wait_until 60 test -s "$work/reader.out" || fail "the files cannot be opened"
 rm "$mnt/before"
 sync "$mnt"
 # A call is in flight when the pause begins, and the pause is longer than its timeout.

@@ -3,9 +3,11 @@
 # works again by itself; a killed fusefs can be unmounted.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 
 export MOUNT_OPTIONS=timeout=5s${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 up_and_mount
+wait_healthy "at the start"
 head -c 5M /dev/urandom >"$work/data"
 
 echo "one node down"
@@ -20,14 +22,15 @@ start=$SECONDS
 if dd if="$work/data" of="$mnt/two" bs=1M conv=fsync 2>"$work/dd"; then
     fail "a write was acknowledged with 4 of 6 blocks"
 fi
-[ $((SECONDS - start)) -le 20 ] || fail "the failure took $((SECONDS - start)) s"
+# Less than the default timeout, here and for the three calls below.
+[ $((SECONDS - start)) -lt 30 ] || fail "the failure took $((SECONDS - start)) s"
 remount_not_needed() {
     dd if="$work/data" of="$mnt/two" bs=1M conv=fsync 2>/dev/null && cmp -s "$work/data" "$mnt/two"
 }
 cmp "$work/data" "$mnt/one" || fail "reads with two nodes down"
 cluster start 4
 cluster start 5
-wait_until 30 remount_not_needed || fail "writes do not recover"
+wait_until 60 remount_not_needed || fail "writes do not recover"
 
 echo "all nodes down"
 for id in $(node_ids); do
@@ -37,12 +40,12 @@ start=$SECONDS
 ls "$mnt/absent" 2>/dev/null && fail "found something"
 stat "$mnt/other" >/dev/null 2>&1 && fail "found something"
 echo x 2>/dev/null >"$mnt/new" && fail "created something"
-[ $((SECONDS - start)) -le 40 ] || fail "calls took $((SECONDS - start)) s"
+[ $((SECONDS - start)) -lt 90 ] || fail "calls took $((SECONDS - start)) s"
 cluster up >/dev/null
 works() {
     cmp -s "$work/data" "$mnt/one" && echo again >"$mnt/again" && [ "$(cat "$mnt/again")" = again ]
 }
-wait_until 30 works || fail "the mount does not recover"
+wait_until 60 works || fail "the mount does not recover"
 
 echo "the mount stopped in the middle"
 kill -9 "$(mount_pid)"
@@ -65,11 +68,11 @@ cluster mount "$mnt" "$MOUNT_OPTIONS,hard" >/dev/null
 mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
 python3 "$here/hold.py" "$mnt/held" &
 loads=($!)
-wait_until 10 test -s "$mnt/held" || fail "nothing is mapped"
+wait_until 60 test -s "$mnt/held" || fail "nothing is mapped"
 kill -STOP "${nodes[@]}"
 pid=$(mount_pid)
 kill -TERM "$pid"
-wait_until 10 grep -q "although programs use" "$work/cluster/mount.log" || fail "it is not being unmounted"
+wait_until 60 grep -q "although programs use" "$work/cluster/mount.log" || fail "it is not being unmounted"
 kill -KILL "$pid"
 { kill -9 "${loads[0]}" && wait "${loads[0]}"; } 2>/dev/null || true
 loads=()

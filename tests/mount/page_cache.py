@@ -9,6 +9,7 @@ import sys
 import time
 
 from checks import eventually, run
+from forms import sized
 
 PAGE = mmap.PAGESIZE
 SIZE = 16 * PAGE
@@ -91,7 +92,7 @@ def busy_mappings_lose_nothing(there, here):
     """Invalidations cross faults and writeback on both mounts. Each mount has its own page."""
     script = """import mmap, os, sys, time
 pages = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0)
-mine, end = int(sys.argv[2]), time.monotonic() + 2
+mine, end = int(sys.argv[2]), time.monotonic() + float(sys.argv[3])
 while time.monotonic() < end:
     pages[mine] = value = (pages[mine] + 1) % 255
     if value % 8 == 0:
@@ -100,7 +101,7 @@ while time.monotonic() < end:
 pages[mine] = 255
 pages.flush()"""
     pages = mmap.mmap(open_cached(there, here), SIZE, prot=mmap.PROT_READ)
-    writers = [subprocess.Popen([sys.executable, "-c", script, path, str(i * PAGE)])
+    writers = [subprocess.Popen([sys.executable, "-c", script, path, str(i * PAGE), sized("0.5", "2")])
                for i, path in enumerate(2 * [there, here])]
     assert [writer.wait(60) for writer in writers] == [0] * 4
     eventually(lambda: pages[:4 * PAGE:PAGE] == content(255, 4), "the last stores")

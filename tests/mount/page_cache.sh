@@ -2,6 +2,7 @@
 # The kernel's cached pages follow the changes of other mounts.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 1
 other=$work/other
 
 up_and_mount

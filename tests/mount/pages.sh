@@ -6,8 +6,9 @@
 #   SEED=s
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 1
 RANDOM=$seed
-rounds=${2:-4}
+rounds=${2:-$(sized 2 50)}
 
 n_synced() {
     stat -c %s "$work/journal$1"
@@ -62,8 +63,8 @@ truncate -s 8M "$mnt/file"
 touch "$work"/journal{0,1}
 for round in $(seq "$rounds"); do
     [ "$round" -ne $((rounds / 2 + 1)) ] || "$build/ctl/gabion" policy "$mnt/file" default,encrypted
-    write $((round % 2)) $((RANDOM % 400))
-    write $((1 - round % 2)) $((RANDOM % 400))
+    write $((round % 2)) "$(sized 300 $((RANDOM % 400)))" # a fold begins at 256 pages
+    write $((1 - round % 2)) $((RANDOM % $(sized 30 400)))
     kill_mounts
     for i in 0 1; do
         python3 "$here/pages.py" check "$mnt/file" $i "$work/journal$i" || fail "round $round"

@@ -5,6 +5,7 @@
 # byte of its files reads back.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 2
 # The test looks inodes up in the shards by their stored numbers.
 MOUNT_OPTIONS=legacy_inode_numbers${MOUNT_OPTIONS:+,$MOUNT_OPTIONS}
 
@@ -30,6 +31,7 @@ losable() {
         python3 -c 'import json, sys; print(json.load(sys.stdin)["repair"]["losable_nodes"])'
 }
 
+large=$(sized 1500000 9000000)
 declare -A policies=([usual]=ec:4+2 [copies]=copies:3 [narrow]=ec:2+1)
 
 verify() {
@@ -41,7 +43,7 @@ verify() {
     done
 }
 
-up_and_mount --set rewrite_after=5
+up_and_mount --set "rewrite_after=$(sized 2 5)"
 mkdir "$mnt"/{usual,copies,narrow}
 policy "$mnt/copies" copies:3
 setfattr -n gabion.policy -v ec:2+1 "$mnt/narrow"
@@ -53,12 +55,12 @@ for dir in "${!policies[@]}"; do
         expect_policy "${policies[$dir]}" "$path"
     done
     for files in "$mnt/$dir/files" "$mnt/$dir/a/b/c/d/files"; do
-        python3 "$here/content.py" write "$files" 0 1 16384 16385 262145 1048577 9000000
+        python3 "$here/content.py" write "$files" 0 1 16384 16385 262145 1048577 "$large"
         expect_policy "${policies[$dir]}" "$files/f1"
     done
 done
 expect_coding "4+2 4+2 1+2 1+2 2+1 2+1" \
-    "$mnt"/{usual,copies,narrow}/{files/f16385,a/b/c/d/files/f9000000}
+    "$mnt"/{usual,copies,narrow}/{files/f16385,"a/b/c/d/files/f$large"}
 [ "$(losable)" -eq 1 ] || fail "status says that $(losable) nodes may be lost, although files have ec:2+1"
 
 echo "refused"
@@ -73,7 +75,7 @@ expect_error "Operation not permitted" \
 expect_policy ec:4+2 "$mnt/usual"
 
 echo "copied and renamed"
-cp -a "$mnt/copies/files/f9000000" "$mnt/narrow/copy"
+cp -a "$mnt/copies/files/f$large" "$mnt/narrow/copy"
 sync "$mnt/narrow/copy"
 expect_policy ec:2+1 "$mnt/narrow/copy"
 cp "$mnt/narrow/files/f1048577" "$mnt/usual/copy"
@@ -81,7 +83,7 @@ mv "$mnt/usual/copy" "$mnt/copies/moved"
 expect_policy ec:4+2 "$mnt/copies/moved"
 expect_coding "2+1 4+2" "$mnt/narrow/copy" "$mnt/copies/moved"
 remount
-cmp "$mnt/copies/files/f9000000" "$mnt/narrow/copy"
+cmp "$mnt/copies/files/f$large" "$mnt/narrow/copy"
 cmp "$mnt/narrow/files/f1048577" "$mnt/copies/moved"
 [ -z "$(getfattr -d -m - "$mnt/copies")" ] || fail "the policy is listed"
 

@@ -2,6 +2,7 @@
 # What POSIX and Linux promise of single calls; see posix.py.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 4
 
 up_and_mount
 python3 "$here/posix.py" "$mnt"
@@ -43,7 +44,8 @@ done
 cluster umount "$work/strict"
 
 # cp of a big file shares its extents: no bytes move.
-head -c 64M /dev/urandom >"$mnt/big"
+size=$(($(sized 32 64) << 20))
+head -c $size /dev/urandom >"$mnt/big"
 sync -f "$mnt"
 before=$(du -s --block-size=1 "$work"/cluster/node*/data | awk '{s+=$1} END {print s}')
 cp "$mnt/big" "$mnt/copy"
@@ -53,13 +55,13 @@ after=$(du -s --block-size=1 "$work"/cluster/node*/data | awk '{s+=$1} END {prin
 cmp "$mnt/big" "$mnt/copy"
 rm "$mnt/big"
 remount
-[ "$(stat -c %s "$mnt/copy")" -eq $((64 << 20)) ] || fail "copy"
+[ "$(stat -c %s "$mnt/copy")" -eq $size ] || fail "copy"
 cat "$mnt/copy" >/dev/null
 
 # Deleting gives the space back.
 rm "$mnt/copy"
 space_is_back() {
-    [ "$(du -s --block-size=1 "$work"/cluster/node*/data | awk '{s+=$1} END {print s}')" -lt $((before - 50000000)) ]
+    [ "$(du -s --block-size=1 "$work"/cluster/node*/data | awk '{s+=$1} END {print s}')" -lt $((before - size * 3 / 4)) ]
 }
 wait_until 60 space_is_back || fail "the space of a deleted file is not given back"
 check_metadata

@@ -5,6 +5,8 @@ import os
 import random
 import sys
 
+from forms import pace
+
 
 def content_of(number):
     rng = random.Random(number)
@@ -16,6 +18,7 @@ def write(base):
         with open(f"{base}/new", "wb", buffering=0) as file:
             file.write(content_of(number))
         os.rename(f"{base}/new", f"{base}/{number}")
+        pace(0.002)
 
 
 def check(base):

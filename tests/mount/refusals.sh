@@ -3,6 +3,7 @@
 # own: he is told why, and the node logs it.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 2
 N_NODES=3
 declare -A host_of=([newcomer]=4 [admin]=101 [ann]=102 [stranger]=103 [expired]=104)
 hosts="$(node_ids) ${host_of[*]}"
@@ -38,7 +39,7 @@ leaves_line() {
 # audited PATTERN COMMAND...: a node logs one more refusal. Of several within a second
 # only one is told, so it is tried again.
 audited() {
-    wait_until 20 leaves_line "$(n_logged "$1")" "$@" || fail "no audit line: $1"
+    wait_until 60 leaves_line "$(n_logged "$1")" "$@" || fail "no audit line: $1"
 }
 
 # knock NAME ARGUMENT...: others than our programs do not care whom they talk to
@@ -47,7 +48,7 @@ knock() {
 }
 
 make_network
-make_config "id = 1234567812345678" "policy = copies:3"
+make_config "id = 1234567812345678" "policy = copies:3" "shards = $N_SHARDS"
 echo "authority = $identities/authority.pem" >>"$work/cluster/node1/storaged.conf"
 start_nodes
 cp "$identities/admin.pem" "$work"

@@ -59,7 +59,7 @@ def wait_caught_up(cluster, seconds):
         if time.monotonic() > end:
             print("\n".join(behind))
             return 1
-        time.sleep(0.1)
+        time.sleep(0.3)
     return 0
 
 
@@ -77,7 +77,7 @@ def wait_settled(cluster, seconds):
             last, since = state, time.monotonic()
         elif time.monotonic() - since > 1:
             return 0
-        time.sleep(0.1)
+        time.sleep(0.3)
     print(f"not settled: {state}")
     return 1
 

@@ -3,6 +3,7 @@
 # files. No node starts an empty shard, and no id is used again.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 2
 PATH=$build/storaged:$PATH # for what gabion hands over to it
 
 # Write a file, and note its inode number and the number of the session.
@@ -21,7 +22,7 @@ restore_without() {
         (cd "$work/cluster/node$node/data" && rm -rf "$@")
         : >"$work/cluster/node$node/log"
     done
-    "$build/ctl/gabion" restore --config "$work/cluster/node6/storaged.conf" "$work/backup" >/dev/null
+    "$build/ctl/gabion" restore --config "$work/cluster/node$N_NODES/storaged.conf" "$work/backup" >/dev/null
     up_and_mount
     wait_healthy "without $*"
     # Restored shards continue at a term of 2^40.

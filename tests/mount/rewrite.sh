@@ -4,8 +4,9 @@
 # even a mount that has the file open and knows only where its bytes were.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 1
 
-mib=96
+mib=$(sized 16 96)
 second=$work/second
 mkdir "$second"
 
@@ -23,7 +24,7 @@ is_rewritten() {
         python3 -c 'import json, sys; print(json.load(sys.stdin)["rewrite"]["waiting"])')" = 0 ]
 }
 
-cluster up --set rewrite_after=8,orphan_after=20 >/dev/null
+cluster up --set "$(sized rewrite_after=3,orphan_after=8 rewrite_after=8,orphan_after=20)" >/dev/null
 cluster mount "$mnt" >/dev/null
 cluster mount "$second" >/dev/null
 python3 "$here/rewrite.py" make "$mnt/file" "$work/copy" $mib "$seed"
@@ -31,7 +32,7 @@ whole=$(used)
 
 echo "random overwrites, seed $seed"
 RANDOM=$seed
-for round in 1 2 3; do
+for round in $(seq "$(sized 1 3)"); do
     python3 "$here/rewrite.py" overwrite "$mnt/file" "$work/copy" 70 $((seed + round))
     python3 "$here/rewrite.py" hold "$second/file" "$work/copy" "$work/go" "$work/done" &
     reader=$!

@@ -3,6 +3,7 @@
 # comes back, what a killed mount has left goes, and nothing else does.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 
 # scrubbed KEY: the sum over all nodes of what `gabion scrub` says.
 scrubbed() {
@@ -27,10 +28,11 @@ has_cleaned_up() {
     [ "$(scrubbed orphans)" -gt "$1" ]
 }
 
-cluster up --set orphan_after=10 >/dev/null
+kib=$(sized 12000 60000) # of the file that is deleted
+cluster up --set "orphan_after=$(sized 5 10)" >/dev/null
 cluster mount "$mnt" "${MOUNT_OPTIONS:-}" >/dev/null
 mkdir "$mnt/kept" "$mnt/dead"
-python3 "$here/content.py" write "$mnt/kept" 20000 300000 1048577 40000000
+python3 "$here/content.py" write "$mnt/kept" 20000 300000 1048577 "$(sized 4000000 40000000)"
 wait_whole "at first"
 
 echo "rot"
@@ -46,8 +48,8 @@ gabion fsck >"$work/fsck" || fail "fsck still finds something: $(cat "$work/fsck
 
 echo "deleted files"
 before=$(used)
-python3 "$here/content.py" write "$mnt/dead" 17000 60000000
-uses_more_than $((before + 60000)) || fail "60 MB take no space"
+python3 "$here/content.py" write "$mnt/dead" 17000 $((kib * 1000))
+uses_more_than $((before + kib)) || fail "the files take no space"
 rm -r "$mnt/dead"
 wait_until 120 uses_at_most $((before + 4096)) || fail "space does not come back: $(used) KiB, $before before"
 
@@ -56,7 +58,7 @@ orphans=$(scrubbed orphans)
 mkdir "$mnt/cut"
 dd if=/dev/urandom of="$mnt/cut/file" bs=1M count=2000 status=none 2>/dev/null &
 writer=$!
-wait_until 60 uses_more_than $((before + 100000)) || fail "nothing is written"
+wait_until 60 uses_more_than $((before + $(sized 12000 100000))) || fail "nothing is written"
 kill -9 "$(mount_pid)"
 { kill -9 $writer && wait $writer; } 2>/dev/null || true
 fusermount3 -uz "$mnt"

@@ -3,6 +3,7 @@
 # were told before; and a mount that does not answer holds others up for seconds.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 2
 other=$work/other
 
 up_and_mount
@@ -10,14 +11,14 @@ reader=$(mount_pid)
 cluster mount "$other" >/dev/null
 python3 "$here/shares.py" "$mnt" "$other" || fail "a change is not seen"
 if printf '%s\n' 6.6 "$(uname -r)" | sort -CV; then # see docs/consistency.md
-    python3 "$here/appends.py" 5 "$mnt" "$other" || fail "an append is not seen"
+    python3 "$here/appends.py" "$(sized 1 5)" "$mnt" "$other" || fail "an append is not seen"
 fi
 
 echo old >"$other/file"
 [ "$(cat "$mnt/file")" = old ] || fail "the file is not seen"
 kill -STOP "$reader"
 rc=0
-echo newer | timeout 25 tee "$other/file" >/dev/null || rc=$?
+echo newer | timeout 60 tee "$other/file" >/dev/null || rc=$?
 kill -CONT "$reader"
 [ $rc -eq 0 ] || fail "a mount that stands still keeps another one from writing"
 [ "$(cat "$mnt/file")" = newer ] || fail "a mount that stood still believes what it knew before"

@@ -1,27 +1,21 @@
 #!/bin/bash
 # Real programs on real trees, then everything again, bit by bit, after unmount,
 # down, up and mount.
-#
-#   tree.sh BUILD-FOLDER [all]
-#
-# all: 2000 small files besides the sources instead of 300, and a whole program is
-# built instead of a library.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 1 2
 
-n_files=300
-target=common/libcommon.a
-if [ "${2:-}" = all ]; then
-    n_files=2000
-    target=ctl/gabion
-fi
+n_files=$(sized 60 2000)
+n_rows=$(sized 30 1000)
+sparse_mib=$(sized 9 150)
 up_and_mount
 
 # A tree with all that trees have: sources with a .git, hard links, symlinks,
 # xattrs, ACLs, sparse files, odd names, empty and large files, special files.
 src=$work/src
 mkdir "$src"
-cp -a "$top/common" "$top/proto" "$top/scripts" "$src/"
+cp -a "$top/scripts" "$src/"
+! is_long_form || cp -a "$top/common" "$top/proto" "$src/"
 (
     cd "$src"
     git init -q .
@@ -45,9 +39,9 @@ PY
     ln many/1/f1 odd/hardlink
     ln -s ../many/1/f1 odd/symlink
     ln -s /nowhere odd/dangling
-    truncate -s 150M odd/sparse
-    printf data | dd of=odd/sparse bs=1 seek=100000000 conv=notrunc status=none
-    head -c 9M /dev/urandom >odd/large
+    truncate -s "${sparse_mib}M" odd/sparse
+    printf data | dd of=odd/sparse bs=1 seek=$((sparse_mib * 666667)) conv=notrunc status=none
+    head -c "$(sized 2M 9M)" /dev/urandom >odd/large
     setfattr -n user.comment -v "a value" odd/large
     setfacl -m u:1001:r odd/large
     mkfifo odd/fifo
@@ -86,20 +80,27 @@ git -C "$mnt/clone" fsck --full --strict 2>&1 | grep -v '^notice' && fail "git f
 git -C "$mnt/clone" gc -q
 
 echo "build"
-rsync -a --exclude '/build*' --exclude /tests "$top/" "$mnt/project"
-# Runs a first program that it has built there.
-meson setup -Dtests=false -Doptimization=0 "$mnt/project/build" "$mnt/project" >"$work/meson.log" || fail "$(tail "$work/meson.log")"
-ninja -C "$mnt/project/build" $target >"$work/ninja.log" || fail "$(tail "$work/ninja.log")"
-if [ $target = ctl/gabion ]; then
-    "$mnt/project/build/ctl/gabion" --version >/dev/null || fail "a program built on the mount does not run"
+if is_long_form; then
+    rsync -a --exclude '/build*' --exclude /tests "$top/" "$mnt/project"
+    target=ctl/gabion options=(-Dtests=false)
+else
+    mkdir "$mnt/project"
+    echo 'int answer(void) { return 0; }' >"$mnt/project/answer.c"
+    echo 'int answer(void); int main(void) { return answer(); }' >"$mnt/project/main.c"
+    printf '%s\n' "project('small', 'c')" \
+        "executable('small', 'main.c', link_with: static_library('answer', 'answer.c'))" >"$mnt/project/meson.build"
+    target=small options=()
 fi
+meson setup "${options[@]}" -Doptimization=0 "$mnt/project/build" "$mnt/project" >"$work/meson.log" || fail "$(tail "$work/meson.log")"
+ninja -C "$mnt/project/build" $target >"$work/ninja.log" || fail "$(tail "$work/ninja.log")"
+"$mnt/project/build/$target" --version >/dev/null || fail "a program built on the mount does not run"
 
 echo "sqlite"
-python3 - "$mnt/db" <<'PY'
+python3 - "$mnt/db" "$n_rows" <<'PY'
 import sqlite3, sys
 db = sqlite3.connect(sys.argv[1], isolation_level=None)
 db.execute("create table t(id integer primary key, v text)")
-for i in range(1000):
+for i in range(int(sys.argv[2])):
     db.execute("begin")
     db.execute("insert into t values(?, ?)", (i, f"value {i}" * 20))
     db.execute("commit")
@@ -112,6 +113,6 @@ echo "after restart"
 same "after restart"
 git -C "$mnt/clone" fsck --full 2>&1 | grep -v '^notice' && fail "git fsck after restart"
 [ "$(sqlite3 "$mnt/db" 'pragma integrity_check; select count(*) from t')" = "ok
-1000" ] || fail "sqlite after restart"
+$n_rows" ] || fail "sqlite after restart"
 rm -rf "${mnt:?}"/*
 [ -z "$(ls -A "$mnt")" ] || fail "rm -rf left something"

@@ -2,6 +2,7 @@
 # Bad input gets one clear line that names what and where, and a non-zero exit.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 6 1
 fusefs=$build/fusefs/gabion-fusefs
 storaged=$build/storaged/gabion-storaged
 
@@ -53,7 +54,7 @@ expect_error "--nodes" cluster up --nodes many
 cluster mount "$mnt" >/dev/null || fail "mounting what is mounted already is no failure"
 cluster mount "$other" >/dev/null
 kill -9 "$(cat "$work"/cluster/mounts/*other)"
-wait_until 10 bash -c "! ls '$other' 2>/dev/null" || fail "a mount outlives its program"
+wait_until 60 bash -c "! ls '$other' 2>/dev/null" || fail "a mount outlives its program"
 wait_healthy "with a dead mount"
 cluster status >"$work/said"
 grep -qF "mount $other (its program has died)" "$work/said" || fail "status does not show a dead mount"

@@ -2,10 +2,7 @@
 # On SIGTERM a client unmounts its own mount and no other.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
-
-has_ended() {
-    ! grep -qs '^State:.[^ZX]' "/proc/$1/status"
-}
+short_form_cluster 1 1
 
 # start_client DIRECTORY: sets $client.
 start_client() {

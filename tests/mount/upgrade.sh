@@ -4,9 +4,10 @@
 # go back until the last one is upgraded; then the feature level rises, the old
 # release no longer starts, and its mounts keep working.
 #
-# The previous release is built from git into BUILD-FOLDER/previous.
+# The previous release is built from git, unoptimized, into BUILD-FOLDER/previous.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
+short_form_cluster 6 2
 
 # The release, a tag or commit, from which nodes can be upgraded to this one.
 previous=92a8e1c
@@ -18,8 +19,8 @@ build_previous() {
         git -C "$top" archive "$previous" | tar -x -C "$source"
     fi
     [ -e "$source/build/build.ninja" ] ||
-        meson setup "$source/build" "$source" --buildtype=release -Dtests=false >/dev/null
-    ninja -C "$source/build" --quiet
+        meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
+    ninja -C "$source/build" --quiet storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion
     old=$source/build
 }
 
@@ -52,7 +53,7 @@ write_files() {
     "$old/ctl/gabion" policy "$mnt/kept/copies" copies:3
     "$old/ctl/gabion" policy "$mnt/kept/encrypted" default,encrypted
     for dir in "$mnt"/kept/*; do
-        for size in 100 16384 300000 3000000; do
+        for size in 100 16384 300000 "$(sized 1100000 3000000)"; do
             head -c "$size" /dev/urandom >"$dir/$size"
             cp "$dir/$size" "$dir/$size.clone"
         done
@@ -79,7 +80,7 @@ all_shards_are_migrated() {
 }
 
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
-with "$old" up --set-node "keys=$work/data.key"
+with "$old" up --shards "$N_SHARDS" --set-node "keys=$work/data.key"
 with "$old" mount "$mnt"
 write_files
 mkdir -p "$work/journal" "$mnt/load/shared"

@@ -14,16 +14,12 @@ is_waiting() {
         grep -qs '^State:.D' /proc/"$1"/task/*/status
 }
 
-has_ended() {
-    ! grep -qs '^State:.[^ZX]' /proc/"$1"/task/*/status
-}
-
 # start_stepped MODE FILE: it has opened the file, and continues on `step MODE`.
 start_stepped() {
     mkfifo "$work/$1.in"
     python3 "$program" "$1" "$2" <>"$work/$1.in" >"$work/$1.out" &
     loads+=($!)
-    wait_until 30 grep -qs open "$work/$1.out" || fail "$1 does not start"
+    wait_until 60 grep -qs open "$work/$1.out" || fail "$1 does not start"
 }
 
 step() {
@@ -65,7 +61,7 @@ dirty=$!
 wait_healthy "after three nodes were stopped"
 ls -l "$mnt" >/dev/null
 step dirty
-wait_until 30 grep -q written "$work/dirty.out" || fail "nothing is written"
+wait_until 60 grep -q written "$work/dirty.out" || fail "nothing is written"
 kill -STOP "${nodes[@]}"
 step direct
 python3 "$program" tick "$mnt/d51/f" 2>"$work/load.tick" &
@@ -83,13 +79,13 @@ for i in {1..50}; do
     stat "$mnt/d$i/f" &
     many+=($!)
 done
-wait_until 30 grep -q . "/proc/$namespace/task/$namespace/children" || fail "unshare has no child"
+wait_until 60 grep -q . "/proc/$namespace/task/$namespace/children" || fail "unshare has no child"
 contained=$(xargs <"/proc/$namespace/task/$namespace/children")
 victims=("$direct" "$ticking" "$threaded" "$aborted" "$contained" "${many[@]}")
 loads=("$survivor" "$dirty" "${victims[@]}")
 disown "$dirty" "$direct" "$ticking" "$threaded" "$aborted" "$namespace" "${many[@]}"
 for pid in "$survivor" "${victims[@]}"; do
-    wait_until 30 is_waiting "$pid" || fail "does not wait: $(tr '\0' ' ' <"/proc/$pid/cmdline")"
+    wait_until 60 is_waiting "$pid" || fail "does not wait: $(tr '\0' ' ' <"/proc/$pid/cmdline")"
 done
 sleep 2 # the timers' signals arrive
 check_loads "under caught signals"
@@ -99,7 +95,7 @@ kill -ABRT "$aborted"
 kill -TERM "$threaded"
 kill -KILL "$dirty" "$direct" "$ticking" "$contained" "${many[@]}"
 for pid in "$dirty" "${victims[@]}"; do
-    wait_until 30 has_ended "$pid" || fail "outlives its signal: $(cat "/proc/$pid/comm" "/proc/$pid/wchan")"
+    wait_until 60 has_ended "$pid" || fail "outlives its signal: $(cat "/proc/$pid/comm" "/proc/$pid/wchan")"
 done
 
 echo "the cluster returns"

@@ -3,6 +3,7 @@
 # its replicas again by itself, and no call fails.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+short_form_cluster 3 2
 
 shards_of() {
     (cd "$work/cluster/node$1/data/meta" 2>/dev/null && ls shard-*.db 2>/dev/null) || true
@@ -18,8 +19,9 @@ for name in one two; do
     python3 "$here/failover_load.py" "$mnt" "$name" "$work/journal/$name" "$seed" 2>"$work/load.$name" &
     loads+=($!)
 done
+wait_until 60 grep -qs '"done"' "$work/journal/two" || fail "no operations: $(cat "$work"/load.*)"
 sleep 2
-for round in 1 2; do
+for round in $(seq "$(sized 1 2)"); do
     victim=$(leader_of 0)
     echo "round $round: node $victim loses everything"
     before=$(shards_of "$victim")

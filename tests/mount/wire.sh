@@ -5,6 +5,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 N_NODES=4
+short_form_cluster 3 1
 hosts="$(node_ids) 101 102"
 # shellcheck source=tests/mount/hosts.sh
 . "$here/hosts.sh"
@@ -20,7 +21,7 @@ capture() {
     # Without inside(): $! is to be the program.
     nsenter --net="$(network_of "$1")" tcpdump -i "$2" -B 65536 -w - >"$work/captured" 2>"$work/tcpdump" &
     loads+=($!)
-    wait_until 20 grep -qs "listening on" "$work/tcpdump" || fail "tcpdump: $(cat "$work/tcpdump")"
+    wait_until 60 grep -qs "listening on" "$work/tcpdump" || fail "tcpdump: $(cat "$work/tcpdump")"
 }
 end_capture() {
     kill -INT "${loads[0]}"
@@ -29,8 +30,8 @@ end_capture() {
 
 # One mount writes, the other one reads.
 use_files() {
-    local name=${words[0]} i
-    for i in {1..100000}; do echo "${words[1]}"; done >"$work/a/$name"
+    local name=${words[0]}
+    seq 100000 | sed "s/.*/${words[1]}/" >"$work/a/$name"
     echo "${words[2]}" >"$work/a/small"
     ln -s "${words[3]}" "$work/a/link"
     setfattr -n user.note -v "${words[4]}" "$work/a/small"
@@ -52,7 +53,7 @@ make_network
 
 echo "in plain text, within one machine"
 capture hub lo
-inside hub "${dev_cluster[@]}" --port "$port" up --nodes "$N_NODES" >/dev/null
+inside hub "${dev_cluster[@]}" --port "$port" up --nodes "$N_NODES" --shards "$N_SHARDS" >/dev/null
 for dir in a b; do
     inside hub "${dev_cluster[@]}" mount "$work/$dir" >/dev/null
 done
@@ -63,7 +64,7 @@ inside hub "${dev_cluster[@]}" down --wipe
 
 echo "between machines"
 capture hub bridge
-make_config "id = 1234567812345678" "policy = copies:3"
+make_config "id = 1234567812345678" "policy = copies:3" "shards = $N_SHARDS"
 start_nodes
 inside 101 "${dev_cluster[@]}" mount "$work/a" >/dev/null
 inside 102 "${dev_cluster[@]}" mount "$work/b" >/dev/null
