@@ -1,12 +1,15 @@
 #include "ctl/node_files.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+
+#include "common/fd_io.h"
 
 #define SERVICE_USER "gabion"
 
@@ -23,38 +26,13 @@ int node_files_path(const char *dir,
     return 0;
 }
 
-static int write_text(const char *path, const char *text)
-{
-    FILE *file = fopen(path, "we");
-    int rc = file != NULL ? 0 : -errno;
-
-    if (rc == 0 && (fputs(text, file) < 0 || fflush(file) != 0 ||
-                    fsync(fileno(file)) != 0)) {
-        rc = -errno;
-    }
-    if (file != NULL && fclose(file) != 0 && rc == 0) {
-        rc = -errno;
-    }
-    return rc;
-}
-
 int node_files_put(const char *path, const char *text, struct errmsg *msg)
 {
-    char *draft;
-    int rc;
+    int rc = fd_replace_file(AT_FDCWD, path, text, strlen(text));
 
-    if (asprintf(&draft, "%s.new", path) < 0) {
-        return -ENOMEM;
-    }
-    rc = write_text(draft, text);
-    if (rc == 0 && rename(draft, path) != 0) {
-        rc = -errno;
-    }
     if (rc != 0) {
-        (void)unlink(draft);
         errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
     }
-    free(draft);
     return rc;
 }
 

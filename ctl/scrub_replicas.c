@@ -6,9 +6,9 @@
 #include "common/clock.h"
 #include "ctl/util/shard_ask.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/validate.h"
 
-#define SHARDS_MAX 64u
-#define POLL_NS    100000000
+#define POLL_NS 100000000
 
 /* How long replicas may take to apply the op that begins a comparison. */
 #define BEGIN_WAIT_MS 10000

@@ -6,12 +6,11 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "ctl/util/shard_ask.h"
 #include "proto/ino.h"
-#include "proto/leader_call.h"
 #include "proto/validate.h"
 
-#define CALL_TIMEOUT_MS 10000
-#define POLL_NS         20000000
+#define POLL_NS 20000000
 
 struct comparison {
     struct rpc_client *rpc;        /* borrowed */
@@ -21,58 +20,14 @@ struct comparison {
     struct errmsg *msg;            /* borrowed */
 };
 
-static void pause_a_little(void)
-{
-    (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
-}
-
-/* Ask the shard's leader. Errors, told: -EHOSTUNREACH, -ENOMEM */
-static int ask(const struct comparison *comparison,
-               uint32_t shard,
-               const char *method,
-               const ProtobufCMessage *request,
-               const ProtobufCMessageDescriptor *reply_type,
-               ProtobufCMessage **ret_reply)
-{
-    struct leader_call call = { .rpc = comparison->rpc,
-                                .map = comparison->map,
-                                .shard = shard,
-                                .method = method,
-                                .request = request,
-                                .reply_type = reply_type,
-                                .deadline_ms =
-                                    clock_mono_ms() + CALL_TIMEOUT_MS };
-    int rc = leader_call_run(&call, ret_reply);
-
-    if (rc != 0) {
-        errmsg_set(comparison->msg, "shard %" PRIu32 ": %s", shard,
-                   rc == -EHOSTUNREACH ? "no leader is reachable"
-                                       : err_text(rc));
-    }
-    return rc;
-}
-
-/* Tell what the shard calls wrong. */
-static int fail(const struct comparison *comparison,
-                uint32_t shard,
-                const ProtobufCMessage *reply)
-{
-    const char *detail;
-    int error = leader_call_error(reply, &detail);
-
-    errmsg_set(comparison->msg, "shard %" PRIu32 ": %s", shard,
-               *detail != '\0' ? detail : err_text(error));
-    return -EIO;
-}
-
 /* -------------------------------------------------------------------- lists */
 
-/* Ask for the page after `after` of the shard's list, which begins it when
- * there is none. Errors: -EPROTO; those of ask() */
-static int ask_list(const struct comparison *comparison,
-                    uint32_t shard,
-                    uint64_t after,
-                    Gabion__ListCrossingsReply **ret_reply)
+/* Request the page after `after` of the shard's list. The first request makes
+ * the shard build the list. Errors: -EPROTO; those of shard_ask() */
+static int request_page(const struct comparison *comparison,
+                        uint32_t shard,
+                        uint64_t after,
+                        Gabion__ListCrossingsReply **ret_reply)
 {
     Gabion__ListCrossingsRequest request = GABION__LIST_CROSSINGS_REQUEST__INIT;
     ProtobufCMessage *reply;
@@ -83,8 +38,11 @@ static int ask_list(const struct comparison *comparison,
     request.shard = shard;
     request.listing = comparison->listing;
     request.after = after;
-    rc = ask(comparison, shard, "/gabion.Meta/ListCrossings", &request.base,
-             &gabion__list_crossings_reply__descriptor, &reply);
+    rc = shard_ask(comparison->rpc, comparison->map,
+                   &(struct shard_question){
+                       shard, "/gabion.Meta/ListCrossings", &request.base,
+                       &gabion__list_crossings_reply__descriptor },
+                   &reply, comparison->msg);
     if (rc != 0) {
         return rc;
     }
@@ -98,24 +56,21 @@ static int ask_list(const struct comparison *comparison,
     return 0;
 }
 
-/* Take over the page after `*after`, which goes on to the next one, 0 after the
- * last. Errors: -EAGAIN the list is not ready; -ESTALE it is lost, as the
- * shard has another leader; those of ask_list() and crossings_add() */
+/* Add the page after `*after`, and advance `*after`, to 0 after the last page.
+ * Errors: -EAGAIN the list is not ready; -ESTALE a change of leader has
+ * discarded it; -EIO any other failure of the request; those of crossings_add()
+ */
 static int take_page(const struct comparison *comparison,
                      uint32_t shard,
                      uint64_t *after)
 {
     Gabion__ListCrossingsReply *reply;
-    int rc = ask_list(comparison, shard, *after, &reply);
+    int rc = request_page(comparison, shard, *after, &reply);
 
     if (rc != 0) {
-        return rc;
+        return rc == -ESTALE && *after != 0 ? rc : -EIO;
     }
-    if (reply->error == ESTALE && *after != 0) {
-        rc = -ESTALE;
-    } else if (reply->error != 0) {
-        rc = fail(comparison, shard, &reply->base);
-    } else if (!reply->done) {
+    if (!reply->done) {
         rc = -EAGAIN;
     } else {
         *after = reply->next;
@@ -133,7 +88,7 @@ static int take_list(const struct comparison *comparison, uint32_t shard)
     do {
         rc = take_page(comparison, shard, &after);
         if (rc == -EAGAIN) {
-            pause_a_little();
+            (void)nanosleep(&(struct timespec){ .tv_nsec = POLL_NS }, NULL);
         }
     } while (rc == -EAGAIN || (rc == 0 && after != 0));
     if (rc == -EFBIG) {
@@ -144,20 +99,21 @@ static int take_list(const struct comparison *comparison, uint32_t shard)
     return rc;
 }
 
-/* Have the shard begin with its list. What is wrong shows when it is taken. */
+/* Make the shard start building its list. Errors that the shard returns are
+ * left for take_list() to report. */
 static int begin(const struct comparison *comparison, uint32_t shard)
 {
     Gabion__ListCrossingsReply *reply;
-    int rc = ask_list(comparison, shard, 0, &reply);
+    int rc = request_page(comparison, shard, 0, &reply);
 
     if (rc == 0) {
         gabion__list_crossings_reply__free_unpacked(reply, NULL);
     }
-    return rc;
+    return rc == -EHOSTUNREACH ? rc : 0;
 }
 
-/* All shards make their lists at the same time. When one is lost all are taken
- * again, as part of it may have been taken. */
+/* All shards build their lists concurrently. If one list is discarded the round
+ * restarts, because part of that list may have been added. */
 static int take_lists(const struct comparison *comparison)
 {
     uint32_t n = (uint32_t)comparison->map->n_shards;
@@ -190,16 +146,22 @@ static int take_inode(const struct comparison *comparison, uint64_t ino)
     request.cluster = comparison->map->id;
     request.shard = shard;
     request.ino = ino;
-    rc = ask(comparison, shard, "/gabion.Meta/GetAttr", &request.base,
-             &gabion__attr_reply__descriptor, &message);
+    rc = shard_ask(comparison->rpc, comparison->map,
+                   &(struct shard_question){ shard, "/gabion.Meta/GetAttr",
+                                             &request.base,
+                                             &gabion__attr_reply__descriptor },
+                   &message, comparison->msg);
     if (rc != 0) {
-        return rc;
+        return rc == -ENOENT ? 0 : rc;
     }
     reply = (const Gabion__AttrReply *)message;
-    if (reply->error == 0 && reply->attr != NULL && reply->attr->ino == ino) {
+    if (reply->attr != NULL && reply->attr->ino == ino) {
         rc = crossings_add_attr(comparison->crossings, reply->attr);
-    } else if (reply->error != ENOENT) {
-        rc = fail(comparison, shard, message);
+    } else {
+        errmsg_set(comparison->msg,
+                   "shard %" PRIu32 ": invalid reply for inode %" PRIu64, shard,
+                   ino);
+        rc = -EPROTO;
     }
     protobuf_c_message_free_unpacked(message, NULL);
     return rc;
@@ -218,21 +180,21 @@ static int take_unlisted(struct comparison *comparison)
     return rc;
 }
 
-/* The lists of a round are begun after all of the one before have been taken.
+/* A round starts only after all lists of the previous one have been fetched.
  */
 static int run_rounds(struct comparison *comparison)
 {
-    bool is_settled = false;
+    bool is_final = false;
     int rc = 0;
 
-    while (rc == 0 && !is_settled) {
+    while (rc == 0 && !is_final) {
         comparison->listing = (uint64_t)clock_real_ns();
         rc = take_lists(comparison);
         if (rc == 0) {
             rc = take_unlisted(comparison);
         }
         if (rc == 0) {
-            rc = crossings_judge(comparison->crossings, &is_settled);
+            rc = crossings_judge(comparison->crossings, &is_final);
         }
     }
     return rc;

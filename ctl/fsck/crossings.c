@@ -5,10 +5,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#define ROOT_INO 1u
+#include "common/array.h"
 
-/* Suspicions for which memory is taken at a time. */
-#define SUSPICIONS_STEP 256u
+#define ROOT_INO 1u
 
 /* As in CrossingName and CrossingInode. */
 struct name {
@@ -30,11 +29,11 @@ struct inode {
 };
 
 enum rule {
-    RULE_GONE,   /* a name leads to nothing */
-    RULE_TYPE,   /* a name says another type */
-    RULE_NLINK,  /* a file has more names than it should, or less */
-    RULE_PARENT, /* a directory has not the one name that it should */
-    RULE_RING,   /* the way up from a directory leads back to it */
+    RULE_DANGLING, /* an entry refers to a missing inode */
+    RULE_TYPE,     /* an entry's type differs from the inode's */
+    RULE_NLINK,    /* a file's entries do not match its nlink */
+    RULE_PARENT,   /* a directory lacks its single entry */
+    RULE_CYCLE,    /* a directory is its own ancestor */
 };
 
 /* At most one for each inode and rule. */
@@ -42,7 +41,7 @@ struct suspicion {
     uint64_t ino;
     enum rule rule;
     uint32_t n_rounds; /* that have shown it */
-    uint64_t version;  /* another number when anything that it rests on is */
+    uint64_t version;  /* changes with any of its inputs */
     uint64_t place;    /* a directory with a name of the inode; 0: none */
     uint64_t claimed;  /* by the inode: its type, nlink or parent */
     uint64_t found;    /* the type, or the number, of its names */
@@ -61,9 +60,9 @@ struct crossings {
     size_t n_inodes;
     uint64_t *busy; /* owned */
     size_t n_busy;
-    struct suspicions fresh;  /* of this round, by inode and rule */
-    struct suspicions judged; /* what is left after the rounds before */
-    unsigned n_rounds;        /* that have ended */
+    struct suspicions fresh;    /* of this round, by inode and rule */
+    struct suspicions retained; /* what is left after the rounds before */
+    unsigned n_rounds;          /* that have ended */
 };
 
 int crossings_new(struct crossings **ret_crossings)
@@ -84,7 +83,7 @@ void crossings_free(struct crossings *crossings)
         free(crossings->inodes);
         free(crossings->busy);
         free(crossings->fresh.list);
-        free(crossings->judged.list);
+        free(crossings->retained.list);
         free(crossings);
     }
 }
@@ -102,22 +101,19 @@ void crossings_begin(struct crossings *crossings)
 static int add_names(struct crossings *crossings,
                      const Gabion__ListCrossingsReply *page)
 {
-    struct name *names = reallocarray(
-        crossings->names, crossings->n_names + page->n_name + 1, sizeof *names);
-
-    if (names == NULL) {
-        return -ENOMEM;
-    }
-    crossings->names = names;
     for (size_t i = 0; i < page->n_name; i++) {
         const Gabion__CrossingName *name = page->name[i];
 
-        names[crossings->n_names++] = (struct name){ .ino = name->ino,
-                                                     .parent = name->parent,
-                                                     .cookie = name->cookie,
-                                                     .top = name->top,
-                                                     .way = name->way,
-                                                     .type = name->type };
+        if (ARRAY_GROW(&crossings->names, crossings->n_names) != 0) {
+            return -ENOMEM;
+        }
+        crossings->names[crossings->n_names++] =
+            (struct name){ .ino = name->ino,
+                           .parent = name->parent,
+                           .cookie = name->cookie,
+                           .top = name->top,
+                           .way = name->way,
+                           .type = name->type };
     }
     return 0;
 }
@@ -126,17 +122,13 @@ static int add_inodes(struct crossings *crossings,
                       Gabion__CrossingInode *const *list,
                       size_t n)
 {
-    struct inode *inodes = reallocarray(
-        crossings->inodes, crossings->n_inodes + n + 1, sizeof *inodes);
-
-    if (inodes == NULL) {
-        return -ENOMEM;
-    }
-    crossings->inodes = inodes;
     for (size_t i = 0; i < n; i++) {
         const Gabion__CrossingInode *inode = list[i];
 
-        inodes[crossings->n_inodes++] =
+        if (ARRAY_GROW(&crossings->inodes, crossings->n_inodes) != 0) {
+            return -ENOMEM;
+        }
+        crossings->inodes[crossings->n_inodes++] =
             (struct inode){ .ino = inode->ino,
                             .parent = inode->parent,
                             .ctime_ns = inode->ctime_ns,
@@ -150,15 +142,11 @@ static int add_inodes(struct crossings *crossings,
 static int add_busy(struct crossings *crossings,
                     const Gabion__ListCrossingsReply *page)
 {
-    uint64_t *busy = reallocarray(
-        crossings->busy, crossings->n_busy + page->n_busy + 1, sizeof *busy);
-
-    if (busy == NULL) {
-        return -ENOMEM;
-    }
-    crossings->busy = busy;
     for (size_t i = 0; i < page->n_busy; i++) {
-        busy[crossings->n_busy++] = page->busy[i];
+        if (ARRAY_GROW(&crossings->busy, crossings->n_busy) != 0) {
+            return -ENOMEM;
+        }
+        crossings->busy[crossings->n_busy++] = page->busy[i];
     }
     return 0;
 }
@@ -176,7 +164,7 @@ int crossings_add(struct crossings *crossings,
     return rc != 0 ? rc : add_busy(crossings, page);
 }
 
-/* Its shard has not listed it, so by its own account all its names are there.
+/* The inode's shard has not listed it, so that shard holds all its entries.
  */
 int crossings_add_attr(struct crossings *crossings, const Gabion__Attr *attr)
 {
@@ -275,10 +263,12 @@ static bool next_group(const struct crossings *crossings,
                        struct walk *walk,
                        struct group *ret_group)
 {
-    const struct name *names = crossings->names + walk->name;
-    const struct inode *inode = crossings->inodes + walk->inode;
     size_t n_names = crossings->n_names - walk->name;
     bool has_inode = walk->inode < crossings->n_inodes;
+    const struct name *names =
+        n_names > 0 ? &crossings->names[walk->name] : NULL;
+    const struct inode *inode =
+        has_inode ? &crossings->inodes[walk->inode] : NULL;
 
     if (n_names == 0 && !has_inode) {
         return false;
@@ -335,7 +325,8 @@ static uint64_t version_of_name(const struct name *name)
                name->way);
 }
 
-/* `way` is left out: what happens above a directory is nothing to its names. */
+/* `way` is left out, because changes above a directory do not affect its
+ * entries. */
 static uint64_t version_of_group(const struct group *group)
 {
     const struct inode *inode = group->inode;
@@ -354,21 +345,15 @@ static int suspect(struct crossings *crossings, const struct suspicion *what)
 {
     struct suspicions *fresh = &crossings->fresh;
 
-    if (fresh->n % SUSPICIONS_STEP == 0) {
-        struct suspicion *list =
-            reallocarray(fresh->list, fresh->n + SUSPICIONS_STEP, sizeof *list);
-
-        if (list == NULL) {
-            return -ENOMEM;
-        }
-        fresh->list = list;
+    if (ARRAY_GROW(&fresh->list, fresh->n) != 0) {
+        return -ENOMEM;
     }
     fresh->list[fresh->n] = *what;
     fresh->list[fresh->n++].n_rounds = 1;
     return 0;
 }
 
-static int judge_types(struct crossings *crossings, const struct group *group)
+static int check_types(struct crossings *crossings, const struct group *group)
 {
     for (size_t i = 0; i < group->n; i++) {
         const struct name *name = &group->names[i];
@@ -386,7 +371,7 @@ static int judge_types(struct crossings *crossings, const struct group *group)
     return 0;
 }
 
-static int judge_group(struct crossings *crossings, const struct group *group)
+static int check_group(struct crossings *crossings, const struct group *group)
 {
     const struct inode *inode = group->inode;
     struct suspicion what = { .ino = group->ino,
@@ -396,7 +381,7 @@ static int judge_group(struct crossings *crossings, const struct group *group)
     bool is_right;
 
     if (inode == NULL) {
-        what.rule = RULE_GONE;
+        what.rule = RULE_DANGLING;
         is_right = false;
     } else if (S_ISDIR(inode->type)) {
         what.rule = RULE_PARENT;
@@ -412,7 +397,7 @@ static int judge_group(struct crossings *crossings, const struct group *group)
     return is_right ? 0 : suspect(crossings, &what);
 }
 
-static int judge_groups(struct crossings *crossings)
+static int check_groups(struct crossings *crossings)
 {
     struct walk walk = { 0, 0 };
     struct group group;
@@ -422,19 +407,18 @@ static int judge_groups(struct crossings *crossings)
         if (is_busy(crossings, group.ino)) {
             continue;
         }
-        rc = judge_group(crossings, &group);
+        rc = check_group(crossings, &group);
         if (rc == 0 && group.inode != NULL) {
-            rc = judge_types(crossings, &group);
+            rc = check_types(crossings, &group);
         }
     }
     return rc;
 }
 
-/* -------------------------------------------------------------------- rings */
+/* ------------------------------------------------------------------- cycles */
 
-/* The way up, from shard to shard: the name of the directory where it leaves
- * the shard that `name` is in. NULL at the root, where it ends for another
- * reason (which is found elsewhere), and where it is about to change. */
+/* The next cross-shard entry above `name`. Returns NULL at the root, if the
+ * chain is broken (another rule reports that), or if it is about to change. */
 static const struct name *next_up(const struct crossings *crossings,
                                   const struct name *name)
 {
@@ -458,10 +442,10 @@ static const struct name *next_up(const struct crossings *crossings,
                : NULL;
 }
 
-/* The ring goes by the smallest inode number in it. */
-static int suspect_ring(struct crossings *crossings, const struct name *first)
+/* A cycle is identified by its smallest inode number. */
+static int suspect_cycle(struct crossings *crossings, const struct name *first)
 {
-    struct suspicion what = { .ino = first->ino, .rule = RULE_RING };
+    struct suspicion what = { .ino = first->ino, .rule = RULE_CYCLE };
     const struct name *name = first;
 
     do {
@@ -476,9 +460,9 @@ static int suspect_ring(struct crossings *crossings, const struct name *first)
     return suspect(crossings, &what);
 }
 
-/* Go up from each name until a walk, this one or an earlier one, has been
- * there: that is a ring if it was this one. */
-static int judge_rings(struct crossings *crossings)
+/* Walk up from each entry until reaching one that was already visited. If the
+ * same walk visited it, there is a cycle. */
+static int find_cycles(struct crossings *crossings)
 {
     const struct name *names = crossings->names;
     size_t *walks = calloc(crossings->n_names + 1, sizeof *walks);
@@ -492,16 +476,16 @@ static int judge_rings(struct crossings *crossings)
             name = next_up(crossings, name);
         }
         if (name != NULL && walks[name - names] == i + 1) {
-            rc = suspect_ring(crossings, name);
+            rc = suspect_cycle(crossings, name);
         }
     }
     free(walks);
     return rc;
 }
 
-/* ---------------------------------------------------------------- judgement */
+/* ------------------------------------------------------------------- rounds */
 
-/* What this round says of an earlier suspicion. */
+/* Find an earlier suspicion among those of this round. */
 static struct suspicion *find_again(const struct crossings *crossings,
                                     const struct suspicion *what)
 {
@@ -512,13 +496,13 @@ static struct suspicion *find_again(const struct crossings *crossings,
 }
 
 /* Keep what is still suspected, and what has been found. */
-static void judge_again(struct crossings *crossings)
+static void confirm(struct crossings *crossings)
 {
-    struct suspicions *judged = &crossings->judged;
+    struct suspicions *retained = &crossings->retained;
     size_t n = 0;
 
-    for (size_t i = 0; i < judged->n; i++) {
-        struct suspicion what = judged->list[i];
+    for (size_t i = 0; i < retained->n; i++) {
+        struct suspicion what = retained->list[i];
         struct suspicion *again = find_again(crossings, &what);
 
         if (!what.is_finding && again != NULL) {
@@ -528,22 +512,22 @@ static void judge_again(struct crossings *crossings)
             what = *again;
         }
         if (what.is_finding || again != NULL) {
-            judged->list[n++] = what;
+            retained->list[n++] = what;
         }
     }
-    judged->n = n;
+    retained->n = n;
 }
 
-/* The first round says what the others look at. */
+/* Later rounds only confirm or clear the suspicions of the first. */
 static void end_round(struct crossings *crossings)
 {
     sort(crossings->fresh.list, crossings->fresh.n, sizeof(struct suspicion),
          compare_suspicions);
     if (crossings->n_rounds++ == 0) {
-        crossings->judged = crossings->fresh;
+        crossings->retained = crossings->fresh;
         crossings->fresh = (struct suspicions){ 0 };
     } else {
-        judge_again(crossings);
+        confirm(crossings);
     }
 }
 
@@ -552,37 +536,37 @@ int crossings_judge(struct crossings *crossings, bool *ret_is_settled)
     int rc;
 
     sort_lists(crossings);
-    rc = judge_groups(crossings);
+    rc = check_groups(crossings);
     if (rc == 0) {
-        rc = judge_rings(crossings);
+        rc = find_cycles(crossings);
     }
     if (rc != 0) {
         return rc;
     }
     end_round(crossings);
     *ret_is_settled = true;
-    for (size_t i = 0; i < crossings->judged.n; i++) {
+    for (size_t i = 0; i < crossings->retained.n; i++) {
         *ret_is_settled =
-            *ret_is_settled && crossings->judged.list[i].is_finding;
+            *ret_is_settled && crossings->retained.list[i].is_finding;
     }
     return 0;
 }
 
-/* ------------------------------------------------------------------ telling */
+/* ----------------------------------------------------------------- findings */
 
 size_t crossings_n_findings(const struct crossings *crossings)
 {
-    return crossings->judged.n;
+    return crossings->retained.n;
 }
 
 void crossings_tell(const struct crossings *crossings,
                     size_t place,
                     struct errmsg *ret_text)
 {
-    const struct suspicion *what = &crossings->judged.list[place];
+    const struct suspicion *what = &crossings->retained.list[place];
 
     switch (what->rule) {
-    case RULE_GONE:
+    case RULE_DANGLING:
         errmsg_set(ret_text,
                    "directory %" PRIu64
                    ": an entry refers to missing inode %" PRIu64,
@@ -606,11 +590,10 @@ void crossings_tell(const struct crossings *crossings,
                    " entries in other shards, one of them in %" PRIu64,
                    what->ino, what->claimed, what->found, what->place);
         break;
-    case RULE_RING:
+    case RULE_CYCLE:
         errmsg_set(ret_text,
                    "directory %" PRIu64 ": unreachable from the root: its "
-                                        "ancestors form a cycle with %" PRIu64
-                   " cross-shard links",
+                   "ancestors form a cycle with %" PRIu64 " cross-shard links",
                    what->ino, what->found);
         break;
     }

@@ -5,29 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/path_print.h"
 #include "proto/ino.h"
 
 /* The most ranges of a file that the text output lists. */
 #define RANGES_PRINTED_MAX 3u
-
-static int add_range(struct damaged_files *files,
-                     const struct file_range *range)
-{
-    size_t n = files->n_ranges;
-
-    if ((n & (n - 1)) == 0) {
-        struct file_range *grown =
-            reallocarray(files->ranges, n > 0 ? 2 * n : 1, sizeof *grown);
-
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        files->ranges = grown;
-    }
-    files->ranges[files->n_ranges++] = *range;
-    return 0;
-}
 
 int damaged_files_add(struct damaged_files *files,
                       const struct object_extent *extent,
@@ -36,21 +19,24 @@ int damaged_files_add(struct damaged_files *files,
 {
     uint64_t begin = extent->object_offset;
     uint64_t end = begin + extent->length;
-    int rc = 0;
 
-    for (size_t i = 0; i < n_damages && rc == 0; i++) {
+    for (size_t i = 0; i < n_damages; i++) {
         uint64_t from = damages[i].from > begin ? damages[i].from : begin;
         uint64_t to = damages[i].end < end ? damages[i].end : end;
 
-        if (from < to) {
-            rc = add_range(files, &(struct file_range){
-                                      .ino = extent->ino,
-                                      .from = extent->offset + (from - begin),
-                                      .end = extent->offset + (to - begin),
-                                      .state = damages[i].state });
+        if (from >= to) {
+            continue;
         }
+        if (ARRAY_GROW(&files->ranges, files->n_ranges) != 0) {
+            return -ENOMEM;
+        }
+        files->ranges[files->n_ranges++] =
+            (struct file_range){ .ino = extent->ino,
+                                 .from = extent->offset + (from - begin),
+                                 .end = extent->offset + (to - begin),
+                                 .state = damages[i].state };
     }
-    return rc;
+    return 0;
 }
 
 static int compare_ranges(const void *a, const void *b)
@@ -111,36 +97,29 @@ int damaged_files_gather(struct damaged_files *files)
     return 0;
 }
 
+static int compare_ino(const void *key, const void *element)
+{
+    uint64_t ino = *(const uint64_t *)key;
+    const struct damaged_file *file = element;
+
+    return (ino > file->ino) - (ino < file->ino);
+}
+
 struct damaged_file *damaged_files_find(const struct damaged_files *files,
                                         uint64_t ino)
 {
-    size_t low = 0;
-    size_t high = files->n_files;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (files->files[middle].ino < ino) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < files->n_files && files->files[low].ino == ino
-               ? &files->files[low]
-               : NULL;
+    return files->n_files == 0 ? NULL
+                               : bsearch(&ino, files->files, files->n_files,
+                                         sizeof *files->files, compare_ino);
 }
 
 int damaged_file_add_path(struct damaged_file *file, char *path)
 {
-    char **grown = reallocarray(file->paths, file->n_paths + 1, sizeof *grown);
-
-    if (grown == NULL) {
+    if (ARRAY_GROW(&file->paths, file->n_paths) != 0) {
         free(path);
         return -ENOMEM;
     }
-    file->paths = grown;
-    grown[file->n_paths++] = path;
+    file->paths[file->n_paths++] = path;
     return 0;
 }
 

@@ -5,42 +5,43 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "ctl/util/shard_ask.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 
 #define ROOT_INO 1u
 
-/* Directories above a file, at most: a ring has no end. */
+/* The most ancestors that are followed, in case they form a cycle. */
 #define DEPTH_MAX 4096u
 
-/* A shard that has been silent so often is not asked again: each time takes
- * seconds. It may be a single directory that stays locked. */
-#define SILENCES_MAX 3u
+/* A shard is skipped after this many consecutive timeouts, which take seconds
+ * each. One is not enough, because a single locked directory can cause it. */
+#define TIMEOUTS_MAX 3u
 
-/* Entries of a directory that are asked for at once. */
+/* Entries of a directory per request. */
 #define ENTRIES 4096u
 
-/* Where a directory is, as far as it has been asked for. */
+/* The cached path of a directory. */
 struct known_dir {
     uint64_t ino;
     char *path; /* owned; of the root "" */
 };
 
 struct finder {
-    struct rpc_client *rpc;        /* borrowed */
-    const struct cluster_map *map; /* borrowed */
-    struct damaged_files *files;   /* borrowed */
-    unsigned n_silent[SHARDS_MAX]; /* questions without an answer, on end */
-    struct errmsg why;             /* what was wrong last */
-    int rc;                        /* the first failure */
-    struct errmsg *msg;            /* borrowed: of that */
-    struct known_dir *dirs;        /* owned */
+    struct rpc_client *rpc;          /* borrowed */
+    const struct cluster_map *map;   /* borrowed */
+    struct damaged_files *files;     /* borrowed */
+    unsigned n_timeouts[SHARDS_MAX]; /* consecutive timeouts */
+    struct errmsg why;               /* the latest error */
+    int rc;                          /* the first failure */
+    struct errmsg *msg;              /* borrowed: describes `rc` */
+    struct known_dir *dirs;          /* owned */
     size_t n_dirs;
 };
 
-/* Remember a failure. What the others know is looked for all the same. */
-static void note(struct finder *finder, int rc)
+/* Record the first failure. The search continues in the other shards. */
+static void record_error(struct finder *finder, int rc)
 {
     if (rc != 0 && finder->rc == 0) {
         finder->rc = rc;
@@ -49,22 +50,22 @@ static void note(struct finder *finder, int rc)
     }
 }
 
-/* An answer that is out of form: say whose. */
-static int refuse(struct finder *finder,
-                  uint32_t shard,
-                  const struct errmsg *why)
+/* Describe a malformed reply. */
+static int reject_reply(struct finder *finder,
+                        uint32_t shard,
+                        const struct errmsg *why)
 {
     errmsg_set(&finder->why, "shard %" PRIu32 ": invalid reply: %s", shard,
                why->text);
     return -EPROTO;
 }
 
-/* As shard_ask(). */
-static int ask(struct finder *finder,
-               const struct shard_question *question,
-               ProtobufCMessage **ret_reply)
+/* Like shard_ask(), but skips shards that keep timing out. */
+static int call_shard(struct finder *finder,
+                      const struct shard_question *question,
+                      ProtobufCMessage **ret_reply)
 {
-    unsigned *n_silent;
+    unsigned *n_timeouts;
     int rc = -EHOSTUNREACH;
 
     if (question->shard >= finder->map->n_shards) {
@@ -73,11 +74,11 @@ static int ask(struct finder *finder,
                    question->shard);
         return -EPROTO;
     }
-    n_silent = &finder->n_silent[question->shard];
-    if (*n_silent < SILENCES_MAX) {
+    n_timeouts = &finder->n_timeouts[question->shard];
+    if (*n_timeouts < TIMEOUTS_MAX) {
         rc = shard_ask(finder->rpc, finder->map, question, ret_reply,
                        &finder->why);
-        *n_silent = rc == -EHOSTUNREACH ? *n_silent + 1 : 0;
+        *n_timeouts = rc == -EHOSTUNREACH ? *n_timeouts + 1 : 0;
     }
     return rc;
 }
@@ -128,17 +129,17 @@ static int find_extents(struct finder *finder,
         ProtobufCMessage *message;
         const Gabion__FindExtentsReply *reply;
 
-        rc = ask(finder,
-                 &(struct shard_question){
-                     shard, "/gabion.Meta/FindExtents", &request.base,
-                     &gabion__find_extents_reply__descriptor },
-                 &message);
+        rc = call_shard(finder,
+                        &(struct shard_question){
+                            shard, "/gabion.Meta/FindExtents", &request.base,
+                            &gabion__find_extents_reply__descriptor },
+                        &message);
         if (rc != 0) {
             return rc;
         }
         reply = (const Gabion__FindExtentsReply *)message;
         rc = validate_found_extents(&request, reply, &why) != 0
-                 ? refuse(finder, shard, &why)
+                 ? reject_reply(finder, shard, &why)
                  : take_extents(finder, objects, reply);
         is_end = reply->end;
         request.ino = reply->ino;
@@ -174,7 +175,8 @@ static void find_all_extents(struct finder *finder,
                object_id_shard(&objects[end].id) == shard) {
             end++;
         }
-        note(finder, find_extents(finder, shard, &objects[first], end - first));
+        record_error(finder,
+                     find_extents(finder, shard, &objects[first], end - first));
         first = end;
     }
 }
@@ -192,25 +194,19 @@ static const char *find_known(const struct finder *finder, uint64_t ino)
     return NULL;
 }
 
-/* Remember a path, which is taken over. NULL: out of memory. */
-static const char *remember(struct finder *finder, uint64_t ino, char *path)
+/* Cache a path, taking ownership of it. NULL: out of memory. */
+static const char *cache_path(struct finder *finder, uint64_t ino, char *path)
 {
-    struct known_dir *grown =
-        path != NULL
-            ? reallocarray(finder->dirs, finder->n_dirs + 1, sizeof *grown)
-            : NULL;
-
-    if (grown == NULL) {
+    if (path == NULL || ARRAY_GROW(&finder->dirs, finder->n_dirs) != 0) {
         free(path);
         return NULL;
     }
-    finder->dirs = grown;
-    grown[finder->n_dirs++] = (struct known_dir){ ino, path };
+    finder->dirs[finder->n_dirs++] = (struct known_dir){ ino, path };
     return path;
 }
 
 /* The directory's parent. Errors: -ENOENT it is gone */
-static int ask_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
+static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     const Gabion__AttrReply *reply;
@@ -220,11 +216,11 @@ static int ask_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
     request.cluster = finder->map->id;
     request.shard = finder->map->slot_shard[ino_slot(ino)];
     request.ino = ino;
-    rc = ask(finder,
-             &(struct shard_question){ request.shard, "/gabion.Meta/GetAttr",
-                                       &request.base,
-                                       &gabion__attr_reply__descriptor },
-             &message);
+    rc = call_shard(finder,
+                    &(struct shard_question){
+                        request.shard, "/gabion.Meta/GetAttr", &request.base,
+                        &gabion__attr_reply__descriptor },
+                    &message);
     if (rc != 0) {
         return rc;
     }
@@ -256,7 +252,7 @@ static int take_entries(struct finder *finder,
         const Gabion__DirEntry *entry = reply->entry[i];
 
         if (entry->ino == ino && validate_name(&entry->name, NULL) == 0) {
-            *ret_path = remember(finder, ino, join(parent, &entry->name));
+            *ret_path = cache_path(finder, ino, join(parent, &entry->name));
             return *ret_path != NULL ? 0 : -ENOMEM;
         }
     }
@@ -265,7 +261,7 @@ static int take_entries(struct finder *finder,
 
 /* Find out what a directory is called in its parent, whose path is known.
  * Errors: -ENOENT it is not there any more */
-static int ask_name(struct finder *finder,
+static int get_name(struct finder *finder,
                     uint64_t parent,
                     uint64_t ino,
                     const char **ret_path)
@@ -284,11 +280,12 @@ static int ask_name(struct finder *finder,
         const Gabion__ReadDirReply *reply;
         ProtobufCMessage *message;
 
-        rc = ask(finder,
-                 &(struct shard_question){
-                     request.shard, "/gabion.Meta/ReadDir", &request.base,
-                     &gabion__read_dir_reply__descriptor },
-                 &message);
+        rc =
+            call_shard(finder,
+                       &(struct shard_question){
+                           request.shard, "/gabion.Meta/ReadDir", &request.base,
+                           &gabion__read_dir_reply__descriptor },
+                       &message);
         if (rc != 0) {
             return rc;
         }
@@ -304,7 +301,7 @@ static int ask_name(struct finder *finder,
     return rc != 0 || *ret_path != NULL ? rc : -ENOENT;
 }
 
-/* The path of a directory, borrowed. Errors: -ENOENT no way leads there from
+/* The path of a directory, borrowed. Errors: -ENOENT it is not reachable from
  * the root */
 static int directory_path(struct finder *finder,
                           uint64_t ino,
@@ -320,14 +317,14 @@ static int directory_path(struct finder *finder,
             return -ENOENT;
         }
         way[n++] = ino;
-        rc = ask_parent(finder, ino, &ino);
+        rc = get_parent(finder, ino, &ino);
         *ret_path = find_known(finder, ino);
     }
     while (n > 0 && rc == 0) {
         uint64_t parent = ino;
 
         ino = way[--n];
-        rc = ask_name(finder, parent, ino, ret_path);
+        rc = get_name(finder, parent, ino, ret_path);
     }
     return rc;
 }
@@ -335,8 +332,8 @@ static int directory_path(struct finder *finder,
 /* --------------------------------------------------------------------- names
  */
 
-/* What has been moved or removed meanwhile is passed over, and names in
- * directories whose path cannot be found out now. */
+/* Add the paths of the entries found. Entries are skipped if their directory
+ * was removed meanwhile, or if its path cannot be determined. */
 static int take_names(struct finder *finder,
                       const Gabion__FindNamesReply *reply)
 {
@@ -357,7 +354,7 @@ static int take_names(struct finder *finder,
             path = join(directory, &found->name);
             rc = path != NULL ? damaged_file_add_path(file, path) : -ENOMEM;
         } else if (rc != -ENOMEM) {
-            note(finder, rc == -ENOENT ? 0 : rc);
+            record_error(finder, rc == -ENOENT ? 0 : rc);
             rc = 0;
         }
     }
@@ -385,18 +382,18 @@ static int find_names(struct finder *finder,
         const Gabion__FindNamesReply *reply;
         ProtobufCMessage *message;
 
-        rc = ask(finder,
-                 &(struct shard_question){
-                     shard, "/gabion.Meta/FindNames", &request.base,
-                     &gabion__find_names_reply__descriptor },
-                 &message);
+        rc = call_shard(finder,
+                        &(struct shard_question){
+                            shard, "/gabion.Meta/FindNames", &request.base,
+                            &gabion__find_names_reply__descriptor },
+                        &message);
         if (rc != 0) {
             return rc;
         }
         reply = (const Gabion__FindNamesReply *)message;
         if (validate_found_names(&request, reply, &why) != 0 ||
             reply->name.len > sizeof name) {
-            rc = refuse(finder, shard, &why);
+            rc = reject_reply(finder, shard, &why);
         } else {
             rc = take_names(finder, reply);
             is_end = reply->end;
@@ -423,7 +420,7 @@ static void find_all_names(struct finder *finder)
             inos[i] = files->files[first + i].ino;
         }
         for (size_t i = 0; i < finder->map->n_shards; i++) {
-            note(finder, find_names(finder, (uint32_t)i, inos, n));
+            record_error(finder, find_names(finder, (uint32_t)i, inos, n));
         }
     }
 }
@@ -438,7 +435,7 @@ int find_files(struct rpc_client *rpc,
     struct finder finder = {
         .rpc = rpc, .map = map, .files = ret_files, .msg = msg
     };
-    int rc = remember(&finder, ROOT_INO, strdup("")) != NULL ? 0 : -ENOMEM;
+    int rc = cache_path(&finder, ROOT_INO, strdup("")) != NULL ? 0 : -ENOMEM;
 
     if (rc == 0) {
         find_all_extents(&finder, objects, n_objects);
@@ -447,7 +444,7 @@ int find_files(struct rpc_client *rpc,
     if (rc == 0) {
         find_all_names(&finder);
     }
-    note(&finder, rc);
+    record_error(&finder, rc);
     ret_files->has_all_names = finder.rc == 0;
     for (size_t i = 0; i < finder.n_dirs; i++) {
         free(finder.dirs[i].path);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/progress.h"
 #include "ctl/fsck/find_files.h"
@@ -326,19 +327,14 @@ static int record_damage(struct fsck *fsck, struct checked_object *object)
 {
     enum data_state state = object->state;
     size_t n = fsck->n_damaged[state];
-    struct damaged_object *grown = fsck->damaged[state];
 
     if (state <= DATA_UNCHECKED || n == NAMED_MAX) {
         return 0;
     }
-    if ((n & (n - 1)) == 0) {
-        grown = reallocarray(grown, n > 0 ? 2 * n : 1, sizeof *grown);
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        fsck->damaged[state] = grown;
+    if (ARRAY_GROW(&fsck->damaged[state], n) != 0) {
+        return -ENOMEM;
     }
-    grown[fsck->n_damaged[state]++] =
+    fsck->damaged[state][fsck->n_damaged[state]++] =
         (struct damaged_object){ object->info.id, object->damages,
                                  object->n_damages };
     object->damages = NULL;

@@ -4,13 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/object/stripe.h"
 
 #define GET_TIMEOUT_MS 10000
 #define BUF_ALIGN      64u
 
-/* A stripe being looked at. Masks have bit i set for block i. */
+/* A stripe being checked. Masks have bit i set for block i. */
 struct stripe {
     const struct object_info *object; /* borrowed */
     const uint32_t *nodes;            /* borrowed: of the partition */
@@ -19,8 +20,8 @@ struct stripe {
     uint32_t n;          /* blocks */
     uint32_t block_size; /* of each */
     uint32_t good;
-    uint32_t damaged;   /* where it is, so it is hardly elsewhere, too */
-    uint32_t away;      /* some node that may have it is silent */
+    uint32_t damaged;   /* found corrupt; another copy is unlikely */
+    uint32_t away;      /* a node that may have it is unreachable */
     uint32_t n_running; /* transfers */
     uint32_t places[EC_BLOCKS_MAX]; /* tried so far */
     struct block_op ops[EC_BLOCKS_MAX];
@@ -60,7 +61,7 @@ static void fetched(struct block_op *op)
     stripe->n_running--;
 }
 
-/* The next node to ask for a block: its home, then the others; 0: none. */
+/* The next node to try for a block, the assigned one first; 0: none. */
 static uint32_t next_node(struct stripe *stripe, uint32_t index)
 {
     uint32_t place = stripe->places[index]++;
@@ -72,7 +73,7 @@ static uint32_t next_node(struct stripe *stripe, uint32_t index)
     return place < stripe->n_nodes ? stripe->nodes[place] : 0;
 }
 
-/* Ask the next node that is up. False: there is none. */
+/* Request the block from the next node that is up. False: there is none. */
 static bool start(struct object_check *check,
                   struct stripe *stripe,
                   struct block_queue *queue,
@@ -105,18 +106,15 @@ static bool start(struct object_check *check,
 
 static int note_bad(struct object_check *check, const struct block_op *op)
 {
-    struct bad_block *grown =
-        reallocarray(check->bad, check->n_bad + 1, sizeof *grown);
+    int rc = ARRAY_GROW(&check->bad, check->n_bad);
 
-    if (grown == NULL) {
-        return -ENOMEM;
+    if (rc == 0) {
+        check->bad[check->n_bad++] = (struct bad_block){ op->key, op->node };
     }
-    check->bad = grown;
-    grown[check->n_bad++] = (struct bad_block){ op->key, op->node };
-    return 0;
+    return rc;
 }
 
-/* What came of a transfer. */
+/* Handle the result of a transfer. */
 static int take(struct object_check *check,
                 struct stripe *stripe,
                 uint32_t index)
@@ -137,7 +135,7 @@ static int take(struct object_check *check,
     return op->rc == -ENOMEM ? -ENOMEM : 0;
 }
 
-/* Fetch each block from whoever has it. */
+/* Fetch each block from any node that has it. */
 static int fetch(struct object_check *check, struct stripe *stripe)
 {
     struct block_queue *queue = check->io->queue(check->io);
@@ -166,8 +164,8 @@ static int fetch(struct object_check *check, struct stripe *stripe)
 /* ----------------------------------------------------------------- comparing
  */
 
-/* The first k good blocks say what the others must be. `*ret_fits`: these are
- * that. */
+/* Recompute the other blocks from the first k good ones. `*ret_fits`: all good
+ * blocks match the result. */
 static int compare(struct object_check *check,
                    const struct stripe *stripe,
                    bool *ret_fits)
@@ -204,7 +202,7 @@ static int compare(struct object_check *check,
 /* ------------------------------------------------------------------ an object
  */
 
-/* Add what was found of a stripe, ascending. */
+/* Record a stripe's damage. Stripes are added in ascending order. */
 static int note_damage(struct object_check *check,
                        uint64_t from,
                        uint64_t end,
@@ -212,19 +210,17 @@ static int note_damage(struct object_check *check,
 {
     struct data_damage *last =
         check->n_damages > 0 ? &check->damages[check->n_damages - 1] : NULL;
-    struct data_damage *grown;
 
     check->state = state > check->state ? state : check->state;
     if (last != NULL && last->end == from && last->state == state) {
         last->end = end;
         return 0;
     }
-    grown = reallocarray(check->damages, check->n_damages + 1, sizeof *grown);
-    if (grown == NULL) {
+    if (ARRAY_GROW(&check->damages, check->n_damages) != 0) {
         return -ENOMEM;
     }
-    check->damages = grown;
-    grown[check->n_damages++] = (struct data_damage){ from, end, state };
+    check->damages[check->n_damages++] =
+        (struct data_damage){ from, end, state };
     return 0;
 }
 
@@ -265,7 +261,7 @@ static int check_stripe(struct object_check *check,
     return note_damage(check, from, from + length, fits ? state : DATA_AT_ODDS);
 }
 
-/* Make codec and room fit the object. */
+/* Set up the codec and the buffer for the object's policy. */
 static int prepare(struct object_check *check, const struct object_info *object)
 {
     size_t size = (size_t)2 * (object->k + object->m) * object->unit;

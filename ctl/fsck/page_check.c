@@ -1,8 +1,10 @@
 #include "ctl/fsck/page_check.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+
+#include "common/container.h"
+#include "common/thread/thread_pool.h"
 
 #define THREADS 4u
 
@@ -14,6 +16,12 @@ struct page_work {
     pthread_mutex_t lock; /* guards what follows */
     size_t next;
     int rc; /* the first failure */
+};
+
+/* Checks objects until none is left, reusing one set of buffers. */
+struct checker {
+    struct pool_job job;
+    struct page_work *work; /* borrowed */
 };
 
 void checked_object_clear(struct checked_object *object)
@@ -29,7 +37,7 @@ void checked_object_clear(struct checked_object *object)
 }
 
 /* The next object to be checked; NULL: there is none, or something failed.
- * `rc` is what became of the last one. */
+ * `rc` is the result of checking `last`. */
 static struct checked_object *next_object(struct page_work *work,
                                           const struct checked_object *last,
                                           int rc)
@@ -65,9 +73,9 @@ static void take(struct object_check *check, struct checked_object *object)
     check->bad = NULL;
 }
 
-static void *run(void *context)
+static void run(struct pool_job *job)
 {
-    struct page_work *work = context;
+    struct page_work *work = CONTAINER_OF(job, struct checker, job)->work;
     struct object_check check = { .io = work->check->io,
                                   .placement = work->check->placement };
     struct checked_object *object = next_object(work, NULL, 0);
@@ -79,7 +87,6 @@ static void *run(void *context)
         object = next_object(work, object, rc);
     }
     object_check_close(&check);
-    return NULL;
 }
 
 int page_check(const struct page_check *check,
@@ -87,17 +94,19 @@ int page_check(const struct page_check *check,
                size_t n)
 {
     struct page_work work = { .check = check, .objects = objects, .n = n };
-    pthread_t threads[THREADS];
-    size_t n_threads = 0;
+    struct checker checkers[THREADS];
+    struct thread_pool *pool;
+    int rc = thread_pool_new("fsck", THREADS, &pool);
 
+    if (rc != 0) {
+        return rc;
+    }
     (void)pthread_mutex_init(&work.lock, NULL);
-    while (n_threads < THREADS &&
-           pthread_create(&threads[n_threads], NULL, run, &work) == 0) {
-        n_threads++;
+    for (size_t i = 0; i < THREADS; i++) {
+        checkers[i] = (struct checker){ .job.run = run, .work = &work };
+        thread_pool_submit(pool, &checkers[i].job);
     }
-    for (size_t i = 0; i < n_threads; i++) {
-        (void)pthread_join(threads[i], NULL);
-    }
+    thread_pool_free(pool); /* waits for the jobs */
     (void)pthread_mutex_destroy(&work.lock);
-    return n_threads > 0 ? work.rc : -EAGAIN;
+    return work.rc;
 }

@@ -5,7 +5,7 @@
 #include "ctl/util/shard_ask.h"
 #include "proto/block.pb-c.h"
 
-/* One question, for all nodes. */
+/* One request, which is sent to all nodes. */
 struct survey {
     Gabion__CheckObjectsRequest request;
     Gabion__StoredObject objects[SURVEY_MAX];
@@ -42,10 +42,10 @@ static void fill(struct survey *survey,
     }
 }
 
-/* False: the node does not answer, or has another map. */
-static bool ask(struct survey *survey,
-                struct rpc_client *rpc,
-                const struct cluster_node *node)
+/* Returns false if the node is unreachable or has a different map. */
+static bool query_node(struct survey *survey,
+                       struct rpc_client *rpc,
+                       const struct cluster_node *node)
 {
     const Gabion__CheckObjectsReply *reply;
     ProtobufCMessage *message;
@@ -74,22 +74,22 @@ void survey_objects(struct rpc_client *rpc,
                     size_t n)
 {
     struct survey survey;
-    bool any_silent = false;
+    bool any_unreachable = false;
 
     assert(n <= SURVEY_MAX);
     fill(&survey, map, objects, n);
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
-        any_silent |= !node->is_dead && !ask(&survey, rpc, node);
+        any_unreachable |= !node->is_dead && !query_node(&survey, rpc, node);
     }
     for (size_t i = 0; i < n; i++) {
         const struct object_info *info = &objects[i].info;
         uint32_t all = (uint32_t)((1ull << (info->k + info->m)) - 1);
 
-        objects[i].state =
-            object_check_judge(info->k, info->k + info->m,
-                               survey.found[i] & all, any_silent ? all : 0);
+        objects[i].state = object_check_judge(info->k, info->k + info->m,
+                                              survey.found[i] & all,
+                                              any_unreachable ? all : 0);
         objects[i].is_wanted = objects[i].state > DATA_UNCHECKED;
     }
 }
