@@ -1,11 +1,14 @@
 #include "ctl/arguments.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <inttypes.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/command_line.h"
 #include "common/config.h"
 #include "common/object/policy.h"
@@ -53,15 +56,13 @@ static int add_seed(struct arguments *arguments,
                     size_t length,
                     struct errmsg *msg)
 {
-    char **seeds =
-        reallocarray(arguments->seeds, arguments->n_seeds + 1, sizeof *seeds);
-    int rc;
+    int rc = ARRAY_GROW(&arguments->seeds, arguments->n_seeds);
 
-    if (seeds == NULL) {
-        return -ENOMEM;
+    if (rc != 0) {
+        return rc;
     }
-    arguments->seeds = seeds;
-    rc = parse_address(what, text, length, &seeds[arguments->n_seeds], msg);
+    rc = parse_address(what, text, length,
+                       &arguments->seeds[arguments->n_seeds], msg);
     arguments->n_seeds += rc == 0;
     return rc;
 }
@@ -132,6 +133,68 @@ static int parse_subtree(const char *path,
             length += n;
         }
         name += n + (name[n] == '/');
+    }
+    return 0;
+}
+
+/* Parse a numeric id, or look up a user name on this machine. `*ret_gid` is the
+ * user's primary group or, for a number, the same number. */
+static bool parse_user(const char *text, uint32_t *ret_uid, uint32_t *ret_gid)
+{
+    const struct passwd *user;
+    uint64_t id;
+
+    if (config_parse_uint(text, 0, UINT32_MAX - 1, &id) == 0) {
+        *ret_uid = *ret_gid = (uint32_t)id;
+        return true;
+    }
+    /* cppcheck-suppress getpwnamCalled */
+    user = getpwnam(text); /* NOLINT: one thread */
+    if (user != NULL) {
+        *ret_uid = user->pw_uid;
+        *ret_gid = user->pw_gid;
+    }
+    return user != NULL;
+}
+
+static bool parse_group(const char *text, uint32_t *ret_gid)
+{
+    const struct group *group;
+    uint64_t id;
+
+    if (config_parse_uint(text, 0, UINT32_MAX - 1, &id) == 0) {
+        *ret_gid = (uint32_t)id;
+        return true;
+    }
+    /* cppcheck-suppress getgrnamCalled */
+    group = getgrnam(text); /* NOLINT: one thread */
+    if (group != NULL) {
+        *ret_gid = group->gr_gid;
+    }
+    return group != NULL;
+}
+
+/* Parse "USER[:GROUP]". */
+static int parse_owner(const char *text,
+                       struct arguments *arguments,
+                       struct errmsg *msg)
+{
+    const char *colon = strchrnul(text, ':');
+    char *user = strndup(text, (size_t)(colon - text));
+
+    if (user == NULL) {
+        return -ENOMEM;
+    }
+    arguments->has_owner =
+        parse_user(user, &arguments->uid, &arguments->gid) &&
+        (*colon == '\0' || parse_group(colon + 1, &arguments->gid));
+    free(user);
+    if (!arguments->has_owner) {
+        errmsg_set(msg,
+                   "invalid --owner '%s': no such user or group on this "
+                   "machine: give numeric ids, such as 1000:1000",
+                   text);
+        return -EINVAL;
     }
     return 0;
 }
@@ -396,6 +459,7 @@ static const struct {
     { "valid", 'V', true, IN(NODE_TOKEN) },
     { "dir", 'd', true, IN(NODE_JOIN) },
     { "path", 'p', true, IN(CLIENT_ADD) },
+    { "owner", 'O', true, IN(CLIENT_ADD) },
     { "mode", 'm', true, IN(CLIENT_ADD) },
     { "squash", 's', true, IN(CLIENT_ADD) },
     { "ops", 'o', true, IN(CLIENT_LIMIT) },
@@ -448,6 +512,8 @@ static int take_option(struct arguments *arguments,
         return 0;
     case 'p':
         return parse_subtree(value, arguments, msg);
+    case 'O':
+        return parse_owner(value, arguments, msg);
     case 'm':
         return parse_either("--mode", value, "rw", "ro", &arguments->read_only,
                             msg);
@@ -594,6 +660,9 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
         error = "missing --authority FILE: give the cluster's authority.pem";
     } else if (arguments->metadata && arguments->quick) {
         error = "--metadata and --quick cannot be combined";
+    } else if (arguments->has_owner &&
+               (arguments->subtree == NULL || *arguments->subtree == '\0')) {
+        error = "--owner needs --path with a directory to create";
     } else if (arguments->below && arguments->policy == NULL) {
         error = "-R needs a policy to set";
     } else {

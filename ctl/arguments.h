@@ -67,6 +67,8 @@ struct arguments {
     char *subtree;         /* owned: client add; like "/home/ann"; NULL: all */
     bool read_only;        /* client add */
     uint32_t squash;       /* client add: as in cluster.proto */
+    bool has_owner;        /* client add: uid and gid were given */
+    uint32_t uid, gid;
     bool sets_ops, sets_bytes; /* client limit: ops, bytes were given */
     uint32_t ops;
     uint64_t bytes;

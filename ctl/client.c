@@ -99,21 +99,9 @@ static void choose_id(const struct client_new *client, struct role *role)
     role->id |= is_confined(client) ? CLUSTER_CONFINED_BITS : 0;
 }
 
-/* Create a registered client's directory, and record it in the map. */
-static int make_directory(struct rpc_client *rpc,
-                          const struct cluster_map *map,
-                          const struct role *role,
-                          struct realm_place *place,
-                          Gabion__Confines *confines,
-                          struct errmsg *msg)
+static bool is_world_writable(const struct client_new *client)
 {
-    int rc = realm_make(rpc, map, confines->number, place, msg);
-
-    if (rc == 0) {
-        confines->root = place->ino;
-        rc = change_client(rpc, map, role, confines, msg);
-    }
-    return rc;
+    return !client->has_owner && !client->is_read_only;
 }
 
 /* Register the client, then create its directory, which needs the number that
@@ -127,6 +115,8 @@ static int register_client(struct rpc_client *rpc,
                            struct errmsg *msg)
 {
     Gabion__Confines confines;
+    struct realm_owner owner = { client->uid, client->gid,
+                                 is_world_writable(client) ? 01777 : 0755 };
     struct role removal = *role;
     struct errmsg other;
     int rc;
@@ -142,7 +132,19 @@ static int register_client(struct rpc_client *rpc,
     if (rc != 0 || client->path[0] == '\0' || place->ino != 0) {
         return rc;
     }
-    rc = make_directory(rpc, map, role, place, &confines, msg);
+    rc = realm_make(rpc, map, confines.number, &owner, place, msg);
+    if (rc == 0) {
+        confines.root = place->ino;
+        rc = change_client(rpc, map, role, &confines, msg);
+    }
+    if (rc == 0 && is_world_writable(client) && client->notices != NULL) {
+        (void)fprintf(client->notices,
+                      "Created %s with mode 1777: all users can create files "
+                      "in it, as in /tmp.\n"
+                      "To give it to one user, run chown and chmod 755 on a "
+                      "mount, or use --owner.\n",
+                      client->path);
+    }
     removal.id = 0;
     if (rc != 0 && change_client(rpc, map, &removal, NULL, &other) != 0) {
         log_warn("cannot undo a failed client add, run gabion client remove "
@@ -167,6 +169,13 @@ int client_add(struct rpc_client *rpc,
     choose_id(client, &role);
     if (client->path[0] != '\0') {
         rc = realm_find(rpc, map, client->path, &place, msg);
+    }
+    if (rc == 0 && place.ino != 0 && client->has_owner) {
+        errmsg_set(
+            msg,
+            "%s already exists: omit --owner, and run chown on a mount instead",
+            client->path);
+        rc = -EEXIST;
     }
     if (rc == 0) {
         rc = create_identity(client->authority, &role, client->file, msg);

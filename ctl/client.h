@@ -15,14 +15,19 @@ struct client_new {
     char *path;            /* subtree it may mount: "/home/ann"; "": all */
     bool is_read_only;     /* it may only read */
     Gabion__Squash squash;
+    bool has_owner; /* a new `path` belongs to `uid` and `gid` */
+    uint32_t uid, gid;
+    FILE *notices; /* borrowed: for advice to the user; may be NULL */
 };
 
 /* Issue an identity for a new client and register the client with the cluster.
- * A directory that it is confined to is created, unless another client is
- * already confined to it.
+ * A directory that it is confined to is created with its ancestors, unless
+ * another client is already confined to it. If a writable directory is given no
+ * owner it gets mode 1777, because the ids of the client's users are unknown.
  *
  * Errors, described in `msg`: those of create_identity(), map_change() and
- * ctl/realm.h; -EEXIST the client name or the file already exists */
+ * ctl/realm.h; -EEXIST the client name or the file already exists, or an owner
+ * is given for a directory that exists */
 MUST_CHECK int client_add(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct client_new *client,

@@ -242,7 +242,7 @@ static const char create_page[] =
 
 static const char client_page[] =
     "gabion client list --cluster HOST [--json]\n"
-    "gabion client add NAME FILE --authority FILE [--path DIR]\n"
+    "gabion client add NAME FILE --authority FILE [--path DIR [--owner USER]]\n"
     "                  [--mode ro|rw] [--squash root|all] --cluster HOST\n"
     "gabion client renew NAME FILE --authority FILE --cluster HOST\n"
     "gabion client limit NAME [--ops N] [--bytes SIZE] --cluster HOST [--json]\n"
@@ -266,9 +266,13 @@ static const char client_page[] =
     "\n"
     "Options of add:\n"
     "  --path DIR       restrict the client to DIR, a path from the root of the\n"
-    "                   Gabion filesystem. DIR must be new, or the directory of\n"
-    "                   another client. As between filesystems, mv into or out of it\n"
-    "                   copies, and hard links cannot cross its boundary\n"
+    "                   Gabion filesystem. DIR is created with its parents, unless it\n"
+    "                   is the directory of another client. As between filesystems,\n"
+    "                   mv into or out of it copies, and hard links cannot cross\n"
+    "  --owner USER[:GROUP]\n"
+    "                   owner of the new DIR, with mode 0755: numeric ids, or names\n"
+    "                   on this machine (default: root, and mode 1777 like /tmp if\n"
+    "                   the client may write)\n"
     "  --mode ro|rw     allow read-only or read-write access (default: rw)\n"
     "  --squash root|all\n"
     "                   map root, or all users, to nobody (65534), and forbid device\n"
@@ -282,6 +286,8 @@ static const char client_page[] =
     "\n"
     "Examples, with GABION_CLUSTER set:\n"
     "  gabion client add laptop laptop.pem --authority /etc/gabion/authority.pem\n"
+    "  gabion client add ann ann.pem --authority authority.pem --path /home/ann \\\n"
+    "      --owner 1000\n"
     "  gabion client add web web.pem --authority authority.pem --path /www --mode ro\n"
     "  gabion client limit web --ops 500 --bytes 20M\n";
 

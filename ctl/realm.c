@@ -1,7 +1,6 @@
 #include "ctl/realm.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -14,13 +13,32 @@
 
 /* ------------------------------------------------------------------ finding */
 
-/* Find out where the name leads to, which ends at a '/'. */
+/* The first component of the path below `place->parent`. */
+static ProtobufCBinaryData first_name(const struct realm_place *place)
+{
+    return (ProtobufCBinaryData){ strcspn(place->name, "/"),
+                                  (uint8_t *)place->name };
+}
+
+static bool is_last(const struct realm_place *place)
+{
+    return strchr(place->name, '/') == NULL;
+}
+
+/* Continue below `place->ino`, which is the first component. */
+static void descend(struct realm_place *place)
+{
+    place->name += first_name(place).len + 1;
+    place->parent = place->ino;
+    place->ino = 0;
+}
+
+/* Set `place->ino` to the inode of the first component, or to 0. */
 static int look_up(struct rpc_client *rpc,
                    const struct cluster_map *map,
                    struct realm_place *place,
                    struct errmsg *msg)
 {
-    size_t length = strcspn(place->name, "/");
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     struct shard_question question = {
         .shard = map->slot_shard[ino_slot(place->parent)],
@@ -28,26 +46,21 @@ static int look_up(struct rpc_client *rpc,
         .request = &request.base,
         .reply_type = &gabion__attr_reply__descriptor,
     };
-    char copy[NAME_LENGTH_MAX + 1];
     ProtobufCMessage *reply = NULL;
     int rc;
 
-    if (length > NAME_LENGTH_MAX) {
-        errmsg_set(msg, "a name in the path is too long");
-        return -ENAMETOOLONG;
-    }
-    memcpy(copy, place->name, length);
     request.cluster = map->id;
     request.shard = question.shard;
     request.parent = place->parent;
-    request.name = (ProtobufCBinaryData){ length, (uint8_t *)copy };
+    request.name = first_name(place);
     place->ino = 0;
     rc = shard_ask(rpc, map, &question, &reply, msg);
     if (rc == 0) {
         const Gabion__Attr *attr = ((const Gabion__AttrReply *)reply)->attr;
 
         if (attr == NULL || !S_ISDIR(attr->mode)) {
-            errmsg_set(msg, "%.*s is no directory", (int)length, copy);
+            errmsg_set(msg, "'%.*s' in --path is not a directory",
+                       (int)request.name.len, place->name);
             rc = -ENOTDIR;
         } else {
             place->ino = attr->ino;
@@ -57,35 +70,42 @@ static int look_up(struct rpc_client *rpc,
     return rc == -ENOENT ? 0 : rc;
 }
 
+static int check_names(const char *path, struct errmsg *msg)
+{
+    for (; path != NULL; path = strchr(path + 1, '/')) {
+        if (strcspn(path + 1, "/") > NAME_LENGTH_MAX) {
+            errmsg_set(msg, "a name in --path is longer than %u bytes",
+                       NAME_LENGTH_MAX);
+            return -ENAMETOOLONG;
+        }
+    }
+    return 0;
+}
+
 int realm_find(struct rpc_client *rpc,
                const struct cluster_map *map,
-               const char *path,
+               char *path,
                struct realm_place *ret_place,
                struct errmsg *msg)
 {
-    struct realm_place place = { .ino = ROOT_INO };
-    const char *rest = path;
+    struct realm_place place = { .parent = ROOT_INO, .name = path + 1 };
+    int rc = check_names(path, msg);
 
-    while (*rest != '\0') {
-        int rc;
-
-        if (place.ino == 0) {
-            errmsg_set(msg, "there is no directory %.*s", (int)(rest - path),
-                       path);
-            return -ENOENT;
-        }
-        place.parent = place.ino;
-        place.name = rest + 1;
+    while (rc == 0) {
         rc = look_up(rpc, map, &place, msg);
-        if (rc != 0) {
-            return rc;
+        if (place.ino == 0 || is_last(&place)) {
+            break;
         }
-        rest += 1 + strcspn(place.name, "/");
+        descend(&place);
+    }
+    if (rc != 0) {
+        return rc;
     }
     if (place.ino != 0 && ino_realm(place.ino) == ino_realm(place.parent)) {
         errmsg_set(msg,
-                   "%s is there, but was not made for a client: take a name "
-                   "that is free, and move there what the client shall have",
+                   "%s exists, but is not the directory of an existing client: "
+                   "choose a new "
+                   "path and move the files there",
                    path);
         return -EEXIST;
     }
@@ -93,27 +113,27 @@ int realm_find(struct rpc_client *rpc,
     return 0;
 }
 
-/* ------------------------------------------------------------------- making */
+/* ----------------------------------------------------------------- creating */
 
 /* A session of this program at one shard. */
-struct maker {
+struct shard_session {
     struct rpc_client *rpc;        /* borrowed */
     const struct cluster_map *map; /* borrowed */
     uint32_t shard;
-    uint64_t session;  /* 0: none yet */
+    uint64_t number;   /* 0: none yet */
     uint64_t sequence; /* of the last op */
 };
 
 /* Have the shard apply an op. `*ret_ino`: OpResult.ino. Errors: those of
- * shard_ask() and of the op, told in `msg` */
-static int submit(struct maker *maker,
+ * shard_ask() and of the op, described in `msg` */
+static int submit(struct shard_session *session,
                   Gabion__Op *op,
                   uint64_t *ret_ino,
                   struct errmsg *msg)
 {
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
     struct shard_question question = {
-        .shard = maker->shard,
+        .shard = session->shard,
         .method = "/gabion.Meta/Submit",
         .request = &request.base,
         .reply_type = &gabion__submit_reply__descriptor,
@@ -122,14 +142,14 @@ static int submit(struct maker *maker,
     ProtobufCMessage *message = NULL;
     int rc;
 
-    op->session = maker->session;
-    op->sequence = ++maker->sequence;
+    op->session = session->number;
+    op->sequence = ++session->sequence;
     op->now_ns = clock_real_ns();
-    request.cluster = maker->map->id;
-    request.shard = maker->shard;
+    request.cluster = session->map->id;
+    request.shard = session->shard;
     request.op = &op;
     request.n_op = 1;
-    rc = shard_ask(maker->rpc, maker->map, &question, &message, msg);
+    rc = shard_ask(session->rpc, session->map, &question, &message, msg);
     if (rc != 0) {
         return rc;
     }
@@ -138,13 +158,14 @@ static int submit(struct maker *maker,
     if (rc == 0) {
         *ret_ino = reply->result[0]->ino;
     } else {
-        errmsg_set(msg, "the directory cannot be made: %s", err_text(rc));
+        errmsg_set(msg, "cannot create the client's directory: %s",
+                   err_text(rc));
     }
     protobuf_c_message_free_unpacked(message, NULL);
     return rc;
 }
 
-static int open_session(struct maker *maker, struct errmsg *msg)
+static int open_session(struct shard_session *session, struct errmsg *msg)
 {
     Gabion__OpenSession body;
     Gabion__Op op = GABION__OP__INIT;
@@ -154,11 +175,11 @@ static int open_session(struct maker *maker, struct errmsg *msg)
     body.host = host;
     op.body_case = GABION__OP__BODY_OPEN_SESSION;
     op.open_session = &body;
-    return submit(maker, &op, &maker->session, msg);
+    return submit(session, &op, &session->number, msg);
 }
 
-/* It would end by itself, some seconds later. */
-static void close_session(struct maker *maker)
+/* Failure is harmless: the session expires within seconds. */
+static void close_session(struct shard_session *session)
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -166,18 +187,18 @@ static void close_session(struct maker *maker)
     uint64_t ino;
     int rc;
 
-    if (maker->session == 0) {
+    if (session->number == 0) {
         return;
     }
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
-    rc = submit(maker, &op, &ino, &msg);
+    rc = submit(session, &op, &ino, &msg);
     if (rc != 0) {
         log_debug("session not closed error=%s", err_text(rc));
     }
 }
 
-static int reserve_ino(struct maker *maker,
+static int reserve_ino(struct shard_session *session,
                        uint64_t *ret_ino,
                        struct errmsg *msg)
 {
@@ -187,54 +208,81 @@ static int reserve_ino(struct maker *maker,
     body.count = 1;
     op.body_case = GABION__OP__BODY_RESERVE_INODES;
     op.reserve_inodes = &body;
-    return submit(maker, &op, ret_ino, msg);
+    return submit(session, &op, ret_ino, msg);
 }
 
-static int create(struct maker *maker,
-                  uint64_t ino,
-                  const struct realm_place *place,
+/* Create the first component of `place`, in the slot of its parent, and set
+ * `place->ino`. */
+static int create(struct shard_session *session,
+                  uint32_t realm,
+                  const struct realm_owner *owner,
+                  struct realm_place *place,
                   struct errmsg *msg)
 {
     Gabion__Create body = GABION__CREATE__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    char *name = strdup(place->name);
-    uint64_t none;
-    int rc;
-
-    if (name == NULL) {
-        errmsg_set(msg, "out of memory");
-        return -ENOMEM;
-    }
-    body.parent = place->parent;
-    body.name = (ProtobufCBinaryData){ strlen(name), (uint8_t *)name };
-    body.ino = ino;
-    body.mode = S_IFDIR | 0755;
-    body.exclusive = true;
-    op.body_case = GABION__OP__BODY_CREATE;
-    op.create = &body;
-    rc = submit(maker, &op, &none, msg);
-    free(name);
-    return rc;
-}
-
-/* In the shard and slot of the parent. */
-static int make(struct maker *maker,
-                uint32_t realm,
-                struct realm_place *place,
-                struct errmsg *msg)
-{
-    uint64_t first;
     uint64_t ino;
-    int rc = reserve_ino(maker, &first, msg);
+    int rc = reserve_ino(session, &ino, msg);
 
     if (rc != 0) {
         return rc;
     }
-    ino = ino_in_realm(ino_make(ino_slot(place->parent), ino_sequence(first)),
-                       realm);
-    rc = create(maker, ino, place, msg);
+    body.parent = place->parent;
+    body.name = first_name(place);
+    body.ino = ino_in_realm(
+        ino_make(ino_slot(place->parent), ino_sequence(ino)), realm);
+    body.mode = S_IFDIR | owner->mode;
+    body.uid = owner->uid;
+    body.gid = owner->gid;
+    body.exclusive = true;
+    op.body_case = GABION__OP__BODY_CREATE;
+    op.create = &body;
+    rc = submit(session, &op, &ino, msg);
     if (rc == 0) {
-        place->ino = ino;
+        place->ino = body.ino;
+    }
+    return rc;
+}
+
+/* Like create(), in a session of its own. Sessions are opened at shard 0 first,
+ * which assigns their number. */
+static int create_in_session(struct shard_session first,
+                             uint32_t realm,
+                             const struct realm_owner *owner,
+                             struct realm_place *place,
+                             struct errmsg *msg)
+{
+    struct shard_session other = first;
+    struct shard_session *session = &first;
+    int rc = open_session(&first, msg);
+
+    other.shard = first.map->slot_shard[ino_slot(place->parent)];
+    if (rc == 0 && other.shard != 0) {
+        session = &other;
+        other.number = first.number;
+        rc = open_session(&other, msg);
+    }
+    if (rc == 0) {
+        rc = create(session, realm, owner, place, msg);
+    }
+    close_session(&other);
+    close_session(&first);
+    return rc;
+}
+
+/* Create the first component of `place` as an ordinary directory, unless that
+ * has been done concurrently. */
+static int create_ancestor(struct shard_session session,
+                           struct realm_place *place,
+                           struct errmsg *msg)
+{
+    static const struct realm_owner root = { .mode = 0755 };
+    uint32_t realm = ino_realm(place->parent);
+    int rc = create_in_session(session, realm, &root, place, msg);
+
+    if (rc == -EEXIST && look_up(session.rpc, session.map, place, NULL) == 0 &&
+        place->ino != 0 && ino_realm(place->ino) == realm) {
+        return 0;
     }
     return rc;
 }
@@ -242,26 +290,19 @@ static int make(struct maker *maker,
 int realm_make(struct rpc_client *rpc,
                const struct cluster_map *map,
                uint32_t realm,
+               const struct realm_owner *owner,
                struct realm_place *place,
                struct errmsg *msg)
 {
-    struct maker first = { .rpc = rpc, .map = map };
-    struct maker there = { .rpc = rpc,
-                           .map = map,
-                           .shard = map->slot_shard[ino_slot(place->parent)] };
-    struct maker *maker = there.shard == 0 ? &first : &there;
-    int rc = open_session(&first, msg);
+    const struct shard_session session = { .rpc = rpc, .map = map };
 
-    if (rc == 0 && maker == &there) {
-        there.session = first.session;
-        rc = open_session(&there, msg);
+    while (!is_last(place)) {
+        int rc = create_ancestor(session, place, msg);
+
+        if (rc != 0) {
+            return rc;
+        }
+        descend(place);
     }
-    if (rc == 0) {
-        rc = make(maker, realm, place, msg);
-    }
-    if (maker == &there) {
-        close_session(&there);
-    }
-    close_session(&first);
-    return rc;
+    return create_in_session(session, realm, owner, place, msg);
 }

@@ -1,5 +1,5 @@
-/* The directories that clients are confined to: finding them, and making new
- * ones (proto/ino.h). */
+/* Finding and creating the directory to which a client is confined. Such a
+ * directory is the root of a realm (proto/ino.h). */
 #pragma once
 
 #include <stdint.h>
@@ -8,29 +8,38 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
+/* The result of a path lookup. */
 struct realm_place {
-    uint64_t parent;  /* inode of the parent directory */
-    const char *name; /* borrowed from the path */
-    uint64_t ino;     /* its inode; 0: it does not exist yet */
+    uint64_t ino;    /* the directory's inode; 0: it does not exist yet */
+    uint64_t parent; /* its closest ancestor that exists */
+    char *name;      /* borrowed: the part of the path below `parent` */
 };
 
-/* Look up a client's directory or, if it does not exist, its parent. `path` has
- * the form "/home/ann", without extra slashes.
+/* The owner and permissions of a new directory. */
+struct realm_owner {
+    uint32_t uid, gid, mode;
+};
+
+/* Look up a client's directory, as far as its path exists. `path` has the form
+ * "/home/ann", without extra slashes.
  *
- * Errors, described in `msg`: -ENOENT, -ENOTDIR for an ancestor; -EEXIST the
- * path exists but was not created for a client; those of shard_ask() */
+ * Errors, described in `msg`: -ENOTDIR; -ENAMETOOLONG; -EEXIST the path exists
+ * but was not created for a client; those of shard_ask() */
 MUST_CHECK int realm_find(struct rpc_client *rpc,
                           const struct cluster_map *map,
-                          const char *path,
+                          char *path,
                           struct realm_place *ret_place,
                           struct errmsg *msg);
 
-/* Create the directory as the root of `realm`, owned by root with mode 0755.
+/* Create the directory as the root of `realm`, and update `place`. Missing
+ * ancestors are created too, owned by root with mode 0755, and remain after a
+ * failure.
  *
- * Errors, described in `msg`: -EEXIST the name was created concurrently; those
- * of shard_ask() */
+ * Errors, described in `msg`: -EEXIST the directory was created concurrently;
+ * those of realm_find() */
 MUST_CHECK int realm_make(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           uint32_t realm,
+                          const struct realm_owner *owner,
                           struct realm_place *place,
                           struct errmsg *msg);

@@ -212,6 +212,12 @@ static const struct {
     { { "backup", "-", "--cluster=a:1" }, "'-'" },
     { { "scrub", "--allow", "--cluster=a:1" }, "'--allow'" },
     { { "node", "join", "a", "b" }, "join token" },
+    { { "client", "add", "pc", "f", "--owner=no such user" },
+      "invalid --owner" },
+    { { "client", "add", "pc", "f", "--owner=1:" }, "invalid --owner" },
+    { { "client", "add", "pc", "f", "--owner=4294967295" }, "invalid --owner" },
+    { { "client", "add", "pc", "f", "--authority=g", "--owner=1" },
+      "needs --path" },
     { { "client" }, "missing subcommand" },
     { { "client", "add", "a b", "--cluster=a:1" }, "client name 'a b'" },
     { { "client", "add", "pc", "f", "--cluster=a:1" }, "--authority" },
@@ -313,6 +319,31 @@ START_TEST(clients_are_confined)
 }
 END_TEST
 
+static const struct {
+    const char *text;
+    uint32_t uid, gid;
+} owners[] = { { "1000", 1000, 1000 },
+               { "1000:50", 1000, 50 },
+               { "root:7", 0, 7 },
+               { "7:root", 7, 0 } };
+
+START_TEST(owners_are_names_or_numbers)
+{
+    const char *const words[] = { "client",    "add",           "a",
+                                  "f",         "--authority=g", "--cluster=a",
+                                  "--path=/a", "--owner",       owners[_i].text,
+                                  NULL };
+    struct arguments arguments;
+    struct errmsg msg;
+
+    ck_assert_msg(parse(words, &arguments, &msg) == 0, "%s", msg.text);
+    ck_assert(arguments.has_owner);
+    ck_assert_uint_eq(arguments.uid, owners[_i].uid);
+    ck_assert_uint_eq(arguments.gid, owners[_i].gid);
+    arguments_clear(&arguments);
+}
+END_TEST
+
 START_TEST(limits_that_are_not_given_are_not_set)
 {
     static const char *const words[][ARGS_MAX] = {
@@ -346,6 +377,7 @@ int main(void)
     tcase_add_loop_test(tcase, help_is_about_what_was_asked, 0, N(topics));
     tcase_add_test(tcase, cluster_is_that_of_the_environment);
     tcase_add_test(tcase, clients_are_confined);
+    tcase_add_loop_test(tcase, owners_are_names_or_numbers, 0, N(owners));
     tcase_add_test(tcase, limits_that_are_not_given_are_not_set);
     tcase_add_loop_test(tcase, bad_command_lines_are_refused, 0, N(bad));
     suite_add_tcase(suite, tcase);
