@@ -24,13 +24,14 @@ echo "building"
 lintian --fail-on error,warning "$work"/packages/*.changes >"$work/said" 2>&1 || fail "lintian complains"
 
 echo "a bare Debian"
-# As any Debian 12; libraft is in its backports, which scripts/setup has added here.
-# What the packages depend on is fetched, for the container has no network, not installed.
+# The packages' dependencies are downloaded now, because the container has no network.
+commands "echo 'deb " >"$work/backports"
 mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=cleanup/apt \
     --aptopt='Acquire::Check-Valid-Until "false"' --aptopt='APT::Get::Assume-Yes "true"' \
     --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server}_*.deb) /srv" \
+    --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
     --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only /srv/gabion-*.deb"' \
-    bookworm "$root" /etc/apt/sources.list.d/*.sources >"$work/said" 2>&1 || {
+    bookworm "$root" >"$work/said" 2>&1 || {
     grep -qE "Could not (resolve|connect)|Temporary failure" "$work/said" || fail "cannot make a Debian"
     echo "SKIP: Debian's packages cannot be reached"
     exit 77
@@ -60,6 +61,15 @@ until inside gabion status --cluster host1 --identity /etc/gabion/admin.pem >"$w
 done
 ! inside gabion status --cluster host1 >"$work/said" 2>&1 || fail "whoever has no identity is let in"
 
+{
+    commands "export GABION_IDENTITY" | head -n 1
+    commands "gabion client add ann"
+    echo 'mkdir /mnt/ann && mount -t gabion host1,host2:/home/ann /mnt/ann -o identity=/srv/ann.pem'
+    echo 'setpriv --reuid=1000 --regid=1000 --clear-groups touch /mnt/ann/file && umount /mnt/ann'
+} >"$root/srv/ann"
+inside sh -euc 'cd /srv; . ./ann; test -e /mnt/gabion/home/ann/file' >"$work/said" 2>&1 ||
+    fail "a client with its own directory"
+
 echo "units and pages"
 inside sh -c 'systemd-analyze verify --man=no gabion-storaged@1.service /usr/share/doc/gabion-client/examples/mnt-gabion.*mount' \
     >"$work/said" 2>&1 || fail "systemd-analyze verify complains"
@@ -73,6 +83,7 @@ echo "shutdown and boot"
 inside cp -r /usr/share/doc /mnt/gabion/
 power_off 120
 boot
+inside timeout 120 systemctl start mnt-gabion.mount || fail "no mount after the boot"
 [ -z "$(inside systemctl --failed --no-legend)" ] || fail "after the boot: $(inside systemctl --failed)"
 inside diff -r --no-dereference /usr/share/doc /mnt/gabion/doc >"$work/said" || fail "what was copied before the shutdown is not there"
 
