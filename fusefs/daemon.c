@@ -58,7 +58,8 @@ static _Noreturn void wait_for_report(int fd, pid_t child)
 
         (void)waitpid(child, &status, 0);
         (void)fprintf(stderr,
-                      "gabion-fusefs: ended while mounting (wait status %#x)\n",
+                      "gabion-fusefs: the client process died while mounting "
+                      "(wait status %#x)\n",
                       (unsigned)status);
         _exit(DAEMON_EXIT_MOUNT);
     }
@@ -88,12 +89,12 @@ int daemon_start(struct daemon *daemon, bool foreground, struct errmsg *msg)
         return 0;
     }
     if (pipe2(fds, O_CLOEXEC) != 0) {
-        errmsg_set(msg, "cannot make a pipe: %s", err_text(errno));
+        errmsg_set(msg, "cannot create a pipe: %s", err_text(errno));
         return -errno;
     }
     pid = fork();
     if (pid < 0) {
-        errmsg_set(msg, "cannot go to the background: %s", err_text(errno));
+        errmsg_set(msg, "cannot fork: %s", err_text(errno));
         return -errno;
     }
     if (pid > 0) {
@@ -183,7 +184,7 @@ void daemon_ready(struct daemon *daemon, bool has_log_file)
         return;
     }
     if (chdir("/") != 0) {
-        log_debug("cannot leave the current directory");
+        log_debug("cannot change directory to /");
     }
     null = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (null >= 0) {

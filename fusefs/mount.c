@@ -334,13 +334,13 @@ static void unmount_busy(struct mount *mount)
                  mount->mountpoint);
         return;
     }
-    log_warn("unmounting although programs use the mount mountpoint=%s",
-             mount->mountpoint);
+    log_warn("mount is busy, detaching it mountpoint=%s", mount->mountpoint);
     (void)run_on_mount(program, file_system, mount->own.path);
     if (!unmount(mount, true)) {
-        log_warn("the mount stays, disconnected: remove the mounts below it, "
-                 "then run 'fusermount3 -u' mountpoint=%s",
-                 mount->own.path);
+        log_warn(
+            "cannot detach the mount, it is now disconnected: unmount the "
+            "filesystems below it, then run 'fusermount3 -u' mountpoint=%s",
+            mount->own.path);
     }
 }
 
@@ -431,7 +431,7 @@ static void write_metrics(void *context, FILE *page)
         .seconds = "gabion_fuse_request_seconds",
         .errors = "gabion_fuse_request_errors_total",
         .label = "operation",
-        .help = "Requests of the kernel",
+        .help = "FUSE requests from the kernel",
     };
     struct mount *mount = context;
 
@@ -454,7 +454,7 @@ static void start_metrics(struct mount *mount)
     }
     if (metric_table_new(&mount->ops.channel.requests) != 0 ||
         metrics_http_start(&config, &mount->metrics, &msg) != 0) {
-        log_warn("no metrics are served error=\"%s\"", msg.text);
+        log_warn("cannot start the metrics endpoint error=\"%s\"", msg.text);
     }
 }
 
@@ -580,7 +580,7 @@ int mount_run(const struct options *options,
     fs_cancel_waits(mount.ops.client); /* they are requests of the session */
     detach(&mount);
     if (rc != 0) {
-        log_error("serving the mount failed error=%s", err_text(rc));
+        log_error("FUSE request loop failed error=%s", err_text(rc));
     }
     rc = fs_disconnect(mount.ops.client) != 0 || rc != 0;
     log_info("unmounted mountpoint=%s", mountpoint);

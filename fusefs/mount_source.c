@@ -38,17 +38,23 @@ static int complete_address(const char *text,
     bool has_port = n > 0 && text[n] == ':';
 
     if (n == 0 || (text[n] != '\0' && !has_port)) {
-        errmsg_set(msg, "'%s' in the source is not an address", text);
+        errmsg_set(msg,
+                   "'%s' in the source is not a valid address; use HOST[:PORT]",
+                   text);
         return -EINVAL;
     }
     if (has_port && strchr(text + n + 1, ':') != NULL) {
-        errmsg_set(msg, "'%s' in the source: IPv6 addresses go into brackets",
+        errmsg_set(msg,
+                   "'%s' in the source: put IPv6 addresses in brackets, as in "
+                   "[::1]:7700",
                    text);
         return -EINVAL;
     }
     if (has_port && !is_port(text + n + 1)) {
-        errmsg_set(msg, "'%s' in the source: the port is not in 1..65535",
-                   text);
+        errmsg_set(
+            msg,
+            "'%s' in the source: the port must be a number from 1 to 65535",
+            text);
         return -EINVAL;
     }
     *ret_address = NULL;
@@ -82,7 +88,7 @@ static int parse_hosts(char *hosts,
         int rc;
 
         if (*n_seeds == NODES_MAX) {
-            errmsg_set(msg, "the source names more than %u nodes", NODES_MAX);
+            errmsg_set(msg, "the source lists more than %u nodes", NODES_MAX);
             return -EINVAL;
         }
         rc = complete_address(host, &seeds[*n_seeds], msg);

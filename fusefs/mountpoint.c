@@ -168,8 +168,8 @@ static int check_device(struct errmsg *msg)
         return 0;
     }
     errmsg_set(msg,
-               "%s is missing: load the kernel's module with "
-               "'modprobe fuse', or give the device to this container",
+               "%s is missing: load the kernel module with 'modprobe fuse', or "
+               "pass the device to this container",
                FUSE_DEVICE);
     return -ENODEV;
 }
@@ -202,8 +202,8 @@ static int check_directory(const char *given,
     rc = nonempty ? 0 : check_empty(path);
     if (rc == -ENOTEMPTY) {
         errmsg_set(msg,
-                   "mountpoint %s is not empty; -o nonempty mounts over "
-                   "what is there",
+                   "mountpoint %s is not empty; use -o nonempty to mount over "
+                   "its contents",
                    given);
     } else if (rc != 0) {
         errmsg_set(msg, "mountpoint %s: %s", given, err_text(rc));
@@ -221,8 +221,8 @@ int mountpoint_check(const char *path,
 
     if (real == NULL && errno == ENOTCONN) {
         errmsg_set(msg,
-                   "mountpoint %s: a mount whose program has died is in "
-                   "the way; remove it with 'fusermount3 -u %s'",
+                   "mountpoint %s: stale mount, its client process has died; "
+                   "unmount it with 'fusermount3 -u %s'",
                    path, path);
         return -ENOTCONN;
     }

@@ -48,7 +48,8 @@ static int set_path(void *field, const char *value, struct errmsg *msg)
     }
     dir = getcwd(NULL, 0);
     if (dir == NULL) {
-        errmsg_set(msg, "'%s' is in no directory: %s", value, err_text(errno));
+        errmsg_set(msg, "cannot resolve the relative path '%s': %s", value,
+                   err_text(errno));
         return -EINVAL;
     }
     if (asprintf(&path, "%s/%s", dir, value) >= 0) {
@@ -76,7 +77,7 @@ static int set_timeout(void *field, const char *value, struct errmsg *msg)
     int rc = set_duration(field, value, msg);
 
     if (rc == 0 && *ms < TIMEOUT_MIN_MS) {
-        errmsg_set(msg, "'%s' is too short: at least 1s", value);
+        errmsg_set(msg, "'%s' is too short; the minimum is 1s", value);
         rc = -EINVAL;
     }
     return rc;
@@ -124,7 +125,7 @@ static int set_bool(void *field, const char *value, struct errmsg *msg)
     bool parsed = true;
 
     if (value != NULL && config_parse_bool(value, &parsed) != 0) {
-        errmsg_set(msg, "'%s' is neither yes nor no", value);
+        errmsg_set(msg, "'%s' is not a boolean; use yes or no", value);
         return -EINVAL;
     }
     *(bool *)field = parsed;
@@ -161,7 +162,9 @@ static int set_cache_size(void *field, const char *value, struct errmsg *msg)
 static int set_log_level(void *field, const char *value, struct errmsg *msg)
 {
     if (log_level_parse(value, field) != 0) {
-        errmsg_set(msg, "'%s' is none of error, warn, info, debug", value);
+        errmsg_set(msg,
+                   "'%s' is not a log level; use error, warn, info or debug",
+                   value);
         return -EINVAL;
     }
     return 0;
@@ -175,17 +178,16 @@ static int set_metrics(void *field, const char *value, struct errmsg *msg)
     return metrics_http_parse(value, address, msg);
 }
 
-/* Add an option to a list for the kernel. */
-static int pass_on(char **flags, const char *text)
+int option_list_append(char **list, const char *text)
 {
-    size_t old = strlen(*flags);
-    char *longer = realloc(*flags, old + strlen(text) + 2);
+    const char *old = *list != NULL ? *list : "";
+    char *longer;
 
-    if (longer == NULL) {
+    if (asprintf(&longer, "%s%s%s", old, *old != '\0' ? "," : "", text) < 0) {
         return -ENOMEM;
     }
-    *flags = longer;
-    (void)sprintf(longer + old, "%s%s", old > 0 ? "," : "", text);
+    free(*list);
+    *list = longer;
     return 0;
 }
 
@@ -214,7 +216,8 @@ static int set_noatime(void *field, const char *value, struct errmsg *msg)
     (void)value;
     (void)msg;
     options->atime = ATIME_NONE;
-    return geteuid() == 0 ? pass_on(&options->mount_flags, "noatime") : 0;
+    return geteuid() == 0 ? option_list_append(&options->mount_flags, "noatime")
+                          : 0;
 }
 
 /* -------------------------------------------------------------------- table */
@@ -371,7 +374,7 @@ int option_set(struct options *options,
     const struct option_spec *spec = find_spec(name, strlen(name));
 
     if (spec == NULL || spec->set == NULL) {
-        errmsg_set(msg, "there is no option '%s'", name);
+        errmsg_set(msg, "unknown mount option '%s'", name);
         return -EINVAL;
     }
     return set_field(options, spec, value, msg);
@@ -403,8 +406,9 @@ static int apply_option(struct options *options,
         return rc;
     }
     if (spec->set == NULL) {
-        return spec->form == FORM_IGNORE ? 0
-                                         : pass_on(&options->mount_flags, text);
+        return spec->form == FORM_IGNORE
+                   ? 0
+                   : option_list_append(&options->mount_flags, text);
     }
     rc = set_field(options, spec, value, &why);
     if (rc != 0 && why.text[0] != '\0') {

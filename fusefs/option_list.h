@@ -14,6 +14,10 @@ MUST_CHECK int option_list_apply(struct options *options,
                                  const char *only,
                                  struct errmsg *msg);
 
+/* Append `text` to a comma-separated list on the heap, which may be NULL.
+ * Errors: -ENOMEM */
+MUST_CHECK int option_list_append(char **list, const char *text);
+
 /* Set an option that takes a value. `name` must be a known option.
  * Errors: -EINVAL  invalid value: see `msg`, which omits the option's name
  *         -ENOMEM */

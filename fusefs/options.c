@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/command_line.h"
 #include "common/config.h"
 #include "fusefs/mount_source.h"
 #include "fusefs/option_list.h"
@@ -14,6 +15,10 @@
 #define CACHE_DEFAULT        (256ull << 20)
 #define TTL_DEFAULT_MS       1000
 #define WRITEBACK_DEFAULT_MS 1000
+
+/* The short options, and those that only mount(8) passes to its helpers. */
+#define LETTERS        "dfho:rVw"
+#define HELPER_LETTERS "nN:st:v"
 
 /* ------------------------------------------------------------- client.conf */
 
@@ -74,26 +79,13 @@ static int read_conf(struct options *options, struct errmsg *msg)
 
 /* ------------------------------------------------------------- command line */
 
-/* What the arguments say, before it is interpreted. */
+/* The command line, before the mount options are interpreted. */
 struct arguments {
     const char *positional[2]; /* borrowed from argv */
     size_t n_positional;
     char *list;           /* owned: all -o, joined by commas */
     bool is_mount_helper; /* called by mount(8) */
 };
-
-static int add_list(struct arguments *arguments, const char *text)
-{
-    size_t old = arguments->list != NULL ? strlen(arguments->list) : 0;
-    char *list = realloc(arguments->list, old + strlen(text) + 2);
-
-    if (list == NULL) {
-        return -ENOMEM;
-    }
-    (void)sprintf(list + old, "%s%s", old > 0 ? "," : "", text);
-    arguments->list = list;
-    return 0;
-}
 
 static int add_positional(struct arguments *arguments,
                           const char *text,
@@ -108,133 +100,41 @@ static int add_positional(struct arguments *arguments,
     return 0;
 }
 
-/* A flag of one letter. Errors: -EINVAL there is no such. */
-static int apply_letter(struct options *options,
-                        struct arguments *arguments,
-                        char letter)
+/* `key` and `value` are from command_line_next(). */
+static int apply_argument(struct options *options,
+                          struct arguments *arguments,
+                          int key,
+                          const char *value,
+                          struct errmsg *msg)
 {
-    switch (letter) {
-    case 'f':
-        if (arguments->is_mount_helper) {
-            options->fake = true;
-        } else {
-            options->foreground = true;
-        }
-        return 0;
+    switch (key) {
+    case COMMAND_LINE_OPERAND:
+        return add_positional(arguments, value, msg);
+    case 'o':
+        return option_list_append(&arguments->list, value);
+    case 'r':
+        return option_list_append(&arguments->list, "ro");
+    case 'w':
+        return option_list_append(&arguments->list, "rw");
     case 'd':
         options->foreground = true;
-        return add_list(arguments, "log_level=debug");
+        return option_list_append(&arguments->list, "log_level=debug");
+    case 'f':
+        options->fake = arguments->is_mount_helper;
+        options->foreground |= !arguments->is_mount_helper;
+        return 0;
+    case 's':
+        options->sloppy = true;
+        return 0;
     case 'h':
         options->wants_help = true;
         return 0;
     case 'V':
         options->wants_version = true;
         return 0;
-    case 'r':
-        return add_list(arguments, "ro");
-    case 'w':
-        return add_list(arguments, "rw");
-    case 's':
-        options->sloppy = arguments->is_mount_helper;
-        return arguments->is_mount_helper ? 0 : -EINVAL;
-    case 'n':
-    case 'v':
-        return arguments->is_mount_helper ? 0 : -EINVAL;
-    default:
-        return -EINVAL;
-    }
-}
-
-static int apply_letters(struct options *options,
-                         struct arguments *arguments,
-                         const char *text,
-                         struct errmsg *msg)
-{
-    for (const char *letter = text + 1; *letter != '\0'; letter++) {
-        int rc = apply_letter(options, arguments, *letter);
-
-        if (rc != 0) {
-            errmsg_set(msg, "unknown argument '%s'", text);
-            return rc;
-        }
-    }
-    return 0;
-}
-
-static int apply_long(struct options *options,
-                      struct arguments *arguments,
-                      const char *text,
-                      struct errmsg *msg)
-{
-    static const struct {
-        const char *name;
-        char letter;
-    } longs[] = {
-        { "--foreground", 'f' },
-        { "--debug", 'd' },
-        { "--help", 'h' },
-        { "--version", 'V' },
-    };
-
-    for (size_t i = 0; i < sizeof longs / sizeof *longs; i++) {
-        if (strcmp(text, longs[i].name) == 0) {
-            return apply_letter(options, arguments, longs[i].letter);
-        }
-    }
-    errmsg_set(msg, "unknown argument '%s'", text);
-    return -EINVAL;
-}
-
-/* -o LIST, -oLIST and mount(8)'s -t TYPE, -N NAMESPACE. Returns how many
- * arguments were used, 0 when it is something else. */
-static int take_valued(struct arguments *arguments,
-                       int n_left,
-                       char *const *argv,
-                       struct errmsg *msg)
-{
-    const char *text = argv[0];
-    bool is_list = text[1] == 'o';
-    bool is_ignored =
-        arguments->is_mount_helper && (text[1] == 't' || text[1] == 'N');
-    const char *value = text[2] != '\0' ? text + 2 : argv[1];
-    int rc;
-
-    if (!is_list && !is_ignored) {
+    default: /* mount(8)'s -n, -v, -t TYPE and -N NAMESPACE */
         return 0;
     }
-    if (text[2] == '\0' && n_left < 2) {
-        errmsg_set(msg, "%s needs a value", text);
-        return -EINVAL;
-    }
-    rc = is_list ? add_list(arguments, value) : 0;
-    if (rc != 0) {
-        return rc;
-    }
-    return text[2] != '\0' ? 1 : 2;
-}
-
-static int parse_argument(struct options *options,
-                          struct arguments *arguments,
-                          int n_left,
-                          char *const *argv,
-                          struct errmsg *msg)
-{
-    const char *text = argv[0];
-    int rc;
-
-    if (text[0] != '-' || text[1] == '\0') {
-        rc = add_positional(arguments, text, msg);
-    } else if (text[1] == '-') {
-        rc = apply_long(options, arguments, text, msg);
-    } else {
-        int used = take_valued(arguments, n_left, argv, msg);
-
-        if (used != 0) {
-            return used;
-        }
-        rc = apply_letters(options, arguments, text, msg);
-    }
-    return rc == 0 ? 1 : rc;
 }
 
 static int parse_arguments(struct options *options,
@@ -243,19 +143,30 @@ static int parse_arguments(struct options *options,
                            char *const *argv,
                            struct errmsg *msg)
 {
-    const char *slash = argc > 0 ? strrchr(argv[0], '/') : NULL;
-    const char *name = slash != NULL ? slash + 1 : argc > 0 ? argv[0] : "";
+    static const struct option long_options[] = {
+        { "foreground", no_argument, NULL, 'f' },
+        { "debug", no_argument, NULL, 'd' },
+        { "help", no_argument, NULL, 'h' },
+        { "version", no_argument, NULL, 'V' },
+        { 0 },
+    };
+    struct command_line line;
+    int key;
 
-    arguments->is_mount_helper = strncmp(name, "mount.", 6) == 0;
-    for (int i = 1; i < argc;) {
-        int used = parse_argument(options, arguments, argc - i, argv + i, msg);
+    arguments->is_mount_helper =
+        argc > 0 && strncmp(basename(argv[0]), "mount.", 6) == 0;
+    command_line_init(&line, argc, argv,
+                      arguments->is_mount_helper ? LETTERS HELPER_LETTERS
+                                                 : LETTERS,
+                      long_options);
+    while ((key = command_line_next(&line, msg)) > 0) {
+        int rc = apply_argument(options, arguments, key, line.value, msg);
 
-        if (used < 0) {
-            return used;
+        if (rc != 0) {
+            return rc;
         }
-        i += used;
     }
-    return 0;
+    return key;
 }
 
 static int take_positional(struct options *options,

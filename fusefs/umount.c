@@ -94,8 +94,8 @@ static bool save(const char *dir, struct server *ret_server)
         return true;
     }
     (void)fprintf(stderr,
-                  "umount: %s: %s; it is still mounted ('umount -l' gives up "
-                  "what is not saved)\n",
+                  "umount: %s: %s; it is still mounted ('umount -l' unmounts "
+                  "it and may lose the unsaved changes)\n",
                   dir, answer);
     return false;
 }

@@ -85,14 +85,15 @@ int confines_find(const struct client_config *settings,
     ret_confines->depth = count_names(own->path);
     ret_confines->rest = strip(settings->subdir, own->path + 1);
     if (ret_confines->rest == NULL) {
-        errmsg_set(msg,
-                   "this client may mount %s, and what is below it, but not "
-                   "/%s",
-                   own->path, settings->subdir);
+        errmsg_set(
+            msg, "this client may mount %s and its subdirectories, but not /%s",
+            own->path, settings->subdir);
         return -EACCES;
     }
     if (own->root == 0) {
-        errmsg_set(msg, "%s has not been made: add this client again",
+        errmsg_set(msg,
+                   "the client's directory %s was not created; run 'gabion "
+                   "client add' again",
                    own->path);
         return -EACCES;
     }

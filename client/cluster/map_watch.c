@@ -4,15 +4,15 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/worker.h"
 #include "proto/map_follow.h"
 
 #include "client/cluster/own_identity.h"
 
-/* Until a map that could not be followed is tried again. */
+/* Delay before a map that could not be applied is tried again. */
 #define REFUSED_MS 3000
 
 /* How long map_watch_confirm() waits, and how often. */
@@ -20,131 +20,95 @@
 #define CONFIRM_PERIOD_MS 10000
 
 struct map_watch {
-    map_watch_follow hand_on;
-    void *context;           /* borrowed, for hand_on */
-    struct own_identity own; /* the thread's */
-    pthread_t thread;
-    struct map_follow follow; /* the thread's */
-    struct cluster_map *map;  /* counted; the thread's: the newest */
-    uint64_t refused; /* the thread's: version that could not be followed */
-    pthread_mutex_t lock;
-    pthread_cond_t over;
-    bool is_over;        /* guarded by lock, as all below */
-    uint64_t n_asked;    /* questions begun */
-    uint64_t answered;   /* the last of them that got an answer */
-    int64_t confirm_ms;  /* when map_watch_confirm() may wait again */
-    pthread_cond_t told; /* `answered` has grown */
+    map_watch_follow apply;
+    void *context; /* borrowed, for apply */
+    struct worker worker;
+
+    /* Used by the worker only. */
+    struct own_identity own;
+    struct map_follow follow;
+    struct cluster_map *map; /* counted: the newest */
+    uint64_t refused;        /* version that could not be applied */
+
+    pthread_mutex_t lock;   /* guards all below */
+    uint64_t n_requests;    /* map requests begun */
+    uint64_t last_replied;  /* the latest of them that got a reply */
+    int64_t confirm_ms;     /* when map_watch_confirm() may wait again */
+    pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
 };
 
-static bool is_over(void *context)
+static bool is_stopping(void *context)
 {
-    struct map_watch *watch = context;
-    bool is_over;
+    const struct map_watch *watch = context;
 
-    (void)pthread_mutex_lock(&watch->lock);
-    is_over = watch->is_over;
-    (void)pthread_mutex_unlock(&watch->lock);
-    return is_over;
+    return worker_is_stopping(&watch->worker);
 }
 
-static void rest(struct map_watch *watch, int64_t rest_ms)
+/* Apply the newer map, taking over its reference. A failure is logged once per
+ * version. Returns the delay until the next request. */
+static int64_t apply_map(struct map_watch *watch,
+                         struct cluster_map *newer,
+                         int64_t delay_ms)
 {
-    int64_t until_ms = clock_mono_ms() + rest_ms;
-
-    (void)pthread_mutex_lock(&watch->lock);
-    while (!watch->is_over &&
-           clock_cond_wait(&watch->over, &watch->lock, until_ms)) {
-    }
-    (void)pthread_mutex_unlock(&watch->lock);
-}
-
-static void note_question(struct map_watch *watch)
-{
-    (void)pthread_mutex_lock(&watch->lock);
-    watch->n_asked++;
-    (void)pthread_mutex_unlock(&watch->lock);
-}
-
-static void note_answer(struct map_watch *watch)
-{
-    (void)pthread_mutex_lock(&watch->lock);
-    watch->answered = watch->n_asked;
-    (void)pthread_cond_broadcast(&watch->told);
-    (void)pthread_mutex_unlock(&watch->lock);
-}
-
-/* Takes over the newer map. One that cannot be followed comes again after a
- * rest; it is told of once. Returns how long to rest. */
-static int64_t take(struct map_watch *watch,
-                    struct cluster_map *newer,
-                    int64_t rest_ms)
-{
-    int rc = watch->hand_on(watch->context, newer);
+    int rc = watch->apply(watch->context, newer);
 
     if (rc == 0) {
-        log_info("follows the cluster map version=%llu",
+        log_info("cluster map updated version=%llu",
                  (unsigned long long)newer->version);
         cluster_map_unref(watch->map);
         watch->map = newer;
-        return rest_ms;
+        return delay_ms;
     }
     if (newer->version != watch->refused) {
-        log_warn("cannot follow the cluster map version=%llu error=%s",
-                 (unsigned long long)newer->version, err_text(rc));
+        log_warn(
+            "cannot apply the new cluster map, retrying version=%llu error=%s",
+            (unsigned long long)newer->version, err_text(rc));
         watch->refused = newer->version;
     }
     cluster_map_unref(newer);
     return REFUSED_MS;
 }
 
-static void *run(void *context)
+/* A worker_step. */
+static int64_t poll_map(void *context)
 {
     struct map_watch *watch = context;
+    struct cluster_map *newer;
+    int64_t delay_ms;
+    int rc;
 
-    while (!is_over(watch)) {
-        struct cluster_map *newer;
-        int64_t rest_ms;
-        int rc;
-
-        own_identity_look(&watch->own, watch->map);
-        note_question(watch);
-        rc = map_follow_step(&watch->follow, watch->map, &newer, &rest_ms);
-        if (rc == 0) {
-            rest_ms = take(watch, newer, rest_ms);
-        }
-        if (rc == 0 || rc == -EAGAIN) {
-            note_answer(watch);
-        }
-        rest(watch, rest_ms);
+    own_identity_look(&watch->own, watch->map);
+    (void)pthread_mutex_lock(&watch->lock);
+    watch->n_requests++;
+    (void)pthread_mutex_unlock(&watch->lock);
+    rc = map_follow_step(&watch->follow, watch->map, &newer, &delay_ms);
+    if (rc == 0) {
+        delay_ms = apply_map(watch, newer, delay_ms);
     }
-    return NULL;
+    if (rc == 0 || rc == -EAGAIN) {
+        (void)pthread_mutex_lock(&watch->lock);
+        watch->last_replied = watch->n_requests;
+        (void)pthread_cond_broadcast(&watch->replied);
+        (void)pthread_mutex_unlock(&watch->lock);
+    }
+    return delay_ms;
 }
 
 void map_watch_confirm(struct map_watch *watch)
 {
     int64_t now_ms = clock_mono_ms();
-    uint64_t n_asked;
+    uint64_t n_requests;
 
     (void)pthread_mutex_lock(&watch->lock);
-    n_asked = watch->n_asked;
+    n_requests = watch->n_requests;
     if (now_ms >= watch->confirm_ms) {
-        while (
-            watch->answered <= n_asked && !watch->is_over &&
-            clock_cond_wait(&watch->told, &watch->lock, now_ms + CONFIRM_MS)) {
+        while (watch->last_replied <= n_requests && !is_stopping(watch) &&
+               clock_cond_wait(&watch->replied, &watch->lock,
+                               now_ms + CONFIRM_MS)) {
         }
         watch->confirm_ms = clock_mono_ms() + CONFIRM_PERIOD_MS;
     }
     (void)pthread_mutex_unlock(&watch->lock);
-}
-
-static void free_watch(struct map_watch *watch)
-{
-    own_identity_close(&watch->own);
-    cluster_map_unref(watch->map);
-    (void)pthread_cond_destroy(&watch->told);
-    (void)pthread_cond_destroy(&watch->over);
-    (void)pthread_mutex_destroy(&watch->lock);
-    free(watch);
 }
 
 int map_watch_new(struct rpc_client *rpc,
@@ -161,18 +125,17 @@ int map_watch_new(struct rpc_client *rpc,
         return -ENOMEM;
     }
     (void)pthread_mutex_init(&watch->lock, NULL);
-    clock_cond_init(&watch->over);
-    clock_cond_init(&watch->told);
-    watch->hand_on = follow;
+    clock_cond_init(&watch->replied);
+    watch->apply = follow;
     watch->context = context;
-    own_identity_init(&watch->own, identity, rpc, is_over, watch);
+    own_identity_init(&watch->own, identity, rpc, is_stopping, watch);
     watch->map = cluster_map_ref(map);
     watch->follow.rpc = rpc;
-    watch->follow.is_over = is_over;
+    watch->follow.is_over = is_stopping;
     watch->follow.context = watch;
-    rc = -pthread_create(&watch->thread, NULL, run, watch);
+    rc = worker_start(&watch->worker, "map-watch", poll_map, watch, 0);
     if (rc != 0) {
-        free_watch(watch);
+        map_watch_free(watch);
         return rc;
     }
     *ret_watch = watch;
@@ -184,11 +147,14 @@ void map_watch_free(struct map_watch *watch)
     if (watch == NULL) {
         return;
     }
+    worker_request_stop(&watch->worker);
     (void)pthread_mutex_lock(&watch->lock);
-    watch->is_over = true;
-    (void)pthread_cond_signal(&watch->over);
-    (void)pthread_cond_broadcast(&watch->told);
+    (void)pthread_cond_broadcast(&watch->replied);
     (void)pthread_mutex_unlock(&watch->lock);
-    (void)pthread_join(watch->thread, NULL);
-    free_watch(watch);
+    worker_stop(&watch->worker);
+    own_identity_close(&watch->own);
+    cluster_map_unref(watch->map);
+    (void)pthread_cond_destroy(&watch->replied);
+    (void)pthread_mutex_destroy(&watch->lock);
+    free(watch);
 }

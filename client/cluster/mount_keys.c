@@ -74,7 +74,8 @@ static int find(void *context,
         note_refusal(keys, &query);
     }
     if (rc != 0 && log_limit_pass(&keys->failures, LOG_PERIOD_MS, &n_more)) {
-        log_error("encrypted files cannot be used key=%" PRIu32 " error=\"%s\"",
+        log_error("cannot get an encryption key, files that need it are "
+                  "inaccessible key=%" PRIu32 " error=\"%s\"",
                   number, msg.text);
     }
     return rc;

@@ -12,9 +12,10 @@ static void take(struct own_identity *own, struct identity *identity)
     identity_unref(own->identity);
     own->identity = identity;
     if (rpc_client_identify(own->renewal.rpc, identity) != 0) {
-        log_warn("some nodes are shown the identity as it was");
+        log_warn("cannot apply the new identity, some connections still use "
+                 "the old one");
     } else if (!is_first) {
-        log_info("the mount has another identity");
+        log_info("identity reloaded");
     }
 }
 
@@ -28,7 +29,9 @@ static void look_at_file(struct own_identity *own)
     if (rc == 0) {
         take(own, identity);
     } else if (rc != -EALREADY && rc != -ENOENT) {
-        log_warn("the identity stays as it was error=\"%s\"", msg.text);
+        log_warn("cannot reload the identity file, keeping the current "
+                 "identity error=\"%s\"",
+                 msg.text);
     }
 }
 
@@ -46,7 +49,8 @@ static int keep(void *context,
         look_at_file(own);
         return 0;
     }
-    log_warn("the new certificate lasts until the mount ends error=\"%s\"",
+    log_warn("cannot save the renewed certificate, it will be lost at unmount "
+             "error=\"%s\"",
              msg.text);
     rc = key_request_identify(key, certificates, &identity, &msg);
     if (rc == 0) {
@@ -96,6 +100,7 @@ void own_identity_look(struct own_identity *own, const struct cluster_map *map)
         rc = renewal_step(&own->renewal, own->identity, map);
     }
     if (rc != 0 && rc != -EALREADY) {
-        log_warn("no new certificate, trying again error=\"%s\"", err_text(rc));
+        log_warn("certificate renewal failed, retrying error=\"%s\"",
+                 err_text(rc));
     }
 }

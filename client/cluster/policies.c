@@ -143,8 +143,8 @@ static int ask(struct policies *policies,
     request.policy = policy;
     rc = leader_call_run(&call, &reply);
     if (rc != 0) {
-        errmsg_set(msg, "the metadata shard that keeps the cluster map does "
-                        "not answer: see gabion status");
+        errmsg_set(msg, "metadata shard 0, which stores the cluster map, is "
+                        "unreachable; see 'gabion status'");
         return rc == -ECANCELED ? -EINTR : rc;
     }
     rc = -leader_call_error(reply, &detail);

@@ -97,7 +97,7 @@ static int ask_all(struct statfs_cache *cache,
     ret_stat->f_favail = INODES_FREE;
     ret_stat->f_files = INODES_FREE;
     if (meta_client_count_inodes(cache->meta, &n_inodes) != 0) {
-        log_debug("not every metadata shard has counted its inodes");
+        log_debug("inode count is incomplete, a metadata shard did not reply");
     }
     ret_stat->f_files += n_inodes;
     return 0;

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
+
 struct extent_leaf {
     size_t count;                               /* extents in use, from 1 */
     struct map_extent extents[EXTENT_LEAF_MAX]; /* ascending */
@@ -111,7 +113,8 @@ static void update_first(struct extent_map *map, size_t index)
     }
 }
 
-int extent_map_reserve(struct extent_map *map)
+/* Preallocate so that the next put or cut cannot fail. Errors: -ENOMEM */
+static int reserve(struct extent_map *map)
 {
     for (size_t i = 0; i < 2; i++) {
         if (map->spare[i] == NULL) {
@@ -121,18 +124,7 @@ int extent_map_reserve(struct extent_map *map)
             return -ENOMEM;
         }
     }
-    if (map->n_leaves + 2 > map->leaves_max) {
-        size_t max = map->leaves_max * 2 + 4;
-        struct extent_leaf_ref *leaves =
-            realloc(map->leaves, max * sizeof *leaves);
-
-        if (leaves == NULL) {
-            return -ENOMEM;
-        }
-        map->leaves = leaves;
-        map->leaves_max = max;
-    }
-    return 0;
+    return ARRAY_RESERVE(&map->leaves, &map->leaves_max, map->n_leaves + 2);
 }
 
 /* Put an empty leaf, out of the spares, before the leaf `index`. */
@@ -339,7 +331,7 @@ static void cut(struct extent_map *map, uint64_t offset, uint64_t end)
 
 int extent_map_cut(struct extent_map *map, uint64_t offset, uint64_t length)
 {
-    int rc = extent_map_reserve(map);
+    int rc = reserve(map);
 
     if (rc == 0) {
         cut(map, offset, offset + length);
@@ -355,7 +347,7 @@ static bool continues(const struct map_extent *a, const struct map_extent *b)
 
 int extent_map_put(struct extent_map *map, const struct map_extent *extent)
 {
-    int rc = extent_map_reserve(map);
+    int rc = reserve(map);
     struct place place;
     struct map_extent *left;
     struct map_extent *right;

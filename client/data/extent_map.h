@@ -59,9 +59,6 @@ static inline uint64_t map_extent_end(const struct map_extent *extent)
 MUST_CHECK int extent_map_put(struct extent_map *map,
                               const struct map_extent *extent);
 
-/* Preallocate so that the next put or cut cannot fail. Errors: -ENOMEM */
-MUST_CHECK int extent_map_reserve(struct extent_map *map);
-
 /* Remove the range of `length` bytes at `offset`. `length` may be up to
  * UINT64_MAX - offset. Errors: -ENOMEM the map is unchanged */
 MUST_CHECK int extent_map_cut(struct extent_map *map,

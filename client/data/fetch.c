@@ -18,7 +18,7 @@ struct fetch {
 };
 
 struct helper {
-    struct io_job job;   /* first: the pool hands it back */
+    struct pool_job job; /* first, so that run() can cast it */
     struct fetch *fetch; /* counted */
 };
 
@@ -68,7 +68,7 @@ static void unref(struct fetch *fetch)
     }
 }
 
-static void run_helper(struct io_job *job)
+static void run_helper(struct pool_job *job)
 {
     struct helper *helper = (struct helper *)job;
 
@@ -91,7 +91,7 @@ static void call_helpers(struct fetch *fetch, size_t n)
         (void)pthread_mutex_lock(&fetch->lock);
         fetch->refs++;
         (void)pthread_mutex_unlock(&fetch->lock);
-        io_pool_submit(fetch->env->pool, &helper->job, IO_READ);
+        thread_pool_submit_to(fetch->env->pool, &helper->job, READ_QUEUE);
     }
 }
 
@@ -100,7 +100,7 @@ int fetch_pieces(const struct fetch_env *env,
                  size_t n)
 {
     struct fetch *fetch;
-    size_t n_threads = io_pool_threads(env->pool);
+    size_t n_threads = thread_pool_size(env->pool);
     int rc;
 
     if (n <= 1) {

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
-#include "common/thread/io_pool.h"
+#include "common/thread/thread_pool.h"
 
 #include "client/data/read_cache.h"
 
@@ -22,7 +22,7 @@ struct fetch_piece {
 
 struct fetch_env {
     struct objio *objio;      /* borrowed */
-    struct io_pool *pool;     /* borrowed */
+    struct thread_pool *pool; /* borrowed */
     struct read_cache *cache; /* borrowed */
 };
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 
 bool pending_is_empty(const struct pending *pending)
@@ -29,8 +30,7 @@ void pending_discard(struct pending *pending)
     extent_map_clear(&pending->map);
     buf_unref(pending->small);
     *pending = (struct pending){ .objects = pending->objects,
-                                 .n_objects = pending->n_objects,
-                                 .objects_max = pending->objects_max };
+                                 .n_objects = pending->n_objects };
 }
 
 uint64_t pending_bytes(const struct pending *pending)
@@ -208,16 +208,8 @@ int pending_add_object(struct pending *pending, struct log_object *object)
     if (n > 0 && pending->objects[n - 1] == object) {
         return 0;
     }
-    if (n == pending->objects_max) {
-        size_t max = n * 2 + 2;
-        struct log_object **objects =
-            realloc(pending->objects, max * sizeof(struct log_object *));
-
-        if (objects == NULL) {
-            return -ENOMEM;
-        }
-        pending->objects = objects;
-        pending->objects_max = max;
+    if (ARRAY_GROW(&pending->objects, n) != 0) {
+        return -ENOMEM;
     }
     pending->objects[pending->n_objects++] = log_object_ref(object);
     return 0;

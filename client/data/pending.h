@@ -25,7 +25,6 @@ struct pending {
     struct log_object **objects; /* owned, each counted: all that this
                                     generation wrote to, even if unused now */
     size_t n_objects;            /* in use */
-    size_t objects_max;          /* allocated */
     uint64_t end;                /* minimum file size; 0: no constraint */
     int64_t mtime_ns;    /* of the last write or later setattr; 0: unchanged */
     struct file_set set; /* its mtime is kept in mtime_ns */

@@ -6,8 +6,9 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
-#define N_BUCKETS 1024u
+#include "common/hash_table.h"
 
 /* A chunk is worth reading for a small file when this is not the first that is
  * read from it, nor the second. Of so many chunks that is remembered. */
@@ -22,10 +23,10 @@ enum entry_state {
 };
 
 struct entry {
-    struct io_job job;           /* first: the pool hands it back */
+    struct pool_job job;         /* first, so that run() can cast it */
     struct read_cache *cache;    /* borrowed */
-    struct entry *bucket_next;   /* in the bucket */
-    struct entry *newer, *older; /* in the list of use; not while FAILED */
+    struct hash_link link;       /* not while FAILED */
+    TAILQ_ENTRY(entry) lru_link; /* not while FAILED */
     struct object_info object;
     uint64_t index;   /* of the chunk in the object */
     uint8_t *data;    /* owned: chunk bytes */
@@ -46,23 +47,23 @@ struct touched {
 };
 
 struct read_cache {
-    struct objio *objio;  /* borrowed */
-    struct io_pool *pool; /* borrowed */
-    uint64_t limit;       /* bytes */
-    pthread_mutex_t lock; /* guards all below and the entries */
-    pthread_cond_t done;  /* an entry is no longer LOADING */
-    uint64_t used;        /* bytes allocated in entries */
-    uint64_t ahead;       /* bytes of entries not yet used */
-    uint64_t hits;        /* see read_cache_stats, as the next ones */
+    struct objio *objio;      /* borrowed */
+    struct thread_pool *pool; /* borrowed */
+    uint64_t limit;           /* bytes */
+    pthread_mutex_t lock;     /* guards all below and the entries */
+    pthread_cond_t done;      /* an entry is no longer LOADING */
+    uint64_t used;            /* bytes allocated in entries */
+    uint64_t ahead;           /* bytes of entries not yet used */
+    uint64_t hits;            /* see read_cache_stats, as the next ones */
     uint64_t misses;
     uint64_t bytes;
-    struct entry *newest, *oldest;     /* list of use */
+    TAILQ_HEAD(, entry) lru;           /* owned, least recently used first */
     struct touched touched[N_TOUCHED]; /* by hash */
-    struct entry *buckets[N_BUCKETS];
+    struct hash_table entries;         /* by object and index */
 };
 
 int read_cache_new(struct objio *objio,
-                   struct io_pool *pool,
+                   struct thread_pool *pool,
                    uint64_t limit,
                    struct read_cache **ret_cache)
 {
@@ -74,6 +75,7 @@ int read_cache_new(struct objio *objio,
     cache->objio = objio;
     cache->pool = pool;
     cache->limit = limit;
+    TAILQ_INIT(&cache->lru);
     (void)pthread_mutex_init(&cache->lock, NULL);
     (void)pthread_cond_init(&cache->done, NULL);
     *ret_cache = cache;
@@ -99,52 +101,26 @@ static uint64_t hash_of(const struct object_id *id, uint64_t index)
     return (h * 0x9e3779b97f4a7c15u) >> 32;
 }
 
-static struct entry **bucket_of(struct read_cache *cache,
-                                const struct object_id *id,
-                                uint64_t index)
-{
-    return &cache->buckets[hash_of(id, index) % N_BUCKETS];
-}
-
 static struct entry *find(struct read_cache *cache,
                           const struct object_id *id,
                           uint64_t index)
 {
-    struct entry *entry = *bucket_of(cache, id, index);
+    HASH_TABLE_FOR_EACH_MATCH (link, &cache->entries, hash_of(id, index)) {
+        struct entry *entry = HASH_ENTRY(link, struct entry, link);
 
-    while (entry != NULL && (entry->index != index ||
-                             object_id_compare(&entry->object.id, id) != 0)) {
-        entry = entry->bucket_next;
+        if (entry->index == index &&
+            object_id_compare(&entry->object.id, id) == 0) {
+            return entry;
+        }
     }
-    return entry;
+    return NULL;
 }
 
-static void unlink_use(struct read_cache *cache, struct entry *entry)
-{
-    *(entry->newer != NULL ? &entry->newer->older : &cache->newest) =
-        entry->older;
-    *(entry->older != NULL ? &entry->older->newer : &cache->oldest) =
-        entry->newer;
-}
-
-static void link_newest(struct read_cache *cache, struct entry *entry)
-{
-    entry->newer = NULL;
-    entry->older = cache->newest;
-    *(cache->newest != NULL ? &cache->newest->newer : &cache->oldest) = entry;
-    cache->newest = entry;
-}
-
-/* Make the entry unfindable. */
+/* Remove the entry from the cache without freeing it. */
 static void unlink_entry(struct read_cache *cache, struct entry *entry)
 {
-    struct entry **at = bucket_of(cache, &entry->object.id, entry->index);
-
-    while (*at != entry) {
-        at = &(*at)->bucket_next;
-    }
-    *at = entry->bucket_next;
-    unlink_use(cache, entry);
+    hash_table_remove(&cache->entries, &entry->link);
+    TAILQ_REMOVE(&cache->lru, entry, lru_link);
     cache->used -= entry->allocated;
     if (!entry->is_used) {
         cache->ahead -= entry->allocated;
@@ -162,13 +138,13 @@ void read_cache_free(struct read_cache *cache)
     if (cache == NULL) {
         return;
     }
-    while (cache->oldest != NULL) {
-        struct entry *entry = cache->oldest;
+    HASH_TABLE_FOR_EACH (link, &cache->entries) {
+        struct entry *entry = HASH_ENTRY(link, struct entry, link);
 
         assert(entry->pins == 0);
-        unlink_entry(cache, entry);
         free_entry(entry);
     }
+    hash_table_close(&cache->entries);
     (void)pthread_cond_destroy(&cache->done);
     (void)pthread_mutex_destroy(&cache->lock);
     free(cache);
@@ -181,11 +157,11 @@ void read_cache_free(struct read_cache *cache)
  * handed over for reuse; NULL otherwise. */
 static uint8_t *evict(struct read_cache *cache, size_t size)
 {
-    struct entry *entry = cache->oldest;
+    struct entry *entry = TAILQ_FIRST(&cache->lru);
     uint8_t *reuse = NULL;
 
     while (entry != NULL && cache->used + size > cache->limit) {
-        struct entry *newer = entry->newer;
+        struct entry *newer = TAILQ_NEXT(entry, lru_link);
 
         if (entry->pins == 0) {
             unlink_entry(cache, entry);
@@ -208,7 +184,6 @@ static struct entry *add(struct read_cache *cache,
     size_t chunk = read_cache_chunk_size(object);
     uint64_t left = object->size - index * chunk;
     struct entry *entry = calloc(1, sizeof *entry);
-    struct entry **bucket = bucket_of(cache, &object->id, index);
 
     if (entry == NULL) {
         return NULL;
@@ -228,9 +203,9 @@ static struct entry *add(struct read_cache *cache,
     entry->object = *object;
     entry->index = index;
     entry->pins = 1;
-    entry->bucket_next = *bucket;
-    *bucket = entry;
-    link_newest(cache, entry);
+    hash_table_insert(&cache->entries, &entry->link,
+                      hash_of(&object->id, index));
+    TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     cache->used += entry->allocated;
     cache->ahead += entry->allocated;
     return entry;
@@ -303,7 +278,7 @@ bool read_cache_is_worth(struct read_cache *cache,
     return is_worth;
 }
 
-static void run_ahead(struct io_job *job)
+static void run_ahead(struct pool_job *job)
 {
     struct entry *entry = (struct entry *)job;
     struct read_cache *cache = entry->cache;
@@ -332,8 +307,8 @@ int read_cache_read(struct read_cache *cache,
     entry = find(cache, &object->id, index);
     if (entry != NULL) {
         entry->pins++;
-        unlink_use(cache, entry);
-        link_newest(cache, entry);
+        TAILQ_REMOVE(&cache->lru, entry, lru_link);
+        TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     } else {
         entry = add(cache, object, index);
     }
@@ -385,7 +360,7 @@ void read_cache_ahead(struct read_cache *cache,
     (void)pthread_mutex_unlock(&cache->lock);
     if (entry != NULL) {
         entry->job.run = run_ahead;
-        io_pool_submit(cache->pool, &entry->job, IO_READ);
+        thread_pool_submit_to(cache->pool, &entry->job, READ_QUEUE);
     }
 }
 

@@ -10,17 +10,21 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
-#include "common/thread/io_pool.h"
+#include "common/thread/thread_pool.h"
 
 /* Chunks are whole stripes, as many as fit into this, or at least one unit. */
 #define READ_CHUNK_MAX (1u << 20)
+
+/* The I/O pool's queue for reads. Stripe writes use queue 0, so that neither
+ * kind of job starves the other. */
+#define READ_QUEUE 1u
 
 struct read_cache;
 
 /* Create a cache of at most about `limit` bytes. `objio` and `pool` are
  * borrowed. Errors: -ENOMEM */
 MUST_CHECK int read_cache_new(struct objio *objio,
-                              struct io_pool *pool,
+                              struct thread_pool *pool,
                               uint64_t limit,
                               struct read_cache **ret_cache);
 

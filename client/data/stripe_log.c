@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 
 #include "client/data/file_types.h"
@@ -23,7 +24,7 @@ enum stripe_state {
 };
 
 struct stripe {
-    struct io_job job;         /* first: the pool hands it back */
+    struct pool_job job;       /* first, so that run() can cast it */
     struct log_object *object; /* borrowed; counted while QUEUED */
     uint32_t index;            /* in the object */
     enum stripe_state state;   /* guarded by the object's lock */
@@ -42,7 +43,6 @@ struct log_object {
     struct object_writer *writer; /* owned; NULL once synced */
     struct stripe **stripes;      /* owned, each owned */
     size_t n_stripes;             /* the last ones may be empty */
-    size_t stripes_max;           /* allocated */
     uint64_t size;                /* bytes appended */
     size_t n_queued;              /* stripes QUEUED */
     size_t n_unstored;            /* stripes not STORED */
@@ -70,7 +70,6 @@ static void free_stripes(struct log_object *object)
     free(object->stripes);
     object->stripes = NULL;
     object->n_stripes = 0;
-    object->stripes_max = 0;
 }
 
 static void destroy(struct source *source)
@@ -212,7 +211,7 @@ static int try_put(struct stripe *stripe)
     return rc;
 }
 
-static void run_put(struct io_job *job)
+static void run_put(struct pool_job *job)
 {
     struct stripe *stripe = (struct stripe *)job;
     struct log_object *object = stripe->object;
@@ -255,7 +254,7 @@ static void mark_queued_locked(struct stripe *stripe)
 static void queue_stripe_locked(struct stripe *stripe)
 {
     mark_queued_locked(stripe);
-    io_pool_submit(stripe->object->env->pool, &stripe->job, IO_PUT);
+    thread_pool_submit(stripe->object->env->pool, &stripe->job);
 }
 
 void log_object_push(struct log_object *object, bool help)
@@ -334,17 +333,8 @@ static int add_stripe(struct log_object *object, struct buf *buf)
     int rc = stripe != NULL ? 0 : -ENOMEM;
 
     (void)pthread_mutex_lock(&object->lock);
-    if (rc == 0 && object->n_stripes == object->stripes_max) {
-        size_t max = object->stripes_max * 2 + 4;
-        struct stripe **stripes =
-            realloc(object->stripes, max * sizeof(struct stripe *));
-
-        if (stripes != NULL) {
-            object->stripes = stripes;
-            object->stripes_max = max;
-        } else {
-            rc = -ENOMEM;
-        }
+    if (rc == 0) {
+        rc = ARRAY_GROW(&object->stripes, object->n_stripes);
     }
     if (rc == 0) {
         stripe->object = object;

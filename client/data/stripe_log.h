@@ -17,7 +17,7 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
-#include "common/thread/io_pool.h"
+#include "common/thread/thread_pool.h"
 
 #include "client/data/source.h"
 #include "client/data/write_memory.h"
@@ -38,7 +38,7 @@ struct log_outage {
 struct log_env {
     struct objio *objio;         /* borrowed */
     struct file_meta *meta;      /* borrowed: allocates object ids */
-    struct io_pool *pool;        /* borrowed */
+    struct thread_pool *pool;    /* borrowed */
     struct write_memory *memory; /* borrowed */
     struct log_outage *outage;   /* borrowed */
     struct objio_policy policy;  /* of new objects */

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/queue.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -16,7 +17,7 @@
 #define TRIES_REPORTED (TRIES_MAX + 1)
 
 struct entry {
-    struct entry *next;        /* NULL: the last */
+    TAILQ_ENTRY(entry) link;
     uint64_t ino;              /* of the file */
     struct log_object *object; /* counted */
     int64_t since_ms;          /* when it was added, clock_mono_ms() */
@@ -24,12 +25,11 @@ struct entry {
 };
 
 struct unsynced {
-    struct file_meta *meta; /* borrowed */
-    struct objio *objio;    /* borrowed */
-    pthread_mutex_t lock;   /* guards all below */
-    struct entry *first;    /* oldest; NULL: empty */
-    struct entry **last;    /* where the next entry is linked */
-    size_t count;           /* entries */
+    struct file_meta *meta;      /* borrowed */
+    struct objio *objio;         /* borrowed */
+    pthread_mutex_t lock;        /* guards all below */
+    TAILQ_HEAD(, entry) entries; /* owned, oldest first */
+    size_t count;                /* entries */
 };
 
 int unsynced_new(struct file_meta *meta,
@@ -44,20 +44,14 @@ int unsynced_new(struct file_meta *meta,
     (void)pthread_mutex_init(&list->lock, NULL);
     list->meta = meta;
     list->objio = objio;
-    list->last = &list->first;
+    TAILQ_INIT(&list->entries);
     *ret_list = list;
     return 0;
 }
 
-/* Unlink the entry at `*at` and free it. */
-static void remove_locked(struct unsynced *list, struct entry **at)
+static void remove_locked(struct unsynced *list, struct entry *entry)
 {
-    struct entry *entry = *at;
-
-    *at = entry->next;
-    if (list->last == &entry->next) {
-        list->last = at;
-    }
+    TAILQ_REMOVE(&list->entries, entry, link);
     list->count--;
     log_object_unref(entry->object);
     free(entry);
@@ -65,11 +59,14 @@ static void remove_locked(struct unsynced *list, struct entry **at)
 
 void unsynced_free(struct unsynced *list)
 {
+    struct entry *next;
+
     if (list == NULL) {
         return;
     }
-    while (list->first != NULL) {
-        remove_locked(list, &list->first);
+    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL; e = next) {
+        next = TAILQ_NEXT(e, link);
+        remove_locked(list, e);
     }
     (void)pthread_mutex_destroy(&list->lock);
     free(list);
@@ -88,8 +85,7 @@ static int add_locked(struct unsynced *list,
     entry->ino = ino;
     entry->object = log_object_ref(object);
     entry->since_ms = since_ms;
-    *list->last = entry;
-    list->last = &entry->next;
+    TAILQ_INSERT_TAIL(&list->entries, entry, link);
     list->count++;
     return 0;
 }
@@ -105,17 +101,16 @@ int unsynced_add(struct unsynced *list, uint64_t ino, struct log_object *object)
     return rc;
 }
 
-/* Where the entry is linked, or the end of the list. */
-static struct entry **find_locked(struct unsynced *list,
-                                  uint64_t ino,
-                                  const struct log_object *object)
+static struct entry *find_locked(struct unsynced *list,
+                                 uint64_t ino,
+                                 const struct log_object *object)
 {
-    struct entry **at = &list->first;
+    struct entry *entry = TAILQ_FIRST(&list->entries);
 
-    while (*at != NULL && ((*at)->object != object || (*at)->ino != ino)) {
-        at = &(*at)->next;
+    while (entry != NULL && (entry->object != object || entry->ino != ino)) {
+        entry = TAILQ_NEXT(entry, link);
     }
-    return at;
+    return entry;
 }
 
 int unsynced_share(struct unsynced *list, uint64_t source, uint64_t ino)
@@ -123,8 +118,9 @@ int unsynced_share(struct unsynced *list, uint64_t source, uint64_t ino)
     int rc = 0;
 
     (void)pthread_mutex_lock(&list->lock);
-    for (struct entry *e = list->first; e != NULL && rc == 0; e = e->next) {
-        if (e->ino == source && *find_locked(list, ino, e->object) == NULL) {
+    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL && rc == 0;
+         e = TAILQ_NEXT(e, link)) {
+        if (e->ino == source && find_locked(list, ino, e->object) == NULL) {
             rc = add_locked(list, ino, e->object, e->since_ms);
         }
     }
@@ -225,7 +221,8 @@ static int collect(struct unsynced *list,
         (void)pthread_mutex_unlock(&list->lock);
         return -ENOMEM;
     }
-    for (struct entry *e = list->first; e != NULL; e = e->next) {
+    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL;
+         e = TAILQ_NEXT(e, link)) {
         if (is_wanted(e, ino, before_ms, tries_max)) {
             todos[n].ino = e->ino;
             todos[n++].object = log_object_ref(e->object);
@@ -239,24 +236,24 @@ static int collect(struct unsynced *list,
 
 static void forget(struct unsynced *list, const struct todo *todo)
 {
-    struct entry **at;
+    struct entry *entry;
 
     (void)pthread_mutex_lock(&list->lock);
-    at = find_locked(list, todo->ino, todo->object);
-    if (*at != NULL) {
-        remove_locked(list, at);
+    entry = find_locked(list, todo->ino, todo->object);
+    if (entry != NULL) {
+        remove_locked(list, entry);
     }
     (void)pthread_mutex_unlock(&list->lock);
 }
 
 static void mark_reported(struct unsynced *list, const struct todo *todo)
 {
-    struct entry **at;
+    struct entry *entry;
 
     (void)pthread_mutex_lock(&list->lock);
-    at = find_locked(list, todo->ino, todo->object);
-    if (*at != NULL) {
-        (*at)->tries = TRIES_REPORTED;
+    entry = find_locked(list, todo->ino, todo->object);
+    if (entry != NULL) {
+        entry->tries = TRIES_REPORTED;
     }
     (void)pthread_mutex_unlock(&list->lock);
 }
@@ -264,13 +261,13 @@ static void mark_reported(struct unsynced *list, const struct todo *todo)
 /* Count a failure. True: that was the last try. */
 static bool count_try(struct unsynced *list, const struct todo *todo)
 {
-    struct entry **at;
+    struct entry *entry;
     bool was_last = false;
 
     (void)pthread_mutex_lock(&list->lock);
-    at = find_locked(list, todo->ino, todo->object);
-    if (*at != NULL && (*at)->tries < TRIES_MAX) {
-        was_last = ++(*at)->tries == TRIES_MAX;
+    entry = find_locked(list, todo->ino, todo->object);
+    if (entry != NULL && entry->tries < TRIES_MAX) {
+        was_last = ++entry->tries == TRIES_MAX;
     }
     (void)pthread_mutex_unlock(&list->lock);
     return was_last;
@@ -278,14 +275,13 @@ static bool count_try(struct unsynced *list, const struct todo *todo)
 
 static void forget_durable(struct unsynced *list)
 {
-    struct entry **at = &list->first;
+    struct entry *next;
 
     (void)pthread_mutex_lock(&list->lock);
-    while (*at != NULL) {
-        if (log_object_is_synced((*at)->object)) {
-            remove_locked(list, at);
-        } else {
-            at = &(*at)->next;
+    for (struct entry *e = TAILQ_FIRST(&list->entries); e != NULL; e = next) {
+        next = TAILQ_NEXT(e, link);
+        if (log_object_is_synced(e->object)) {
+            remove_locked(list, e);
         }
     }
     (void)pthread_mutex_unlock(&list->lock);
@@ -371,7 +367,8 @@ int unsynced_write_back(struct unsynced *list, int64_t before_ms)
     }
     rc = sync_all(list, todos, n, &failed);
     if (rc == -EIO && count_try(list, &todos[failed])) {
-        log_error("data may not be durable, the next fsync tells ino=%#llx",
+        log_error("cannot sync committed data, the next fsync will retry and "
+                  "report the result ino=%#llx",
                   (unsigned long long)todos[failed].ino);
     }
     free_todos(todos, n);

@@ -49,31 +49,29 @@ static void free_file(struct file *file)
     free(file);
 }
 
-static struct file **find_locked(struct file_store *store, uint64_t ino)
+static struct file *find_locked(struct file_store *store, uint64_t ino)
 {
-    uint64_t h = ino * 0x9e3779b97f4a7c15u;
-    struct file **at = &store->buckets[(h >> 32) % FILE_BUCKETS];
-
-    while (*at != NULL && (*at)->ino != ino) {
-        at = &(*at)->bucket_next;
-    }
-    return at;
+    return HASH_ENTRY(hash_table_find(&store->files, hash_u64(ino)),
+                      struct file, link);
 }
 
 int file_get(struct file_store *store, uint64_t ino, struct file **ret_file)
 {
-    struct file **at;
+    struct file *file;
 
     (void)pthread_mutex_lock(&store->lock);
-    at = find_locked(store, ino);
-    if (*at != NULL) {
-        (*at)->refs++;
+    file = find_locked(store, ino);
+    if (file != NULL) {
+        file->refs++;
     } else {
-        *at = new_file(store, ino);
+        file = new_file(store, ino);
+        if (file != NULL) {
+            hash_table_insert(&store->files, &file->link, hash_u64(ino));
+        }
     }
-    *ret_file = *at;
     (void)pthread_mutex_unlock(&store->lock);
-    return *ret_file != NULL ? 0 : -ENOMEM;
+    *ret_file = file;
+    return file != NULL ? 0 : -ENOMEM;
 }
 
 struct file *file_find(struct file_store *store, uint64_t ino)
@@ -81,7 +79,7 @@ struct file *file_find(struct file_store *store, uint64_t ino)
     struct file *file;
 
     (void)pthread_mutex_lock(&store->lock);
-    file = *find_locked(store, ino);
+    file = find_locked(store, ino);
     if (file != NULL) {
         file->refs++;
     }
@@ -97,10 +95,7 @@ void file_put(struct file *file)
     (void)pthread_mutex_lock(&store->lock);
     last = --file->refs == 0;
     if (last) {
-        struct file **at = find_locked(store, file->ino);
-
-        assert(*at == file);
-        *at = file->bucket_next;
+        hash_table_remove(&store->files, &file->link);
     }
     (void)pthread_mutex_unlock(&store->lock);
     if (last) {
@@ -111,24 +106,8 @@ void file_put(struct file *file)
 /* Append to the list of dirty files. The store's lock is held. */
 static void link_dirty(struct file *file)
 {
-    struct file_store *store = file->store;
-
     file->dirty_since_ms = clock_mono_ms();
-    file->dirty_next = NULL;
-    file->dirty_before = store->dirty_last;
-    *(store->dirty_last != NULL ? &store->dirty_last->dirty_next
-                                : &store->dirty_first) = file;
-    store->dirty_last = file;
-}
-
-static void unlink_dirty(struct file *file)
-{
-    struct file_store *store = file->store;
-
-    *(file->dirty_before != NULL ? &file->dirty_before->dirty_next
-                                 : &store->dirty_first) = file->dirty_next;
-    *(file->dirty_next != NULL ? &file->dirty_next->dirty_before
-                               : &store->dirty_last) = file->dirty_before;
+    TAILQ_INSERT_TAIL(&file->store->dirty, file, dirty_link);
 }
 
 void file_set_dirty_locked(struct file *file)
@@ -171,7 +150,7 @@ void file_restart_age_locked(struct file *file)
 
     assert(file->is_dirty);
     (void)pthread_mutex_lock(&store->lock);
-    unlink_dirty(file);
+    TAILQ_REMOVE(&store->dirty, file, dirty_link);
     link_dirty(file);
     (void)pthread_mutex_unlock(&store->lock);
 }
@@ -191,7 +170,7 @@ bool file_take_dirty_locked(struct file *file)
     file->active_since = MOMENT_NEVER;
     (void)pthread_mutex_lock(&store->lock);
     file->since = MOMENT_NEVER;
-    unlink_dirty(file);
+    TAILQ_REMOVE(&store->dirty, file, dirty_link);
     (void)pthread_mutex_unlock(&store->lock);
     return true;
 }

@@ -206,8 +206,9 @@ void file_fold(struct file *file, bool is_closed)
     rc = run(file);
     (void)pthread_mutex_lock(&file->lock);
     if (rc != 0) {
-        log_debug("bytes stay inline ino=%#" PRIx64 " error=\"%s\"", file->ino,
-                  err_text(rc));
+        log_debug("cannot move inline data into an object ino=%#" PRIx64
+                  " error=\"%s\"",
+                  file->ino, err_text(rc));
         file->layout_sure = false;
         file->fold_after_ms = clock_mono_ms() + RETRY_MS;
     } else if (file->layout_valid) {

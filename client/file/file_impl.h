@@ -16,8 +16,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
-#include "common/thread/io_pool.h"
+#include "common/hash_table.h"
+#include "common/log.h"
+#include "common/thread/thread_pool.h"
+#include "common/thread/worker.h"
 
 #include "client/data/extent_map.h"
 #include "client/data/pending.h"
@@ -30,7 +34,6 @@
 #include "client/meta/commit_ticket.h"
 
 #define FILE_SIZE_MAX   ((uint64_t)INT64_MAX)
-#define FILE_BUCKETS    4096u
 #define FLUSH_FILES_MAX 256u
 
 /* Numbers of pending extents in a file at which background writeback flushes it
@@ -52,11 +55,10 @@ enum flush_how {
 struct file {
     struct file_store *store; /* borrowed */
     uint64_t ino;
-    unsigned refs;             /* guarded by the store's lock */
-    struct file *bucket_next;  /* guarded by the store's lock */
-    struct file *dirty_next;   /* guarded by the store's lock */
-    struct file *dirty_before; /* guarded by the store's lock */
-    int64_t dirty_since_ms;    /* guarded by the store's lock; 0: flush soon */
+    unsigned refs;                /* guarded by the store's lock */
+    struct hash_link link;        /* guarded by the store's lock */
+    TAILQ_ENTRY(file) dirty_link; /* guarded by the store's lock */
+    int64_t dirty_since_ms; /* guarded by the store's lock; 0: flush soon */
     uint64_t since; /* moment of the oldest pending data, or MOMENT_NEVER;
                        changed under both the store's and the file's lock */
 
@@ -112,22 +114,20 @@ struct file_store {
     struct file_store_config config;
     struct log_env env;          /* of the default policy */
     struct log_outage outage;    /* for env */
-    struct io_pool *pool;        /* owned */
+    struct thread_pool *pool;    /* owned */
     struct write_memory *memory; /* owned */
     struct read_cache *cache;    /* owned */
     struct unsynced *unsynced;   /* owned */
     uint64_t ahead_max;          /* bytes of read-ahead per stream */
     bool is_in_trouble;          /* atomic: the last commit attempt failed */
     size_t n_left;               /* atomic: files with is_left set */
-    pthread_t writeback;         /* runs run_writeback() */
-    pthread_mutex_t lock;        /* guards all below */
-    pthread_cond_t wake;         /* wakes the writeback thread */
-    bool stopping;               /* the writeback thread must exit */
-    bool hurry;                  /* a file needs an immediate flush */
-    struct file *dirty_first;    /* oldest dirty file */
-    struct file *dirty_last;     /* newest dirty file */
-    struct policy_env *policies; /* owned list; lives as long as the store */
-    struct file *buckets[FILE_BUCKETS];
+    struct worker writeback;
+    struct log_limit flush_limit; /* for writeback failures */
+    struct log_limit sync_limit;  /* for background sync failures */
+    pthread_mutex_t lock;         /* guards all below */
+    TAILQ_HEAD(, file) dirty;     /* counted, oldest first */
+    struct policy_env *policies;  /* owned list; lives as long as the store */
+    struct hash_table files;      /* by inode number */
 };
 
 /* file.c --------------------------------------------------------------------

@@ -81,8 +81,8 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
     uint64_t since = MOMENT_NEVER;
 
     (void)pthread_mutex_lock(&store->lock);
-    for (const struct file *file = store->dirty_first; file != NULL;
-         file = file->dirty_next) {
+    for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
+         file = TAILQ_NEXT(file, dirty_link)) {
         if (file->since < since && file_shard(file) == shard &&
             !is_taken(file, items, n)) {
             since = file->since;

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
+
 #include "client/data/fetch.h"
 #include "client/file/file_impl.h"
 
@@ -31,7 +33,6 @@ struct read {
                                    names is there */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
-    size_t pieces_max;          /* allocated */
     struct source **sources;    /* owned, each counted: so that no object of
                                    this mount goes meanwhile */
     /* What to read ahead, one chunk each. */
@@ -48,22 +49,9 @@ struct run {
 
 static struct fetch_piece *add_piece(struct read *read, struct source *source)
 {
-    if (read->n_pieces == read->pieces_max) {
-        size_t max = read->pieces_max * 2 + 8;
-        struct fetch_piece *pieces =
-            realloc(read->pieces, max * sizeof *pieces);
-        struct source **sources;
-
-        if (pieces == NULL) {
-            return NULL;
-        }
-        read->pieces = pieces;
-        sources = realloc(read->sources, max * sizeof(struct source *));
-        if (sources == NULL) {
-            return NULL;
-        }
-        read->sources = sources;
-        read->pieces_max = max;
+    if (ARRAY_GROW(&read->pieces, read->n_pieces) != 0 ||
+        ARRAY_GROW(&read->sources, read->n_pieces) != 0) {
+        return NULL;
     }
     read->sources[read->n_pieces] = source_ref(source);
     return &read->pieces[read->n_pieces++];

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -68,8 +67,8 @@ static int collect(struct file_store *store,
     size_t n = 0;
 
     (void)pthread_mutex_lock(&store->lock);
-    for (struct file *file = store->dirty_first; file != NULL;
-         file = file->dirty_next) {
+    for (struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
+         file = TAILQ_NEXT(file, dirty_link)) {
         if (is_wanted_locked(file, &wanted, &n_due) &&
             file->since > wanted.before) {
             wanted.before = file->since;
@@ -79,8 +78,8 @@ static int collect(struct file_store *store,
     files = calloc(n + 1, sizeof(struct file *));
     n_due = 0;
     n = 0;
-    for (struct file *file = store->dirty_first; files != NULL && file != NULL;
-         file = file->dirty_next) {
+    for (struct file *file = TAILQ_FIRST(&store->dirty);
+         files != NULL && file != NULL; file = TAILQ_NEXT(file, dirty_link)) {
         if (is_wanted_locked(file, &wanted, &n_due)) {
             file->refs++;
             files[n++] = file;
@@ -157,7 +156,7 @@ int file_store_commit_older(struct file *file)
     return file_is_away(rc) ? rc : 0;
 }
 
-static void log_trouble(struct log_limit *limit, const char *what, int rc)
+static void log_failure(struct log_limit *limit, const char *what, int rc)
 {
     uint64_t dropped;
 
@@ -167,45 +166,25 @@ static void log_trouble(struct log_limit *limit, const char *what, int rc)
     }
 }
 
-/* Wait for the next tick, or for somebody in a hurry. False: the end. */
-static bool wait_tick(struct file_store *store)
+/* A worker_step: commit the data that is due, and sync committed blocks. */
+static int64_t write_back(void *context)
 {
-    int64_t until_ms = clock_mono_ms() + TICK_MS;
-    bool goes_on;
+    struct file_store *store = context;
+    int64_t now_ms = clock_mono_ms();
+    size_t n;
+    int rc;
 
-    (void)pthread_mutex_lock(&store->lock);
-    while (!store->stopping && !store->hurry &&
-           clock_cond_wait(&store->wake, &store->lock, until_ms)) {
+    do {
+        rc = commit_oldest(store, now_ms - store->config.writeback_ms, &n);
+    } while (rc == 0 && n >= FLUSH_FILES_MAX);
+    if (rc != 0) {
+        log_failure(&store->flush_limit, "data writeback failed", rc);
     }
-    store->hurry = false;
-    goes_on = !store->stopping;
-    (void)pthread_mutex_unlock(&store->lock);
-    return goes_on;
-}
-
-static void *run_writeback(void *argument)
-{
-    struct file_store *store = argument;
-    struct log_limit flush_limit = { 0 };
-    struct log_limit sync_limit = { 0 };
-
-    while (wait_tick(store)) {
-        int64_t now_ms = clock_mono_ms();
-        size_t n;
-        int rc;
-
-        do {
-            rc = commit_oldest(store, now_ms - store->config.writeback_ms, &n);
-        } while (rc == 0 && n >= FLUSH_FILES_MAX);
-        if (rc != 0) {
-            log_trouble(&flush_limit, "cannot write back", rc);
-        }
-        rc = unsynced_write_back(store->unsynced, now_ms - UNSYNCED_MS_MAX);
-        if (rc != 0) {
-            log_trouble(&sync_limit, "cannot make data durable", rc);
-        }
+    rc = unsynced_write_back(store->unsynced, now_ms - UNSYNCED_MS_MAX);
+    if (rc != 0) {
+        log_failure(&store->sync_limit, "cannot make data durable", rc);
     }
-    return NULL;
+    return TICK_MS;
 }
 
 void file_store_hurry(struct file_store *store, struct file *file)
@@ -213,8 +192,7 @@ void file_store_hurry(struct file_store *store, struct file *file)
     (void)pthread_mutex_lock(&store->lock);
     if (file->dirty_since_ms != 0) {
         file->dirty_since_ms = 0;
-        store->hurry = true;
-        (void)pthread_cond_signal(&store->wake);
+        worker_wake(&store->writeback);
     }
     (void)pthread_mutex_unlock(&store->lock);
 }
@@ -309,7 +287,7 @@ static int init_parts(struct file_store *store)
                           4 * n_threads, &store->memory);
     env->memory = store->memory;
     if (rc == 0) {
-        rc = io_pool_new(n_threads, &store->pool);
+        rc = thread_pool_new("io", n_threads, &store->pool);
         env->pool = store->pool;
     }
     if (rc == 0) {
@@ -330,11 +308,11 @@ static void free_parts(struct file_store *store)
         free(store->policies);
         store->policies = next;
     }
-    io_pool_free(store->pool);
+    thread_pool_free(store->pool);
     read_cache_free(store->cache);
     unsynced_free(store->unsynced);
     write_memory_free(store->memory);
-    (void)pthread_cond_destroy(&store->wake);
+    hash_table_close(&store->files);
     (void)pthread_mutex_destroy(&store->lock);
     free(store);
 }
@@ -355,11 +333,11 @@ int file_store_new(const struct file_store_config *config,
     }
     store->config = *config;
     (void)pthread_mutex_init(&store->lock, NULL);
-    clock_cond_init(&store->wake);
+    TAILQ_INIT(&store->dirty);
     rc = init_parts(store);
-    if (rc == 0 &&
-        pthread_create(&store->writeback, NULL, run_writeback, store) != 0) {
-        rc = -EAGAIN;
+    if (rc == 0) {
+        rc = worker_start(&store->writeback, "data-writeback", write_back,
+                          store, 0);
     }
     if (rc != 0) {
         free_parts(store);
@@ -374,14 +352,8 @@ void file_store_free(struct file_store *store)
     if (store == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&store->lock);
-    store->stopping = true;
-    (void)pthread_cond_signal(&store->wake);
-    (void)pthread_mutex_unlock(&store->lock);
-    (void)pthread_join(store->writeback, NULL);
-    for (size_t i = 0; i < FILE_BUCKETS; i++) {
-        assert(store->buckets[i] == NULL);
-    }
+    worker_stop(&store->writeback);
+    assert(store->files.n_entries == 0);
     free_parts(store);
 }
 
@@ -439,8 +411,8 @@ void file_store_lose(struct file_store *store)
     size_t n;
 
     if (collect_all(store, UINT32_MAX, &files, &n) != 0) {
-        log_error("out of memory: bytes written before the session was lost "
-                  "may replace newer ones");
+        log_error("out of memory: data written before the session expired may "
+                  "overwrite newer data");
         return;
     }
     for (size_t i = 0; i < n; i++) {

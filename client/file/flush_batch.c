@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/object/policy.h"
 
 #include "client/data/log_copy.h"
@@ -36,14 +37,14 @@ struct flush {
     size_t n_items;
     struct flush_object *objects; /* owned; the tag of a log object is its index
                                      here */
-    size_t n_objects, objects_max;
+    size_t n_objects;
     struct log_object *pack; /* counted, or NULL */
     uint32_t pack_index;     /* in objects */
     int pack_rc;             /* outcome of storing it */
     struct extent *extents;  /* owned: what is to be committed */
     struct source **sources; /* owned, each borrowed: of the extents; NULL for
                                 inline ones */
-    size_t n_extents, extents_max;
+    size_t n_extents;
     struct object_info *infos;    /* owned: objects to be committed */
     size_t n_infos;               /* at most n_objects */
     uint64_t moment;              /* see struct file_commit */
@@ -53,28 +54,9 @@ struct flush {
 
 /* ---------------------------------------------------------------- 1. taking */
 
-/* Grow an array. */
-static int grow(void **array, size_t *max, size_t n, size_t size)
-{
-    void *bigger;
-    size_t new_max = *max * 2 + 16;
-
-    if (n < *max) {
-        return 0;
-    }
-    bigger = realloc(*array, new_max * size);
-    if (bigger == NULL) {
-        return -ENOMEM;
-    }
-    *array = bigger;
-    *max = new_max;
-    return 0;
-}
-
 static int add_object(struct flush *flush, struct log_object *log, size_t item)
 {
-    int rc = grow((void **)&flush->objects, &flush->objects_max,
-                  flush->n_objects, sizeof flush->objects[0]);
+    int rc = ARRAY_GROW(&flush->objects, flush->n_objects);
 
     if (rc == 0) {
         struct flush_object *object = &flush->objects[flush->n_objects];
@@ -354,13 +336,10 @@ static int emit(struct flush *flush,
                 const struct extent *extent,
                 struct source *source)
 {
-    size_t max = flush->extents_max;
-    int rc = grow((void **)&flush->extents, &max, flush->n_extents,
-                  sizeof flush->extents[0]);
+    int rc = ARRAY_GROW(&flush->extents, flush->n_extents);
 
     if (rc == 0) {
-        rc = grow((void **)&flush->sources, &flush->extents_max,
-                  flush->n_extents, sizeof(struct source *));
+        rc = ARRAY_GROW(&flush->sources, flush->n_extents);
     }
     if (rc == 0) {
         flush->extents[flush->n_extents] = *extent;
@@ -662,7 +641,7 @@ static void settle_failed_locked(const struct flush *flush,
         file_discarded_locked(file, size,
                               item->loss != NULL
                                   ? item->loss
-                                  : "the shard refused them as too late");
+                                  : "the shard rejected the commit as stale");
     }
 }
 

@@ -8,9 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "common/mix64.h"
-
-#define BUCKETS 4096u
+#include "common/hash_table.h"
 
 /* What an entry takes, with name and attributes: about. */
 #define ENTRY_SIZE 320u
@@ -28,7 +26,7 @@
 #define CREDIT_EARNED 2u
 
 struct watched {
-    LIST_ENTRY(watched) in_bucket;
+    struct hash_link link;
     TAILQ_ENTRY(watched) by_use;
     uint64_t ino;       /* of the directory */
     int64_t since_ms;   /* of the period */
@@ -44,11 +42,11 @@ struct watched {
 struct dir_ahead {
     struct inode_table *inodes; /* borrowed */
     size_t size_max;
-    pthread_mutex_t lock;                  /* guards what follows */
-    size_t size;                           /* of all that is watched */
-    unsigned credit;                       /* see CREDIT_MAX */
-    TAILQ_HEAD(, watched) by_use;          /* owned, last used last */
-    LIST_HEAD(, watched) buckets[BUCKETS]; /* the same, by inode */
+    pthread_mutex_t lock;         /* guards what follows */
+    size_t size;                  /* of all that is watched */
+    unsigned credit;              /* see CREDIT_MAX */
+    TAILQ_HEAD(, watched) by_use; /* owned, last used last */
+    struct hash_table by_ino;     /* the same, by inode */
 };
 
 /* ----------------------------------------------------------------- keeping */
@@ -82,7 +80,7 @@ static void shrink_locked(struct dir_ahead *ahead, size_t size)
         next = TAILQ_NEXT(oldest, by_use);
         drop_pages_locked(ahead, oldest, oldest->n_pages);
         TAILQ_REMOVE(&ahead->by_use, oldest, by_use);
-        LIST_REMOVE(oldest, in_bucket);
+        hash_table_remove(&ahead->by_ino, &oldest->link);
         ahead->size -= sizeof *oldest;
         free(oldest);
     }
@@ -91,11 +89,9 @@ static void shrink_locked(struct dir_ahead *ahead, size_t size)
 /* The directory, which counts as used; or NULL. */
 static struct watched *find_locked(struct dir_ahead *ahead, uint64_t ino)
 {
-    struct watched *watched = LIST_FIRST(&ahead->buckets[mix64(ino) % BUCKETS]);
+    struct watched *watched = HASH_ENTRY(
+        hash_table_find(&ahead->by_ino, hash_u64(ino)), struct watched, link);
 
-    while (watched != NULL && watched->ino != ino) {
-        watched = LIST_NEXT(watched, in_bucket);
-    }
     if (watched != NULL) {
         TAILQ_REMOVE(&ahead->by_use, watched, by_use);
         TAILQ_INSERT_TAIL(&ahead->by_use, watched, by_use);
@@ -115,8 +111,7 @@ static struct watched *watch_locked(struct dir_ahead *ahead, uint64_t ino)
     if (watched != NULL) {
         watched->ino = ino;
         ahead->size += sizeof *watched;
-        LIST_INSERT_HEAD(&ahead->buckets[mix64(ino) % BUCKETS], watched,
-                         in_bucket);
+        hash_table_insert(&ahead->by_ino, &watched->link, hash_u64(ino));
         TAILQ_INSERT_TAIL(&ahead->by_use, watched, by_use);
     }
     return watched;
@@ -382,6 +377,7 @@ void dir_ahead_free(struct dir_ahead *ahead)
 {
     if (ahead != NULL) {
         shrink_locked(ahead, 0);
+        hash_table_close(&ahead->by_ino);
         (void)pthread_mutex_destroy(&ahead->lock);
         free(ahead);
     }

@@ -8,23 +8,10 @@
 
 #include "client/inode/inode_impl.h"
 
-#define BUCKETS_MIN 1024u
-
-/* ------------------------------------------------------------- hash table */
-
-static size_t bucket_of(const struct inode_table *table, uint64_t ino)
-{
-    return (size_t)((ino * 0x9e3779b97f4a7c15u) >> 32) & (table->n_buckets - 1);
-}
-
 struct inode *inode_find_locked(struct inode_table *table, uint64_t ino)
 {
-    struct inode *inode = table->buckets[bucket_of(table, ino)];
-
-    while (inode != NULL && inode->ino != ino) {
-        inode = inode->next;
-    }
-    return inode;
+    return HASH_ENTRY(hash_table_find(&table->inodes, hash_u64(ino)),
+                      struct inode, link);
 }
 
 struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino)
@@ -32,65 +19,21 @@ struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino)
     return &table->traces[mix64(ino) % INODE_TRACES];
 }
 
-/* More buckets for more inodes; without memory the chains just grow. */
-static void grow_locked(struct inode_table *table)
-{
-    size_t n_old = table->n_buckets;
-    struct inode **old = table->buckets;
-    struct inode **buckets = calloc(n_old * 2, sizeof(struct inode *));
-
-    if (buckets == NULL) {
-        return;
-    }
-    table->buckets = buckets;
-    table->n_buckets = n_old * 2;
-    for (size_t i = 0; i < n_old; i++) {
-        while (old[i] != NULL) {
-            struct inode *inode = old[i];
-            struct inode **bucket = &buckets[bucket_of(table, inode->ino)];
-
-            old[i] = inode->next;
-            inode->next = *bucket;
-            *bucket = inode;
-        }
-    }
-    free(old);
-}
-
 static struct inode *add_locked(struct inode_table *table, uint64_t ino)
 {
     struct inode *inode = calloc(1, sizeof *inode);
-    struct inode **bucket;
 
     if (inode == NULL) {
         return NULL;
     }
     inode->table = table;
     inode->ino = ino;
-    /* It may have been known before, and changed then. */
+    /* The inode may have changed while it was last in the table. */
     inode->touched = inode_trace_locked(table, ino)->touched;
     inode->recalled = inode_trace_locked(table, ino)->recalled;
     inode->is_released = inode_trace_locked(table, ino)->released_ino == ino;
-    if (table->n_inodes >= table->n_buckets) {
-        grow_locked(table);
-    }
-    bucket = &table->buckets[bucket_of(table, ino)];
-    inode->next = *bucket;
-    *bucket = inode;
-    table->n_inodes++;
+    hash_table_insert(&table->inodes, &inode->link, hash_u64(ino));
     return inode;
-}
-
-static void unlink_locked(struct inode *inode)
-{
-    struct inode_table *table = inode->table;
-    struct inode **link = &table->buckets[bucket_of(table, inode->ino)];
-
-    while (*link != inode) {
-        link = &(*link)->next;
-    }
-    *link = inode->next;
-    table->n_inodes--;
 }
 
 /* ------------------------------------------------------------------- life */
@@ -104,12 +47,7 @@ int inode_table_new(int64_t attr_ms,
     if (table == NULL) {
         return -ENOMEM;
     }
-    table->buckets = calloc(BUCKETS_MIN, sizeof(struct inode *));
-    if (table->buckets == NULL) {
-        free(table);
-        return -ENOMEM;
-    }
-    table->n_buckets = BUCKETS_MIN;
+    TAILQ_INIT(&table->idle);
     table->attr_ms = attr_ms;
     table->idle_max = n_idle_files;
     table->clock = 1;
@@ -132,21 +70,18 @@ void inode_table_free(struct inode_table *table)
     if (table == NULL) {
         return;
     }
-    for (size_t i = 0; i < table->n_buckets; i++) {
-        while (table->buckets[i] != NULL) {
-            struct inode *inode = table->buckets[i];
+    HASH_TABLE_FOR_EACH (link, &table->inodes) {
+        struct inode *inode = HASH_ENTRY(link, struct inode, link);
 
-            table->buckets[i] = inode->next;
-            inode_put_file(inode->file);
-            free(inode->xattrs);
-            free(inode);
-        }
+        inode_put_file(inode->file);
+        free(inode->xattrs);
+        free(inode);
     }
     (void)pthread_cond_destroy(&table->removed);
     (void)pthread_mutex_destroy(&table->kernel_lock);
     (void)pthread_mutex_destroy(&table->prune_lock);
     (void)pthread_mutex_destroy(&table->lock);
-    free(table->buckets);
+    hash_table_close(&table->inodes);
     free(table);
 }
 
@@ -216,7 +151,7 @@ void inode_settle_and_unlock(struct inode *inode, struct file *file)
 
     if (is_free) {
         last = inode_take_file_locked(inode);
-        unlink_locked(inode);
+        hash_table_remove(&table->inodes, &inode->link);
         leave_trace_locked(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -291,8 +226,9 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
 
 /* -------------------------------------------------------------- attributes */
 
-/* Others may see a change of this mount before it is answered; what a commit
- * brings is seen here before. */
+/* Other mounts may see a change by this mount before its reply arrives, so
+ * attributes are not fresh during a change. Commits are exempt: their data is
+ * already visible here. */
 bool inode_is_fresh_locked(const struct inode *inode)
 {
     return inode->is_sure && (inode_is_own_locked(inode) ||

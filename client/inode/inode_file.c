@@ -9,14 +9,7 @@ static void idle_add_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
-    inode->idle_previous = table->idle_newest;
-    inode->idle_next = NULL;
-    if (table->idle_newest != NULL) {
-        table->idle_newest->idle_next = inode;
-    } else {
-        table->idle_oldest = inode;
-    }
-    table->idle_newest = inode;
+    TAILQ_INSERT_TAIL(&table->idle, inode, idle_link);
     table->n_idle++;
     inode->is_idle = true;
 }
@@ -28,16 +21,7 @@ static void idle_remove_locked(struct inode *inode)
     if (!inode->is_idle) {
         return;
     }
-    if (inode->idle_previous != NULL) {
-        inode->idle_previous->idle_next = inode->idle_next;
-    } else {
-        table->idle_oldest = inode->idle_next;
-    }
-    if (inode->idle_next != NULL) {
-        inode->idle_next->idle_previous = inode->idle_previous;
-    } else {
-        table->idle_newest = inode->idle_previous;
-    }
+    TAILQ_REMOVE(&table->idle, inode, idle_link);
     table->n_idle--;
     inode->is_idle = false;
 }
@@ -72,7 +56,7 @@ struct file *inode_retire_file_locked(struct inode *inode)
         idle_add_locked(inode);
     }
     return table->n_idle > table->idle_max
-               ? inode_take_file_locked(table->idle_oldest)
+               ? inode_take_file_locked(TAILQ_FIRST(&table->idle))
                : NULL;
 }
 
@@ -132,8 +116,8 @@ uint32_t inode_n_open(struct inode *inode)
     return n_open;
 }
 
-/* Bytes may be pending although nobody has had the file open for long: then the
- * store still has it. */
+/* The store keeps a file with dirty data even after the inode has dropped it.
+ */
 static void find_file(struct inode *inode)
 {
     struct inode_table *table = inode->table;

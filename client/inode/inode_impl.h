@@ -3,7 +3,9 @@
 #pragma once
 
 #include <pthread.h>
+#include <sys/queue.h>
 
+#include "common/hash_table.h"
 #include "proto/validate.h"
 
 #include "client/inode/inode.h"
@@ -59,9 +61,8 @@ struct inode_term {
 struct inode {
     struct inode_table *table; /* borrowed */
     uint64_t ino;
-    struct inode *next;               /* in the bucket */
-    struct inode *idle_previous;      /* in the list of idle files: older */
-    struct inode *idle_next;          /* newer */
+    struct hash_link link;            /* in the table */
+    TAILQ_ENTRY(inode) idle_link;     /* if is_idle */
     struct file *file;                /* counted: one reference, or NULL */
     struct inode_xattr_entry *xattrs; /* owned, or NULL */
     uint64_t lookups;                 /* the kernel's lookup count */
@@ -118,11 +119,8 @@ struct inode_table {
     int64_t attr_ms;          /* maximum kernel cache timeout */
     size_t idle_max;          /* idle files to keep */
     /* The rest is guarded by lock. */
-    struct inode **buckets; /* owned */
-    size_t n_buckets;       /* a power of two */
-    size_t n_inodes;
-    struct inode *idle_oldest;
-    struct inode *idle_newest;
+    struct hash_table inodes; /* owned, by number */
+    TAILQ_HEAD(, inode) idle; /* with an unused file, oldest first */
     size_t n_idle;
     uint64_t n_doubtful; /* doubtful orphans so far: see inode_orphan.c */
     inode_stamp clock;

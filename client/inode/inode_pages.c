@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/thread/worker.h"
 #include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
@@ -29,17 +30,17 @@ struct pages_waiter {
 struct pages_queue {
     struct inode_table *table; /* borrowed */
     struct inode *first;       /* counted; linked by pages.next_queued */
+    struct worker worker;      /* started on first use */
     bool has_thread;
 };
 
 /* Guarded by the table's lock, but for `hooks` and `scanner`. */
 struct pages_worker {
     struct inode_pages_hooks hooks;
-    pthread_t scanner;
-    pthread_cond_t changed; /* any of the members below */
+    struct worker scanner;
+    pthread_cond_t changed; /* n_invalidating has decreased */
     struct inode *watched;  /* counted; linked by pages.next_watched */
     unsigned n_invalidating;
-    unsigned n_revalidating;
     bool is_stopped;
     struct pages_queue queues[SHARDS_MAX];
 };
@@ -96,7 +97,7 @@ static void watch_locked(struct inode *inode)
         return;
     }
     if (worker->watched == NULL) {
-        (void)pthread_cond_broadcast(&worker->changed);
+        worker_wake(&worker->scanner);
     }
     inode->refs++;
     inode->pages.is_watched = true;
@@ -255,17 +256,6 @@ uint64_t inode_pages_append_end(struct inode *inode)
 
 /* ------------------------------------------------------------ invalidation */
 
-static bool spawn(void *(*run)(void *), void *argument)
-{
-    pthread_t thread;
-
-    if (pthread_create(&thread, NULL, run, argument) != 0) {
-        return false;
-    }
-    (void)pthread_detach(thread);
-    return true;
-}
-
 /* Drop a reference. The lock is released meanwhile. */
 static void put_locked(struct inode *inode)
 {
@@ -332,13 +322,26 @@ static void *run_invalidations(void *argument)
     return NULL;
 }
 
+/* An invalidation may block on the kernel for as long as another mount does, so
+ * each gets its own thread instead of one from a pool. */
+static bool spawn_invalidation(struct inode *inode)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, run_invalidations, inode) != 0) {
+        return false;
+    }
+    (void)pthread_detach(thread);
+    return true;
+}
+
 /* Returns whether a thread serves the inode's waiters. */
 static bool start_invalidation_locked(struct inode *inode)
 {
     struct pages_worker *worker = running_locked(inode->table);
 
     if (worker != NULL && !inode->pages.has_thread &&
-        spawn(run_invalidations, inode)) {
+        spawn_invalidation(inode)) {
         inode->refs++;
         inode->pages.has_thread = true;
         worker->n_invalidating++;
@@ -388,9 +391,10 @@ static void revalidate_locked(struct inode *inode)
     }
 }
 
-static void *run_revalidations(void *argument)
+/* A worker_step. After inode_pages_stop() it only drops the references. */
+static int64_t drain_queue(void *context)
 {
-    struct pages_queue *queue = argument;
+    struct pages_queue *queue = context;
     struct inode_table *table = queue->table;
 
     (void)pthread_mutex_lock(&table->lock);
@@ -404,11 +408,8 @@ static void *run_revalidations(void *argument)
         inode->pages.is_queued = false;
         put_locked(inode);
     }
-    queue->has_thread = false;
-    table->pages_worker->n_revalidating--;
-    (void)pthread_cond_broadcast(&table->pages_worker->changed);
     (void)pthread_mutex_unlock(&table->lock);
-    return NULL;
+    return WORKER_NO_TIMER;
 }
 
 static void start_revalidation_locked(struct inode *inode)
@@ -417,15 +418,16 @@ static void start_revalidation_locked(struct inode *inode)
     struct pages_queue *queue =
         &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
 
-    if (!queue->has_thread && spawn(run_revalidations, queue)) {
-        queue->has_thread = true;
-        table->pages_worker->n_revalidating++;
+    if (!queue->has_thread) {
+        queue->has_thread = worker_start(&queue->worker, "revalidate",
+                                         drain_queue, queue, 0) == 0;
     }
     if (queue->has_thread) {
         inode->refs++;
         inode->pages.is_queued = true;
         inode->pages.next_queued = queue->first;
         queue->first = inode;
+        worker_wake(&queue->worker);
     }
 }
 
@@ -463,11 +465,15 @@ static void visit_locked(struct inode *inode)
     }
 }
 
-/* The lock is released after each inode. */
-static void scan_locked(struct inode_table *table)
+/* A worker_step. The lock is released after each inode. An inode that stays
+ * watched wakes the scanner again, so no timer is needed. */
+static int64_t scan(void *context)
 {
-    struct inode *next = table->pages_worker->watched;
+    struct inode_table *table = context;
+    struct inode *next;
 
+    (void)pthread_mutex_lock(&table->lock);
+    next = table->pages_worker->watched;
     table->pages_worker->watched = NULL;
     while (next != NULL) {
         struct inode *inode = next;
@@ -482,27 +488,8 @@ static void scan_locked(struct inode_table *table)
         }
         put_locked(inode);
     }
-}
-
-static void *run_scanner(void *argument)
-{
-    struct inode_table *table = argument;
-    struct pages_worker *worker = table->pages_worker;
-    int64_t due_ms = 0;
-
-    (void)pthread_mutex_lock(&table->lock);
-    while (!worker->is_stopped || worker->watched != NULL) {
-        if (worker->watched == NULL) {
-            (void)pthread_cond_wait(&worker->changed, &table->lock);
-        } else if (!worker->is_stopped && clock_mono_ms() < due_ms) {
-            (void)clock_cond_wait(&worker->changed, &table->lock, due_ms);
-        } else {
-            scan_locked(table);
-            due_ms = clock_mono_ms() + SCAN_MS;
-        }
-    }
     (void)pthread_mutex_unlock(&table->lock);
-    return NULL;
+    return WORKER_NO_TIMER;
 }
 
 /* -------------------------------------------------------------------- life */
@@ -530,7 +517,7 @@ int inode_pages_start(struct inode_table *table,
     }
     (void)pthread_mutex_lock(&table->lock);
     table->pages_worker = worker;
-    rc = -pthread_create(&worker->scanner, NULL, run_scanner, table);
+    rc = worker_start(&worker->scanner, "page-scan", scan, table, SCAN_MS);
     if (rc != 0) {
         free_worker(table);
     }
@@ -546,7 +533,6 @@ void inode_pages_stop(struct inode_table *table)
     worker = table->pages_worker;
     if (worker != NULL) {
         worker->is_stopped = true;
-        (void)pthread_cond_broadcast(&worker->changed);
         while (worker->n_invalidating > 0) {
             (void)pthread_cond_wait(&worker->changed, &table->lock);
         }
@@ -560,11 +546,13 @@ void inode_pages_join(struct inode_table *table)
         return;
     }
     inode_pages_stop(table);
-    (void)pthread_join(table->pages_worker->scanner, NULL);
-    (void)pthread_mutex_lock(&table->lock);
-    while (table->pages_worker->n_revalidating > 0) {
-        (void)pthread_cond_wait(&table->pages_worker->changed, &table->lock);
+    worker_stop(&table->pages_worker->scanner);
+    (void)scan(table); /* drops the references to the watched inodes */
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker_stop(&table->pages_worker->queues[i].worker);
+        (void)drain_queue(&table->pages_worker->queues[i]);
     }
+    (void)pthread_mutex_lock(&table->lock);
     free_worker(table);
     (void)pthread_mutex_unlock(&table->lock);
 }

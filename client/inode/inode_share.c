@@ -294,13 +294,16 @@ void inode_move_name(struct inode_table *table,
     sleep_until(until_ms);
 }
 
-/* Recall the term's inodes in a bucket, up to one that the kernel must forget,
- * whose number is returned; else 0. */
-static uint64_t recall_next_locked(struct inode *inode,
+/* Recall the term's inodes in one hash bucket. Stops at the first inode that
+ * must be invalidated in the kernel, and returns its number; otherwise returns
+ * 0. */
+static uint64_t recall_next_locked(struct hash_link *link,
                                    const struct inode_term *term,
                                    int64_t *names_until_ms)
 {
-    for (; inode != NULL; inode = inode->next) {
+    for (; link != NULL; link = link->next) {
+        struct inode *inode = HASH_ENTRY(link, struct inode, link);
+
         if (term_of(inode->table, inode->ino) != term ||
             inode->swept == term->recalled || inode_is_own_locked(inode)) {
             continue;
@@ -325,9 +328,9 @@ void inode_recall_all(struct inode_table *table, uint32_t shard)
 
     (void)pthread_mutex_lock(&table->lock);
     term->recalled = ++table->clock;
-    for (size_t i = 0; i < table->n_buckets;) {
-        uint64_t ino =
-            recall_next_locked(table->buckets[i], term, &names_until_ms);
+    for (size_t i = 0; i < hash_table_n_buckets(&table->inodes);) {
+        uint64_t ino = recall_next_locked(hash_table_bucket(&table->inodes, i),
+                                          term, &names_until_ms);
 
         if (ino == 0) {
             i++;

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/worker.h"
 
 /* How long the shards may not know. */
 #define SAVE_MS 60000
@@ -21,15 +22,11 @@
 
 struct read_times {
     struct read_times_config config;
-    pthread_t thread;
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
-    /* Guarded by lock. */
-    bool is_ending;
+    struct worker worker;
+    pthread_mutex_t lock; /* guards `n` and `read` */
     size_t n;
-    struct inode *read[READS_MAX]; /* counted */
-    /* The thread's own. */
-    struct inode *taken[READS_MAX];
+    struct inode *read[READS_MAX];  /* counted */
+    struct inode *taken[READS_MAX]; /* counted: being saved */
 };
 
 /* ------------------------------------------------------------------- saving */
@@ -77,7 +74,7 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
     rc = session_submit(session, inode_number(read[0]), &op, &result);
     session_result_clear(&result);
     if (rc != 0) {
-        log_debug("access times are not saved inodes=%zu error=%s", n,
+        log_debug("cannot save access times inodes=%zu error=%s", n,
                   err_text(rc));
     }
 }
@@ -96,34 +93,19 @@ static void save(struct read_times *times, struct inode **read, size_t n)
     }
 }
 
-/* Until it is time to save. */
-static void wait_locked(struct read_times *times)
-{
-    int64_t until_ms = clock_mono_ms() + SAVE_MS;
-
-    while (!times->is_ending && times->n < READS_MAX / 2 &&
-           clock_cond_wait(&times->changed, &times->lock, until_ms)) {
-    }
-}
-
-static void *keep_saving(void *context)
+/* A worker_step. */
+static int64_t save_all(void *context)
 {
     struct read_times *times = context;
-    bool is_ending = false;
+    size_t n;
 
-    while (!is_ending) {
-        size_t n;
-
-        (void)pthread_mutex_lock(&times->lock);
-        wait_locked(times);
-        is_ending = times->is_ending;
-        n = times->n;
-        memcpy(times->taken, times->read, n * sizeof(void *));
-        times->n = 0;
-        (void)pthread_mutex_unlock(&times->lock);
-        save(times, times->taken, n);
-    }
-    return NULL;
+    (void)pthread_mutex_lock(&times->lock);
+    n = times->n;
+    memcpy(times->taken, times->read, n * sizeof(void *));
+    times->n = 0;
+    (void)pthread_mutex_unlock(&times->lock);
+    save(times, times->taken, n);
+    return SAVE_MS;
 }
 
 /* ------------------------------------------------------------------ reading */
@@ -139,7 +121,7 @@ static void keep(struct read_times *times, struct inode *inode)
                         &times->read[times->n]) == 0;
     times->n += is_kept ? 1 : 0;
     if (times->n == READS_MAX / 2) {
-        (void)pthread_cond_signal(&times->changed);
+        worker_wake(&times->worker);
     }
     (void)pthread_mutex_unlock(&times->lock);
     if (!is_kept) {
@@ -176,13 +158,10 @@ int read_times_new(const struct read_times_config *config,
     }
     times->config = *config;
     (void)pthread_mutex_init(&times->lock, NULL);
-    clock_cond_init(&times->changed);
-    rc = pthread_create(&times->thread, NULL, keep_saving, times);
+    rc = worker_start(&times->worker, "atime", save_all, times, 0);
     if (rc != 0) {
-        (void)pthread_cond_destroy(&times->changed);
-        (void)pthread_mutex_destroy(&times->lock);
-        free(times);
-        return -rc;
+        read_times_free(times);
+        return rc;
     }
     *ret_times = times;
     return 0;
@@ -193,12 +172,8 @@ void read_times_free(struct read_times *times)
     if (times == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&times->lock);
-    times->is_ending = true;
-    (void)pthread_cond_signal(&times->changed);
-    (void)pthread_mutex_unlock(&times->lock);
-    (void)pthread_join(times->thread, NULL);
-    (void)pthread_cond_destroy(&times->changed);
+    worker_stop(&times->worker);
+    (void)save_all(times);
     (void)pthread_mutex_destroy(&times->lock);
     free(times);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/thread/worker.h"
 #include "proto/validate.h"
 
 /* How long a shard holds a request, which is less than a call's patience with a
@@ -22,7 +23,7 @@
 struct watch {
     struct share_keeper *keeper; /* borrowed */
     uint32_t shard;
-    pthread_t thread;
+    struct worker worker;
     /* Guarded by the keeper's lock. */
     bool is_running;
     uint64_t session;       /* that has them; 0: none */
@@ -35,8 +36,6 @@ struct share_keeper {
     struct meta_client *meta;   /* borrowed */
     struct inode_table *inodes; /* borrowed */
     pthread_mutex_t lock;       /* guards all below; before the table's */
-    pthread_cond_t wake;        /* is_stopping, or a watch has a session */
-    bool is_stopping;
     struct watch watches[SHARDS_MAX];
 };
 
@@ -98,22 +97,18 @@ static int renew_locked(struct watch *watch)
     return 0;
 }
 
-static void *keep(void *argument)
+/* A worker_step. */
+static int64_t renew(void *context)
 {
-    struct watch *watch = argument;
-    struct share_keeper *keeper = watch->keeper;
+    struct watch *watch = context;
+    int64_t delay_ms = WORKER_NO_TIMER;
 
-    (void)pthread_mutex_lock(&keeper->lock);
-    while (!keeper->is_stopping) {
-        if (watch->session == 0) {
-            (void)pthread_cond_wait(&keeper->wake, &keeper->lock);
-        } else if (renew_locked(watch) != 0 && !keeper->is_stopping) {
-            (void)clock_cond_wait(&keeper->wake, &keeper->lock,
-                                  clock_mono_ms() + RETRY_MS);
-        }
+    (void)pthread_mutex_lock(&watch->keeper->lock);
+    if (watch->session != 0) {
+        delay_ms = renew_locked(watch) == 0 ? 0 : RETRY_MS;
     }
-    (void)pthread_mutex_unlock(&keeper->lock);
-    return NULL;
+    (void)pthread_mutex_unlock(&watch->keeper->lock);
+    return delay_ms;
 }
 
 void share_keeper_attach(struct share_keeper *keeper,
@@ -134,9 +129,9 @@ void share_keeper_attach(struct share_keeper *keeper,
     begin_term_locked(watch, since_ms);
     if (!watch->is_running) {
         watch->is_running =
-            pthread_create(&watch->thread, NULL, keep, watch) == 0;
+            worker_start(&watch->worker, "lease-renew", renew, watch, 0) == 0;
     }
-    (void)pthread_cond_broadcast(&keeper->wake);
+    worker_wake(&watch->worker);
     (void)pthread_mutex_unlock(&keeper->lock);
 }
 
@@ -169,7 +164,6 @@ int share_keeper_new(struct meta_client *meta,
     keeper->meta = meta;
     keeper->inodes = inodes;
     (void)pthread_mutex_init(&keeper->lock, NULL);
-    clock_cond_init(&keeper->wake);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
         keeper->watches[i] = (struct watch){ .keeper = keeper, .shard = i };
     }
@@ -185,16 +179,12 @@ void share_keeper_free(struct share_keeper *keeper)
     if (keeper == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&keeper->lock);
-    keeper->is_stopping = true;
-    (void)pthread_cond_broadcast(&keeper->wake);
-    (void)pthread_mutex_unlock(&keeper->lock);
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        if (keeper->watches[i].is_running) {
-            (void)pthread_join(keeper->watches[i].thread, NULL);
-        }
+        worker_request_stop(&keeper->watches[i].worker);
     }
-    (void)pthread_cond_destroy(&keeper->wake);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker_stop(&keeper->watches[i].worker);
+    }
     (void)pthread_mutex_destroy(&keeper->lock);
     free(keeper);
 }

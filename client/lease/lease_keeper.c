@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -13,7 +12,7 @@
 #include "client/lease/leases_internal.h"
 
 /* How often it is looked whether there are too many names. */
-#define TIDY_MS 250
+#define TRIM_MS 250
 
 /* A second change this soon after the first: the directory is worth a lease.
  * For as long after that the next one is taken ahead. */
@@ -38,33 +37,6 @@
  * that failed. */
 #define AWAIT_MS 500
 #define RETRY_MS 250
-
-/* ------------------------------------------------------------------ waiting
- */
-
-bool lease_keeper_rest(struct leases *leases, int64_t ms)
-{
-    int64_t until_ms = clock_mono_ms() + ms;
-    bool goes_on;
-
-    (void)pthread_mutex_lock(&leases->lock);
-    if (!leases->is_stopping) {
-        (void)clock_cond_wait(&leases->wake, &leases->lock, until_ms);
-    }
-    goes_on = !leases->is_stopping;
-    (void)pthread_mutex_unlock(&leases->lock);
-    return goes_on;
-}
-
-static bool is_stopping(struct leases *leases)
-{
-    bool stops;
-
-    (void)pthread_mutex_lock(&leases->lock);
-    stops = leases->is_stopping;
-    (void)pthread_mutex_unlock(&leases->lock);
-    return stops;
-}
 
 /* --------------------------------------------------------------- giving back
  */
@@ -184,7 +156,7 @@ static void recalled(struct leases *leases, uint64_t ino)
     lease_keeper_avoid(leases, ino);
     rc = give_back(leases, inos, add_idle(leases, inos));
     if (rc != 0) {
-        log_warn("a recalled lease cannot be given back yet ino=%#llx error=%s",
+        log_warn("cannot release a recalled lease, retrying ino=%#llx error=%s",
                  (unsigned long long)ino, err_text(rc));
     }
 }
@@ -192,27 +164,25 @@ static void recalled(struct leases *leases, uint64_t ino)
 /* ------------------------------------------------------------------- recalls
  */
 
-static void *watch(void *argument)
+/* A worker_step: wait for the recalls of one shard, and release those leases.
+ */
+static int64_t await_recalls(void *context)
 {
-    const struct lease_watch *watch = argument;
+    const struct lease_watch *watch = context;
     struct leases *leases = watch->leases;
+    Gabion__AwaitRecallReply *reply;
+    int rc = meta_client_await_recall(leases->config.meta, watch->shard,
+                                      session_number(leases->config.session),
+                                      AWAIT_MS, &reply);
 
-    while (!is_stopping(leases)) {
-        Gabion__AwaitRecallReply *reply;
-        int rc = meta_client_await_recall(
-            leases->config.meta, watch->shard,
-            session_number(leases->config.session), AWAIT_MS, &reply);
-
-        if (rc != 0) {
-            (void)lease_keeper_rest(leases, RETRY_MS);
-            continue;
-        }
-        for (size_t i = 0; i < reply->n_ino; i++) {
-            recalled(leases, reply->ino[i]);
-        }
-        gabion__await_recall_reply__free_unpacked(reply, NULL);
+    if (rc != 0) {
+        return RETRY_MS;
     }
-    return NULL;
+    for (size_t i = 0; i < reply->n_ino; i++) {
+        recalled(leases, reply->ino[i]);
+    }
+    gabion__await_recall_reply__free_unpacked(reply, NULL);
+    return 0;
 }
 
 /* A lease of the shard is held: hear of its recall. False: that cannot be. */
@@ -225,8 +195,8 @@ static bool watch_shard(struct leases *leases, uint32_t shard)
     if (!entry->is_running && !leases->is_stopping) {
         entry->leases = leases;
         entry->shard = shard;
-        entry->is_running =
-            pthread_create(&entry->thread, NULL, watch, entry) == 0;
+        entry->is_running = worker_start(&entry->worker, "lease-recall",
+                                         await_recalls, entry, 0) == 0;
     }
     hears = entry->is_running && !leases->is_stopping;
     (void)pthread_mutex_unlock(&leases->lock);
@@ -648,42 +618,17 @@ static void give_old_spares(struct leases *leases)
     }
 }
 
-static void *tidy(void *argument)
+/* A worker_step. */
+static int64_t trim(void *context)
 {
-    struct leases *leases = argument;
+    struct leases *leases = context;
 
-    while (lease_keeper_rest(leases, TIDY_MS)) {
-        make_room(leases);
-        give_old_spares(leases);
-    }
-    return NULL;
+    make_room(leases);
+    give_old_spares(leases);
+    return TRIM_MS;
 }
-
-/* --------------------------------------------------------------------- life
- */
 
 int lease_keeper_start(struct leases *leases)
 {
-    clock_cond_init(&leases->wake);
-    leases->has_tidying =
-        pthread_create(&leases->tidying, NULL, tidy, leases) == 0;
-    return leases->has_tidying ? 0 : -EAGAIN;
-}
-
-void lease_keeper_stop(struct leases *leases)
-{
-    (void)pthread_mutex_lock(&leases->lock);
-    leases->is_stopping = true;
-    (void)pthread_cond_broadcast(&leases->wake);
-    (void)pthread_mutex_unlock(&leases->lock);
-    if (leases->has_tidying) {
-        (void)pthread_join(leases->tidying, NULL);
-        leases->has_tidying = false;
-    }
-    for (size_t i = 0; i < SHARDS_MAX; i++) {
-        if (leases->watches[i].is_running) {
-            (void)pthread_join(leases->watches[i].thread, NULL);
-            leases->watches[i].is_running = false;
-        }
-    }
+    return worker_start(&leases->trimmer, "lease-trim", trim, leases, 0);
 }

@@ -24,19 +24,17 @@
 #define LOOK_MS     50
 
 /* Between two visits to the shards that are there while others are away. */
-#define DETOUR_MS 1000
+#define FALLBACK_MS 1000
 
 /* Whether a round is due: somebody waits for one, or what has been done here is
  * much, or old. `*ret_shard`: for which it is. */
-static bool begin_round(struct leases *leases,
-                        int64_t settled_ms,
-                        uint32_t *ret_shard)
+static bool begin_round(struct leases *leases, uint32_t *ret_shard)
 {
     struct settling *settling = &leases->settling;
     size_t n = session_n_deferred(leases->config.session);
     int64_t now_ms = clock_mono_ms();
-    bool is_due = n > OPS_MANY ||
-                  (n > 0 && now_ms - settled_ms >= leases->config.writeback_ms);
+    bool is_due = n > OPS_MANY || (n > 0 && now_ms - leases->flushed_ms >=
+                                                leases->config.writeback_ms);
     bool begins;
 
     (void)pthread_mutex_lock(&leases->lock);
@@ -60,64 +58,45 @@ static void end_round(struct leases *leases, int rc)
     (void)pthread_mutex_unlock(&leases->lock);
 }
 
-/* Sleep until somebody wants a round, or it is time to look. False: the end. */
-static bool await_round(struct leases *leases)
+/* A worker_step: run a round if one is due. */
+static int64_t write_back(void *context)
 {
-    int64_t until_ms = clock_mono_ms() + TICK_MS;
-    bool goes_on;
+    struct leases *leases = context;
+    uint32_t shard;
 
-    (void)pthread_mutex_lock(&leases->lock);
-    while (!leases->is_stopping && !leases->settling.is_wanted &&
-           clock_cond_wait(&leases->settling.begin, &leases->lock, until_ms)) {
+    if (begin_round(leases, &shard)) {
+        int rc = leases_show(leases, shard);
+
+        end_round(leases, rc);
+        if (rc != 0) {
+            log_warn("metadata writeback failed, retrying ops=%zu error=%s",
+                     session_n_deferred(leases->config.session), err_text(rc));
+        }
+        if (shard == UINT32_MAX) {
+            leases->flushed_ms = clock_mono_ms();
+        }
+    } else if (session_n_deferred(leases->config.session) == 0) {
+        leases->flushed_ms = clock_mono_ms();
     }
-    goes_on = !leases->is_stopping;
-    (void)pthread_mutex_unlock(&leases->lock);
-    return goes_on;
+    return TICK_MS;
 }
 
-static void *write_back(void *argument)
+/* A worker_step: flush to the reachable shards while another is unreachable. If
+ * too few nodes are up to store data, this thread would only block as well. */
+static int64_t flush_reachable(void *context)
 {
-    struct leases *leases = argument;
-    int64_t settled_ms = clock_mono_ms();
+    struct leases *leases = context;
+    uint32_t shards[SHARDS_MAX];
+    size_t n = file_store_lacks_nodes(leases->config.files)
+                   ? 0
+                   : session_list_others(leases->config.session, shards);
 
-    while (await_round(leases)) {
-        uint32_t shard;
+    for (size_t i = 0; i < n; i++) {
+        int rc = leases_show(leases, shards[i]);
 
-        if (begin_round(leases, settled_ms, &shard)) {
-            int rc = leases_show(leases, shard);
-
-            end_round(leases, rc);
-            if (rc != 0) {
-                log_warn("names not written back yet ops=%zu error=%s",
-                         session_n_deferred(leases->config.session),
-                         err_text(rc));
-            }
-            settled_ms = shard == UINT32_MAX ? clock_mono_ms() : settled_ms;
-        } else if (session_n_deferred(leases->config.session) == 0) {
-            settled_ms = clock_mono_ms();
-        }
+        (void)rc; /* the next step retries */
     }
-    return NULL;
-}
-
-/* While bytes lack nodes, too, this thread would only wait as the others do. */
-static void *make_detours(void *argument)
-{
-    struct leases *leases = argument;
-
-    while (lease_keeper_rest(leases, DETOUR_MS)) {
-        uint32_t shards[SHARDS_MAX];
-        size_t n = file_store_lacks_nodes(leases->config.files)
-                       ? 0
-                       : session_list_others(leases->config.session, shards);
-
-        for (size_t i = 0; i < n; i++) {
-            int rc = leases_show(leases, shards[i]);
-
-            (void)rc; /* it is tried again */
-        }
-    }
-    return NULL;
+    return FALLBACK_MS;
 }
 
 static void want_round_locked(struct leases *leases, uint32_t shard)
@@ -127,7 +106,7 @@ static void want_round_locked(struct leases *leases, uint32_t shard)
     settling->shard =
         settling->is_wanted && settling->shard != shard ? UINT32_MAX : shard;
     settling->is_wanted = true;
-    (void)pthread_cond_signal(&settling->begin);
+    worker_wake(&leases->writeback);
 }
 
 /* Whether the round that runs takes too long to be waited for: by who wants
@@ -151,7 +130,7 @@ int lease_writeback_settle(struct leases *leases, uint32_t shard)
     uint64_t round;
     int rc = 0;
 
-    if (pthread_equal(pthread_self(), leases->writeback)) {
+    if (worker_is_current(&leases->writeback)) {
         return leases_show(leases, shard);
     }
     (void)pthread_mutex_lock(&leases->lock);
@@ -172,28 +151,12 @@ int lease_writeback_settle(struct leases *leases, uint32_t shard)
 
 int lease_writeback_start(struct leases *leases)
 {
-    clock_cond_init(&leases->settling.begin);
-    clock_cond_init(&leases->settling.done);
-    leases->has_writeback =
-        pthread_create(&leases->writeback, NULL, write_back, leases) == 0;
-    leases->has_detour =
-        pthread_create(&leases->detour, NULL, make_detours, leases) == 0;
-    return leases->has_writeback && leases->has_detour ? 0 : -EAGAIN;
-}
+    int rc;
 
-void lease_writeback_stop(struct leases *leases)
-{
-    (void)pthread_mutex_lock(&leases->lock);
-    leases->is_stopping = true;
-    (void)pthread_cond_signal(&leases->settling.begin);
-    (void)pthread_cond_broadcast(&leases->settling.done);
-    (void)pthread_mutex_unlock(&leases->lock);
-    if (leases->has_writeback) {
-        (void)pthread_join(leases->writeback, NULL);
-        leases->has_writeback = false;
-    }
-    if (leases->has_detour) {
-        (void)pthread_join(leases->detour, NULL);
-        leases->has_detour = false;
-    }
+    leases->flushed_ms = clock_mono_ms();
+    rc = worker_start(&leases->writeback, "meta-writeback", write_back, leases,
+                      0);
+    return rc != 0 ? rc
+                   : worker_start(&leases->fallback, "meta-fallback",
+                                  flush_reachable, leases, 0);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 
 #include "client/lease/leases_internal.h"
@@ -150,16 +151,13 @@ int leases_find(struct leases *leases,
 
 size_t leases_count(struct leases *leases)
 {
-    uint64_t ino = 0;
-    size_t n = 0;
+    size_t n;
 
     if (leases == NULL) {
         return 0;
     }
     own_dirs_lock(leases->dirs);
-    while ((ino = own_dirs_next_idle(leases->dirs, ino, INT64_MAX)) != 0) {
-        n++;
-    }
+    n = own_dirs_n_dirs(leases->dirs);
     own_dirs_unlock(leases->dirs);
     return n;
 }
@@ -274,11 +272,12 @@ void leases_refused(struct leases *leases, const Gabion__Op *op, int rc)
     uint64_t dropped;
 
     if (log_limit_pass(&leases->refusals, REFUSALS_MS, &dropped)) {
-        log_error("a change was refused after its program was told that it is "
-                  "done op=%d directory=%#llx ino=%#llx error=%s more=%llu",
-                  (int)op->body_case, (unsigned long long)directory,
-                  (unsigned long long)subject, err_text(rc),
-                  (unsigned long long)dropped);
+        log_error(
+            "metadata change lost: the shard rejected it after the system call "
+            "had succeeded op=%d directory=%#llx ino=%#llx error=%s more=%llu",
+            (int)op->body_case, (unsigned long long)directory,
+            (unsigned long long)subject, err_text(rc),
+            (unsigned long long)dropped);
     }
     own_dirs_lock(leases->dirs);
     leases_forget_locked(leases, directory);
@@ -293,10 +292,7 @@ void leases_lost(struct leases *leases)
         return;
     }
     own_dirs_lock(leases->dirs);
-    while (own_dirs_oldest(leases->dirs) != 0) {
-        (void)own_dirs_remove(leases->dirs, own_dirs_oldest(leases->dirs), NULL,
-                              NULL);
-    }
+    own_dirs_clear(leases->dirs);
     inode_disown_all(leases->config.inodes);
     own_dirs_unlock(leases->dirs);
 }
@@ -316,6 +312,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
         (void)pthread_mutex_init(&leases->exchanges[i], NULL);
     }
     (void)pthread_mutex_init(&leases->lock, NULL);
+    clock_cond_init(&leases->settling.done);
     rc = own_dirs_new(&leases->dirs);
     if (rc == 0) {
         rc = lease_keeper_start(leases);
@@ -332,18 +329,36 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     return 0;
 }
 
+static void each_worker(struct leases *leases,
+                        void (*call)(struct worker *worker))
+{
+    call(&leases->trimmer);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        call(&leases->watches[i].worker);
+    }
+    call(&leases->writeback);
+    call(&leases->fallback);
+}
+
 void leases_stop(struct leases *leases)
 {
-    if (leases != NULL) {
-        lease_keeper_stop(leases);
-        lease_writeback_stop(leases);
+    if (leases == NULL) {
+        return;
     }
+    (void)pthread_mutex_lock(&leases->lock);
+    leases->is_stopping = true;
+    (void)pthread_cond_broadcast(&leases->settling.done);
+    (void)pthread_mutex_unlock(&leases->lock);
+    /* No thread may begin new work while another is being joined. */
+    each_worker(leases, worker_request_stop);
+    each_worker(leases, worker_stop);
 }
 
 void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
         own_dirs_free(leases->dirs);
+        (void)pthread_cond_destroy(&leases->settling.done);
         (void)pthread_mutex_destroy(&leases->lock);
         for (size_t i = 0; i < SHARDS_MAX; i++) {
             (void)pthread_mutex_destroy(&leases->exchanges[i]);

@@ -4,6 +4,7 @@
 #include <pthread.h>
 
 #include "common/log.h"
+#include "common/thread/worker.h"
 #include "proto/validate.h"
 
 #include "client/lease/leases.h"
@@ -36,15 +37,14 @@ struct lease_spare {
 struct lease_watch {
     struct leases *leases; /* borrowed */
     uint32_t shard;
-    pthread_t thread;
+    struct worker worker;
     bool is_running; /* guarded by the leases' lock */
 };
 
 /* State of the flush of local changes to the shards. One thread flushes, in
  * rounds. Other threads wait for a round that began after their request. */
 struct settling {
-    pthread_cond_t begin; /* signaled on is_wanted and on stop */
-    pthread_cond_t done;  /* signaled after a round and on stop */
+    pthread_cond_t done; /* signaled after a round and on stop */
     uint64_t n_begun;
     uint64_t n_done;
     int64_t since_ms; /* start of the last round; clock_mono_ms() */
@@ -57,12 +57,10 @@ struct leases {
     struct leases_config config;
     struct log_limit refusals;
     struct own_dirs *dirs; /* owned */
-    pthread_t writeback;
-    bool has_writeback;
-    pthread_t detour;
-    bool has_detour;
-    pthread_t tidying;
-    bool has_tidying;
+    struct worker writeback;
+    int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
+    struct worker fallback; /* flushes while `writeback` is blocked */
+    struct worker trimmer;  /* releases surplus leases */
 
     /* Held while a lease is acquired or released, from the first request to the
      * last reply: a directory must not be leased again before its shard has
@@ -70,7 +68,6 @@ struct leases {
     pthread_mutex_t exchanges[SHARDS_MAX]; /* by shard; hold one at a time */
 
     pthread_mutex_t lock; /* guards what follows */
-    pthread_cond_t wake;  /* signaled on is_stopping */
     bool is_stopping;
     uint64_t losses_told;    /* highest session_n_lost() reported */
     int64_t ahead_until_ms;  /* leases_take_ahead(); clock_mono_ms() */
@@ -101,11 +98,8 @@ void leases_forget_locked(struct leases *leases, uint64_t ino);
 /* lease_keeper.c ------------------------------------------------------------
  */
 
+/* Errors: -EAGAIN no thread */
 MUST_CHECK int lease_keeper_start(struct leases *leases);
-void lease_keeper_stop(struct leases *leases);
-
-/* Sleep for `ms`. Returns false if the leases are being stopped. */
-bool lease_keeper_rest(struct leases *leases, int64_t ms);
 
 /* Do not lease the directory for a while. */
 void lease_keeper_avoid(struct leases *leases, uint64_t ino);
@@ -141,7 +135,6 @@ size_t lease_spares_list(struct leases *leases,
 
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int lease_writeback_start(struct leases *leases);
-void lease_writeback_stop(struct leases *leases);
 
 /* Run leases_show() on the writeback thread and wait for it.
  * Errors: -EAGAIN the thread is waiting for nodes; those of leases_show() */

@@ -7,166 +7,76 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "common/clock.h"
-
-#define BUCKETS_MIN 1024u /* a power of two */
-#define DIR_BUCKETS 1024u /* likewise */
+#include "common/hash_table.h"
 
 struct own_dir;
 
 struct entry {
-    struct entry *next; /* in the bucket */
-    struct own_dir *dir;
-    struct entry *previous_name; /* of the directory */
-    struct entry *next_name;
-    uint64_t hash;
+    struct hash_link link; /* in own_dirs.names */
+    LIST_ENTRY(entry) dir_link;
+    struct own_dir *dir; /* borrowed */
     struct own_name what;
     char name[]; /* NUL-terminated */
 };
 
 struct own_dir {
-    struct own_dir *next;  /* in the bucket */
-    struct own_dir *older; /* in the list */
-    struct own_dir *newer;
-    struct entry *names; /* owned: the first of a chain */
+    struct hash_link link; /* in own_dirs.by_ino */
+    TAILQ_ENTRY(own_dir) age_link;
+    LIST_HEAD(, entry) names; /* owned */
     size_t n_names;
     uint64_t ino;
-    int64_t used_ms; /* when it was asked about last */
+    int64_t used_ms; /* time of the last lookup */
 };
 
 struct own_dirs {
-    pthread_mutex_t lock; /* guards all that follows; see own_dirs_lock() */
-    struct entry **buckets;
-    size_t n_buckets;
-    size_t n_names;
-    struct own_dir *dirs[DIR_BUCKETS];
-    struct own_dir *oldest;
-    struct own_dir *newest;
+    pthread_mutex_t lock;    /* guards all that follows; see own_dirs_lock() */
+    struct hash_table names; /* by directory and name */
+    struct hash_table by_ino;
+    TAILQ_HEAD(, own_dir) by_age; /* owned, oldest first */
 };
 
 /* ------------------------------------------------------------------ tables */
 
-static uint64_t mix(uint64_t hash)
-{
-    hash = (hash ^ hash >> 32) * 0x9e3779b97f4a7c15u;
-    return hash ^ hash >> 29;
-}
-
 static uint64_t hash_name(uint64_t parent, const char *name)
 {
-    uint64_t hash = mix(parent);
-
-    for (; *name != '\0'; name++) {
-        hash = (hash ^ (uint8_t)*name) * 0x100000001b3u;
-    }
-    return mix(hash);
-}
-
-static size_t dir_bucket(uint64_t ino)
-{
-    return mix(ino) % DIR_BUCKETS;
+    return hash_buffer(parent, name, strlen(name));
 }
 
 static struct own_dir *find_dir(const struct own_dirs *dirs, uint64_t ino)
 {
-    struct own_dir *dir = dirs->dirs[dir_bucket(ino)];
-
-    while (dir != NULL && dir->ino != ino) {
-        dir = dir->next;
-    }
-    return dir;
+    return HASH_ENTRY(hash_table_find(&dirs->by_ino, hash_u64(ino)),
+                      struct own_dir, link);
 }
 
-/* The place that leads to the entry, or to where it would be. */
-static struct entry **find_entry(const struct own_dirs *dirs,
-                                 uint64_t parent,
-                                 const char *name,
-                                 uint64_t hash)
+static struct entry *find_entry(const struct own_dirs *dirs,
+                                uint64_t parent,
+                                const char *name)
 {
-    struct entry **link = &dirs->buckets[hash & (dirs->n_buckets - 1)];
+    HASH_TABLE_FOR_EACH_MATCH (link, &dirs->names, hash_name(parent, name)) {
+        struct entry *entry = HASH_ENTRY(link, struct entry, link);
 
-    while (*link != NULL &&
-           ((*link)->hash != hash || (*link)->dir->ino != parent ||
-            strcmp((*link)->name, name) != 0)) {
-        link = &(*link)->next;
-    }
-    return link;
-}
-
-/* More buckets for more names; without memory the chains just grow. */
-static void grow(struct own_dirs *dirs)
-{
-    size_t n = dirs->n_buckets * 2;
-    struct entry **buckets = calloc(n, sizeof(struct entry *));
-
-    if (buckets == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < dirs->n_buckets; i++) {
-        while (dirs->buckets[i] != NULL) {
-            struct entry *entry = dirs->buckets[i];
-
-            dirs->buckets[i] = entry->next;
-            entry->next = buckets[entry->hash & (n - 1)];
-            buckets[entry->hash & (n - 1)] = entry;
+        if (entry->dir->ino == parent && strcmp(entry->name, name) == 0) {
+            return entry;
         }
     }
-    free(dirs->buckets);
-    dirs->buckets = buckets;
-    dirs->n_buckets = n;
+    return NULL;
 }
 
-static void chain_name(struct entry *entry)
+static void remove_entry(struct own_dirs *dirs, struct entry *entry)
 {
-    struct own_dir *dir = entry->dir;
-
-    entry->next_name = dir->names;
-    if (dir->names != NULL) {
-        dir->names->previous_name = entry;
-    }
-    dir->names = entry;
-    dir->n_names++;
-}
-
-/* Free the entry that `link` leads to. */
-static void remove_entry(struct own_dirs *dirs, struct entry **link)
-{
-    struct entry *entry = *link;
-
-    assert(entry != NULL);
-    *link = entry->next;
-    if (entry->next_name != NULL) {
-        entry->next_name->previous_name = entry->previous_name;
-    }
-    if (entry->previous_name != NULL) {
-        entry->previous_name->next_name = entry->next_name;
-    } else {
-        entry->dir->names = entry->next_name;
-    }
+    hash_table_remove(&dirs->names, &entry->link);
+    LIST_REMOVE(entry, dir_link);
     entry->dir->n_names--;
-    dirs->n_names--;
     free(entry);
 }
 
 /* ------------------------------------------------------------- directories */
 
-static void list_dir(struct own_dirs *dirs, struct own_dir *dir)
-{
-    dir->older = dirs->newest;
-    *(dirs->newest != NULL ? &dirs->newest->newer : &dirs->oldest) = dir;
-    dirs->newest = dir;
-}
-
-static void unlist_dir(struct own_dirs *dirs, struct own_dir *dir)
-{
-    *(dir->older != NULL ? &dir->older->newer : &dirs->oldest) = dir->newer;
-    *(dir->newer != NULL ? &dir->newer->older : &dirs->newest) = dir->older;
-}
-
 int own_dirs_add(struct own_dirs *dirs, uint64_t ino)
 {
-    struct own_dir **bucket = &dirs->dirs[dir_bucket(ino)];
     struct own_dir *dir;
 
     if (find_dir(dirs, ino) != NULL) {
@@ -178,9 +88,8 @@ int own_dirs_add(struct own_dirs *dirs, uint64_t ino)
     }
     dir->ino = ino;
     dir->used_ms = clock_mono_ms();
-    dir->next = *bucket;
-    *bucket = dir;
-    list_dir(dirs, dir);
+    hash_table_insert(&dirs->by_ino, &dir->link, hash_u64(ino));
+    TAILQ_INSERT_TAIL(&dirs->by_age, dir, age_link);
     return 0;
 }
 
@@ -190,49 +99,58 @@ bool own_dirs_remove(struct own_dirs *dirs,
                      void *context)
 {
     struct own_dir *dir = find_dir(dirs, ino);
-    struct own_dir **link = &dirs->dirs[dir_bucket(ino)];
+    struct entry *next;
 
     if (dir == NULL) {
         return false;
     }
-    while (dir->names != NULL) {
-        struct entry *entry = dir->names;
-
+    for (struct entry *entry = LIST_FIRST(&dir->names); entry != NULL;
+         entry = next) {
+        next = LIST_NEXT(entry, dir_link);
         if (gone != NULL) {
             gone(context, entry->what.ino);
         }
-        remove_entry(dirs, find_entry(dirs, ino, entry->name, entry->hash));
+        remove_entry(dirs, entry);
     }
-    while (*link != dir) {
-        link = &(*link)->next;
-    }
-    *link = dir->next;
-    unlist_dir(dirs, dir);
+    hash_table_remove(&dirs->by_ino, &dir->link);
+    TAILQ_REMOVE(&dirs->by_age, dir, age_link);
     free(dir);
     return true;
 }
 
+void own_dirs_clear(struct own_dirs *dirs)
+{
+    HASH_TABLE_FOR_EACH (link, &dirs->by_ino) {
+        (void)own_dirs_remove(dirs, HASH_ENTRY(link, struct own_dir, link)->ino,
+                              NULL, NULL);
+    }
+}
+
 uint64_t own_dirs_oldest(const struct own_dirs *dirs)
 {
-    return dirs->oldest != NULL ? dirs->oldest->ino : 0;
+    return TAILQ_EMPTY(&dirs->by_age) ? 0 : TAILQ_FIRST(&dirs->by_age)->ino;
 }
 
 uint64_t own_dirs_next_idle(const struct own_dirs *dirs,
                             uint64_t ino,
                             int64_t before_ms)
 {
-    const struct own_dir *dir = dirs->oldest;
+    const struct own_dir *dir = TAILQ_FIRST(&dirs->by_age);
 
     if (ino != 0) {
         dir = find_dir(dirs, ino);
         assert(dir != NULL);
-        dir = dir->newer;
+        dir = TAILQ_NEXT(dir, age_link);
     }
-
     while (dir != NULL && dir->used_ms >= before_ms) {
-        dir = dir->newer;
+        dir = TAILQ_NEXT(dir, age_link);
     }
     return dir != NULL ? dir->ino : 0;
+}
+
+size_t own_dirs_n_dirs(const struct own_dirs *dirs)
+{
+    return dirs->by_ino.n_entries;
 }
 
 bool own_dirs_has(const struct own_dirs *dirs, uint64_t ino)
@@ -250,7 +168,7 @@ size_t own_dirs_count(const struct own_dirs *dirs, uint64_t ino)
 
 size_t own_dirs_total(const struct own_dirs *dirs)
 {
-    return dirs->n_names;
+    return dirs->names.n_entries;
 }
 
 /* ------------------------------------------------------------------- names */
@@ -267,7 +185,7 @@ int own_dirs_find(const struct own_dirs *dirs,
         return -EREMOTE;
     }
     dir->used_ms = clock_mono_ms();
-    entry = *find_entry(dirs, parent, name, hash_name(parent, name));
+    entry = find_entry(dirs, parent, name);
     if (entry == NULL) {
         return -ENOENT;
     }
@@ -280,13 +198,11 @@ int own_dirs_put(struct own_dirs *dirs,
                  const char *name,
                  const struct own_name *what)
 {
-    uint64_t hash = hash_name(parent, name);
-    struct entry **link = find_entry(dirs, parent, name, hash);
+    struct entry *entry = find_entry(dirs, parent, name);
     size_t size = strlen(name) + 1;
-    struct entry *entry;
 
-    if (*link != NULL) {
-        (*link)->what = *what;
+    if (entry != NULL) {
+        entry->what = *what;
         return 0;
     }
     entry = calloc(1, sizeof *entry + size);
@@ -295,24 +211,20 @@ int own_dirs_put(struct own_dirs *dirs,
     }
     entry->dir = find_dir(dirs, parent);
     assert(entry->dir != NULL);
-    entry->hash = hash;
     entry->what = *what;
     memcpy(entry->name, name, size);
-    *link = entry;
-    chain_name(entry);
-    if (++dirs->n_names > dirs->n_buckets) {
-        grow(dirs);
-    }
+    hash_table_insert(&dirs->names, &entry->link, hash_name(parent, name));
+    LIST_INSERT_HEAD(&entry->dir->names, entry, dir_link);
+    entry->dir->n_names++;
     return 0;
 }
 
 void own_dirs_take(struct own_dirs *dirs, uint64_t parent, const char *name)
 {
-    struct entry **link =
-        find_entry(dirs, parent, name, hash_name(parent, name));
+    struct entry *entry = find_entry(dirs, parent, name);
 
-    if (*link != NULL) {
-        remove_entry(dirs, link);
+    if (entry != NULL) {
+        remove_entry(dirs, entry);
     }
 }
 
@@ -325,12 +237,7 @@ int own_dirs_new(struct own_dirs **ret_dirs)
     if (dirs == NULL) {
         return -ENOMEM;
     }
-    dirs->buckets = calloc(BUCKETS_MIN, sizeof(struct entry *));
-    if (dirs->buckets == NULL) {
-        free(dirs);
-        return -ENOMEM;
-    }
-    dirs->n_buckets = BUCKETS_MIN;
+    TAILQ_INIT(&dirs->by_age);
     (void)pthread_mutex_init(&dirs->lock, NULL);
     *ret_dirs = dirs;
     return 0;
@@ -341,11 +248,10 @@ void own_dirs_free(struct own_dirs *dirs)
     if (dirs == NULL) {
         return;
     }
-    while (dirs->oldest != NULL) {
-        (void)own_dirs_remove(dirs, dirs->oldest->ino, NULL, NULL);
-    }
+    own_dirs_clear(dirs);
+    hash_table_close(&dirs->names);
+    hash_table_close(&dirs->by_ino);
     (void)pthread_mutex_destroy(&dirs->lock);
-    free(dirs->buckets);
     free(dirs);
 }
 

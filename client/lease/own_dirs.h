@@ -46,6 +46,11 @@ bool own_dirs_remove(struct own_dirs *dirs,
                      void (*gone)(void *context, uint64_t ino),
                      void *context);
 
+/* Remove all directories. */
+void own_dirs_clear(struct own_dirs *dirs);
+
+size_t own_dirs_n_dirs(const struct own_dirs *dirs);
+
 /* The directory that was added first; 0 if the table is empty. */
 uint64_t own_dirs_oldest(const struct own_dirs *dirs);
 

@@ -24,11 +24,10 @@ static struct held *find_by_owner_locked(struct file_locks *locks,
                                          uint64_t owner,
                                          bool whole)
 {
-    struct held *held = *held_bucket(locks, ino);
+    struct held *held = held_first(locks, ino);
 
-    while (held != NULL &&
-           !(held->is_held && held_is_of(held, ino, owner, whole))) {
-        held = held->next;
+    while (held != NULL && !(held->is_held && held_is_of(held, owner, whole))) {
+        held = held_next(held);
     }
     return held;
 }
@@ -68,10 +67,10 @@ static struct held *find_by_holder_locked(struct file_locks *locks,
                                           uint64_t ino,
                                           const struct file_lock_holder *holder)
 {
-    struct held *held = *held_bucket(locks, ino);
+    struct held *held = held_first(locks, ino);
 
     while (held != NULL && held->holder != holder) {
-        held = held->next;
+        held = held_next(held);
     }
     return held;
 }
@@ -103,8 +102,8 @@ bool file_locks_begin_close(struct file_locks *locks,
     (void)pthread_mutex_lock(&locks->lock);
     (void)drop_own_locked(locks, ino, holder);
     lost_locks_close_locked(locks, ino, 0, holder);
-    for (struct held *held = *held_bucket(locks, ino); held != NULL;
-         held = held->next) {
+    for (struct held *held = held_first(locks, ino); held != NULL;
+         held = held_next(held)) {
         held->is_giving = held->is_giving || held->holder == holder;
         has = has || (held->holder == holder && held->is_held);
     }
@@ -144,10 +143,10 @@ void file_locks_close(struct file_locks *locks,
 static int await_giving_locked(struct file_locks *locks, uint64_t ino)
 {
     for (;;) {
-        const struct held *held = *held_bucket(locks, ino);
+        const struct held *held = held_first(locks, ino);
 
-        while (held != NULL && !(held->is_giving && held->ino == ino)) {
-            held = held->next;
+        while (held != NULL && !held->is_giving) {
+            held = held_next(held);
         }
         if (held == NULL) {
             return 0;
@@ -340,19 +339,18 @@ int file_locks_find(struct file_locks *locks,
 void file_locks_lose(struct file_locks *locks)
 {
     (void)pthread_mutex_lock(&locks->lock);
-    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
-        for (struct held *held = locks->buckets[i]; held != NULL;
-             held = held->next) {
-            if (held->is_held && held->holder != NULL) {
-                const Gabion__LockFile lock = { .ino = held->ino,
-                                                .owner = held->owner,
-                                                .whole = held->whole };
+    HASH_TABLE_FOR_EACH (link, &locks->held) {
+        struct held *held = HASH_ENTRY(link, struct held, link);
 
-                lost_locks_add_locked(locks, &lock, held->holder);
-            }
-            held->is_held = false;
+        if (held->is_held && held->holder != NULL) {
+            const Gabion__LockFile lock = { .ino = held->ino,
+                                            .owner = held->owner,
+                                            .whole = held->whole };
+
+            lost_locks_add_locked(locks, &lock, held->holder);
         }
-        held_tidy_locked(locks, i);
+        held->is_held = false;
+        held_drop_locked(locks, held);
     }
     own_locks_lose_locked(locks);
     (void)pthread_mutex_unlock(&locks->lock);
@@ -385,32 +383,14 @@ int file_locks_new(const struct file_locks_config *config,
     locks->config = *config;
     (void)pthread_mutex_init(&locks->lock, NULL);
     clock_cond_init(&locks->changed);
-    rc = -pthread_create(&locks->keeper, NULL, lock_keeper_run, locks);
+    rc =
+        worker_start(&locks->retrier, "lock-retry", lock_keeper_step, locks, 0);
     if (rc != 0) {
-        (void)pthread_cond_destroy(&locks->changed);
-        (void)pthread_mutex_destroy(&locks->lock);
-        free(locks);
+        file_locks_free(locks);
         return rc;
     }
     *ret_locks = locks;
     return 0;
-}
-
-void file_locks_stop(struct file_locks *locks)
-{
-    bool was_stopped;
-
-    if (locks == NULL) {
-        return;
-    }
-    (void)pthread_mutex_lock(&locks->lock);
-    was_stopped = locks->is_stopped;
-    locks->is_stopped = true;
-    (void)pthread_cond_broadcast(&locks->changed);
-    (void)pthread_mutex_unlock(&locks->lock);
-    if (!was_stopped) {
-        (void)pthread_join(locks->keeper, NULL);
-    }
 }
 
 void file_locks_free(struct file_locks *locks)
@@ -421,14 +401,10 @@ void file_locks_free(struct file_locks *locks)
     file_locks_stop(locks);
     own_locks_free(locks);
     lost_locks_free(locks);
-    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
-        while (locks->buckets[i] != NULL) {
-            struct held *held = locks->buckets[i];
-
-            locks->buckets[i] = held->next;
-            free(held);
-        }
+    HASH_TABLE_FOR_EACH (link, &locks->held) {
+        free(HASH_ENTRY(link, struct held, link));
     }
+    hash_table_close(&locks->held);
     (void)pthread_cond_destroy(&locks->changed);
     (void)pthread_mutex_destroy(&locks->lock);
     free(locks);

@@ -6,15 +6,16 @@
 
 #include <pthread.h>
 
+#include "common/hash_table.h"
+#include "common/thread/worker.h"
+
 #include "client/lock/file_locks.h"
 #include "client/lock/lock_ranges.h"
-
-#define FILE_LOCKS_BUCKETS 256u
 
 /* The locks of one kind (flock(2) if `whole`, otherwise fcntl(2)) that an owner
  * may hold at the shard through one holder. */
 struct held {
-    struct held *next; /* in the bucket */
+    struct hash_link link;
     uint64_t ino;
     uint64_t owner;
     bool whole;
@@ -27,7 +28,7 @@ struct held {
 
 /* A file whose locks this mount has leased, or is about to lease. */
 struct own_file {
-    struct own_file *next; /* in the bucket */
+    struct hash_link link;
     uint64_t ino;
     struct lock_range *ranges; /* owned: the locked ranges */
     bool is_changing; /* lease being acquired or released: callers wait */
@@ -35,17 +36,15 @@ struct own_file {
 
 struct file_locks {
     struct file_locks_config config;
-    pthread_t keeper;
-    pthread_mutex_t lock;   /* guards all below */
-    pthread_cond_t changed; /* signaled on a new wait, a release and stop */
-    struct held *buckets[FILE_LOCKS_BUCKETS]; /* owned, by inode */
-    struct own_file *own[FILE_LOCKS_BUCKETS]; /* owned, by inode */
-    size_t n_own;
-    size_t n_owed;                /* entries of `buckets` with no holder */
+    struct worker retrier;
+    pthread_mutex_t lock;         /* guards all below */
+    pthread_cond_t changed;       /* signaled on a release or a lease change */
+    struct hash_table held;       /* owned: struct held, by inode */
+    struct hash_table own;        /* owned: struct own_file, by inode */
+    size_t n_owed;                /* entries of `held` with no holder */
     struct file_lock_wait *waits; /* in order of arrival */
     struct lost_lock *lost;       /* owned: see lost_locks.c */
     size_t n_lost;                /* atomic: entries of `lost` */
-    bool is_stopped;              /* the keeper must exit */
 };
 
 /* lost_locks.c ---------------------------------------------------------------
@@ -76,14 +75,15 @@ MUST_CHECK int held_submit(struct file_locks *locks,
                            const Gabion__LockFile *lock,
                            struct file_lock_view *ret_view);
 
-/* The hash bucket of the inode, which may also hold other inodes' entries. */
-struct held **held_bucket(struct file_locks *locks, uint64_t ino);
-bool held_is_of(const struct held *held,
-                uint64_t ino,
-                uint64_t owner,
-                bool whole);
+/* Iterate over the entries of one inode. NULL at the end. */
+struct held *held_first(const struct file_locks *locks, uint64_t ino);
+struct held *held_next(const struct held *held);
+bool held_is_of(const struct held *held, uint64_t owner, bool whole);
 
-/* Free the unused entries in the inode's bucket. */
+/* Free the entry if it is unused. */
+void held_drop_locked(struct file_locks *locks, struct held *held);
+
+/* Free the inode's unused entries. */
 void held_tidy_locked(struct file_locks *locks, uint64_t ino);
 
 /* Find or create the entry for this lock. Returns NULL when out of memory. */
@@ -109,9 +109,6 @@ void held_give_locked(struct file_locks *locks,
  * another entry of the same owner needs them. */
 void held_settle_locked(struct file_locks *locks, struct held *held);
 
-/* Whether any owner on this mount may hold a lock on the file at the shard. */
-bool held_any_locked(const struct file_locks *locks, uint64_t ino);
-
 /* Record that the shard has the lock. Errors: -ENOMEM */
 MUST_CHECK int held_note_locked(struct file_locks *locks,
                                 const Gabion__LockFile *lock,
@@ -124,8 +121,8 @@ MUST_CHECK int held_give_file_locked(struct file_locks *locks, uint64_t ino);
 /* lock_keeper.c --------------------------------------------------------------
  */
 
-/* The thread; its argument is the struct file_locks. */
-void *lock_keeper_run(void *context);
+/* The worker_step of `retrier`; its context is the struct file_locks. */
+int64_t lock_keeper_step(void *context);
 
 /* Wait briefly, or until `changed` is signaled. */
 void lock_keeper_pause_locked(struct file_locks *locks);

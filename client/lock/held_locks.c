@@ -11,30 +11,31 @@
 /* Before a shard is told again that a lock is given back. */
 #define OWED_PAUSE_MS 1000
 
-struct held **held_bucket(struct file_locks *locks, uint64_t ino)
+struct held *held_first(const struct file_locks *locks, uint64_t ino)
 {
-    return &locks->buckets[ino % FILE_LOCKS_BUCKETS];
+    return HASH_ENTRY(hash_table_find(&locks->held, hash_u64(ino)), struct held,
+                      link);
 }
 
-bool held_is_of(const struct held *held,
-                uint64_t ino,
-                uint64_t owner,
-                bool whole)
+struct held *held_next(const struct held *held)
 {
-    return held->ino == ino && held->owner == owner && held->whole == whole;
+    return HASH_ENTRY(hash_table_find_next(&held->link), struct held, link);
+}
+
+bool held_is_of(const struct held *held, uint64_t owner, bool whole)
+{
+    return held->owner == owner && held->whole == whole;
 }
 
 struct held *held_get_locked(struct file_locks *locks,
                              const Gabion__LockFile *lock,
                              struct file_lock_holder *holder)
 {
-    struct held **bucket = held_bucket(locks, lock->ino);
-    struct held *held = *bucket;
+    struct held *held = held_first(locks, lock->ino);
 
-    while (held != NULL &&
-           (!held_is_of(held, lock->ino, lock->owner, lock->whole) ||
-            held->holder != holder)) {
-        held = held->next;
+    while (held != NULL && (!held_is_of(held, lock->owner, lock->whole) ||
+                            held->holder != holder)) {
+        held = held_next(held);
     }
     if (held != NULL) {
         return held;
@@ -45,27 +46,25 @@ struct held *held_get_locked(struct file_locks *locks,
         held->owner = lock->owner;
         held->whole = lock->whole;
         held->holder = holder;
-        held->next = *bucket;
-        *bucket = held;
+        hash_table_insert(&locks->held, &held->link, hash_u64(lock->ino));
         __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
     }
     return held;
 }
 
+void held_drop_locked(struct file_locks *locks, struct held *held)
+{
+    if (!held->is_held && held->n_trying == 0 && !held->is_giving) {
+        locks->n_owed -= held->holder == NULL;
+        hash_table_remove(&locks->held, &held->link);
+        free(held);
+    }
+}
+
 void held_tidy_locked(struct file_locks *locks, uint64_t ino)
 {
-    struct held **place = held_bucket(locks, ino);
-
-    while (*place != NULL) {
-        struct held *held = *place;
-
-        if (held->is_held || held->n_trying > 0 || held->is_giving) {
-            place = &held->next;
-            continue;
-        }
-        locks->n_owed -= held->holder == NULL;
-        *place = held->next;
-        free(held);
+    HASH_TABLE_FOR_EACH_MATCH (link, &locks->held, hash_u64(ino)) {
+        held_drop_locked(locks, HASH_ENTRY(link, struct held, link));
     }
 }
 
@@ -100,10 +99,10 @@ void held_mark_locked(struct file_locks *locks,
                       bool is_giving,
                       int rc)
 {
-    struct held *held = *held_bucket(locks, lock->ino);
+    struct held *held = held_first(locks, lock->ino);
 
-    for (; held != NULL; held = held->next) {
-        if (held_is_of(held, lock->ino, lock->owner, lock->whole)) {
+    for (; held != NULL; held = held_next(held)) {
+        if (held_is_of(held, lock->owner, lock->whole)) {
             held->is_giving = is_giving;
             held->is_held = held->is_held && rc != 0;
             held->due_ms = clock_mono_ms() + OWED_PAUSE_MS;
@@ -133,7 +132,7 @@ void held_give_locked(struct file_locks *locks,
     (void)pthread_mutex_unlock(&locks->lock);
     rc = held_submit(locks, &lock, &unused);
     if (rc != 0) {
-        log_warn("a lock is not given back yet ino=%#llx error=%s",
+        log_warn("cannot release a file lock, retrying ino=%#llx error=%s",
                  (unsigned long long)ino, err_text(rc));
     }
     (void)pthread_mutex_lock(&locks->lock);
@@ -146,12 +145,12 @@ void held_give_locked(struct file_locks *locks,
 static bool is_elsewhere_locked(struct file_locks *locks,
                                 const struct held *held)
 {
-    const struct held *other = *held_bucket(locks, held->ino);
+    const struct held *other = held_first(locks, held->ino);
 
     while (other != NULL &&
            !(other != held && (other->is_held || other->n_trying > 0) &&
-             held_is_of(other, held->ino, held->owner, held->whole))) {
-        other = other->next;
+             held_is_of(other, held->owner, held->whole))) {
+        other = held_next(other);
     }
     return other != NULL;
 }
@@ -164,16 +163,6 @@ void held_settle_locked(struct file_locks *locks, struct held *held)
     } else if (held->is_held) {
         held_give_locked(locks, held->ino, held->owner, held->whole);
     }
-}
-
-bool held_any_locked(const struct file_locks *locks, uint64_t ino)
-{
-    const struct held *held = locks->buckets[ino % FILE_LOCKS_BUCKETS];
-
-    while (held != NULL && held->ino != ino) {
-        held = held->next;
-    }
-    return held != NULL;
 }
 
 int held_note_locked(struct file_locks *locks,
@@ -190,16 +179,16 @@ int held_note_locked(struct file_locks *locks,
 
 int held_give_file_locked(struct file_locks *locks, uint64_t ino)
 {
-    struct held *held = *held_bucket(locks, ino);
+    struct held *held = held_first(locks, ino);
 
     while (held != NULL) {
-        if (held->ino == ino && held->is_held) {
+        if (held->is_held) {
             held_give_locked(locks, ino, held->owner, held->whole);
             if (held->is_held) {
                 return -EAGAIN;
             }
         }
-        held = held->next;
+        held = held_next(held);
     }
     return 0;
 }

@@ -1,7 +1,6 @@
 /* The thread that tries for locks for those who wait, and gives back those that
  * nobody holds any more but a shard could not be told of. */
 #include <errno.h>
-#include <time.h>
 
 #include "common/clock.h"
 
@@ -23,6 +22,11 @@ void lock_keeper_pause_locked(struct file_locks *locks)
                           clock_mono_ms() + TICK_MS);
 }
 
+static bool has_work_locked(const struct file_locks *locks)
+{
+    return locks->waits != NULL || locks->n_owed > 0;
+}
+
 void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino)
 {
     for (struct file_lock_wait *wait = locks->waits; wait != NULL;
@@ -30,6 +34,9 @@ void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino)
         if (wait->lock.ino == ino) {
             wait->due_ms = 0;
         }
+    }
+    if (has_work_locked(locks)) {
+        worker_wake(&locks->retrier);
     }
     (void)pthread_cond_broadcast(&locks->changed);
 }
@@ -129,7 +136,7 @@ static void serve_waits_locked(struct file_locks *locks)
 {
     struct file_lock_wait **place = &locks->waits;
 
-    while (*place != NULL && !locks->is_stopped) {
+    while (*place != NULL && !worker_is_stopping(&locks->retrier)) {
         struct file_lock_wait *wait = *place;
         struct file_lock_view view;
         int64_t now_ms = clock_mono_ms();
@@ -156,13 +163,15 @@ static struct held *find_owed_locked(struct file_locks *locks)
 {
     int64_t now_ms = clock_mono_ms();
 
-    for (size_t i = 0; locks->n_owed > 0 && i < FILE_LOCKS_BUCKETS; i++) {
-        for (struct held *held = locks->buckets[i]; held != NULL;
-             held = held->next) {
-            if (held->holder == NULL && held->is_held && !held->is_giving &&
-                now_ms >= held->due_ms) {
-                return held;
-            }
+    if (locks->n_owed == 0) {
+        return NULL;
+    }
+    HASH_TABLE_FOR_EACH (link, &locks->held) {
+        struct held *held = HASH_ENTRY(link, struct held, link);
+
+        if (held->holder == NULL && held->is_held && !held->is_giving &&
+            now_ms >= held->due_ms) {
+            return held;
         }
     }
     return NULL;
@@ -172,7 +181,8 @@ static void serve_owed_locked(struct file_locks *locks)
 {
     struct held *held;
 
-    while (!locks->is_stopped && (held = find_owed_locked(locks)) != NULL) {
+    while (!worker_is_stopping(&locks->retrier) &&
+           (held = find_owed_locked(locks)) != NULL) {
         uint64_t ino = held->ino;
 
         held_settle_locked(locks, held);
@@ -180,25 +190,30 @@ static void serve_owed_locked(struct file_locks *locks)
     }
 }
 
-void *lock_keeper_run(void *context)
+int64_t lock_keeper_step(void *context)
 {
     struct file_locks *locks = context;
+    bool has_work;
 
     (void)pthread_mutex_lock(&locks->lock);
-    while (!locks->is_stopped) {
-        if (locks->waits == NULL && locks->n_owed == 0) {
-            (void)pthread_cond_wait(&locks->changed, &locks->lock);
-        } else {
-            lock_keeper_pause_locked(locks);
-        }
-        serve_waits_locked(locks);
-        serve_owed_locked(locks);
+    serve_waits_locked(locks);
+    serve_owed_locked(locks);
+    has_work = has_work_locked(locks);
+    (void)pthread_mutex_unlock(&locks->lock);
+    return has_work ? TICK_MS : WORKER_NO_TIMER;
+}
+
+void file_locks_stop(struct file_locks *locks)
+{
+    if (locks == NULL) {
+        return;
     }
+    worker_stop(&locks->retrier);
+    (void)pthread_mutex_lock(&locks->lock);
     while (locks->waits != NULL) {
         end_wait_locked(locks, &locks->waits, -EINTR, NULL);
     }
     (void)pthread_mutex_unlock(&locks->lock);
-    return NULL;
 }
 
 void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait)
@@ -212,6 +227,6 @@ void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait)
     for (last = &locks->waits; *last != NULL; last = &(*last)->next) {
     }
     *last = wait;
-    (void)pthread_cond_broadcast(&locks->changed);
+    worker_wake(&locks->retrier);
     (void)pthread_mutex_unlock(&locks->lock);
 }

@@ -45,7 +45,7 @@ void lost_locks_add_locked(struct file_locks *locks,
     }
     lost = malloc(sizeof *lost);
     file = file_locks_find_file(locks, lock->ino);
-    log_warn("a program has lost its lock ino=%#llx",
+    log_warn("file lock lost because the session expired ino=%#llx",
              (unsigned long long)lock->ino);
     if (lost != NULL) {
         *lost = (struct lost_lock){ .next = locks->lost,
@@ -115,13 +115,13 @@ static bool has_live_lock_locked(struct file_locks *locks,
 {
     const struct own_file *file = own_locks_find_locked(locks, ino);
     const struct lock_range *range = file != NULL ? file->ranges : NULL;
-    const struct held *held = *held_bucket(locks, ino);
+    const struct held *held = held_first(locks, ino);
 
     while (range != NULL && range->holder != holder) {
         range = range->next;
     }
     while (held != NULL && !(held->is_held && held->holder == holder)) {
-        held = held->next;
+        held = held_next(held);
     }
     return range != NULL || held != NULL;
 }

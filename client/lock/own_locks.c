@@ -13,37 +13,27 @@
 /* Leases that are kept. */
 #define OWN_FILES_MAX 1024u
 
-static struct own_file **place_of(struct file_locks *locks, uint64_t ino)
+static struct own_file *find_locked(struct file_locks *locks, uint64_t ino)
 {
-    struct own_file **place = &locks->own[ino % FILE_LOCKS_BUCKETS];
-
-    while (*place != NULL && (*place)->ino != ino) {
-        place = &(*place)->next;
-    }
-    return place;
+    return HASH_ENTRY(hash_table_find(&locks->own, hash_u64(ino)),
+                      struct own_file, link);
 }
 
 struct own_file *own_locks_find_locked(struct file_locks *locks, uint64_t ino)
 {
     struct own_file *file;
 
-    while ((file = *place_of(locks, ino)) != NULL && file->is_changing) {
+    while ((file = find_locked(locks, ino)) != NULL && file->is_changing) {
         lock_keeper_pause_locked(locks);
     }
     return file;
 }
 
-static void remove_locked(struct file_locks *locks, uint64_t ino)
+static void remove_locked(struct file_locks *locks, struct own_file *file)
 {
-    struct own_file **place = place_of(locks, ino);
-    struct own_file *file = *place;
-
-    if (file != NULL) {
-        *place = file->next;
-        lock_ranges_clear(&file->ranges);
-        free(file);
-        locks->n_own--;
-    }
+    hash_table_remove(&locks->own, &file->link);
+    lock_ranges_clear(&file->ranges);
+    free(file);
     (void)pthread_cond_broadcast(&locks->changed);
 }
 
@@ -52,10 +42,10 @@ static void remove_locked(struct file_locks *locks, uint64_t ino)
 /* Give back the lease of some file that nobody has locked. */
 static void make_room_locked(struct file_locks *locks)
 {
-    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
-        struct own_file *file = locks->own[i];
+    HASH_TABLE_FOR_EACH (link, &locks->own) {
+        struct own_file *file = HASH_ENTRY(link, struct own_file, link);
 
-        if (file != NULL && file->ranges == NULL && !file->is_changing) {
+        if (file->ranges == NULL && !file->is_changing) {
             own_locks_give_locked(locks, file);
             return;
         }
@@ -65,20 +55,18 @@ static void make_room_locked(struct file_locks *locks)
 /* A file for which a lease is about to be taken. NULL: not now */
 static struct own_file *add_locked(struct file_locks *locks, uint64_t ino)
 {
-    struct own_file **place = place_of(locks, ino);
     struct own_file *file;
 
-    if (*place != NULL || locks->n_own >= OWN_FILES_MAX ||
-        held_any_locked(locks, ino)) {
+    if (find_locked(locks, ino) != NULL ||
+        locks->own.n_entries >= OWN_FILES_MAX ||
+        held_first(locks, ino) != NULL) {
         return NULL;
     }
     file = calloc(1, sizeof *file);
     if (file != NULL) {
         file->ino = ino;
         file->is_changing = true;
-        file->next = *place;
-        *place = file;
-        locks->n_own++;
+        hash_table_insert(&locks->own, &file->link, hash_u64(ino));
     }
     return file;
 }
@@ -121,7 +109,7 @@ bool own_locks_take(struct file_locks *locks,
         return false;
     }
     (void)pthread_mutex_lock(&locks->lock);
-    if (locks->n_own == OWN_FILES_MAX) {
+    if (locks->own.n_entries == OWN_FILES_MAX) {
         make_room_locked(locks);
     }
     taking.file = add_locked(locks, ino);
@@ -132,7 +120,7 @@ bool own_locks_take(struct file_locks *locks,
     leases_take_locks(locks->config.leases, ino, taken, &taking);
     if (!taking.is_taken) {
         (void)pthread_mutex_lock(&locks->lock);
-        remove_locked(locks, ino);
+        remove_locked(locks, taking.file);
         (void)pthread_mutex_unlock(&locks->lock);
     }
     return taking.is_taken;
@@ -166,13 +154,13 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
     int rc = 0;
 
     (void)pthread_mutex_lock(&locks->lock);
-    file = *place_of(locks, ino);
+    file = find_locked(locks, ino);
     if (file != NULL && !file->is_changing) {
         file->is_changing = true;
         rc = tell_locked(locks, file);
         file->is_changing = false;
         if (rc == 0) {
-            remove_locked(locks, ino);
+            remove_locked(locks, file);
         }
         (void)pthread_cond_broadcast(&locks->changed);
     }
@@ -188,7 +176,7 @@ void own_locks_give_locked(struct file_locks *locks, struct own_file *file)
     (void)pthread_mutex_unlock(&locks->lock);
     leases_give_locks(locks->config.leases, ino);
     (void)pthread_mutex_lock(&locks->lock);
-    remove_locked(locks, ino);
+    remove_locked(locks, file);
 }
 
 /* --------------------------------------------------------------------- end */
@@ -196,33 +184,23 @@ void own_locks_give_locked(struct file_locks *locks, struct own_file *file)
 /* What is changing stays: whoever changes it is about to find out. */
 void own_locks_lose_locked(struct file_locks *locks)
 {
-    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
-        struct own_file **place = &locks->own[i];
+    HASH_TABLE_FOR_EACH (link, &locks->own) {
+        struct own_file *file = HASH_ENTRY(link, struct own_file, link);
 
-        while (*place != NULL) {
-            struct own_file *file = *place;
-
-            for (const struct lock_range *range = file->ranges; range != NULL;
-                 range = range->next) {
-                lost_locks_add_locked(locks, &range->lock, range->holder);
-            }
-            if (file->is_changing) {
-                place = &file->next;
-                continue;
-            }
-            *place = file->next;
-            lock_ranges_clear(&file->ranges);
-            free(file);
-            locks->n_own--;
+        for (const struct lock_range *range = file->ranges; range != NULL;
+             range = range->next) {
+            lost_locks_add_locked(locks, &range->lock, range->holder);
+        }
+        if (!file->is_changing) {
+            remove_locked(locks, file);
         }
     }
 }
 
 void own_locks_free(struct file_locks *locks)
 {
-    for (size_t i = 0; i < FILE_LOCKS_BUCKETS; i++) {
-        while (locks->own[i] != NULL) {
-            remove_locked(locks, locks->own[i]->ino);
-        }
+    HASH_TABLE_FOR_EACH (link, &locks->own) {
+        remove_locked(locks, HASH_ENTRY(link, struct own_file, link));
     }
+    hash_table_close(&locks->own);
 }

@@ -116,7 +116,7 @@ static int query(const struct commit_ticket *ticket,
     op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_GIVE_LEASES;
     op.give_leases = &nothing;
-    rc = meta_client_submit(ticket->session->meta, &submission, &reply);
+    rc = meta_client_submit(ticket->session->config.meta, &submission, &reply);
     if (rc == 0) {
         const Gabion__OpResult *result = reply->result[0];
 

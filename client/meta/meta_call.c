@@ -125,7 +125,7 @@ static int conclude(struct meta_caller *caller,
     }
     if (rc != 0) {
         assert(rc < 0);
-        log_debug("metadata call refused method=%s shard=%u node=%u error=%s "
+        log_debug("metadata call failed method=%s shard=%u node=%u error=%s "
                   "detail=%s",
                   call->method, call->shard, target->node, err_text(rc),
                   head->detail);
@@ -276,7 +276,7 @@ int meta_call_run(struct meta_caller *caller,
         if (!is_worth_a_retry(caller, &trouble, rc, give_up_ms)) {
             return last_error(rc);
         }
-        log_debug("metadata call goes on method=%s shard=%u node=%u error=%s",
+        log_debug("retrying metadata call method=%s shard=%u node=%u error=%s",
                   call->method, call->shard, outcome.target.node, err_text(rc));
         rc = pause_for(
             caller, next_pause(&trouble, &outcome.target, rc, outcome.at_once));

@@ -133,8 +133,8 @@ void session_tell_unanswered(struct session *session, uint32_t index, int rc)
     bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
                      rc == -ESTALE || rc == -EACCES;
 
-    if (!is_answer && session->unanswered != NULL) {
-        session->unanswered(session->context, index);
+    if (!is_answer && session->config.unanswered != NULL) {
+        session->config.unanswered(session->config.context, index);
     }
 }
 
@@ -166,8 +166,9 @@ static int submit_once(struct session *session,
                        struct session_result *ret_result)
 {
     int64_t deadline_ms = submission->deadline_ms;
-    int64_t room_ms =
-        deadline_ms != 0 ? deadline_ms : meta_client_give_up_ms(session->meta);
+    int64_t room_ms = deadline_ms != 0
+                          ? deadline_ms
+                          : meta_client_give_up_ms(session->config.meta);
     struct given_up space;
     bool is_attached = false;
     int rc = 0;
@@ -182,11 +183,12 @@ static int submit_once(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    rc =
-        session->is_fenced != NULL &&
-                session->is_fenced(session->context, submission->ops[0])
-            ? -EIO
-            : meta_client_submit(session->meta, submission, &ret_result->reply);
+    rc = session->config.is_fenced != NULL &&
+                 session->config.is_fenced(session->config.context,
+                                           submission->ops[0])
+             ? -EIO
+             : meta_client_submit(session->config.meta, submission,
+                                  &ret_result->reply);
     end_ops(session, submission, rc);
     if (rc != 0) {
         return rc;
@@ -222,13 +224,13 @@ static int submit_open(struct session *session,
 
     gabion__open_session__init(&body);
     body.host = session->host;
-    body.takes_shares = session->attached != NULL;
+    body.takes_shares = session->config.attached != NULL;
     op.session = number;
     op.sequence = 1;
     op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_OPEN_SESSION;
     op.open_session = &body;
-    rc = meta_client_submit(session->meta, &submission, &reply);
+    rc = meta_client_submit(session->config.meta, &submission, &reply);
     if (rc != 0) {
         return rc;
     }
@@ -259,8 +261,9 @@ static void attached_locked(struct session *session,
 {
     struct session_shard *shard = &session->shards[index];
 
-    if (session->attached != NULL) {
-        session->attached(session->context, index, number, since_ms);
+    if (session->config.attached != NULL) {
+        session->config.attached(session->config.context, index, number,
+                                 since_ms);
     }
     shard->number = number;
     shard->numbers = (struct ino_range){ 0, 0 };
@@ -270,7 +273,7 @@ static void attached_locked(struct session *session,
     sequence_window_init(&shard->window);
     sequence_window_end(&shard->window, sequence_window_begin(&shard->window));
     (void)pthread_cond_broadcast(&session->room);
-    (void)pthread_cond_broadcast(&session->changed);
+    worker_wake(&session->heartbeat);
 }
 
 /* The other shards are told of the number when they are needed. */
@@ -302,8 +305,9 @@ int64_t session_alive_until(struct session *session)
 
 void session_tell_alive(struct session *session)
 {
-    if (session->alive != NULL) {
-        session->alive(session->context, session_alive_until(session));
+    if (session->config.alive != NULL) {
+        session->config.alive(session->config.context,
+                              session_alive_until(session));
     }
 }
 
@@ -362,7 +366,7 @@ static int attach_to_read(void *context,
     int rc = session_attach(session, index, 0);
 
     if (rc == 0 && session_defers(session, ino)) {
-        rc = session->settle(session->context, ino);
+        rc = session->config.settle(session->config.context, ino);
     }
     if (rc == 0) {
         (void)is_attached(session, index, ret_number);
@@ -383,8 +387,8 @@ static int replace_session(struct session *session, uint64_t lost)
     }
     log_warn("session was lost, opened a new one old=%016llx new=%016llx",
              (unsigned long long)lost, (unsigned long long)number);
-    if (session->lost != NULL) {
-        session->lost(session->context, number);
+    if (session->config.lost != NULL) {
+        session->config.lost(session->config.context, number);
     }
     (void)pthread_mutex_lock(&session->lock);
     adopt_number_locked(session, number, since_ms);
@@ -500,10 +504,10 @@ int session_submit_along(struct session *session,
 {
     Gabion__Op *list[SESSION_MESSAGE_OPS] = { ops };
     struct meta_submission submission = {
-        .shard = meta_client_shard(session->meta, ino),
+        .shard = meta_client_shard(session->config.meta, ino),
         .ops = list,
         .n_ops = n < SESSION_MESSAGE_OPS ? n : SESSION_MESSAGE_OPS,
-        .deadline_ms = meta_client_give_up_ms(session->meta),
+        .deadline_ms = meta_client_give_up_ms(session->config.meta),
     };
     int rc = session_flush_inode(session, ino, is_unsettled(ops),
                                  submission.deadline_ms);
@@ -528,8 +532,8 @@ int session_submit_writes(struct session *session,
                           uint64_t last,
                           struct session_result *ret_result)
 {
-    uint32_t index =
-        meta_client_shard(session->meta, op->commit_writes->file[0]->ino);
+    uint32_t index = meta_client_shard(session->config.meta,
+                                       op->commit_writes->file[0]->ino);
     struct session_shard *shard = &session->shards[index];
     bool must_queue;
 
@@ -570,7 +574,6 @@ uint64_t session_number(struct session *session)
 
 static void init_locks(struct session *session)
 {
-
     (void)pthread_mutex_init(&session->beat_lock, NULL);
     (void)pthread_mutex_init(&session->lock, NULL);
     clock_cond_init(&session->room);
@@ -601,20 +604,9 @@ static int new_session(const struct session_config *config,
         return -ENOMEM;
     }
     init_locks(session);
-    session->meta = config->meta;
-    session->is_open = config->is_open;
-    session->is_referenced = config->is_referenced;
-    session->refused = config->refused;
-    session->arrived = config->arrived;
-    session->settle = config->settle;
-    session->alive = config->alive;
-    session->lost = config->lost;
-    session->attached = config->attached;
-    session->unanswered = config->unanswered;
-    session->is_fenced = config->is_fenced;
-    session->ops_max = config->ops_max;
-    session->context = config->context;
+    session->config = *config;
     session->host = strdup(config->host);
+    session->config.host = session->host;
     session->shards = calloc(meta_client_n_shards(config->meta),
                              sizeof(struct session_shard));
     if (session->host == NULL || session->shards == NULL) {
@@ -624,6 +616,7 @@ static int new_session(const struct session_config *config,
     session->n_shards = meta_client_n_shards(config->meta);
     for (size_t i = 0; i < session->n_shards; i++) {
         session->shards[i].expiry_ms = EXPIRY_DEFAULT_MS;
+        TAILQ_INIT(&session->shards[i].queue);
     }
     *ret_session = session;
     return 0;
@@ -652,13 +645,14 @@ int session_open(const struct session_config *config,
     }
     adopt_number_locked(session, number, since_ms);
     session_tell_alive(session);
-    rc = -pthread_create(&session->keeper, NULL, session_keep, session);
+    rc = worker_start(&session->heartbeat, "heartbeat", session_keeper_step,
+                      session, 0);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         free_session(session);
         return rc;
     }
-    meta_client_set_attach(session->meta, attach_to_read, session);
+    meta_client_set_attach(session->config.meta, attach_to_read, session);
     *ret_session = session;
     return 0;
 }
@@ -691,12 +685,8 @@ int session_close(struct session *session)
     if (session == NULL) {
         return 0;
     }
-    meta_client_set_attach(session->meta, NULL, NULL);
-    (void)pthread_mutex_lock(&session->lock);
-    session->is_closing = true;
-    (void)pthread_cond_broadcast(&session->changed);
-    (void)pthread_mutex_unlock(&session->lock);
-    (void)pthread_join(session->keeper, NULL);
+    meta_client_set_attach(session->config.meta, NULL, NULL);
+    worker_stop(&session->heartbeat);
 
     /* The one that numbers the sessions last: while it knows this one there may
      * be something of it elsewhere. */

@@ -45,7 +45,7 @@ static int begin_sending_locked(struct session *session,
             return -ETIMEDOUT;
         }
         if (now_ms - since_ms > SESSION_SLOW_MS &&
-            meta_client_is_interrupted(session->meta)) {
+            meta_client_is_interrupted(session->config.meta)) {
             return -EINTR;
         }
         (void)clock_cond_wait(&session->room, &session->lock,
@@ -70,7 +70,7 @@ static void settle_first(struct session *session,
                          struct session_shard *shard,
                          int rc)
 {
-    struct deferred *first = shard->first_deferred;
+    struct deferred *first = TAILQ_FIRST(&shard->queue);
 
     (void)pthread_mutex_lock(&session->lock);
     session->n_lost += rc != 0 && first->result == NULL;
@@ -87,10 +87,11 @@ static void settle_first(struct session *session,
         return;
     }
     if (rc != 0) {
-        session->refused(session->context, first->op, rc);
+        session->config.refused(session->config.context, first->op, rc);
     }
-    if (session->arrived != NULL) {
-        session->arrived(session->context, first->inos, SESSION_CONCERNS_MAX);
+    if (session->config.arrived != NULL) {
+        session->config.arrived(session->config.context, first->inos,
+                                SESSION_CONCERNS_MAX);
     }
     session_deferred_free(first);
 }
@@ -118,7 +119,8 @@ static int take_over_lost(struct session *session, struct session_shard *shard)
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    for (struct deferred *d = shard->first_deferred; d != NULL; d = d->next) {
+    for (struct deferred *d = TAILQ_FIRST(&shard->queue); d != NULL;
+         d = TAILQ_NEXT(d, link)) {
         if (d->number != session->number && d->result != NULL) {
             rc = -EIO;
         } else if (d->number != session->number) {
@@ -128,7 +130,8 @@ static int take_over_lost(struct session *session, struct session_shard *shard)
     }
     (void)pthread_mutex_unlock(&session->lock);
     if (n > 0) {
-        log_warn("changes of the lost session are made again ops=%zu", n);
+        log_warn("replaying the metadata changes of the lost session ops=%zu",
+                 n);
     }
     return rc;
 }
@@ -173,9 +176,9 @@ static bool is_known_locked(const struct session *session,
 static void update_held_open(const struct session *session, Gabion__Op *op)
 {
     if (op->body_case == GABION__OP__BODY_UNLINK && op->held_open &&
-        session->is_referenced != NULL) {
-        op->held_open =
-            session->is_referenced(session->context, op->unlink->ino);
+        session->config.is_referenced != NULL) {
+        op->held_open = session->config.is_referenced(session->config.context,
+                                                      op->unlink->ino);
     }
 }
 
@@ -215,20 +218,20 @@ static size_t begin_ops(struct session *session,
                         size_t n,
                         struct given_up *space)
 {
-    struct deferred *next = shard->first_deferred;
+    struct deferred *next = TAILQ_FIRST(&shard->queue);
     size_t n_begun = 0;
 
     (void)pthread_mutex_lock(&session->lock);
     while (n_begun < n &&
            begin_one_locked(session, shard, next, n_begun == 0)) {
-        next = next->next;
+        next = TAILQ_NEXT(next, link);
         n_begun++;
     }
-    next = shard->first_deferred;
+    next = TAILQ_FIRST(&shard->queue);
     if (n_begun > 0) {
         session_tell_given_up_locked(shard, next->op, space);
     }
-    for (size_t i = 0; i < n_begun; i++, next = next->next) {
+    for (size_t i = 0; i < n_begun; i++, next = TAILQ_NEXT(next, link)) {
         next->op->acked = sequence_window_acked(&shard->window);
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -247,11 +250,11 @@ static size_t list_front(struct session *session,
     size_t n = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    next = shard->first_deferred;
+    next = TAILQ_FIRST(&shard->queue);
     while (n < limit && n < SESSION_MESSAGE_OPS && size < MESSAGE_BYTES) {
         ops[n++] = next->op;
         size += next->size;
-        next = next->next;
+        next = TAILQ_NEXT(next, link);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return n;
@@ -279,7 +282,7 @@ static void take_reply(struct session *session,
     bool is_taken = false;
 
     for (size_t i = 0; i < n; i++) {
-        const struct deferred *first = shard->first_deferred;
+        const struct deferred *first = TAILQ_FIRST(&shard->queue);
         const Gabion__OpResult *answer = reply->result[i];
 
         if (first->result != NULL) {
@@ -322,7 +325,7 @@ static int send_front(struct session *session,
     }
     submission.n_ops = n;
     number = ops[0]->session;
-    rc = meta_client_submit(session->meta, &submission, &reply);
+    rc = meta_client_submit(session->config.meta, &submission, &reply);
     session_end_given_up(ops[0]);
     session_tell_unanswered(session, index, rc);
     if (rc == -ESTALE) {
@@ -402,7 +405,9 @@ static int send_first(struct session *session,
 
 int session_settle(struct session *session)
 {
-    return session->settle != NULL ? session->settle(session->context, 0) : 0;
+    return session->config.settle != NULL
+               ? session->config.settle(session->config.context, 0)
+               : 0;
 }
 
 static int flush_shard(struct session *session,
@@ -431,7 +436,7 @@ static int flush_shard(struct session *session,
 
 int session_flush(struct session *session, uint32_t shard, uint64_t last)
 {
-    int64_t deadline_ms = meta_client_give_up_ms(session->meta);
+    int64_t deadline_ms = meta_client_give_up_ms(session->config.meta);
     int first_rc = 0;
 
     for (uint32_t i = 0; i < session->n_shards; i++) {
@@ -466,15 +471,15 @@ int session_flush_inode(struct session *session,
                         bool with_bytes,
                         int64_t deadline_ms)
 {
-    uint32_t index = meta_client_shard(session->meta, ino);
+    uint32_t index = meta_client_shard(session->config.meta, ino);
     uint64_t last = session_last_about(session, ino, UINT64_MAX);
     int rc = 0;
 
     if (last == 0) {
         return 0;
     }
-    if (with_bytes && session->settle != NULL) {
-        rc = session->settle(session->context, ino);
+    if (with_bytes && session->config.settle != NULL) {
+        rc = session->config.settle(session->config.context, ino);
     }
     return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
 }
@@ -486,7 +491,7 @@ int session_submit_queued(struct session *session,
                           struct session_result *ret_result)
 {
     struct session_shard *shard = &session->shards[index];
-    int64_t deadline_ms = meta_client_give_up_ms(session->meta);
+    int64_t deadline_ms = meta_client_give_up_ms(session->config.meta);
     struct deferred waiting = { .op = op, .result = ret_result };
     size_t place = 0;
     int rc;

@@ -4,6 +4,9 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
+
+#include "common/thread/worker.h"
 
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
@@ -14,6 +17,8 @@ struct ino_range {
     uint64_t next; /* next to assign */
     uint64_t end;  /* exclusive */
 };
+
+TAILQ_HEAD(deferred_queue, deferred);
 
 /* The session's state for one shard. */
 struct session_shard {
@@ -30,8 +35,7 @@ struct session_shard {
     int64_t next_beat_ms;   /* when the keeper next serves this shard */
 
     /* Ops that wait to be sent: see session_defer.c. */
-    struct deferred *first_deferred; /* owned; only the sender removes any */
-    struct deferred *last_deferred;
+    struct deferred_queue queue; /* owned; only the sender removes any */
     size_t n_deferred;
     bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
     int64_t sending_since_ms; /* start of the send, or its last reply */
@@ -70,7 +74,7 @@ struct given_up {
 /* An entry in a shard's queue: a deferred op, or a synchronous op that must be
  * ordered among the deferred ones. */
 struct deferred {
-    struct deferred *next;               /* in the queue */
+    TAILQ_ENTRY(deferred) link;
     uint64_t order;                      /* see session_last_deferred() */
     Gabion__Op *op;                      /* owned, unless synchronous */
     size_t size;                         /* of the packed op */
@@ -83,24 +87,9 @@ struct deferred {
 };
 
 struct session {
-    struct meta_client *meta; /* borrowed */
-    bool (*is_open)(void *context, uint64_t ino);
-    bool (*is_referenced)(void *context, uint64_t ino);
-    void (*refused)(void *context, const Gabion__Op *op, int rc);
-    void (*arrived)(void *context, const uint64_t *inos, size_t n);
-    int (*settle)(void *context, uint64_t ino);
-    void (*alive)(void *context, int64_t until_ms);
-    void (*lost)(void *context, uint64_t number);
-    void (*attached)(void *context,
-                     uint32_t shard,
-                     uint64_t number,
-                     int64_t since_ms);
-    void (*unanswered)(void *context, uint32_t shard);
-    bool (*is_fenced)(void *context, const Gabion__Op *op);
-    void *context;           /* borrowed, for all callbacks */
-    const uint32_t *ops_max; /* borrowed, see session_config */
-    char *host;              /* owned */
-    pthread_t keeper;
+    struct session_config config; /* its host is the copy below */
+    char *host;                   /* owned */
+    struct worker heartbeat;
     struct session_shard *shards; /* owned, by shard */
     size_t n_shards;
 
@@ -108,14 +97,13 @@ struct session {
     pthread_mutex_t beat_lock;
     pthread_mutex_t lock;
     pthread_cond_t room;    /* a window has room again */
-    pthread_cond_t changed; /* any other state guarded by lock has changed */
+    pthread_cond_t changed; /* a renewal or a refill has ended */
 
     /* Guarded by lock. */
     uint64_t number;     /* of the session */
     uint64_t serial;     /* of the last object id allocated */
     bool is_renewing;    /* a thread is opening a new session */
     int renewal_rc;      /* result of the last renewal */
-    bool is_closing;     /* the keeper must exit */
     uint64_t n_lost;     /* see session_n_lost() */
     uint64_t last_order; /* see session_last_deferred() */
     uint32_t concerned[SESSION_CONCERNED]; /* deferred ops, by hash of the
@@ -206,7 +194,7 @@ bool session_queue_is_stuck_locked(const struct session_shard *shard);
 
 /* Remove a synchronous op from the queue when its submitter stops waiting. */
 void session_queue_withdraw_locked(struct session_shard *shard,
-                                   const struct deferred *op);
+                                   struct deferred *op);
 
 /* Free the deferred ops that will never be sent. */
 void session_drop_deferred(struct session *session);
@@ -245,5 +233,5 @@ void session_beat(struct session *session,
  * unresponsive shard even when no thread is waiting for it. */
 int64_t session_overdue_ms_locked(const struct session_shard *shard);
 
-/* The keeper's thread. */
-void *session_keep(void *context);
+/* The worker_step of `heartbeat`; its context is the session. */
+int64_t session_keeper_step(void *context);

@@ -4,8 +4,8 @@
  * hearing of it for long. */
 #include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "proto/validate.h"
@@ -35,7 +35,7 @@ static void forget_closed(const struct session *session,
     size_t n = 0;
 
     for (size_t i = 0; i < shard->n_held; i++) {
-        if (session->is_open(session->context, shard->held[i])) {
+        if (session->config.is_open(session->config.context, shard->held[i])) {
             shard->held[n++] = shard->held[i];
         }
     }
@@ -52,15 +52,11 @@ static void look_at_orphans(const struct session *session,
     for (size_t i = 0; i < reply->n_orphan; i++) {
         const Gabion__Orphan *orphan = reply->orphan[i];
 
-        if (session->is_open(session->context, orphan->ino)) {
-            uint64_t *held =
-                realloc(shard->held, (shard->n_held + 1) * sizeof *held);
-
-            if (held == NULL) {
+        if (session->config.is_open(session->config.context, orphan->ino)) {
+            if (ARRAY_GROW(&shard->held, shard->n_held) != 0) {
                 return;
             }
-            held[shard->n_held++] = orphan->ino;
-            shard->held = held;
+            shard->held[shard->n_held++] = orphan->ino;
         }
         if (orphan->number > shard->orphans_seen) {
             shard->orphans_seen = orphan->number;
@@ -75,10 +71,10 @@ static void log_silence(struct session_shard *shard, uint32_t index, int rc)
     bool is_silent = rc != 0 && rc != -ESTALE;
 
     if (is_silent && !shard->is_silent) {
-        log_warn("metadata shard does not answer shard=%u error=%s", index,
+        log_warn("metadata shard unreachable shard=%u error=%s", index,
                  err_text(rc));
     } else if (!is_silent && shard->is_silent) {
-        log_info("metadata shard answers again shard=%u", index);
+        log_info("metadata shard reachable again shard=%u", index);
     }
     shard->is_silent = is_silent;
 }
@@ -144,7 +140,8 @@ void session_beat(struct session *session,
     for (size_t i = 0; i < n; i++) {
         fill_beat(session, number, shards[i], &beats[i]);
     }
-    meta_client_heartbeat(session->meta, beats, n, clock_mono_ms() + BEAT_MS);
+    meta_client_heartbeat(session->config.meta, beats, n,
+                          clock_mono_ms() + BEAT_MS);
     for (size_t i = 0; i < n; i++) {
         struct session_shard *shard = &session->shards[shards[i]];
 
@@ -220,7 +217,7 @@ static void beat(struct session *session, const struct chores *chores)
         is_lost = is_lost || rcs[i] == -ESTALE;
     }
     if (is_lost && session_renew(session, chores->number) != 0) {
-        log_debug("cannot open a new session yet");
+        log_debug("cannot open a new session, retrying");
     }
 }
 
@@ -234,7 +231,7 @@ static void refill(struct session *session, uint32_t index)
     shard->wants_refill = false;
     if (!shard->is_refilling &&
         session_refill_locked(session, index, clock_mono_ms() + WORK_MS) != 0) {
-        log_debug("cannot reserve inode numbers ahead of need shard=%u", index);
+        log_debug("cannot prefetch inode numbers shard=%u", index);
     }
     (void)pthread_mutex_unlock(&session->lock);
 }
@@ -257,10 +254,11 @@ static bool has_chores(const struct session *session,
            chores->refill < session->n_shards;
 }
 
-/* Until something is due, or somebody wants something. */
-static void wait_locked(struct session *session)
+/* The time until the next heartbeat is due, at most BEAT_MS. */
+static int64_t idle_ms_locked(const struct session *session)
 {
-    int64_t until_ms = INT64_MAX;
+    int64_t now_ms = clock_mono_ms();
+    int64_t until_ms = now_ms + BEAT_MS;
 
     for (size_t i = 0; i < session->n_shards; i++) {
         const struct session_shard *shard = &session->shards[i];
@@ -269,10 +267,7 @@ static void wait_locked(struct session *session)
             until_ms = shard->next_beat_ms;
         }
     }
-    if (until_ms > clock_mono_ms() + BEAT_MS) {
-        until_ms = clock_mono_ms() + BEAT_MS;
-    }
-    (void)clock_cond_wait(&session->changed, &session->lock, until_ms);
+    return until_ms > now_ms ? until_ms - now_ms : 0;
 }
 
 static void do_chores(struct session *session, const struct chores *chores)
@@ -288,22 +283,16 @@ static void do_chores(struct session *session, const struct chores *chores)
     }
 }
 
-void *session_keep(void *context)
+int64_t session_keeper_step(void *context)
 {
     struct session *session = context;
     struct chores chores;
+    int64_t delay_ms;
 
     (void)pthread_mutex_lock(&session->lock);
-    while (!session->is_closing) {
-        find_chores_locked(session, &chores);
-        if (!has_chores(session, &chores)) {
-            wait_locked(session);
-            continue;
-        }
-        (void)pthread_mutex_unlock(&session->lock);
-        do_chores(session, &chores);
-        (void)pthread_mutex_lock(&session->lock);
-    }
+    find_chores_locked(session, &chores);
+    delay_ms = has_chores(session, &chores) ? 0 : idle_ms_locked(session);
     (void)pthread_mutex_unlock(&session->lock);
-    return NULL;
+    do_chores(session, &chores);
+    return delay_ms;
 }

@@ -152,8 +152,8 @@ static bool close_session(struct meta_client *meta,
         first_rc = first_rc != 0 ? first_rc : rc;
     }
     if (first_rc != 0) {
-        log_warn("a dead mount's locks stay until its session expires "
-                 "session=%" PRIx64 " error=\"%s\"",
+        log_warn("cannot close the session of a dead mount, its locks remain "
+                 "until it expires session=%" PRIx64 " error=\"%s\"",
                  number, err_text(first_rc));
     } else {
         log_info("closed the session of a dead mount session=%" PRIx64, number);

@@ -60,13 +60,13 @@ static void want_refill_locked(struct session *session,
         shard->spare.next == shard->spare.end && !shard->is_refilling &&
         !shard->wants_refill) {
         shard->wants_refill = true;
-        (void)pthread_cond_broadcast(&session->changed);
+        worker_wake(&session->heartbeat);
     }
 }
 
 int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
 {
-    uint32_t index = meta_client_slot_shard(session->meta, slot);
+    uint32_t index = meta_client_slot_shard(session->config.meta, slot);
     struct session_shard *shard = &session->shards[index];
     struct ino_range *numbers = &shard->numbers;
     int rc = session_attach(session, index, 0);

@@ -101,21 +101,19 @@ static struct deferred *copy_op(const Gabion__Op *op)
     return deferred;
 }
 
-/* Put it behind `before`; NULL: in front. */
+/* Insert the op after `before`, or at the front if that is NULL. */
 static void insert_locked(struct session *session,
                           struct session_shard *shard,
                           struct deferred *before,
                           struct deferred *deferred)
 {
-    struct deferred **link =
-        before != NULL ? &before->next : &shard->first_deferred;
 
     deferred->number = session->number;
     deferred->order = before != NULL ? before->order : 0;
-    deferred->next = *link;
-    *link = deferred;
-    if (shard->last_deferred == before) {
-        shard->last_deferred = deferred;
+    if (before != NULL) {
+        TAILQ_INSERT_AFTER(&shard->queue, before, deferred, link);
+    } else {
+        TAILQ_INSERT_HEAD(&shard->queue, deferred, link);
     }
     shard->n_deferred++;
     count_concerns_locked(session, deferred, true);
@@ -124,12 +122,9 @@ static void insert_locked(struct session *session,
 void session_queue_take_locked(struct session *session,
                                struct session_shard *shard)
 {
-    struct deferred *first = shard->first_deferred;
+    struct deferred *first = TAILQ_FIRST(&shard->queue);
 
-    shard->first_deferred = first->next;
-    if (first->next == NULL) {
-        shard->last_deferred = NULL;
-    }
+    TAILQ_REMOVE(&shard->queue, first, link);
     shard->n_deferred--;
     count_concerns_locked(session, first, false);
 }
@@ -193,9 +188,10 @@ size_t session_list_others(struct session *session,
 /* Ops that may wait at one shard. */
 static size_t deferred_max(const struct session *session)
 {
-    uint32_t ops_max = session->ops_max != NULL
-                           ? __atomic_load_n(session->ops_max, __ATOMIC_RELAXED)
-                           : 0;
+    uint32_t ops_max =
+        session->config.ops_max != NULL
+            ? __atomic_load_n(session->config.ops_max, __ATOMIC_RELAXED)
+            : 0;
 
     return ops_max != 0 && ops_max < DEFERRED_MAX ? ops_max : DEFERRED_MAX;
 }
@@ -205,7 +201,7 @@ int session_defer(struct session *session,
                   const uint64_t *inos,
                   size_t n_inos)
 {
-    uint32_t index = meta_client_shard(session->meta, inos[0]);
+    uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct session_shard *shard = &session->shards[index];
     struct deferred *deferred = copy_op(op);
     int rc = 0;
@@ -222,7 +218,8 @@ int session_defer(struct session *session,
         session_queue_is_stuck_locked(shard)) {
         rc = -EAGAIN;
     } else {
-        insert_locked(session, shard, shard->last_deferred, deferred);
+        insert_locked(session, shard, TAILQ_LAST(&shard->queue, deferred_queue),
+                      deferred);
         deferred->order = ++session->last_order;
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -237,11 +234,11 @@ int session_defer(struct session *session,
 size_t session_queue_count_locked(const struct session_shard *shard,
                                   uint64_t last)
 {
-    const struct deferred *next = shard->first_deferred;
+    const struct deferred *next = TAILQ_FIRST(&shard->queue);
     size_t n = 0;
 
     while (next != NULL && next->order <= last) {
-        next = next->next;
+        next = TAILQ_NEXT(next, link);
         n++;
     }
     return n;
@@ -261,15 +258,15 @@ uint64_t session_last_about(struct session *session,
                             uint64_t ino,
                             uint64_t last)
 {
-    uint32_t index = meta_client_shard(session->meta, ino);
+    uint32_t index = meta_client_shard(session->config.meta, ino);
     const struct deferred *next = NULL;
     uint64_t found = 0;
 
     (void)pthread_mutex_lock(&session->lock);
     if (*concern_of(session, ino) != 0) {
-        next = session->shards[index].first_deferred;
+        next = TAILQ_FIRST(&session->shards[index].queue);
     }
-    for (; next != NULL && next->order <= last; next = next->next) {
+    for (; next != NULL && next->order <= last; next = TAILQ_NEXT(next, link)) {
         found = concerns(next, ino) ? next->order : found;
     }
     (void)pthread_mutex_unlock(&session->lock);
@@ -281,13 +278,13 @@ size_t session_queue_put_locked(struct session *session,
                                 uint64_t last,
                                 struct deferred *op)
 {
-    struct deferred *next = shard->first_deferred;
+    struct deferred *next = TAILQ_FIRST(&shard->queue);
     struct deferred *before = NULL;
     size_t place = 1;
 
     while (next != NULL && (next->op->sequence != 0 || next->order <= last)) {
         before = next;
-        next = next->next;
+        next = TAILQ_NEXT(next, link);
         place++;
     }
     insert_locked(session, shard, before, op);
@@ -299,19 +296,20 @@ size_t session_queue_put_locked(struct session *session,
 
 uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first)
 {
-    uint32_t index = meta_client_shard(session->meta, ino);
+    uint32_t index = meta_client_shard(session->config.meta, ino);
     const struct deferred *next;
     uint64_t reach;
     size_t n = 0;
 
     (void)pthread_mutex_lock(&session->lock);
-    next = session->shards[index].first_deferred;
-    for (; next != NULL && next->order < first; next = next->next) {
+    next = TAILQ_FIRST(&session->shards[index].queue);
+    for (; next != NULL && next->order < first; next = TAILQ_NEXT(next, link)) {
         n++;
     }
     /* A few older ones are not worth a message of their own. */
     n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
-    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1; next = next->next) {
+    for (; next != NULL && n < SESSION_MESSAGE_OPS - 1;
+         next = TAILQ_NEXT(next, link)) {
         n++;
     }
     reach = next != NULL ? next->order - 1 : session->last_order;
@@ -320,19 +318,9 @@ uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first)
 }
 
 void session_queue_withdraw_locked(struct session_shard *shard,
-                                   const struct deferred *op)
+                                   struct deferred *op)
 {
-    struct deferred *before = NULL;
-    struct deferred *d = shard->first_deferred;
-
-    while (d != op) {
-        before = d;
-        d = d->next;
-    }
-    *(before != NULL ? &before->next : &shard->first_deferred) = op->next;
-    if (shard->last_deferred == op) {
-        shard->last_deferred = before;
-    }
+    TAILQ_REMOVE(&shard->queue, op, link);
     shard->n_deferred--;
     if (op->op->sequence != 0 && op->op->session == shard->number) {
         sequence_window_give_up(&shard->window, op->op->sequence);
@@ -344,8 +332,8 @@ void session_drop_deferred(struct session *session)
     for (size_t i = 0; i < session->n_shards; i++) {
         struct session_shard *shard = &session->shards[i];
 
-        while (shard->first_deferred != NULL) {
-            struct deferred *first = shard->first_deferred;
+        while (TAILQ_FIRST(&shard->queue) != NULL) {
+            struct deferred *first = TAILQ_FIRST(&shard->queue);
 
             session_queue_take_locked(session, shard);
             session_deferred_free(first);

@@ -391,7 +391,7 @@ END_TEST
 
 /* A thread writes and reads its region of a file that all share; every other
  * region may change at any time. */
-struct worker {
+struct tester {
     pthread_t thread;
     struct file *file;
     uint64_t start;  /* of the region */
@@ -401,13 +401,13 @@ struct worker {
     const char *failure;
 };
 
-static uint64_t next_random(struct worker *w)
+static uint64_t next_random(struct tester *w)
 {
     w->random = w->random * 6364136223846793005u + 1442695040888963407u;
     return w->random >> 33;
 }
 
-static const char *work_once(struct worker *w)
+static const char *work_once(struct tester *w)
 {
     uint64_t offset = next_random(w) % REGION;
     size_t length = 1 + next_random(w) % (100 * KIB);
@@ -437,7 +437,7 @@ static const char *work_once(struct worker *w)
 
 static void *work(void *argument)
 {
-    struct worker *w = argument;
+    struct tester *w = argument;
 
     for (unsigned i = 0; i < N_ROUNDS && w->failure == NULL; i++) {
         w->failure = work_once(w);
@@ -447,13 +447,13 @@ static void *work(void *argument)
 
 START_TEST(threads_write_read_and_flush_one_file_at_once)
 {
-    struct worker workers[N_THREADS];
+    struct tester workers[N_THREADS];
     struct file *file = create_file(INO);
     size_t got;
 
     memset(workers, 0, sizeof workers);
     for (unsigned i = 0; i < N_THREADS; i++) {
-        struct worker *w = &workers[i];
+        struct tester *w = &workers[i];
 
         w->file = file;
         w->start = (uint64_t)i * REGION;
@@ -471,7 +471,7 @@ START_TEST(threads_write_read_and_flush_one_file_at_once)
     file_put(file);
     file = open_file(INO);
     for (unsigned i = 0; i < N_THREADS; i++) {
-        struct worker *w = &workers[i];
+        struct tester *w = &workers[i];
 
         ck_assert_int_eq(file_read(file, w->start, REGION, w->read, &got), 0);
         ck_assert(memcmp(w->read, w->model, got) == 0);
