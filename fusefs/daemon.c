@@ -15,12 +15,12 @@
 #include "common/log.h"
 #include "fusefs/log_carrier.h"
 
-/* What the child sends: the exit code in the first byte, the text behind it. */
+/* The child's report: the exit code in the first byte, then the message. */
 #define REPORT_MAX 1024u
 
 /* --------------------------------------------------------------- the parent */
 
-/* Until the child speaks, whoever wants to end the command ends the child. */
+/* Forward termination signals to the child until it has reported. */
 static void hand_on_signals(int report_fd, pid_t child)
 {
     struct signalfd_siginfo info;
@@ -69,8 +69,8 @@ static _Noreturn void wait_for_report(int fd, pid_t child)
     _exit(report[0]);
 }
 
-/* Files of whoever has run us: a pipe would not end, a lock not be given back,
- * for as long as the mount lives. */
+/* Close the caller's descriptors. Otherwise its pipes would stay open, and its
+ * locks held, for the life of the mount. */
 static void close_inherited(int report_fd)
 {
     if (report_fd > STDERR_FILENO + 1) {
@@ -146,7 +146,7 @@ int daemon_write_pid(struct daemon *daemon,
     if (fd >= 0) {
         (void)close(fd);
         daemon->pid_file =
-            realpath(path, NULL); /* ready leaves the directory */
+            realpath(path, NULL); /* daemon_ready() changes directory */
     }
     return rc;
 }
@@ -170,7 +170,7 @@ static void send_report(struct daemon *daemon, int code, const char *text)
     if (daemon->report_fd >= 0) {
         ssize_t n = write(daemon->report_fd, report, length + 1);
 
-        (void)n; /* the parent is gone: nobody to tell */
+        (void)n; /* fails only if the parent has exited */
         (void)close(daemon->report_fd);
         daemon->report_fd = -1;
     }
@@ -209,7 +209,8 @@ void daemon_ready(struct daemon *daemon, bool has_log_file)
 
 void daemon_failed(struct daemon *daemon, int code, const char *text)
 {
-    /* Before who waits for the report tries again. */
+    /* Remove it first, because the caller may retry as soon as it has the
+     * report. */
     daemon_remove_pid(daemon);
     if (daemon->foreground) {
         (void)fprintf(stderr, "gabion-fusefs: %s\n", text);

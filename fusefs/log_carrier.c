@@ -8,8 +8,8 @@
 #include <syslog.h>
 #include <unistd.h>
 
-/* The priority of "time level message", and in `*line` the message alone, as
- * syslog has the rest. Something else stays as it is. */
+/* Return the syslog priority of a "time level message" line, and advance
+ * `*line` to the message. A line in another format is left unchanged. */
 static int take_priority(const char **line)
 {
     static const struct {

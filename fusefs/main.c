@@ -13,8 +13,8 @@
 #include "fusefs/mountpoint.h"
 #include "fusefs/options.h"
 
-/* Every thread to come inherits this: only the one that waits for them gets
- * these signals. */
+/* All later threads inherit the mask, so only the signal thread receives these
+ * signals. */
 static void block_signals(void)
 {
     const struct sigaction ignore = { .sa_handler = SIG_IGN };
@@ -52,7 +52,7 @@ static int run_in_background(const struct options *options,
         daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
         return DAEMON_EXIT_MOUNT;
     }
-    /* A command that succeeds says nothing. */
+    /* A successful mount command prints nothing. */
     is_quiet = !options->foreground && options->log_file == NULL &&
                options->log_level == LOG_INFO;
     log_set_level(is_quiet ? LOG_WARN : options->log_level);
@@ -61,8 +61,8 @@ static int run_in_background(const struct options *options,
     return code;
 }
 
-/* What can be changed of a mount is the kernel's, so that mount(8) can do it
- * without help. Returns only when it cannot be run. */
+/* Only kernel flags can be changed, which mount(8) does without a helper.
+ * Returns only if mount(8) cannot be run. */
 static int remount(const struct options *options)
 {
     struct errmsg msg = { "out of memory" };

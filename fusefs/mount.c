@@ -1,8 +1,7 @@
-/* The threads of a mount: libfuse's workers serve requests; the main thread
- * waits for their end; one thread waits for signals, and unmounts while the
- * workers go on serving, so that the kernel can write back the pages that
- * programs have changed through mmap(2). Before there is a mount, a signal ends
- * the program at once. */
+/* The threads of a mount. libfuse's workers serve requests, and the main thread
+ * waits for them. A signal thread unmounts while the workers keep running, so
+ * that the kernel can write back pages that were changed through mmap(2).
+ * Before the filesystem is mounted, a signal ends the process immediately. */
 #include "fusefs/mount.h"
 
 #include <errno.h>
@@ -43,7 +42,7 @@
 /* The pause between two attempts to mount, with retry=. */
 #define RETRY_PAUSE_S 1
 
-/* How often the main thread is told that it is over. */
+/* Interval at which the main thread is signaled to leave its loop. */
 #define WAKE_MS 50
 
 struct mount {
@@ -62,7 +61,7 @@ struct mount {
 
 /* ------------------------------------------------------------------ libfuse */
 
-/* What libfuse complained of last while mounting, for the user. */
+/* The last error message from libfuse while mounting, for the user. */
 static struct errmsg complaint;
 
 static void log_fuse(enum fuse_log_level level,
@@ -154,14 +153,14 @@ static void ready(void *context)
     struct mount *mount = context;
 
     mountpoint_set_readahead(mount->mountpoint, READAHEAD_KIB);
-    /* First, as mount(8) says nothing when all is well. */
+    /* Detach stderr before logging: mount(8) prints nothing on success. */
     daemon_ready(mount->daemon, mount->options->log_file != NULL);
     log_set_level(mount->options->log_level);
     log_info("mounted source=%s mountpoint=%s", mount->options->source,
              mount->mountpoint);
 }
 
-/* Take the last line of what has been written to the file for a complaint. */
+/* Use the last line of the file as the error message. */
 static void read_complaint(int fd)
 {
     char said[sizeof complaint.text];
@@ -179,8 +178,8 @@ static void read_complaint(int fd)
     }
 }
 
-/* libfuse calls fusermount3 for who may not mount, and that program tells
- * stderr, not us, what is wrong: listen to it. */
+/* For unprivileged users libfuse runs fusermount3, which prints its errors to
+ * stderr. Capture them. */
 static int mount_session(struct mount *mount)
 {
     int heard = memfd_create("complaint", MFD_CLOEXEC);
@@ -290,9 +289,9 @@ static void detach(struct mount *mount)
 
 /* ------------------------------------------------------------------ signals */
 
-/* Run a program with the mountpoint as its last argument. Whatever may wait for
- * this mount must not be done by this process itself: killed, it could not end
- * before it has answered. Returns the program's success. */
+/* Run a program with the mount point as its last argument, and return whether
+ * it succeeded. This process must not access its own mount: if it were killed
+ * meanwhile, it could not exit before replying to itself. */
 static bool run_on_mount(char *program, char *option, const char *mountpoint)
 {
     char end[] = "--";
@@ -320,8 +319,7 @@ static bool unmount(struct mount *mount, bool lazy)
            run_on_mount(program, lazy ? later : now, mount->own.path);
 }
 
-/* Somebody still uses the mount: what its programs have mapped is written back,
- * then they are left with a mount that is gone. */
+/* The mount is busy. Write back mapped pages, then detach it lazily. */
 static void unmount_busy(struct mount *mount)
 {
     char program[] = "sync";
@@ -439,7 +437,7 @@ static void write_metrics(void *context, FILE *page)
     fs_write_metrics(mount->ops.client, page);
 }
 
-/* A mount without them is better than none. */
+/* A failure to serve metrics does not fail the mount. */
 static void start_metrics(struct mount *mount)
 {
     const struct metrics_http_config config = {

@@ -75,7 +75,7 @@ void mount_source_free_seeds(char **seeds, size_t n_seeds)
     free(seeds);
 }
 
-/* `hosts` is cut up. */
+/* Modifies `hosts`. */
 static int parse_hosts(char *hosts,
                        char **seeds,
                        size_t *n_seeds,

@@ -35,8 +35,8 @@ static int set_text(void *field, const char *value, struct errmsg *msg)
     return 0;
 }
 
-/* A file that is looked at later, too, when the daemon has left the directory.
- */
+/* Store an absolute path, because the file is reopened after the daemon has
+ * changed directory. */
 static int set_path(void *field, const char *value, struct errmsg *msg)
 {
     char *dir;
@@ -119,7 +119,7 @@ static int set_writeback_time(void *field,
     return rc;
 }
 
-/* An option that may stand alone. */
+/* An option whose value may be omitted. */
 static int set_bool(void *field, const char *value, struct errmsg *msg)
 {
     bool parsed = true;
@@ -207,8 +207,9 @@ static int set_strictatime(void *field, const char *value, struct errmsg *msg)
     return 0;
 }
 
-/* FUSE leaves access times to us; the kernel is told for findmnt(8)'s sake.
- * Newer fusermount3, who mounts for users, refuses it. */
+/* FUSE leaves access times to the filesystem. The flag is passed to the kernel
+ * only so that findmnt(8) shows it, and only for root, because newer versions
+ * of fusermount3 reject it. */
 static int set_noatime(void *field, const char *value, struct errmsg *msg)
 {
     struct options *options = field;
@@ -284,7 +285,7 @@ static const struct option_spec {
     { "fscontext", FORM_KERNEL_VALUE, NULL, 0 },
     { "defcontext", FORM_KERNEL_VALUE, NULL, 0 },
     { "rootcontext", FORM_KERNEL_VALUE, NULL, 0 },
-    /* Always so here, or of no meaning to a network filesystem. */
+    /* Fixed here, or meaningless for a network filesystem. */
     { "default_permissions", FORM_IGNORE, NULL, 0 },
     { "fsname", FORM_IGNORE, NULL, 0 },
     { "subtype", FORM_IGNORE, NULL, 0 },

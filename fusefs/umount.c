@@ -1,12 +1,12 @@
-/* umount.fuse.gabion: what umount(8) runs to unmount a Gabion filesystem.
+/* umount.fuse.gabion: the helper that umount(8) runs for a Gabion filesystem.
  *
- * The kernel unmounts without asking FUSE whether all is saved, and
- * gabion-fusefs goes on saving when umount(2) has returned: a machine that
- * shuts down might take away the network meanwhile. So first everything is
- * saved, and if that fails the mount stays; then umount(8) does what it does to
- * any filesystem; then the end of gabion-fusefs is waited for.
+ * The kernel unmounts without letting FUSE flush first, and gabion-fusefs
+ * continues to flush after umount(2) has returned. A system shutdown could stop
+ * the network meanwhile. So this helper first requests a flush, and leaves the
+ * filesystem mounted if that fails. It then runs umount(8), and waits for
+ * gabion-fusefs to exit.
  *
- * With -l or -f, as those say, there is no waiting for anything. */
+ * With -l or -f it does not flush or wait. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -32,13 +32,13 @@
 /* The arguments: DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. */
 struct arguments {
     const char *dir; /* borrowed from argv */
-    bool is_hasty; /* -l or -f; or -N: the mount is not to be seen from here */
+    bool is_hasty;   /* -l, -f, or -N (another mount namespace) */
 };
 
 /* The process that serves the mount. */
 struct server {
-    int fd;               /* of its pidfd; -1: it need not be waited for */
-    unsigned mount_minor; /* of the device that the filesystem is */
+    int fd;               /* its pidfd; -1: do not wait for it */
+    unsigned mount_minor; /* of the filesystem's device number */
 };
 
 static bool parse_arguments(int argc,
@@ -60,7 +60,8 @@ static bool parse_arguments(int argc,
 
 /* ------------------------------------------------------------------- before */
 
-/* Understand the answer. False: not all is saved. */
+/* Parse the reply to the flush request. Returns false if it is an error
+ * message. */
 static bool find_server(const char *answer, struct server *ret_server)
 {
     unsigned long long namespace;
@@ -76,9 +77,9 @@ static bool find_server(const char *answer, struct server *ret_server)
     return true;
 }
 
-/* Save all, and learn who is to end. A mount that cannot be asked, as its
- * program has died or the caller may not look, is umount(8)'s affair. Returns
- * whether to go on. */
+/* Request the flush, and identify the client process. If the request fails
+ * because the client has died or the caller lacks permission, leave the mount
+ * to umount(8). Returns whether to unmount. */
 static bool save(const char *dir, struct server *ret_server)
 {
     char answer[sizeof(struct errmsg)];
@@ -125,7 +126,7 @@ static int unmount(int argc, char **argv)
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SYSTEM;
 }
 
-/* The filesystem may be mounted elsewhere, too: then its program goes on. */
+/* If the filesystem is also mounted elsewhere, its client keeps running. */
 static bool is_still_mounted(const struct server *server)
 {
     char name[64];

@@ -7,7 +7,7 @@
 
 #define ROOT_INO UINT64_C(1)
 
-/* What the map says of this client; NULL: nothing. */
+/* Find this client's entry in the map; `*ret_own` is NULL if it has none. */
 static int find_own(const char *identity_path,
                     const struct cluster_map *map,
                     const struct cluster_mounter **ret_own,
@@ -38,8 +38,8 @@ struct cluster_limits confines_limits(const struct client_config *settings,
                                      : (struct cluster_limits){ .ops = 0 };
 }
 
-/* What is left of `way` behind `path`, both without a '/' at either end; NULL:
- * it leads elsewhere. */
+/* The part of `way` after the prefix `path`, or NULL if it lies outside `path`.
+ * Neither has a '/' at either end. */
 static const char *strip(const char *way, const char *path)
 {
     size_t length = strlen(path);

@@ -9,10 +9,10 @@
 #include "common/log.h"
 #include "proto/key_client.h"
 
-/* How long the nodes are asked. */
+/* Timeout for fetching a key from the nodes. */
 #define FIND_MS 3000
 
-/* A key that they do not have is not asked for again this soon. */
+/* A key that the nodes lack is not requested again for this long. */
 #define REFUSED_MS 5000
 
 #define LOG_PERIOD_MS 10000
@@ -26,7 +26,7 @@ struct mount_keys {
     struct key_query refused; /* lately, until its deadline */
 };
 
-/* The newest map, a reference; NULL when the key was refused a moment ago. */
+/* A reference to the newest map; NULL if the key was recently refused. */
 static struct cluster_map *begin(struct mount_keys *keys,
                                  const struct key_query *query)
 {

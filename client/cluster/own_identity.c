@@ -4,7 +4,7 @@
 
 #include "common/log.h"
 
-/* Show the nodes `identity` from now on; the reference is taken over. */
+/* Authenticate with `identity` from now on, taking over the reference. */
 static void take(struct own_identity *own, struct identity *identity)
 {
     bool is_first = own->identity == NULL;
@@ -19,7 +19,7 @@ static void take(struct own_identity *own, struct identity *identity)
     }
 }
 
-/* A bad file is told of once. */
+/* Reload the file if it has changed. An invalid file is logged once. */
 static void look_at_file(struct own_identity *own)
 {
     struct identity *identity = NULL;

@@ -118,7 +118,7 @@ static bool is_over(void *context)
     return config->is_interrupted != NULL && config->is_interrupted();
 }
 
-/* Ask the leader of shard 0, who keeps the map. */
+/* Send the request to the leader of shard 0, which stores the map. */
 static int ask(struct policies *policies,
                const struct cluster_map *map,
                uint32_t policy,

@@ -14,7 +14,7 @@
 #define FRAGMENT 4096u
 #define FRESH_MS 1000
 
-/* Inode numbers that can still be given out, as far as df -i is concerned. */
+/* The number of free inodes that statfs(2) reports. */
 #define INODES_FREE (UINT64_C(1) << 40)
 
 struct statfs_cache {

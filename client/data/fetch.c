@@ -4,14 +4,14 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-/* Pieces that several threads work on; freed by the last one to look. */
+/* Pieces that several threads read. Freed with the last reference. */
 struct fetch {
     const struct fetch_env *env;      /* borrowed while a piece is unfinished */
     const struct fetch_piece *pieces; /* borrowed likewise */
     size_t n;                         /* pieces */
     pthread_mutex_t lock;             /* guards all below */
     pthread_cond_t done;              /* n_done == n */
-    size_t next;                      /* first piece that nobody has begun */
+    size_t next;                      /* first piece not yet started */
     size_t n_done;                    /* finished */
     int rc;                           /* first failure, or 0 */
     size_t refs;                      /* the caller and the helpers */
@@ -30,12 +30,12 @@ static int read_piece(const struct fetch_env *env,
                         piece->length, piece->target) == 0) {
         return 0;
     }
-    /* A chunk may fail for a part of it that is not wanted now. */
+    /* The chunk may be unreadable only outside the requested range. */
     return objio_read(env->objio, &piece->object, piece->offset, piece->length,
                       piece->target);
 }
 
-/* Read pieces that nobody has begun until there are none. */
+/* Read pieces until none is left to start. */
 static void work(struct fetch *fetch)
 {
     (void)pthread_mutex_lock(&fetch->lock);
@@ -77,7 +77,7 @@ static void run_helper(struct pool_job *job)
     free(helper);
 }
 
-/* Ask I/O threads to take part; fewer will do when memory is short. */
+/* Queue jobs so that I/O threads help. Out of memory, fewer are queued. */
 static void call_helpers(struct fetch *fetch, size_t n)
 {
     while (n-- > 0) {

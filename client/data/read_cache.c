@@ -10,8 +10,8 @@
 
 #include "common/hash_table.h"
 
-/* A chunk is worth reading for a small file when this is not the first that is
- * read from it, nor the second. Of so many chunks that is remembered. */
+/* A chunk is cached once this many small files have been read from it. The
+ * count is kept for N_TOUCHED chunks. */
 #define NEIGHBOURS_MIN 3u
 #define N_TOUCHED      64u
 
@@ -19,7 +19,7 @@ enum entry_state {
     ENTRY_QUEUED,  /* read-ahead waits for an I/O thread */
     ENTRY_LOADING, /* somebody reads it */
     ENTRY_READY,
-    ENTRY_FAILED, /* no longer found; goes with its last pin */
+    ENTRY_FAILED, /* not in the table; freed on the last unpin */
 };
 
 struct entry {
@@ -33,12 +33,12 @@ struct entry {
     size_t size;      /* bytes at data */
     size_t allocated; /* bytes of memory at data */
     enum entry_state state;
-    bool is_used;  /* somebody has read it */
-    unsigned pins; /* users, and the queued job: it must not go */
+    bool is_used;  /* a reader has used it */
+    unsigned pins; /* readers and the queued job; prevent eviction */
     int rc;        /* FAILED: why */
 };
 
-/* A chunk that small files have been read from, by themselves. */
+/* A chunk from which small files have been read without caching it. */
 struct touched {
     struct object_id id;
     uint64_t index;
@@ -189,7 +189,8 @@ static struct entry *add(struct read_cache *cache,
         return NULL;
     }
     entry->size = left < chunk ? (size_t)left : chunk;
-    /* Small chunks take little, the others what they can hand on. */
+    /* A small chunk gets its exact size. The others get a full chunk, so that
+     * their memory can be reused. */
     entry->allocated = entry->size <= chunk / 4 ? entry->size : chunk;
     entry->data = evict(cache, entry->allocated);
     if (entry->data == NULL) {

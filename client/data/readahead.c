@@ -4,10 +4,10 @@
 
 #define WINDOW_MIN ((uint64_t)1 << 20)
 
-/* How far from its stream's end a big read may lie. */
+/* Maximum distance between a big read and the end of its stream. */
 #define STRAY_MAX ((uint64_t)2 << 20)
 
-/* Small reads that must continue each other before they count. */
+/* Number of consecutive small reads that make a sequential stream. */
 #define RUN_MIN 3u
 
 static bool belongs(const struct readahead_stream *stream,
@@ -36,8 +36,8 @@ static struct readahead_stream *use_stream(struct readahead *readahead,
     return &readahead->streams[0];
 }
 
-/* The stream that the read belongs to; a new one takes the place of the one
- * that was not used for longest. */
+/* The stream that the read belongs to. A new stream replaces the least recently
+ * used one. */
 static struct readahead_stream *find_stream(struct readahead *readahead,
                                             uint64_t offset,
                                             size_t length)
@@ -64,7 +64,7 @@ void readahead_note(struct readahead *readahead,
 {
     struct readahead_stream *stream = find_stream(readahead, offset, length);
     uint64_t end = offset + length;
-    /* A big read at the start of a file is taken for the first of many. */
+    /* A big read at the start of a file is assumed to be sequential. */
     bool is_sequential = length >= READAHEAD_BIG
                              ? stream->run >= 1 || offset == 0
                              : stream->run >= RUN_MIN;

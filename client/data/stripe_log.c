@@ -184,9 +184,10 @@ static void note_outcome(struct log_outage *outage, int64_t start_ms, int rc)
     }
 }
 
-/* Why the stripe need not be tried, or 0: while it was in the queue another one
- * has waited for the nodes in vain, for most of the time. Else the stripes of a
- * flush would wait one after the other, each of them for the whole timeout. */
+/* The error with which to fail the stripe without an attempt, or 0. That
+ * applies if another stripe has waited for the nodes in vain during most of
+ * this one's time in the queue. Otherwise the stripes of a flush would each
+ * wait for the full timeout in turn. */
 static int shared_failure(const struct stripe *stripe)
 {
     const struct log_outage *outage = stripe->object->env->outage;
@@ -312,7 +313,8 @@ static size_t room(const struct stripe *stripe)
 }
 
 /* Size of a buffer for `length` bytes of the stripe `index`. Only the first
- * stripe starts small: who has filled one will fill more. */
+ * stripe starts small, because a writer that has filled one will probably fill
+ * more. */
 static size_t choose_size(const struct log_env *env,
                           size_t length,
                           size_t index)
@@ -531,8 +533,8 @@ static void describe(const struct object_writer *writer,
     info->layout = info->missing == 0 ? layout : 0;
 }
 
-/* Give up what only an object in the making needs. Returns its writer, to be
- * freed without the lock. */
+/* Release what is needed only while the object is written. Returns its writer,
+ * which the caller frees without the lock. */
 static struct object_writer *finish_locked(struct log_object *object)
 {
     struct object_writer *writer = object->writer;
@@ -641,9 +643,8 @@ void log_object_look(struct log_object *object,
 
 /* ---------------------------------------------------------------------- log */
 
-/* Give back what was reserved and is not used: it must not wait for memory that
- * it holds itself. Nor may an id lie about until it is so old that the shard
- * refuses it. */
+/* Release unused reservations. The log must not wait for memory that it holds
+ * itself, nor keep an object id until the shard rejects it as too old. */
 static void trim(struct stripe_log *log)
 {
     if (log->current != NULL) {

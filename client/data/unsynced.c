@@ -9,8 +9,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-/* Failures of the kind that waiting does not mend, after which an entry is left
- * to those who ask for it. */
+/* After this many -EIO failures, background writeback skips an entry. Only an
+ * explicit sync retries it. */
 #define TRIES_MAX 10u
 
 /* `tries` of an entry whose loss has been reported. */
@@ -21,7 +21,7 @@ struct entry {
     uint64_t ino;              /* of the file */
     struct log_object *object; /* counted */
     int64_t since_ms;          /* when it was added, clock_mono_ms() */
-    unsigned tries;            /* of writing back that ended in -EIO */
+    unsigned tries;            /* background syncs that failed with -EIO */
 };
 
 struct unsynced {
@@ -131,7 +131,7 @@ int unsynced_share(struct unsynced *list, uint64_t source, uint64_t ino)
 /* ----------------------------------------------------------------- one entry
  */
 
-/* An entry to sync, looked at without the lock. */
+/* A copy of an entry, for syncing it without the lock. */
 struct todo {
     uint64_t ino;
     struct log_object *object; /* counted */
@@ -169,7 +169,7 @@ static int refers(struct file_meta *meta,
     return 0;
 }
 
-/* 0: the object is durable, or not the file's any more. */
+/* Returns 0 if the object is durable or the file no longer refers to it. */
 static int sync_one(struct unsynced *list,
                     const struct todo *todo,
                     bool *ret_unused)
@@ -203,8 +203,8 @@ static bool is_wanted(const struct entry *entry,
            entry->since_ms <= before_ms && entry->tries < tries_max;
 }
 
-/* What to sync. It stays in the list meanwhile, so that another caller waits
- * for it too. */
+/* List the entries to sync. They stay in the list, so that a concurrent caller
+ * also waits for them. */
 static int collect(struct unsynced *list,
                    uint64_t ino,
                    int64_t before_ms,
@@ -258,7 +258,7 @@ static void mark_reported(struct unsynced *list, const struct todo *todo)
     (void)pthread_mutex_unlock(&list->lock);
 }
 
-/* Count a failure. True: that was the last try. */
+/* Count a failure. Returns whether that was the last attempt. */
 static bool count_try(struct unsynced *list, const struct todo *todo)
 {
     struct entry *entry;
@@ -287,8 +287,8 @@ static void forget_durable(struct unsynced *list)
     (void)pthread_mutex_unlock(&list->lock);
 }
 
-/* Sync until the first failure: after one, the others would most likely wait as
- * long for nothing. `*ret_failed`: which one failed; `n`: none. */
+/* Sync until the first failure, because the others would probably time out too.
+ * `*ret_failed` is the index of the failed entry, or `n`. */
 static int sync_all(struct unsynced *list,
                     const struct todo *todos,
                     size_t n,

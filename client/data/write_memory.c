@@ -19,7 +19,7 @@ struct write_memory {
     unsigned unsent_max;          /* stripes */
     unsigned n_unsent;            /* stripes queued or being stored */
     uint64_t changes;             /* see write_memory_changes() */
-    bool making_room;             /* somebody is at it */
+    bool making_room;             /* a thread is freeing memory */
     size_t refs;                  /* buffers that live, and the owner */
     size_t free_max;              /* buffers that free_list may keep */
     size_t n_free;                /* in free_list */
@@ -81,7 +81,8 @@ static void note_change(struct write_memory *memory)
     (void)pthread_cond_broadcast(&memory->changed);
 }
 
-/* The last reference of a buffer goes: count it out, keep its memory. */
+/* Called on a buffer's last unref: update the accounting and keep the memory
+ * for reuse. */
 static void released(struct buf *buf, void *context)
 {
     struct write_memory *memory = context;

@@ -285,8 +285,8 @@ void file_revalidate(struct file *file, const struct file_attr *attr)
     if (!file->attr_known || attr->data_version > file->attr.data_version) {
         file_set_attr_locked(file, attr);
     }
-    /* The news may be of the flush itself, which brings the layout up to date
-     * if nobody needs it before. */
+    /* During a flush the new version may be that flush's own. The flush then
+     * updates the layout, unless it is needed earlier. */
     if (!file->is_flushing) {
         file_drop_old_layout_locked(file);
     }
@@ -353,7 +353,7 @@ void file_mtime_was_set(struct file *file)
 {
     int rc;
 
-    /* A commit on its way carries an mtime that must arrive before. */
+    /* A commit in flight carries an mtime, which must reach the shard first. */
     (void)pthread_mutex_lock(&file->flush_lock);
     rc = file_resolve_held(file);
     (void)pthread_mutex_lock(&file->lock);

@@ -1,8 +1,7 @@
-/* Changes of a file other than writing: truncation, fallocate, cloning.
+/* Changes of a file other than writes: truncate, fallocate and clone.
  *
- * The shard changes what is committed; what is pending is changed here in the
- * same way and committed later as ever: it was written before, and what the
- * change removed is gone from it. */
+ * The shard applies the change to the committed data. This module applies the
+ * same change to the pending data, which is committed later as usual. */
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -32,8 +31,8 @@ static bool has_extents(const struct extent_map *map,
     return extent_map_find(map, from, &extent) && extent.offset < to;
 }
 
-/* The shard has removed from..to-1 (nothing if they are equal) and answered
- * `attr`: do so here. */
+/* The shard has removed from..to-1 (nothing if they are equal) and returned
+ * `attr`. Apply the same change locally. */
 static int changed_locked(struct file *file,
                           uint64_t from,
                           uint64_t to,
@@ -50,8 +49,8 @@ static int changed_locked(struct file *file,
         rc = pending_forget(&file->active, from, to);
     }
     if (file->layout_valid && attr->data_version != file->layout_version) {
-        /* The step to the next version must have been this change: when it had
-         * nothing to do, it was somebody else's. */
+        /* The version increment must come from this change. If the change had
+         * no effect, it came from another mount. */
         bool has_effect = !file->attr_known || attr->size != file->attr.size ||
                           has_extents(&file->layout, from, to);
 
@@ -260,8 +259,9 @@ static int share_extents(struct file *source,
     return rc;
 }
 
-/* A shard knows only its own objects, a realm has its own; and what is copied
- * to where bytes are stored in another way is meant to be stored so. */
+/* Extents cannot be shared between shards or realms, which each have their own
+ * objects. Data that is copied to a file with another policy must be stored
+ * under that policy. */
 static bool can_share(struct file *source, struct file *file)
 {
     const struct file_meta *meta = file->store->config.meta;

@@ -1,4 +1,5 @@
-/* Flushing as its callers know it: which files go together, whom to tell. */
+/* The flush entry points: grouping files into batches, and reporting errors to
+ * the right callers. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,14 +28,14 @@ bool file_is_away(int rc)
     return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
 }
 
-/* What programs are told: that the shard has given up objects before their
- * commit came means to them that bytes are lost. */
+/* The errno for applications. If the shard has expired objects before their
+ * commit, the data is lost. */
 static int to_tell(int rc)
 {
     return rc == -ESTALE ? -EIO : rc;
 }
 
-/* Flush the items, and remember whether that can be done at this time. */
+/* Flush the items, and record whether commits currently succeed. */
 static void run(struct file_store *store,
                 struct flush_item *items,
                 size_t n,
@@ -86,7 +87,7 @@ int file_flush_held(struct file *file, enum flush_how how)
     return to_tell(flush_one(file, how));
 }
 
-/* Let the next caller of the file be told. */
+/* Record the error for the file's next caller. */
 static void note_error(struct file *file, int rc)
 {
     (void)pthread_mutex_lock(&file->lock);
@@ -115,7 +116,8 @@ static int flush_batch(struct file_store *store,
 
         if (rc == -ERESTART || rc == -EBUSY || (n > 1 && is_gone(rc)) ||
             objio_must_retry(store->config.objio, rc)) {
-            /* Of whom the shard said so is not known: one by one. */
+            /* The error does not identify the file, so flush them one by
+             * one. */
             rc = flush_one(file, how);
         }
         if (rc != 0 && note) {
@@ -152,7 +154,7 @@ static bool is_too_much(const struct load *load)
            load->inline_size > BATCH_INLINE_MAX;
 }
 
-/* A batch in the making. */
+/* A batch being assembled. */
 struct choice {
     struct flush_item *items; /* borrowed */
     size_t n_items;
@@ -204,10 +206,10 @@ static int lock_next(struct file_meta *meta,
     return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EAGAIN;
 }
 
-/* Choose files of one pool and policy for a batch and lock them: the first one
- * as long as it takes, the others only if they are free. None overtakes an
- * older one of its shard: a crash is to take what was written last. The chosen
- * ones are NULL afterwards. */
+/* Choose files of one pool and policy for a batch, and lock them. Blocks only
+ * for the first file's lock. No file overtakes an older one of its shard, so
+ * that a crash loses only the latest writes. The chosen entries are set to
+ * NULL. */
 static size_t choose_batch(struct file_meta *meta,
                            struct file **files,
                            size_t n,
@@ -254,7 +256,8 @@ static void release_batch(struct flush_item *items, size_t n)
     }
 }
 
-/* The shard, or the nodes, are away: waiting for them once is enough. */
+/* The shard or the nodes are unreachable: skip the files that would time out as
+ * well. */
 static void pass_over_alike(struct file_meta *meta,
                             struct file **files,
                             size_t n,
@@ -312,8 +315,8 @@ static int flush_in_turn(struct file *file, enum flush_how how)
     return rc;
 }
 
-/* Flush for a caller who is told of what went wrong, earlier things included.
- */
+/* Flush, and report any error to the caller, including earlier background
+ * errors. */
 static int flush_and_tell(struct file *file, enum flush_how how)
 {
     int rc = to_tell(flush_in_turn(file, how));
@@ -323,8 +326,7 @@ static int flush_and_tell(struct file *file, enum flush_how how)
     file->is_new = false;
     told = file->lost_error;
     file->lost_error = 0;
-    /* Bytes that could not be stored earlier are stored now, or `rc` says why
-     * not. */
+    /* Data that failed earlier is now stored, or `rc` has the error. */
     __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);
     (void)pthread_mutex_unlock(&file->lock);
     return rc != 0 ? rc : told;
@@ -376,7 +378,7 @@ int file_fsync(struct file *file)
         return rc;
     }
     file_fold(file, false);
-    /* And the blocks that were committed without. */
+    /* Also sync the blocks that were committed without a sync. */
     rc = unsynced_sync(file->store->unsynced, file->ino);
     if (rc == -EIO) {
         (void)pthread_mutex_lock(&file->lock);

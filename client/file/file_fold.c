@@ -1,16 +1,16 @@
-/* Small synced writes, as databases make them.
+/* Small synced writes, as made by databases.
  *
- * To store a few pages in an object of their own takes three rounds: put, sync,
- * commit. So file_fsync() commits them inline instead, which takes one. But
- * shards are no place for many bytes, nor are layouts, which mounts keep in
- * memory: what a file has gathered is *folded* into one object, by the fsync
- * that reaches FOLD_SIZE and after a close.
+ * Storing a few pages in their own object takes three round trips: put, sync
+ * and commit. file_fsync() commits them inline instead, which takes one. Inline
+ * data is costly for the shard and for the mounts, which keep layouts in
+ * memory. So it is compacted (*folded*) into one object by the fsync that
+ * reaches FOLD_SIZE, and after a close.
  *
- * The object is durable before it is committed, and the shard takes it only if
- * the file still has the version that the copy is of. So whoever dies,
- * wherever, and whatever other mounts do: the bytes are inline as before, or in
- * the object. What is left inline is folded by the next mount that syncs the
- * file. While folding fails, no more goes inline. */
+ * The object is durable before it is committed, and the shard accepts it only
+ * if the file still has the version that was copied. After any crash or
+ * concurrent change, the data is therefore either still inline or in the
+ * object. The next mount that syncs the file compacts what is left. While
+ * compaction fails, no more data is stored inline. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -30,7 +30,7 @@
 /* After a failure, which leaves orphaned blocks. */
 #define RETRY_MS 10000
 
-/* A copy of inline bytes in the making. */
+/* A compaction in progress. */
 struct fold {
     struct log_object *object; /* counted, or NULL */
     uint64_t version;          /* of the file, that it is a copy of */
@@ -144,8 +144,8 @@ static int fold_held(struct file *file, struct fold *fold)
     return rc != 0 ? rc : commit(file, fold);
 }
 
-/* Have the shard know what was done here, and know its layout for sure. Either
- * may flush the file: no lock is held. */
+/* Send local changes to the shard and load a current layout. Either may flush
+ * the file, so no lock is held. */
 static int prepare(struct file *file, struct fold *fold)
 {
     struct file_meta *meta = file->store->config.meta;

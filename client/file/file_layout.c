@@ -1,4 +1,5 @@
-/* The committed extents of a file: fetching them, finding bytes, lseek(2). */
+/* The committed extents of a file: fetching the layout, range lookup and
+ * lseek(2). */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,8 +7,8 @@
 
 #include "client/file/file_impl.h"
 
-/* A file that others keep changing yields no consistent layout; after so many
- * attempts any mixture of its states is as good as another. */
+/* A file that other mounts keep changing never yields a consistent layout.
+ * After this many attempts, pages of different versions are accepted. */
 #define CHANGES_MAX 8u
 
 /* A layout being fetched. */
@@ -242,8 +243,8 @@ void file_committed(struct file *file,
         file->inline_size += sources[i] == NULL ? write->extents[i].length : 0;
     }
     if (file->layout_valid && file->layout_version != attr->data_version) {
-        /* Another version than the next, or one that the write need not have
-         * made: somebody else may have changed the file. */
+        /* If the version is not the next one, or the write need not have raised
+         * it, another mount may have changed the file. */
         if (file->layout_version + 1 == attr->data_version &&
             write->n_extents > 0 &&
             apply_write_locked(file, write, sources) == 0) {
@@ -258,8 +259,8 @@ void file_committed(struct file *file,
     (void)pthread_mutex_unlock(&file->lock);
 }
 
-/* Look at one generation. False: it does not have the byte; `*end` is where it
- * has the next one, if that is earlier. */
+/* Search one generation. Returns false if it lacks the byte, and lowers `*end`
+ * to its next data if that is earlier. */
 static bool find_pending(const struct pending *pending,
                          uint64_t offset,
                          uint64_t *end,

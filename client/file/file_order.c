@@ -1,22 +1,23 @@
-/* Where pending bytes stand among the changes of names that are deferred.
+/* The order between pending data and deferred namespace changes.
  *
- * These changes are counted (file_meta.now()), a count is a *moment*, and a
- * dirty file has been so `since` one. The mount may die after any message, so:
+ * Deferred changes are numbered in sequence (file_meta.now()). A position in
+ * that sequence is a *moment*, and `since` is the moment at which a file became
+ * dirty. The mount may crash after any message, so this invariant holds:
  *
- *   no change goes to a shard before the bytes that are pending there since an
- *   earlier moment, unless in one message with them.
+ *   No change reaches a shard before that shard's data that was dirty at an
+ *   earlier moment, except in the same message.
  *
- * 1. A commit takes changes along only up to the `since` of the oldest file
- *    that it leaves behind (file_order_moment()).
- * 2. It must take along what made its own files, though. So files are flushed
- *    in the order of their `since`, and older ones with them (file_store.c).
- * 3. The files of a commit are no further apart than a message is long
+ * 1. A commit carries changes only up to the `since` of the oldest file that
+ *    it does not include (file_order_moment()).
+ * 2. It must carry the changes that created its own files. So files are
+ *    flushed in order of `since`, together with older ones (file_store.c).
+ * 3. The changes between the files of one commit fit into one message
  *    (file_flush.c).
- * 4. Bytes of a removed file are dropped only where that leaves no message
- *    between them and the removal (flush_batch.c, file_store_discard()).
+ * 4. The data of a removed file is dropped only if no message lies between
+ *    the data and the removal (flush_batch.c, file_store_discard()).
  *
- * The rule is given up for bytes that cannot be stored. Nor does the opposite
- * hold: a commit has all that was written to its files, however late. */
+ * The invariant is waived for data that cannot be stored. Its converse does not
+ * hold: a commit includes all data of its files, however recent. */
 #include "client/file/flush_batch.h"
 
 uint32_t file_shard(const struct file *file)
@@ -38,8 +39,7 @@ uint64_t file_since(struct file *file)
 
 void file_order_sort_locked(struct file **files, size_t n)
 {
-    /* By insertion: only files that have been flushed before are out of place.
-     */
+    /* Insertion sort: only files that were flushed before are out of order. */
     for (size_t i = 1; i < n; i++) {
         struct file *file = files[i];
         size_t at = i;
@@ -73,7 +73,7 @@ static bool is_taken(const struct file *file,
     return false;
 }
 
-/* The `since` of the oldest file that the items leave behind at their shard. */
+/* The `since` of the shard's oldest dirty file that is not among the items. */
 static uint64_t find_left_behind(const struct flush_item *items, size_t n)
 {
     struct file_store *store = items[0].file->store;
@@ -105,7 +105,8 @@ uint64_t file_order_moment(const struct flush_item *items,
         oldest = earlier(oldest, file_since(items[i].file));
     }
     moment = earlier(now, meta->reach(meta, items[0].file->ino, oldest));
-    /* The change at `behind` may go, but most likely it makes that file. */
+    /* The change at `behind` could be sent, but it probably creates that
+     * file. */
     moment = earlier(moment, behind > 0 ? behind - 1 : 0);
     for (size_t i = 0; i < n; i++) {
         struct file *file = items[i].file;

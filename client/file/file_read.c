@@ -1,4 +1,4 @@
-/* Reading: pending bytes from memory, the rest from objects. */
+/* Reading a file: pending data from memory, committed data from objects. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -9,39 +9,37 @@
 #include "client/data/fetch.h"
 #include "client/file/file_impl.h"
 
-/* Shorter runs of an object are read by themselves even when the file is read
- * sequentially: of a chunk around them most would be wasted. Unless it has
- * other small files that are read, too (read_cache_is_worth()). */
+/* Shorter runs of an object bypass the cache even in a sequential read, because
+ * most of the chunk would be wasted. The exception is a chunk from which other
+ * small files are read (read_cache_is_worth()). */
 #define RUN_MIN ((size_t)64 << 10)
 
-/* Chunks that one read sends ahead at most. */
+/* Maximum number of chunks that one read prefetches. */
 #define AHEAD_CHUNKS_MAX 64u
 
-/* Bytes may be moved to another object, and that to the next one, while they
- * are read. */
+/* Data may be moved to another object repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
 
-/* One file_read() under way. */
+/* One file_read() in progress. */
 struct read {
     struct file *file;
     uint64_t offset;
-    size_t length;              /* cut at the end of the file */
-    uint8_t *target;            /* borrowed */
-    bool use_cache;             /* the read is part of something sequential */
-    bool is_whole;              /* it is all of the file */
-    bool is_sure;               /* the layout has been asked for again: what it
-                                   names is there */
+    size_t length;   /* cut at the end of the file */
+    uint8_t *target; /* borrowed */
+    bool use_cache;  /* the read is part of something sequential */
+    bool is_whole;   /* it is all of the file */
+    bool is_sure;    /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
-    struct source **sources;    /* owned, each counted: so that no object of
-                                   this mount goes meanwhile */
+    struct source *
+        *sources; /* owned, each counted: keeps this mount's objects alive */
     /* What to read ahead, one chunk each. */
     struct object_info ahead[AHEAD_CHUNKS_MAX];
     uint64_t ahead_offsets[AHEAD_CHUNKS_MAX];
     size_t n_ahead;
 };
 
-/* Bytes of a file that lie together in a source. */
+/* A contiguous range of a file within one source. */
 struct run {
     struct source *source; /* borrowed */
     bool is_long;          /* worth reading whole chunks */
@@ -57,8 +55,8 @@ static struct fetch_piece *add_piece(struct read *read, struct source *source)
     return &read->pieces[read->n_pieces++];
 }
 
-/* The object behind the source, as a layout that may be old knows it. False:
- * not to be cached yet. */
+/* Describe the source's object, for a layout that may be stale. Returns false
+ * if its data must not be cached yet. */
 static bool get_info(const struct source *source, struct object_info *ret_info)
 {
     bool committed = true;
@@ -234,8 +232,8 @@ static void plan_locked(struct read *read)
     }
 }
 
-/* Cut the read at the end of the file. If that grows faster than its layout can
- * be fetched, what has come since is no hole. */
+/* Limit the read to the file size. If the file grows faster than its layout can
+ * be fetched, the new part must not read as a hole. */
 static void cut_locked(struct read *read, size_t length)
 {
     const struct file *file = read->file;
@@ -318,8 +316,8 @@ static int fetch(struct read *read)
     }
 }
 
-/* Objects that cannot be read may have been replaced by another mount, or by
- * the shard itself, and deleted: whether the layout is another one now. */
+/* Whether the layout has changed. An unreadable object may have been replaced
+ * and deleted by another mount or by the shard. */
 static bool has_changed(struct file *file, uint64_t version)
 {
     bool changed = false;

@@ -1,4 +1,4 @@
-/* The file store of a mount: its life, its background thread, its memory. */
+/* The file store of a mount: setup, background writeback and memory limits. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -17,14 +17,14 @@
 
 #define AHEAD_MAX ((uint64_t)8 << 20)
 
-/* Age at which the background flushes a file unless told otherwise, and at
- * which it makes committed blocks durable. */
+/* Default age at which dirty data is written back, and age at which committed
+ * blocks are synced. */
 #define WRITEBACK_DEFAULT_MS 1000
 #define UNSYNCED_MS_MAX      500
 
 #define TICK_MS 250
 
-/* How often trouble of the background is logged. */
+/* Minimum interval between messages about background failures. */
 #define LOG_PERIOD_MS 10000
 
 /* How long to wait for buffers that the network still holds. */
@@ -32,12 +32,12 @@
 
 /* ---------------------------------------------------------------- writeback */
 
-/* Which dirty files are meant. */
+/* A selection of dirty files. */
 struct wanted {
-    uint32_t shard;    /* only of this one; UINT32_MAX: of any */
-    int64_t before_ms; /* those that are dirty since then or longer, */
-    size_t max;        /* but no more than so many; */
-    uint64_t before;   /* and all whose `since` is earlier than this moment */
+    uint32_t shard;    /* UINT32_MAX: all shards */
+    int64_t before_ms; /* files dirty since this time or earlier */
+    size_t max;        /* limit on the number of those files */
+    uint64_t before;   /* also all files with an earlier `since` */
 };
 
 /* `*n_due` counts those that are wanted for their age. */
@@ -55,8 +55,9 @@ static bool is_wanted_locked(const struct file *file,
     return is_due || file->since < wanted->before;
 }
 
-/* These files and all that are older than one of them, oldest first, each with
- * a reference. The caller frees the array. Errors: -ENOMEM */
+/* List the selected files and all older ones, oldest first, each with a
+ * reference. The caller frees the array.
+ * Errors: -ENOMEM */
 static int collect(struct file_store *store,
                    struct wanted wanted,
                    struct file ***ret_files,
@@ -114,8 +115,8 @@ static int flush_collected(struct file_store *store,
     return rc;
 }
 
-/* Commit a batch of the files that are dirty since `before_ms` or longer, and
- * what is older. `*ret_n`: how many that were. */
+/* Commit a batch of the files that are dirty since `before_ms` or earlier, and
+ * all older ones. `*ret_n` is their number. */
 static int commit_oldest(struct file_store *store,
                          int64_t before_ms,
                          size_t *ret_n)
@@ -282,7 +283,7 @@ static int init_parts(struct file_store *store)
     store->ahead_max =
         cache_limit / 4 < AHEAD_MAX ? cache_limit / 4 : AHEAD_MAX;
 
-    /* Of the rest, a quarter is for buffers between two uses. */
+    /* A quarter of the remaining half is for free buffers. */
     rc = write_memory_new(config->cache_size / 8 * 3, env->stripe_buf_size,
                           4 * n_threads, &store->memory);
     env->memory = store->memory;
@@ -374,7 +375,7 @@ void file_store_get_stats(struct file_store *store,
 
 /* ------------------------------------------------------------------- syncfs */
 
-/* As collect(), all of the shard, UINT32_MAX: of any. */
+/* As collect(), for all dirty files of the shard (UINT32_MAX: all shards). */
 static int collect_all(struct file_store *store,
                        uint32_t shard,
                        struct file ***ret_files,
@@ -481,7 +482,7 @@ static void drop_pending(struct file *file)
     for (size_t i = 0; i < dropped.n_objects; i++) {
         int rc = log_object_wait(dropped.objects[i]);
 
-        (void)rc; /* stripes on their way know the file */
+        (void)rc; /* stripes in flight refer to the file */
     }
     pending_clear(&dropped);
     (void)pthread_mutex_unlock(&file->flush_lock);

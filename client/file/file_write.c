@@ -1,4 +1,5 @@
-/* Writing: to the small buffer of a small file, else to the log. */
+/* Writing a file: to the small buffer if the file is small, otherwise to the
+ * stripe log. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -12,7 +13,7 @@
 
 #define SMALL_MIN 1024u
 
-/* Again when the layout is loaded. */
+/* Result: retry once the layout is loaded. */
 #define NEED_LAYOUT 1
 
 /* A write of at most PIECE_MAX bytes. */
@@ -118,7 +119,8 @@ static int append(struct file *file,
         extent.length = range.length;
         extent.source = log_object_source(range.object);
         extent.source_offset = range.offset;
-        /* Known first: flushes wait for the objects that they know. */
+        /* Register the object first: a flush waits only for registered
+         * objects. */
         rc = pending_add_object(&file->active, range.object);
         if (rc == 0) {
             rc = extent_map_put(&file->active.map, &extent);
@@ -133,8 +135,7 @@ static int append(struct file *file,
     return 0;
 }
 
-/* The bytes of the write lie together in the stripe being filled: no need for
- * new ones. */
+/* Overwrite in place if the range is contiguous in the stripe being filled. */
 static bool overwrite(struct file *file, const struct request *request)
 {
     struct map_extent extent;
@@ -148,7 +149,7 @@ static bool overwrite(struct file *file, const struct request *request)
                                 request->data, request->length);
 }
 
-/* Let what the small buffer has lie in the log; there is room for it. */
+/* Move the small buffer's data to the log, where space is reserved. */
 static int move_small(struct file *file)
 {
     struct pending *active = &file->active;
@@ -167,7 +168,7 @@ static int move_small(struct file *file)
     return rc;
 }
 
-/* Begin another object when what is appended is to be stored in another way. */
+/* Start a new object if the file's policy has changed. */
 static int follow_policy(struct file *file)
 {
     const struct log_env *env;
@@ -208,8 +209,8 @@ static int write_log(struct file *file, const struct request *request)
 /* ---------------------------------------------------------------------- both
  */
 
-/* One attempt. NEED_LAYOUT: again when it is loaded; -EAGAIN: again when there
- * is memory. */
+/* One attempt. Returns NEED_LAYOUT or -EAGAIN if the caller must retry after
+ * loading the layout or waiting for memory. */
 static int try_write(struct file *file, struct request *request, bool append_to)
 {
     struct pending *active = &file->active;
@@ -257,7 +258,7 @@ static void limit_extents(struct file *file, size_t n)
     if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file) == 0) {
         int rc = file_flush_many(file->store, &file, 1, FLUSH_COMMIT, true);
 
-        (void)rc; /* noted, and told by the next call */
+        (void)rc; /* recorded for the next call */
     }
 }
 

@@ -14,7 +14,7 @@
 #define PACK_OBJECT_MAX (256u << 10)
 #define PACK_TOTAL_MAX  (8u << 20)
 
-/* What is synced of a file goes inline if it is no more than this. */
+/* A synced write of at most this size is stored inline. */
 #define INLINE_WRITE_MAX (64u << 10)
 
 #define NO_INDEX UINT32_MAX
@@ -70,7 +70,7 @@ static int add_object(struct flush *flush, struct log_object *log, size_t item)
     return rc;
 }
 
-/* The object where the source's bytes lie. */
+/* The object that holds the source's data. */
 static struct flush_object *object_of(struct flush *flush,
                                       const struct source *source)
 {
@@ -142,8 +142,8 @@ static void take(struct flush *flush, size_t index)
     (void)pthread_mutex_unlock(&file->lock);
 }
 
-/* Whether nobody can miss the file's bytes: its removal goes ahead of the
- * commit; or they are not worth waiting for nodes. */
+/* Whether the file's data may be dropped: its removal precedes the commit, or
+ * it is removed and data cannot be stored now. */
 static bool may_drop(const struct flush *flush, struct file *file)
 {
     uint64_t removed_at;
@@ -211,9 +211,8 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     return rc;
 }
 
-/* Put the short leftovers of several files into one object. When that cannot
- * be, as for those of a policy that a file had before, they are simply stored
- * by themselves. */
+/* Pack the short objects of several files into one. Objects that cannot be
+ * packed, such as those of a file's previous policy, are stored separately. */
 static void pack_objects(struct flush *flush)
 {
     size_t n = flush->n_objects;
@@ -257,7 +256,7 @@ static void fail_item(struct flush_item *item, int rc)
     }
 }
 
-/* The pack has failed, and with it all who are in it. */
+/* Fail all items that have data in the pack. */
 static void fail_packed(struct flush *flush, int rc)
 {
     flush->pack_rc = rc;
@@ -268,7 +267,8 @@ static void fail_packed(struct flush *flush, int rc)
     }
 }
 
-/* Wait for all stripes, those of dead objects too: their I/O knows the file. */
+/* Wait for all stripes, also those of unused objects, because their I/O refers
+ * to the file. */
 static void wait_objects(struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
@@ -304,7 +304,7 @@ static int make_durable(struct flush_object *object)
  * committed. */
 static void sync_objects(struct flush *flush)
 {
-    int away_rc = 0; /* the other syncs would wait as long in vain */
+    int away_rc = 0; /* the other syncs would time out too */
 
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
@@ -458,7 +458,7 @@ static bool build_item(struct flush *flush, struct flush_item *item)
 
     item->first_extent = flush->n_extents;
     if (item->is_dropped) {
-        return true; /* an empty write, which takes the removal along */
+        return true; /* an empty write, which carries the removal */
     }
     fail_item(item, emit_pending(flush, item));
     if (item->rc != 0) {
@@ -618,8 +618,8 @@ static void commit(struct flush *flush)
 
 /* -------------------------------------------------------------- 4. settling */
 
-/* The bytes can never be committed: the file is gone, or their blocks are, or
- * they came too late. */
+/* Whether the data can never be committed: the file or its blocks are gone, or
+ * the commit is stale. */
 static bool is_hopeless(int rc)
 {
     return rc == -ENOENT || rc == -ESTALE;

@@ -10,18 +10,18 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 
-/* What an entry takes, with name and attributes: about. */
+/* Approximate size of an entry, with its name and attributes. */
 #define ENTRY_SIZE 320u
 
-/* That many lookups within PERIOD_MS make a directory worth its while. One that
- * keeps changing is not fetched again before REST_MS. */
+/* A directory is prefetched after this many lookups within PERIOD_MS. One that
+ * keeps changing is not fetched again within REST_MS. */
 #define LOOKUPS_MIN 4u
 #define PERIOD_MS   1000
 #define REST_MS     250
 
-/* To fetch a directory with the first question about it takes one credit; one
- * that answers more than what it was fetched for earns CREDIT_EARNED. So it
- * goes on while programs walk through a tree, and soon ceases otherwise. */
+/* Prefetching a directory on its first request costs one credit. A prefetch
+ * that also serves a later request earns CREDIT_EARNED. So prefetching
+ * continues during a tree walk, and stops soon otherwise. */
 #define CREDIT_MAX    16u
 #define CREDIT_EARNED 2u
 
@@ -30,13 +30,12 @@ struct watched {
     TAILQ_ENTRY(watched) by_use;
     uint64_t ino;       /* of the directory */
     int64_t since_ms;   /* of the period */
-    unsigned n_lookups; /* in it, that nothing here could answer */
-    int64_t rest_ms;    /* it is not fetched before */
+    unsigned n_lookups; /* cache misses in the period */
+    int64_t rest_ms;    /* earliest time of the next prefetch */
     bool is_large;      /* it had more entries than are fetched */
     bool is_unpaid;     /* its next use earns credits */
     size_t n_pages;
-    struct dir_page *pages[DIR_AHEAD_PAGES]; /* counted; each goes on where the
-                                                one before ends */
+    struct dir_page *pages[DIR_AHEAD_PAGES]; /* counted; consecutive */
 };
 
 struct dir_ahead {
@@ -45,7 +44,7 @@ struct dir_ahead {
     pthread_mutex_t lock;         /* guards what follows */
     size_t size;                  /* of all that is watched */
     unsigned credit;              /* see CREDIT_MAX */
-    TAILQ_HEAD(, watched) by_use; /* owned, last used last */
+    TAILQ_HEAD(, watched) by_use; /* owned, in LRU order */
     struct hash_table by_ino;     /* the same, by inode */
 };
 
@@ -86,7 +85,7 @@ static void shrink_locked(struct dir_ahead *ahead, size_t size)
     }
 }
 
-/* The directory, which counts as used; or NULL. */
+/* Find the directory and mark it as used; NULL if it is not cached. */
 static struct watched *find_locked(struct dir_ahead *ahead, uint64_t ino)
 {
     struct watched *watched = HASH_ENTRY(
@@ -99,7 +98,7 @@ static struct watched *find_locked(struct dir_ahead *ahead, uint64_t ino)
     return watched;
 }
 
-/* Likewise, made on first use. NULL when out of memory. */
+/* As find_locked(), but adds the directory. NULL when out of memory. */
 static struct watched *watch_locked(struct dir_ahead *ahead, uint64_t ino)
 {
     struct watched *watched = find_locked(ahead, ino);
@@ -170,7 +169,7 @@ static bool is_true(const struct dir_ahead *ahead,
                               watched->pages[index]->asked);
 }
 
-/* Whether there are no other names than those of its pages. */
+/* Whether the pages are valid and contain all names of the directory. */
 static bool is_whole(const struct dir_ahead *ahead,
                      const struct watched *watched)
 {
@@ -184,7 +183,7 @@ static bool is_whole(const struct dir_ahead *ahead,
     return is;
 }
 
-/* The page, counted: something is answered from it. */
+/* Take a reference to a page that serves a request. */
 static struct dir_page *use_locked(struct dir_ahead *ahead,
                                    struct watched *watched,
                                    size_t index)
@@ -241,7 +240,7 @@ struct dir_page *dir_ahead_read(struct dir_ahead *ahead,
         }
     }
     if (page == NULL && ahead->credit == 0) {
-        ahead->credit = 1; /* here it would have been of use */
+        ahead->credit = 1; /* a prefetch would have helped */
     }
     (void)pthread_mutex_unlock(&ahead->lock);
     return page;

@@ -12,7 +12,7 @@
 #include "client/inode/inode_pages.h"
 #include "client/meta/commit_ticket.h"
 
-/* Extents asked for at a time. */
+/* Maximum number of extents per request. */
 #define LAYOUT_PAGE 2048u
 
 /* SetAttr.valid */
@@ -121,7 +121,7 @@ static void fill_layout(const Gabion__GetLayoutReply *reply,
     }
 }
 
-/* What comes along is as good as what a question for it would have brought. */
+/* Cache the attributes in the reply, as if they had been requested. */
 static void learn_attr(const struct file_meta_rpc *meta,
                        inode_stamp asked,
                        const Gabion__Attr *attr)
@@ -134,7 +134,7 @@ static void learn_attr(const struct file_meta_rpc *meta,
     inode_put(inode);
 }
 
-/* Make plain what the shard has inline. */
+/* Decrypt the inline data of a layout. */
 static int decrypt_inline(struct key_ring *keys,
                           uint64_t ino,
                           Gabion__GetLayoutReply *reply)

@@ -1,4 +1,5 @@
-/* The open bytes of inodes, and those that are kept for the next open. */
+/* The open files of inodes, and the idle files that are kept for the next
+ * open. */
 #include <assert.h>
 
 #include "client/inode/inode_impl.h"

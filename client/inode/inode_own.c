@@ -1,5 +1,5 @@
-/* Inodes that nobody else knows, or may change. All of them are disowned at
- * once by going on to the next epoch. */
+/* Owned inodes, which no other mount knows or may change. Incrementing the
+ * table's epoch disowns them all at once. */
 #include <assert.h>
 #include <errno.h>
 

@@ -1,9 +1,9 @@
-/* When the programs of this mount have last read an inode. */
+/* The access times of inodes, as updated by reads on this mount. */
 #include "client/inode/inode_impl.h"
 
 #define DAY_NS (INT64_C(86400) * 1000000000)
 
-/* Of whoever read it last, as far as known. */
+/* The latest known access time, from any mount. */
 static int64_t atime_locked(const struct inode *inode)
 {
     bool is_newer = inode->read_ns > inode->attr.ctime_ns &&

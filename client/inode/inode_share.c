@@ -1,12 +1,12 @@
-/* What may be believed under shared leases, here and by the kernel.
+/* Caching under shared leases, in this process and in the kernel.
  *
- * The kernel can be told at any time to forget attributes. To make it forget a
- * name (notify_inval_entry) takes the lock of the directory, which a call may
- * hold that waits for another mount, which waits for this one; and a process
- * that is killed while it waits for that lock cannot end before it has answered
- * the call. So names are never taken from the kernel. It gets those of
- * directories, and those that it lists, for a moment, which a recall waits out;
- * for others it asks each time. */
+ * The kernel's cached attributes can be invalidated at any time. Invalidating a
+ * name (notify_inval_entry) takes the directory's lock. A system call may hold
+ * that lock while it waits for another mount, which waits for this one. A
+ * client that is killed while it waits for the lock cannot exit before it has
+ * replied to that call. So names are never invalidated. The kernel may cache
+ * the names of directories, and names from listings, for a short time, which a
+ * recall waits out. It looks up all other names on each use. */
 #include <errno.h>
 #include <time.h>
 
@@ -15,11 +15,11 @@
 
 #include "client/inode/inode_impl.h"
 
-/* The kernel counts the time of an answer from when the program goes on that
- * has waited for it: so much later, on a busy machine. */
+/* The kernel starts a cache timeout when the waiting process resumes. On a busy
+ * machine that is up to this much later. */
 #define KERNEL_LATE_MS 200
 
-/* For how long it gets names; and for how long none after a recall. */
+/* The kernel's cache timeout for names, and how long it is 0 after a recall. */
 #define NAME_MS      50
 #define CONTENDED_MS 10000
 
@@ -189,9 +189,9 @@ static int invalidate(struct inode_table *table, uint64_t ino)
     return rc;
 }
 
-/* The kernel ignores attributes that it has asked for before they were
- * invalidated, but not those that make the inode known to it; and it does not
- * say when they have come. */
+/* The kernel ignores attributes that it requested before an invalidation,
+ * except those that first make the inode known to it. It does not report when
+ * those have arrived. */
 void inode_take_from_kernel(struct inode_table *table, uint64_t ino)
 {
     int64_t began_ms = clock_mono_ms();

@@ -1,4 +1,5 @@
-/* Short extended attributes, kept along with the attributes of the inode. */
+/* The cache of short extended attributes, which is tied to the inode's cached
+ * attributes. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -13,7 +13,7 @@ struct layout_ahead {
     struct inode_table *inodes;    /* borrowed */
     struct dir_ahead *directories; /* borrowed */
     pthread_mutex_t lock;          /* guards what follows */
-    size_t credit;                 /* layouts that may be fetched in vain */
+    size_t credit;                 /* budget for prefetches that go unused */
     size_t next;                   /* place of the oldest */
     uint64_t inos[KEPT_MAX]; /* of the layouts, also when they are taken */
     Gabion__GetLayoutReply *layouts[KEPT_MAX]; /* owned, or NULL */
@@ -112,7 +112,8 @@ static size_t drop_opened(const struct layout_ahead *ahead,
     return n_left;
 }
 
-/* One is always tried, to find out when it pays again. */
+/* At least one layout is always prefetched, to detect when that pays off
+ * again. */
 size_t layout_ahead_choose(struct layout_ahead *ahead,
                            uint64_t ino,
                            uint64_t ret_inos[LAYOUTS_ALSO_MAX])
@@ -136,7 +137,7 @@ size_t layout_ahead_choose(struct layout_ahead *ahead,
     return n_chosen;
 }
 
-/* Returns the layout that has had to go, or NULL. */
+/* Returns the evicted layout, or NULL. */
 static Gabion__GetLayoutReply *keep(struct layout_ahead *ahead,
                                     Gabion__GetLayoutReply *layout)
 {

@@ -10,14 +10,14 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 
-/* How long the shards may not know. */
+/* Interval at which access times are sent to the shards. */
 #define SAVE_MS 60000
 
-/* Inodes that the shards do not know of. From half of them on they are told at
- * once; beyond, reads are not counted. */
+/* Maximum number of inodes with an unsaved access time. At half of this they
+ * are sent immediately; above it, reads are not recorded. */
 #define READS_MAX 16384u
 
-/* In one op: others wait while it is applied. */
+/* Inodes per op. Other ops wait while it is applied. */
 #define OP_READS_MAX 512u
 
 struct read_times {
@@ -51,7 +51,7 @@ static size_t gather_shard(const struct meta_client *meta,
     return n_found;
 }
 
-/* Tell the shard of its inodes. A failure costs no more than these times. */
+/* Send the access times of one shard. A failure loses only these times. */
 static void save_shard(struct session *session, struct inode **read, size_t n)
 {
     uint64_t inos[OP_READS_MAX];
@@ -110,7 +110,7 @@ static int64_t save_all(void *context)
 
 /* ------------------------------------------------------------------ reading */
 
-/* Keep the inode for the thread. */
+/* Queue the inode for the worker. */
 static void keep(struct read_times *times, struct inode *inode)
 {
     bool is_kept;

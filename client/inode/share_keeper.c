@@ -8,25 +8,25 @@
 #include "common/thread/worker.h"
 #include "proto/validate.h"
 
-/* How long a shard holds a request, which is less than a call's patience with a
- * silent node; and the pause after one that has failed. */
+/* How long a shard holds a renewal request, which must be shorter than the RPC
+ * timeout for an unresponsive node; and the delay after a failure. */
 #define AWAIT_MS 700
 #define RETRY_MS 250
 
-/* Of a term, so much is left for clocks that differ in speed. */
+/* Safety margin at the end of a term, for clock drift. */
 #define DRIFT_MS 30
 
 /* See share_keeper_doubt(). */
 #define DOUBT_MS 60000
 
-/* The shares from one shard. */
+/* The shared leases from one shard. */
 struct watch {
     struct share_keeper *keeper; /* borrowed */
     uint32_t shard;
     struct worker worker;
     /* Guarded by the keeper's lock. */
     bool is_running;
-    uint64_t session;       /* that has them; 0: none */
+    uint64_t session;       /* that holds the leases; 0: none */
     uint64_t acked;         /* RenewSharesRequest.acked */
     int64_t until_ms;       /* end of the term; clock_boot_ms() */
     int64_t doubt_until_ms; /* clock_mono_ms() */
@@ -39,7 +39,7 @@ struct share_keeper {
     struct watch watches[SHARDS_MAX];
 };
 
-/* `sent_ms`: before the shard has heard that the term begins. */
+/* `sent_ms` precedes the start of the term at the shard. */
 static void begin_term_locked(struct watch *watch, int64_t sent_ms)
 {
     watch->until_ms = sent_ms + SHARE_TERM_MS - DRIFT_MS;
@@ -119,7 +119,7 @@ void share_keeper_attach(struct share_keeper *keeper,
     struct watch *watch = &keeper->watches[shard];
 
     (void)pthread_mutex_lock(&keeper->lock);
-    if (watch->until_ms != 0) { /* what an earlier session was told */
+    if (watch->until_ms != 0) { /* cached under an earlier session */
         (void)pthread_mutex_unlock(&keeper->lock);
         inode_recall_all(keeper->inodes, shard);
         (void)pthread_mutex_lock(&keeper->lock);

@@ -1,9 +1,9 @@
-/* Changes that this mount makes by itself in directories that it has leased.
+/* Local changes in directories that this mount has leased.
  *
- * Names are changed with own_dirs locked, from the look at what is there to the
- * deferral of the op: so that two threads do not make the same name, and
- * nothing is done any more in a directory whose lease is being given back. The
- * inode table's lock and the session's are taken within. */
+ * own_dirs stays locked from the lookup of a name until its op is deferred.
+ * That keeps two threads from creating the same name, and excludes changes in a
+ * directory whose lease is being released. The locks of the inode table and the
+ * session are taken inside it. */
 #include <errno.h>
 #include <sys/stat.h>
 
@@ -59,7 +59,7 @@ static int get_own_attr(const struct leases *leases,
     return is_known && !ret_attr->has_xattrs ? 0 : -EREMOTE;
 }
 
-/* What a name that comes or goes does to its directory. */
+/* The effect of adding or removing a name on its directory. */
 struct entry_change {
     int64_t now_ns;
     int change; /* 1 or -1 */
@@ -76,8 +76,8 @@ static void count_entry(Gabion__Attr *attr, const void *context)
     attr->ctime_ns = change->now_ns;
 }
 
-/* The inode has changed here. If it is not this mount's own any more, what is
- * known of it is not to be relied on. */
+/* Apply a local change to the inode. If it is no longer owned, its cached state
+ * is invalidated instead. */
 static void edit(const struct leases *leases,
                  uint64_t ino,
                  void (*how)(Gabion__Attr *attr, const void *context),
@@ -111,7 +111,7 @@ static void set_ctime(Gabion__Attr *attr, const void *context)
 /* ----------------------------------------------------------------- creating
  */
 
-/* Let the inode, with these attributes, be this mount's own. */
+/* Mark the inode as owned, with these attributes. */
 static int own_inode(const struct leases *leases, const Gabion__Attr *attr)
 {
     struct inode *inode;
@@ -266,7 +266,7 @@ int leases_link(struct leases *leases,
 /* ----------------------------------------------------------------- removing
  */
 
-/* Whether other mounts may look at it by another name. */
+/* Whether other mounts can access the inode by another name. */
 static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
@@ -507,8 +507,8 @@ int leases_set_attr(struct leases *leases,
     return rc;
 }
 
-/* While own_dirs is locked no lease is given back: the commit that goes ahead
- * of that has what is held. */
+/* No lease is released while own_dirs is locked, so the commit that precedes a
+ * release includes the buffered attributes. */
 bool leases_hold(struct leases *leases,
                  struct inode *inode,
                  struct file *file,

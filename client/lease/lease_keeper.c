@@ -1,6 +1,6 @@
-/* Taking leases, giving them back, and the threads that see to both: one gives
- * leases back that are spare, or have too many names; for each shard that this
- * mount has leases of, one hears of recalls. */
+/* Acquiring and releasing exclusive leases. One worker per shard in use waits
+ * for recalls. Another releases spare leases, and the oldest leases when too
+ * many names are cached. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,30 +11,30 @@
 
 #include "client/lease/leases_internal.h"
 
-/* How often it is looked whether there are too many names. */
+/* Interval between checks for surplus leases. */
 #define TRIM_MS 250
 
-/* A second change this soon after the first: the directory is worth a lease.
- * For as long after that the next one is taken ahead. */
+/* A directory is leased on a second change within this time. For the same time
+ * afterwards, the next directory is leased in advance. */
 #define CHANGES_MS 2000
 
-/* A directory that others want, or that made trouble, is left to its shard for
- * so long. */
+/* A directory is not leased for this long after a recall or an error. */
 #define AVOID_MS 10000
 
-/* Leases given back together, and how long those that nobody asks for must have
- * been idle. */
+/* Maximum number of leases released together, and how long a lease must be idle
+ * to be released without a recall. */
 #define GIVE_MAX 1024u
 #define IDLE_MS  1000
 
-/* How long who wants a lease waits while others of the shard change hands. */
+/* How long an acquisition waits for other lease operations on the same
+ * shard. */
 #define EXCHANGE_MS 50
 
-/* Names of a directory that are worth fetching. */
+/* Directories with more names are not leased. */
 #define NAMES_MAX 4096u
 
-/* How long a question for recalls is held by the shard, and the pause after one
- * that failed. */
+/* How long the shard holds a request for recalls, and the delay after a
+ * failure. */
 #define AWAIT_MS 500
 #define RETRY_MS 250
 
@@ -53,7 +53,7 @@ static pthread_mutex_t *exchange_of(struct leases *leases, uint64_t ino)
     return &leases->exchanges[meta_client_shard(leases->config.meta, ino)];
 }
 
-/* Leases of one shard. */
+/* Release leases of one shard. */
 static int submit_give(struct leases *leases, uint64_t *inos, size_t n)
 {
     Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
@@ -84,8 +84,9 @@ static int tell_recalled(const struct leases *leases,
     return rc;
 }
 
-/* Of leases of one shard. From the first step on it is asked again; what was
- * done here until then is brought there before others may look. */
+/* Release leases of one shard. The local state is dropped first, so that new
+ * requests go to the shard. Local changes are flushed before other mounts get
+ * access. */
 static int give_back(struct leases *leases, uint64_t *inos, size_t n)
 {
     int rc;
@@ -116,8 +117,8 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
     return rc;
 }
 
-/* Add to `inos` spare and idle directories of the same shard: who looks at one
- * will often look at the others next. */
+/* Add the shard's spare and idle directories to `inos`. A mount that accesses
+ * one directory often accesses the others next. */
 static size_t add_idle(struct leases *leases, uint64_t inos[GIVE_MAX])
 {
     const struct meta_client *meta = leases->config.meta;
@@ -185,7 +186,8 @@ static int64_t await_recalls(void *context)
     return 0;
 }
 
-/* A lease of the shard is held: hear of its recall. False: that cannot be. */
+/* Start waiting for the shard's recalls. Returns false if that is
+ * impossible. */
 static bool watch_shard(struct leases *leases, uint32_t shard)
 {
     struct lease_watch *entry = &leases->watches[shard];
@@ -219,7 +221,7 @@ static void free_names(struct names *names)
     }
 }
 
-/* Who removes a tree has just listed the directory. */
+/* During a recursive removal, the listing is usually cached. */
 static int get_page(const struct leases *leases,
                     const Gabion__ReadDirRequest *query,
                     struct dir_page **ret_page)
@@ -293,9 +295,9 @@ static int put_names_locked(const struct leases *leases,
     return rc;
 }
 
-/* Whether the directory is still as it was leased: nobody here has changed it,
- * and the session that has the lease lives. If that is lost while own_dirs is
- * locked, leases_lost() finds what is own. */
+/* Whether the grant is still valid: no local change has touched the directory,
+ * and the session is current. If the session is lost while own_dirs is locked,
+ * leases_lost() drops the directory afterwards. */
 static bool is_still_so(const struct leases *leases,
                         const struct lease_grant *grant)
 {
@@ -304,8 +306,8 @@ static bool is_still_so(const struct leases *leases,
                               grant->asked);
 }
 
-/* Let the directory be this mount's own, if it is still as it was. Errors:
- * -EAGAIN it is not; -ENOMEM */
+/* Add the directory to own_dirs and mark it as owned.
+ * Errors: -EAGAIN the grant is no longer valid; -ENOMEM */
 static int own_directory(const struct leases *leases,
                          const struct lease_grant *grant,
                          const struct names *names)
@@ -346,10 +348,10 @@ static bool is_granted(const Gabion__OpResult *result,
     return true;
 }
 
-/* Ask for the lease of the first inode, and for spare ones of the others. After
- * an error they may have been taken all the same: then they are recalled.
- * Errors: -EAGAIN recalls cannot be heard; -EPROTO; those of session_submit()
- */
+/* Request a lease on the first inode, and spare leases on the others. They may
+ * have been granted even after an error; the shard then recalls them.
+ * Errors: -EAGAIN recalls cannot be received; -EPROTO; those of
+ * session_submit() */
 static int submit_take(struct leases *leases,
                        const uint64_t *inos,
                        size_t n,
@@ -408,8 +410,8 @@ static int get_grant(struct leases *leases,
                        ret_grant);
 }
 
-/* Have the names of the directory that has been leased. Errors: -EFBIG they are
- * too many; -EAGAIN */
+/* Load the names of a newly leased directory.
+ * Errors: -EFBIG too many names; -EAGAIN */
 static int take_names(struct leases *leases, const struct lease_grant *grant)
 {
     struct names names = { .n_pages = 0 };
@@ -437,13 +439,13 @@ static int take_locked(struct leases *leases, uint64_t ino)
     if (rc != 0) {
         int give_rc = submit_give(leases, &ino, 1);
 
-        (void)give_rc; /* else it is recalled when somebody wants it */
+        (void)give_rc; /* on failure the shard recalls it later */
     }
     return rc;
 }
 
-/* Whether the directory is leased and all is known of it. If it is only leased,
- * since the kernel had forgotten its inode, it is forgotten here, too. */
+/* Whether the directory is leased and its inode is owned. If the kernel has
+ * forgotten the inode, the rest of its local state is dropped too. */
 static bool is_ready(struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
@@ -460,7 +462,7 @@ static bool is_ready(struct leases *leases, uint64_t ino)
     return is_ready;
 }
 
-/* Errors: -EAGAIN not now */
+/* Errors: -EAGAIN try again later */
 static int take(struct leases *leases, uint64_t ino)
 {
     int rc;
@@ -549,7 +551,7 @@ void leases_note_new(struct leases *leases, uint64_t directory)
 {
     int rc = leases != NULL ? take(leases, directory) : 0;
 
-    (void)rc; /* else its second change is the next occasion */
+    (void)rc; /* its second change tries again */
 }
 
 /* -------------------------------------------------------------- locks of files
@@ -587,7 +589,7 @@ void leases_give_locks(struct leases *leases, uint64_t ino)
 /* ------------------------------------------------------------------- tidying
  */
 
-/* Give back the oldest leases until there is room for more names. */
+/* Release the oldest leases until the number of names is within the limit. */
 static void make_room(struct leases *leases)
 {
     for (;;) {
@@ -603,7 +605,7 @@ static void make_room(struct leases *leases)
             return;
         }
         rc = give_back(leases, &oldest, 1);
-        (void)rc; /* else it is recalled when somebody wants it */
+        (void)rc; /* on failure the shard recalls it later */
     }
 }
 
@@ -614,7 +616,7 @@ static void give_old_spares(struct leases *leases)
         size_t n = lease_spares_list(leases, i, clock_mono_ms(), inos);
         int rc = n > 0 ? give_back(leases, inos, n) : 0;
 
-        (void)rc; /* else they are recalled when somebody wants them */
+        (void)rc; /* on failure the shard recalls them later */
     }
 }
 

@@ -1,19 +1,19 @@
-/* Spare leases: of directories that will probably be emptied next.
+/* Spare leases, on directories that will probably be emptied next.
  *
- * A lease costs a commit, which takes as long as removing dozens of files under
- * it. So while a tree is being removed, the message that asks for one lease
- * asks for those of the directories below and behind it, too, as far as they
- * have been listed. Only the shard knows that they are this mount's, until one
- * is needed; the others go back soon. */
+ * A lease costs one commit, which takes as long as removing dozens of files
+ * under it. So during a recursive removal, each lease request also covers the
+ * directories below and after the current one, as far as they have been listed.
+ * A spare lease has no local state until it is needed. Unused ones are released
+ * soon. */
 #include "common/clock.h"
 
 #include "client/lease/leases_internal.h"
 
-/* For so long after a directory has been removed they are taken, and for so
- * long they are kept. */
+/* How long after an rmdir spare leases are requested, and how long they are
+ * kept. */
 #define SPARE_MS 2000
 
-/* Directories that are looked at for one message. */
+/* Maximum number of directories examined for one request. */
 #define WALK_MAX 256u
 
 /* `ino` 0: a free place. NULL: there is none. */
@@ -115,7 +115,7 @@ void lease_spares_put(struct leases *leases, const struct lease_grant *grant)
     spare =
         find_locked(leases, grant->attr.ino); /* old listings may repeat it */
     spare = spare != NULL ? spare : find_locked(leases, 0);
-    if (spare != NULL) { /* else it is recalled when somebody wants it */
+    if (spare != NULL) { /* otherwise the shard recalls it later */
         *spare = (struct lease_spare){ *grant, clock_mono_ms() + SPARE_MS };
     }
     (void)pthread_mutex_unlock(&leases->lock);

@@ -1,11 +1,11 @@
-/* The thread that brings to the shards what has been done here: once a second,
- * and when somebody wants it. Others wait for its rounds instead of doing the
- * same themselves, so that they can stop waiting while nodes are away.
+/* Metadata writeback. One worker flushes local changes to the shards in rounds,
+ * once a second and on request. Other threads wait for a round instead of
+ * flushing themselves, so that they can stop waiting while nodes are
+ * unreachable.
  *
- * A shard that is away keeps this thread, and that of the file store, for as
- * long as calls may take, with `hard` until it is back. A second thread then
- * makes the detour to the other shards, so that a crash takes no more there
- * than it does otherwise. */
+ * An unreachable shard blocks this worker, and that of the file store, until
+ * the timeout, or indefinitely with `hard`. A fallback worker then flushes to
+ * the other shards, so that a crash loses no more there than usual. */
 #include <errno.h>
 
 #include "common/clock.h"
@@ -13,21 +13,21 @@
 
 #include "client/lease/leases_internal.h"
 
-/* After so many changes, if not after leases_config.writeback_ms, it is time
- * for them to go; and how often the time is looked at. */
+/* Number of deferred ops that triggers a round before
+ * leases_config.writeback_ms has passed; and the polling interval. */
 #define OPS_MANY 2048u
 #define TICK_MS  250
 
-/* How long others wait for a round when nodes are away, or they want something
- * of one shard only; and how often they look whether it is so. */
+/* How long a thread waits for a round if nodes are unreachable or it needs only
+ * one shard; and how often it checks that. */
 #define PATIENCE_MS 500
 #define LOOK_MS     50
 
-/* Between two visits to the shards that are there while others are away. */
+/* Interval between fallback flushes. */
 #define FALLBACK_MS 1000
 
-/* Whether a round is due: somebody waits for one, or what has been done here is
- * much, or old. `*ret_shard`: for which it is. */
+/* Begin a round if a thread is waiting for one, or the deferred ops are many or
+ * old. `*ret_shard` is the shard to flush. */
 static bool begin_round(struct leases *leases, uint32_t *ret_shard)
 {
     struct settling *settling = &leases->settling;
@@ -109,8 +109,8 @@ static void want_round_locked(struct leases *leases, uint32_t shard)
     worker_wake(&leases->writeback);
 }
 
-/* Whether the round that runs takes too long to be waited for: by who wants
- * something of one shard, or because nodes or shards are away. */
+/* Whether to stop waiting for a slow round: the caller needs only one shard, or
+ * nodes or shards are unreachable. */
 static bool is_held_up(const struct leases *leases,
                        uint32_t shard,
                        int64_t now_ms)

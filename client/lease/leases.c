@@ -1,5 +1,5 @@
-/* What is leased, what others come to know of it, and what becomes of it when a
- * shard refuses a change or the session is lost. */
+/* Flushing and lookup under directory leases, and recovery from a rejected op
+ * or a lost session. */
 #include "client/lease/leases.h"
 
 #include <errno.h>
@@ -11,7 +11,7 @@
 
 #include "client/lease/leases_internal.h"
 
-/* How often refusals are logged. */
+/* Minimum interval between messages about rejected ops. */
 #define REFUSALS_MS 1000
 
 /* ------------------------------------------------------------------ settling
@@ -19,19 +19,20 @@
 
 int leases_show(struct leases *leases, uint32_t shard)
 {
-    /* Names that are made from now on may have bytes that are not committed. */
+    /* Names created after this point may have uncommitted data. */
     uint64_t last = session_last_deferred(leases->config.session);
     int rc = file_store_commit(leases->config.files, shard);
 
     if (file_is_away(rc)) {
-        return rc; /* no better with names */
+        return rc; /* the ops would fail too */
     }
-    /* Else it is their files' trouble, whose next callers are told. */
+    /* Other errors concern single files, and are reported to their next
+     * callers. */
     return session_flush(leases->config.session, shard, last);
 }
 
-/* Names alone when bytes wait for nodes to come back; and none of shards that
- * do not answer. */
+/* Flush everything. If nodes or shards are unreachable, send only the namespace
+ * changes, and only to the reachable shards. */
 static int settle_all(struct leases *leases)
 {
     uint64_t last = session_last_deferred(leases->config.session);
@@ -44,7 +45,8 @@ static int settle_all(struct leases *leases)
     return rc;
 }
 
-/* Names, or bytes that close(2) would have committed without a lease. */
+/* Whether there are deferred ops, or data that close(2) would have committed
+ * without a lease. */
 static bool keeps_any(struct leases *leases)
 {
     return leases != NULL && (session_n_deferred(leases->config.session) > 0 ||
@@ -100,7 +102,7 @@ int leases_settle_inode(struct leases *leases, uint64_t ino)
     shard = meta_client_shard(leases->config.meta, ino);
     rc = lease_writeback_settle(leases, shard);
     if (rc == -EAGAIN && !file_store_lacks_nodes(leases->config.files)) {
-        return leases_show(leases, shard); /* others hold the keeper up */
+        return leases_show(leases, shard); /* the worker is busy with others */
     }
     return rc == -EAGAIN
                ? session_flush(leases->config.session, shard,
@@ -178,7 +180,8 @@ bool leases_has(struct leases *leases, uint64_t directory)
 /* ------------------------------------------------- what the shards have done
  */
 
-/* In a directory that is not leased, or not any more, others see the inode. */
+/* A name in a directory that is not leased exposes the inode to other
+ * mounts. */
 static void note_name_locked(struct leases *leases,
                              uint64_t parent,
                              const char *name,
@@ -229,7 +232,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     return file_store_commit_closed(leases->config.files, ino);
 }
 
-/* What else than directory_of() the op is about, and is not as it seems. */
+/* The inode, besides directory_of(), whose local state depends on the op. */
 static uint64_t subject_of(const Gabion__Op *op)
 {
     switch (op->body_case) {
@@ -264,7 +267,7 @@ static uint64_t directory_of(const Gabion__Op *op)
     }
 }
 
-/* From now on the shard is asked about all that the op was about. */
+/* Later requests for the op's inodes go to the shard. */
 void leases_refused(struct leases *leases, const Gabion__Op *op, int rc)
 {
     uint64_t directory = directory_of(op);

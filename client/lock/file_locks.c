@@ -7,8 +7,8 @@
 
 /* --------------------------------------------------------------- give back */
 
-/* To give back a lock that nobody has shows whether the session lives: if it
- * does not, file_locks_lose() has been called when the answer is here. */
+/* Check that the session is alive, by releasing a lock that no owner holds. If
+ * it has expired, file_locks_lose() is called before this returns. */
 static int confirm_session(struct file_locks *locks, uint64_t ino)
 {
     Gabion__LockFile none = GABION__LOCK_FILE__INIT;
@@ -75,8 +75,9 @@ static struct held *find_by_holder_locked(struct file_locks *locks,
     return held;
 }
 
-/* Returns the file if its locks are leased; then programs of this mount alone
- * have locks of it, and see what was written anyway. */
+/* Drop the holder's leased locks. Returns the file if its locks are leased;
+ * only processes on this mount can then hold locks on it, and they see all
+ * writes without a flush. */
 static struct own_file *drop_own_locked(struct file_locks *locks,
                                         uint64_t ino,
                                         const struct file_lock_holder *holder)
@@ -139,7 +140,7 @@ void file_locks_close(struct file_locks *locks,
 
 /* -------------------------------------------------------------- take, find */
 
-/* Wait while a lock on the file is being given back here. Errors: -EINTR */
+/* Wait while this mount is releasing a lock on the file. Errors: -EINTR */
 static int await_giving_locked(struct file_locks *locks, uint64_t ino)
 {
     for (;;) {
@@ -158,7 +159,7 @@ static int await_giving_locked(struct file_locks *locks, uint64_t ino)
     }
 }
 
-/* Whether an op that ended so has certainly not given a lock. */
+/* Whether the result proves that no lock was granted. */
 static bool is_refusal(int rc)
 {
     return rc == -EBUSY || rc == -ENOLCK || rc == -ENOENT;
@@ -190,7 +191,7 @@ static int take(struct file_locks *locks,
     held->is_held = held->is_held || !is_refusal(rc);
     if (rc == 0 &&
         !session_is_current(locks->config.session, ret_view->session)) {
-        rc = -EIO; /* it has gone with the session that had it */
+        rc = -EIO; /* the lock ended with its session */
     }
     held_tidy_locked(locks, lock->ino);
     (void)pthread_mutex_unlock(&locks->lock);
@@ -276,7 +277,7 @@ int file_locks_set(struct file_locks *locks,
     return rc;
 }
 
-/* What fcntl(2) tells of a lock that is in the way. */
+/* Describe a conflicting lock as F_GETLK does. */
 static void describe(const Gabion__LockFile *other,
                      bool is_here,
                      Gabion__LockFile *ret_found)

@@ -1,4 +1,4 @@
-/* The locks that programs of this mount have at shards, which grant them. */
+/* The file locks that shards have granted to processes on this mount. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -8,7 +8,7 @@
 #include "client/file/file_fence.h"
 #include "client/lock/file_locks_internal.h"
 
-/* Before a shard is told again that a lock is given back. */
+/* Delay before a failed release is retried. */
 #define OWED_PAUSE_MS 1000
 
 struct held *held_first(const struct file_locks *locks, uint64_t ino)
@@ -140,8 +140,8 @@ void held_give_locked(struct file_locks *locks,
     lock_keeper_wake_locked(locks, ino);
 }
 
-/* Whether the owner may have locks of this kind by another holder, too: they
- * are one at the shard. */
+/* Whether the owner may also hold locks of this kind through another holder.
+ * The shard does not distinguish them. */
 static bool is_elsewhere_locked(struct file_locks *locks,
                                 const struct held *held)
 {

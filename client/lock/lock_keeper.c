@@ -1,19 +1,19 @@
-/* The thread that tries for locks for those who wait, and gives back those that
- * nobody holds any more but a shard could not be told of. */
+/* The worker that retries blocked lock requests, and releases that did not
+ * reach their shard. */
 #include <errno.h>
 
 #include "common/clock.h"
 
 #include "client/lock/file_locks_internal.h"
 
-/* How often it looks whether those who wait have given up. */
+/* Interval between checks for cancelled waits. */
 #define TICK_MS 50
 
-/* Before the shard is asked again: doubled each time up to the highest. */
+/* Delay between attempts, which doubles up to the maximum. */
 #define PAUSE_MS_MIN 10
 #define PAUSE_MS_MAX 250
 
-/* Waits that are followed in search of a deadlock; as many as Linux does. */
+/* Maximum length of a wait chain in deadlock detection, as in Linux. */
 #define CIRCLE_MAX 10u
 
 void lock_keeper_pause_locked(struct file_locks *locks)
@@ -41,8 +41,8 @@ void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino)
     (void)pthread_cond_broadcast(&locks->changed);
 }
 
-/* The owner's wait by fcntl(2) that has come before `wait`, or NULL. That part
- * of the list is changed by the keeper alone. */
+/* The owner's fcntl(2) wait that precedes `wait`, or NULL. Only the worker
+ * changes that part of the list. */
 static const struct file_lock_wait *find_earlier(
     const struct file_locks *locks,
     const struct file_lock_wait *wait,
@@ -57,9 +57,9 @@ static const struct file_lock_wait *find_earlier(
     return NULL;
 }
 
-/* Whether `owner`, who is in the way of `wait`, waits for its owner in turn,
- * maybe by way of others. Only earlier waits count: their owners cannot have
- * given back meanwhile what they were found to have. */
+/* Whether `owner`, which blocks `wait`, is itself waiting for the owner of
+ * `wait`, directly or through others. Only earlier waits count: their owners
+ * are blocked, so they cannot have released their locks meanwhile. */
 static bool closes_circle(struct file_locks *locks,
                           const struct file_lock_wait *wait,
                           uint64_t owner)
@@ -80,8 +80,8 @@ static bool closes_circle(struct file_locks *locks,
     return false;
 }
 
-/* Try for the lock if it is time to. Returns whether the wait is over, with
- * `*ret_rc`. */
+/* Retry the lock if that is due. Returns whether the wait has ended, with the
+ * result in `*ret_rc`. */
 static bool try_for(struct file_locks *locks,
                     struct file_lock_wait *wait,
                     bool is_due,
@@ -97,7 +97,7 @@ static bool try_for(struct file_locks *locks,
     if (!is_due) {
         return false;
     }
-    /* To ask costs a shard much less than to try. */
+    /* A query is much cheaper for the shard than an attempt. */
     *ret_rc = file_locks_find(locks, &wait->lock, &found);
     if (*ret_rc == 0 && found.type != FILE_LOCK_NONE) {
         *ret_rc = -EDEADLK;
@@ -116,7 +116,7 @@ static void schedule_locked(struct file_lock_wait *wait, int64_t now_ms)
         2 * wait->pause_ms < PAUSE_MS_MAX ? 2 * wait->pause_ms : PAUSE_MS_MAX;
 }
 
-/* Take the wait out of its place, and end it. */
+/* Remove the wait from the list and call its callback. */
 static void end_wait_locked(struct file_locks *locks,
                             struct file_lock_wait **place,
                             int rc,
@@ -130,8 +130,8 @@ static void end_wait_locked(struct file_locks *locks,
     (void)pthread_mutex_lock(&locks->lock);
 }
 
-/* Only the keeper takes waits out of the list, others add to its end: the place
- * of one stays while the lock is released. */
+/* Only the worker removes waits, and other threads only append. `place`
+ * therefore stays valid while the lock is released. */
 static void serve_waits_locked(struct file_locks *locks)
 {
     struct file_lock_wait **place = &locks->waits;
@@ -158,7 +158,7 @@ static void serve_waits_locked(struct file_locks *locks)
     }
 }
 
-/* One that nobody holds any more, but the shard may not know of that. */
+/* Find a lock whose holder is closed and whose release is due for a retry. */
 static struct held *find_owed_locked(struct file_locks *locks)
 {
     int64_t now_ms = clock_mono_ms();

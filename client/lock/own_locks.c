@@ -1,8 +1,8 @@
-/* Files whose locks this mount has leased: it decides about them by itself, as
- * a kernel does for a local file, and shards hear nothing of it.
+/* Files whose locks this mount has leased. It grants their locks locally, as
+ * the kernel does for a local file, without any RPC.
  *
- * When another mount wants a lock, the lease is recalled: the shard is told
- * which locks there are, then it has the lease back. */
+ * When another mount requests a lock, the shard recalls the lease. This mount
+ * then registers the current locks at the shard and releases the lease. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 
 #include "client/lock/file_locks_internal.h"
 
-/* Leases that are kept. */
+/* Maximum number of leased files. */
 #define OWN_FILES_MAX 1024u
 
 static struct own_file *find_locked(struct file_locks *locks, uint64_t ino)
@@ -39,7 +39,7 @@ static void remove_locked(struct file_locks *locks, struct own_file *file)
 
 /* ------------------------------------------------------------------ taking */
 
-/* Give back the lease of some file that nobody has locked. */
+/* Release the lease of any file that has no locks. */
 static void make_room_locked(struct file_locks *locks)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {
@@ -52,7 +52,8 @@ static void make_room_locked(struct file_locks *locks)
     }
 }
 
-/* A file for which a lease is about to be taken. NULL: not now */
+/* Add an entry for a lease that is about to be requested. Returns NULL if the
+ * file cannot be leased now. */
 static struct own_file *add_locked(struct file_locks *locks, uint64_t ino)
 {
     struct own_file *file;
@@ -71,7 +72,7 @@ static struct own_file *add_locked(struct file_locks *locks, uint64_t ino)
     return file;
 }
 
-/* What taken() needs to know. */
+/* The context of taken(). */
 struct taking {
     struct file_locks *locks;
     struct own_file *file;       /* stays while it is changing */
@@ -128,8 +129,8 @@ bool own_locks_take(struct file_locks *locks,
 
 /* ------------------------------------------------------------------ giving */
 
-/* Bring all locks of the file to the shard, where some of an earlier try may
- * be. */
+/* Register all locks of the file at the shard, replacing any from an earlier
+ * attempt. */
 static int tell_locked(struct file_locks *locks, const struct own_file *file)
 {
     int rc = held_give_file_locked(locks, file->ino);
@@ -181,7 +182,8 @@ void own_locks_give_locked(struct file_locks *locks, struct own_file *file)
 
 /* --------------------------------------------------------------------- end */
 
-/* What is changing stays: whoever changes it is about to find out. */
+/* An entry that is changing stays; the thread that changes it will detect the
+ * loss. */
 void own_locks_lose_locked(struct file_locks *locks)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {

@@ -8,16 +8,16 @@
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
 
-/* One attempt ends after this, so that a request given up by its program does
- * not hold it for the whole timeout. */
+/* Timeout of one attempt, so that an interrupted request does not block its
+ * process for the whole timeout. */
 #define ATTEMPT_MS    5000
-#define PATIENCE_MS   1000 /* with a node that answers nobody */
-#define SLICE_MS      50   /* how often patience is looked at */
+#define PATIENCE_MS   1000 /* for a node that replies to no call */
+#define SLICE_MS      50   /* polling interval during an attempt */
 #define PAUSE_MIN_MS  10
 #define PAUSE_MAX_MS  200
-#define PAUSE_STEP_MS 50 /* how often a pause looks for an interruption */
+#define PAUSE_STEP_MS 50 /* polling interval during a pause */
 
-/* Even a caller that does not retry follows hints as often as this. */
+/* Number of leader hints that are followed even when retries are disabled. */
 #define HINTS_MAX 4u
 
 /* What every reply of the service begins with. */
@@ -46,10 +46,10 @@ ASSERT_REPLY_HEAD(Gabion__FindLockReply);
 ASSERT_REPLY_HEAD(Gabion__RenewSharesReply);
 ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);
 
-/* What a call has been through so far. */
+/* The retry state of a call. */
 struct trouble {
-    unsigned n_hints;    /* refusals that said where to go */
-    unsigned n_failed;   /* attempts that found nobody */
+    unsigned n_hints;    /* replies from non-leaders */
+    unsigned n_failed;   /* attempts without a reply */
     int64_t pause_ms;    /* the next one */
     int64_t patience_ms; /* with the next attempt */
 };
@@ -82,8 +82,8 @@ static int decode_error(int32_t error)
     return error > 0 && error < 4096 ? -error : -EPROTO;
 }
 
-/* Whether the failure says something of the node: there has to have been time
- * for an answer. */
+/* Whether the failure shows that the node is unresponsive. A timeout counts
+ * only if the node had enough time to reply. */
 static bool is_silence(int rc, const struct shard_target *target)
 {
     return rc == -EHOSTUNREACH ||
@@ -91,8 +91,9 @@ static bool is_silence(int rc, const struct shard_target *target)
             clock_mono_ms() - target->asked_ms >= PATIENCE_MS);
 }
 
-/* Take the finished call's outcome, and learn from it. -EREMCHG: the target
- * does not lead; `*ret_at_once` tells whether to ask another one at once. */
+/* Take the result of the finished call, and update the leader cache. -EREMCHG:
+ * the target is not the leader; `*ret_at_once` says whether to try another
+ * replica immediately. */
 static int conclude(struct meta_caller *caller,
                     const struct meta_call *call,
                     const struct shard_target *target,
@@ -100,7 +101,7 @@ static int conclude(struct meta_caller *caller,
                     ProtobufCMessage **ret_reply,
                     bool *ret_at_once)
 {
-    /* Cancelled by us: it was stuck. */
+    /* The attempt was cancelled because it was stuck. */
     int rc = rpc->rc == -ECANCELED ? -ETIMEDOUT : rpc->rc;
     const struct reply_head *head;
     ProtobufCMessage *reply;
@@ -136,7 +137,7 @@ static int conclude(struct meta_caller *caller,
     return 0;
 }
 
-/* What came of one attempt. */
+/* The result of one attempt. */
 struct outcome {
     struct shard_target target; /* who was asked */
     ProtobufCMessage *reply;    /* owned: NULL after an error */
@@ -185,7 +186,7 @@ static bool is_stopping(struct meta_caller *caller)
     return __atomic_load_n(&caller->stopping, __ATOMIC_RELAXED);
 }
 
-/* Errors: -EINTR the request was given up during the pause. */
+/* Errors: -EINTR the request was interrupted during the pause. */
 static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
 {
     int64_t end_ms = clock_mono_ms() + pause_ms;
@@ -203,14 +204,14 @@ static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
     return 0;
 }
 
-/* Whether the leader may yet be found, or have time. */
+/* Whether the error is transient. */
 static bool is_passing(int rc)
 {
     return rc == -EREMCHG || rc == -EHOSTUNREACH || rc == -ETIMEDOUT ||
            rc == -EAGAIN;
 }
 
-/* What a caller hears who has given up. */
+/* The error to return when retries are exhausted. */
 static int last_error(int rc)
 {
     return rc == -EREMCHG || rc == -EAGAIN ? -ETIMEDOUT : rc;
@@ -288,7 +289,7 @@ int meta_call_run(struct meta_caller *caller,
 
 /* ------------------------------------------------------------ many at once */
 
-/* Start what is not done, wait for all of it. */
+/* Start all unfinished calls, and wait for them. */
 static void run_round(struct meta_caller *caller,
                       struct rpc_queue *queue,
                       struct meta_shot *shots,
@@ -325,7 +326,7 @@ static void run_round(struct meta_caller *caller,
     }
 }
 
-/* Returns how many are still to be answered. */
+/* Returns the number of calls that must be retried. */
 static size_t conclude_round(struct meta_caller *caller,
                              struct meta_shot *shots,
                              size_t n,

@@ -14,10 +14,10 @@
 
 #define STATS_MS 2000 /* df(1) does not wait for longer */
 
-#define RECALL_MS 1000 /* for the way of an answer that was held */
+#define RECALL_MS 1000 /* margin for the reply of a long poll */
 
-/* Times that a name is looked up when what it stands for is gone each time that
- * its own shard is asked. */
+/* Maximum number of attempts of a lookup whose inode is removed before its
+ * attributes can be fetched. */
 #define LOOKUPS_MAX 10u
 
 struct meta_client {
@@ -106,8 +106,8 @@ uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino)
     return meta_client_slot_shard(client, ino_slot(ino));
 }
 
-/* Read something of the inode at its shard, where the session is known, and is
- * put into the request at `session`. */
+/* Send a read request to the inode's shard, after attaching the session.
+ * `session` points to the request's session field. */
 static int read_shard(struct meta_client *client,
                       uint64_t ino,
                       struct meta_call *call,
@@ -215,7 +215,7 @@ int meta_client_lookup(struct meta_client *client,
         if (rc == 0 && meta_client_is_hearsay(client, parent, &attr)) {
             rc = meta_client_get_attr(client, attr.ino, &attr);
             if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
-                continue; /* removed between the two questions */
+                continue; /* removed between the two requests */
             }
         }
         if (rc == 0) {
@@ -281,7 +281,8 @@ static bool is_dir_page_sane(const Gabion__ReadDirReply *reply,
     return true;
 }
 
-/* What a shard says of inodes at others is not to be believed. */
+/* Drop the attributes of inodes in other shards, which are not
+ * authoritative. */
 static void drop_hearsay(const struct meta_client *client,
                          uint32_t shard,
                          Gabion__ReadDirReply *reply)
@@ -337,7 +338,7 @@ int meta_client_read_link(struct meta_client *client,
                                   &gabion__read_link_reply__descriptor };
     ProtobufCMessage *message;
     Gabion__ReadLinkReply *reply;
-    uint64_t session; /* what a link says never changes */
+    uint64_t session; /* a symlink's target never changes */
     int rc;
 
     request.cluster = client->cluster;

@@ -10,7 +10,7 @@
 
 #include "client/meta/session_impl.h"
 
-/* Until the shard has said when sessions expire. */
+/* The session timeout, until the shard has reported its own. */
 #define EXPIRY_DEFAULT_MS 15000
 
 /* The shard that numbers the sessions. */
@@ -19,10 +19,10 @@
 /* New sessions that one shard may refuse in a row. */
 #define ATTACHES_MAX 3u
 
-/* How often who waits for room in a window looks at the time. */
+/* Polling interval while waiting for room in a sequence window. */
 #define ROOM_SLICE_MS 50
 
-/* Taking leave of all shards takes no longer. */
+/* Timeout for closing the session at all shards. */
 #define CLOSE_MS 5000
 
 /* --------------------------------------------------------------- submitting */
@@ -204,9 +204,9 @@ static int submit_once(struct session *session,
 /* -------------------------------------------- opening and attaching a session
  */
 
-/* Tell the shard of the session; this op is its first there. `number` 0: the
- * shard chooses one, and an attempt whose answer got lost leaves a session
- * behind that soon expires. */
+/* Open the session at the shard, with its first op there. If `number` is 0, the
+ * shard assigns one; an attempt whose reply is lost then leaves a session that
+ * soon expires. */
 static int submit_open(struct session *session,
                        uint32_t index,
                        uint64_t number,
@@ -252,8 +252,8 @@ int64_t session_heard_until(const struct session_shard *shard, int64_t sent_ms)
     return sent_ms + shard->expiry_ms - shard->expiry_ms / 5;
 }
 
-/* The session is known at the shard, by an op of sequence 1 that was sent after
- * `since_ms`. */
+/* Record that the session is attached to the shard, by an op of sequence 1 that
+ * was sent after `since_ms`. */
 static void attached_locked(struct session *session,
                             uint32_t index,
                             uint64_t number,
@@ -276,7 +276,7 @@ static void attached_locked(struct session *session,
     worker_wake(&session->heartbeat);
 }
 
-/* The other shards are told of the number when they are needed. */
+/* The session attaches to the other shards on demand. */
 static void adopt_number_locked(struct session *session,
                                 uint64_t number,
                                 int64_t since_ms)
@@ -324,9 +324,9 @@ static bool is_attached(struct session *session,
     return is_attached;
 }
 
-/* Several threads may do so at once: the shard takes the first, and the others
- * for repetitions of it. A repetition that comes after later ops is refused,
- * but then the session is known. */
+/* Several threads may attach at once: the shard applies the first op and treats
+ * the others as retries. It rejects a retry that arrives after later ops, but
+ * the session is attached by then. */
 int session_attach(struct session *session, uint32_t index, int64_t deadline_ms)
 {
     uint64_t number;
@@ -356,7 +356,7 @@ int session_attach(struct session *session, uint32_t index, int64_t deadline_ms)
     return rc;
 }
 
-/* Before reads: they must see what has been deferred. */
+/* Called before each read, which must see the deferred ops. */
 static int attach_to_read(void *context,
                           uint32_t index,
                           uint64_t ino,
@@ -397,7 +397,7 @@ static int replace_session(struct session *session, uint64_t lost)
     return 0;
 }
 
-/* By one thread while others wait for what comes of it. */
+/* One thread opens the new session; the others wait for its result. */
 int session_renew(struct session *session, uint64_t lost)
 {
     int rc = 0;
@@ -426,8 +426,9 @@ int session_renew(struct session *session, uint64_t lost)
     return rc;
 }
 
-/* The shard said that the session is unknown: make sure, then open a new one.
- * Errors: -EEXIST the session lives after all; those of the calls. */
+/* The shard has reported the session as unknown. Confirm that, then open a new
+ * one.
+ * Errors: -EEXIST the session is still alive; those of the RPCs. */
 static int replace_if_lost(struct session *session,
                            uint32_t index,
                            uint64_t number)
@@ -441,8 +442,9 @@ static int replace_if_lost(struct session *session,
     return session_renew(session, number);
 }
 
-/* Once more for a new session, if the shard has forgotten this one. Not so a
- * commit: whether its data is still valid is for its caller to decide. */
+/* Retries under a new session if the shard has expired this one. A commit is
+ * not retried, because its caller must decide whether the data is still
+ * valid. */
 static int submit(struct session *session,
                   struct meta_submission *submission,
                   struct session_result *ret_result)
@@ -486,8 +488,9 @@ int session_replace_if_lost(struct session *session,
     return rc == -EEXIST ? -EIO : rc;
 }
 
-/* Who changes names, attributes or extents has settled before, and may hold a
- * lock that settling needs. These ops come unprepared. */
+/* Whether deferred data must be flushed before this op. Callers that change
+ * names, attributes or extents have flushed already, and may hold a lock that
+ * flushing needs. */
 static bool is_unsettled(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_LOCK_FILE ||
@@ -688,8 +691,8 @@ int session_close(struct session *session)
     meta_client_set_attach(session->config.meta, NULL, NULL);
     worker_stop(&session->heartbeat);
 
-    /* The one that numbers the sessions last: while it knows this one there may
-     * be something of it elsewhere. */
+    /* Close at the numbering shard last, so that it knows the session for as
+     * long as any other shard may. */
     for (size_t i = session->n_shards; i-- > 0;) {
         int rc = 0;
 

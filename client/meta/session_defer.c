@@ -1,16 +1,17 @@
-/* Ops that programs have been answered for and that are not at their shard yet.
+/* Sending deferred ops: those that have returned success to applications but
+ * have not reached their shard.
  *
- * Each shard has a queue of them, oldest first. Its front goes out in messages
- * of many ops, by one thread at a time. An op that is submitted while others
- * wait takes its place in the queue, and its thread sends all up to there: so
- * the shard applies ops in the order of the calls. What was sent keeps its
- * sequence number until it is answered, however often that takes, and is
- * applied once.
+ * Each shard has a queue, oldest first. One thread at a time sends its front,
+ * in messages of many ops. An op that is submitted while others are queued
+ * joins the queue, and its thread sends everything up to it, so the shard
+ * applies ops in call order. A sent op keeps its sequence number across
+ * retries, and is applied once.
  *
  * When the session is lost, so are the leases that allowed deferring, and it is
- * not known what the shard has applied. All of it is submitted again for the
- * new session. Ops name the inodes that they mean, so that they do no harm to
- * what others have put there, and it shows what had been done before. */
+ * unknown which ops the shard has applied. All are replayed under the new
+ * session. Each op names the inodes that it expects, so a replay cannot affect
+ * what other mounts have created since, and an op that was already applied is
+ * recognized. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,14 +25,14 @@
 /* Bytes of ops after which no more are added to a message. */
 #define MESSAGE_BYTES ((size_t)2 << 20)
 
-/* How often who waits looks whether he is interrupted. */
+/* Interval at which a waiting thread checks for an interruption. */
 #define SLICE_MS 50
 
 /* ----------------------------------------------------------------- sending */
 
-/* Let this thread alone send what has been deferred to the shard. A signal,
- * which may be any, ends no wait that is short. Errors: -ETIMEDOUT, -EINTR
- * another one still does */
+/* Become the only thread that sends the shard's deferred ops. A signal does not
+ * interrupt a short wait.
+ * Errors: -ETIMEDOUT, -EINTR another thread is still sending */
 static int begin_sending_locked(struct session *session,
                                 struct session_shard *shard,
                                 int64_t deadline_ms)
@@ -65,7 +66,8 @@ static void end_sending_locked(struct session *session,
     (void)pthread_cond_broadcast(&session->room);
 }
 
-/* The first op of the queue has been answered, or never will be. */
+/* Complete the first op of the queue, which has its reply or will never get
+ * one. */
 static void settle_first(struct session *session,
                          struct session_shard *shard,
                          int rc)
@@ -96,8 +98,8 @@ static void settle_first(struct session *session,
     session_deferred_free(first);
 }
 
-/* Let the new session have what an earlier one has deferred. A directory is not
- * leased again by that: nobody knows its names here any more. */
+/* Move an op of a lost session to the new one. The replay must not lease a
+ * directory again, because its names are no longer cached. */
 static void take_over(struct deferred *deferred, uint64_t number)
 {
     Gabion__Op *op = deferred->op;
@@ -136,8 +138,8 @@ static int take_over_lost(struct session *session, struct session_shard *shard)
     return rc;
 }
 
-/* Whether nothing is lost with the op that the shard refuses: it has applied it
- * before, or what was to have other attributes is gone. */
+/* Whether the rejection loses nothing: the op was applied before, or the inode
+ * whose attributes it sets is gone. */
 static bool is_no_loss(const struct deferred *deferred,
                        const Gabion__OpResult *result)
 {
@@ -162,7 +164,7 @@ static bool is_no_loss(const struct deferred *deferred,
     }
 }
 
-/* Whether the shard knows the session that the op is of. */
+/* Whether the op's session is attached to the shard. */
 static bool is_known_locked(const struct session *session,
                             const struct session_shard *shard,
                             const struct deferred *deferred)
@@ -346,14 +348,14 @@ static int send_front(struct session *session,
     return rc;
 }
 
-/* Whether the shard does not take the message as it is. */
+/* Whether the shard has rejected the message as a whole. */
 static bool is_refusal(int rc)
 {
     return rc == -ENOSPC || rc == -ENOLCK || rc == -EINVAL;
 }
 
-/* A shard refuses whole messages for want of room, but must not be kept from
- * what makes room: the ops go one by one, and one that does not fit is refused.
+/* A full shard rejects whole messages, including ops that would free space. So
+ * send the ops one by one; only those that do not fit are rejected.
  * Errors: as send_front() */
 static int send_one(struct session *session,
                     uint32_t index,

@@ -1,7 +1,6 @@
-/* What the session's own thread does: tell every shard that the session lives,
- * look at the inodes that have lost their last name, fetch inode numbers ahead
- * of need. Nothing that it waits for at one shard may keep the others from
- * hearing of it for long. */
+/* The session's background worker. It sends heartbeats, tracks the inodes that
+ * have lost their last name, and prefetches inode numbers. An unresponsive
+ * shard must not delay the heartbeats to the others for long. */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -14,21 +13,21 @@
 
 #define BEATS_PER_EXPIRY 5
 
-/* A heartbeat's answer with this many orphans has more behind it. */
+/* A heartbeat reply with this many orphans indicates that more are waiting. */
 #define ORPHANS_MANY 512u
 
-/* After new orphans the next heartbeat comes early: it lets the shard free
- * them. */
+/* After new orphans the next heartbeat is sent early, so that the shard can
+ * free them. */
 #define ORPHANS_MS 500
 
-/* What the keeper waits for at one shard, and after what was in vain. */
+/* Timeouts of a heartbeat and of other RPCs, and the delay after a failure. */
 #define BEAT_MS  1000
 #define WORK_MS  1000
 #define RETRY_MS 250
 
 /* ----------------------------------------------------------------- orphans */
 
-/* Drop from `held` what has been closed since it was told of. */
+/* Remove the inodes from `held` that have been closed since. */
 static void forget_closed(const struct session *session,
                           struct session_shard *shard)
 {
@@ -42,9 +41,9 @@ static void forget_closed(const struct session *session,
     shard->n_held = n;
 }
 
-/* Look at the inodes that have lost their last name: from now on those that are
- * not open here must not be opened without asking the shard. Out of memory they
- * count as not seen: the shard tells of them again. */
+/* Process the inodes that have lost their last name. Those that are not open
+ * here must not be opened again without the shard. Out of memory, the rest stay
+ * unacknowledged, and the shard reports them again. */
 static void look_at_orphans(const struct session *session,
                             struct session_shard *shard,
                             const Gabion__HeartbeatReply *reply)
@@ -102,7 +101,7 @@ static void fill_beat(const struct session *session,
     beat->request.n_held = shard->n_held;
 }
 
-/* When the next one is due. */
+/* Schedule the next heartbeat. */
 static void set_next_beat(struct session *session,
                           struct session_shard *shard,
                           const struct meta_beat *beat,
@@ -168,13 +167,13 @@ int64_t session_overdue_ms_locked(const struct session_shard *shard)
 
 /* ------------------------------------------------------------------ keeping */
 
-/* What is to be done next. */
+/* The work that is due. */
 struct chores {
     uint64_t number;            /* of the session */
-    uint32_t beats[SHARDS_MAX]; /* shards to tell that the session lives */
+    uint32_t beats[SHARDS_MAX]; /* shards that are due a heartbeat */
     size_t n_beats;
-    uint32_t attach; /* to one that an earlier session was known at */
-    uint32_t refill; /* numbers of this one; both n_shards: none */
+    uint32_t attach; /* a shard to attach to again; n_shards: none */
+    uint32_t refill; /* a shard to fetch numbers from; n_shards: none */
 };
 
 static void find_chores_locked(struct session *session, struct chores *chores)
@@ -221,8 +220,7 @@ static void beat(struct session *session, const struct chores *chores)
     }
 }
 
-/* Numbers ahead of need are not worth a wait; they are fetched when they are
- * needed if not now. */
+/* Prefetch inode numbers. After a failure they are fetched on demand. */
 static void refill(struct session *session, uint32_t index)
 {
     struct session_shard *shard = &session->shards[index];

@@ -16,8 +16,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-/* For all dead sessions at all shards; and how often it is looked whether
- * another mount is through with them. */
+/* Timeout for closing all dead sessions, and the polling interval while another
+ * mount does so. */
 #define CLOSE_MS 5000
 #define LOOK_MS  20
 
@@ -71,8 +71,9 @@ static int make_folder(char *path)
     return mkdir(path, 0700) == 0 || errno == EEXIST ? 0 : -errno;
 }
 
-/* Keep other mounts out, which may be closing sessions; but one that stands
- * still in there does not keep this one out for ever. Errors: -ETIMEDOUT */
+/* Exclude other mounts that are closing sessions. The timeout protects against
+ * one that hangs.
+ * Errors: -ETIMEDOUT */
 static int lock_folder(int folder)
 {
     const struct timespec pause = { .tv_nsec = LOOK_MS * 1000000L };
@@ -161,8 +162,8 @@ static bool close_session(struct meta_client *meta,
     return first_rc == 0;
 }
 
-/* Whether the mount that made the file has died. Its file is locked by us
- * then. */
+/* Whether the mount that created the file has died. If so, the caller now holds
+ * the file's lock. */
 static bool is_dead(int file)
 {
     return file >= 0 && flock(file, LOCK_EX | LOCK_NB) == 0;

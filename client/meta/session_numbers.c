@@ -1,4 +1,4 @@
-/* The numbers that a session gives to new inodes and objects. */
+/* Allocation of inode numbers and object ids. */
 #include <errno.h>
 #include <sys/random.h>
 
@@ -52,7 +52,7 @@ int session_refill_locked(struct session *session,
     return rc;
 }
 
-/* Let the keeper fetch the next range while there are some of this one. */
+/* Have the worker fetch the next range before this one runs out. */
 static void want_refill_locked(struct session *session,
                                struct session_shard *shard)
 {

@@ -1,5 +1,5 @@
-/* The queues of deferred ops, one for each shard: who is in them, and where in
- * them an op belongs. session_defer.c sends them. */
+/* The queues of deferred ops, one per shard: insertion, removal and queries.
+ * session_defer.c sends them. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@
 
 #include "client/meta/session_impl.h"
 
-/* Ops that may wait at one shard, at most. */
+/* Maximum number of deferred ops per shard. */
 #define DEFERRED_MAX 16384u
 
 /* --------------------------------------------------------------- concerned */
@@ -129,7 +129,7 @@ void session_queue_take_locked(struct session *session,
     count_concerns_locked(session, first, false);
 }
 
-/* Whether what is being sent has had no answer for so long. */
+/* Whether the current send has had no reply for this long. */
 static bool is_unanswered_locked(const struct session_shard *shard,
                                  int64_t for_ms)
 {
@@ -162,8 +162,8 @@ bool session_lacks_shard(struct session *session)
     return lacks;
 }
 
-/* Shards that were lost together are found out within one period of heartbeats:
- * when the first of them counts as away, none has answered lately. */
+/* Shards that fail together are detected within one heartbeat period. When the
+ * first counts as unreachable, none of them has replied recently. */
 size_t session_list_others(struct session *session,
                            uint32_t ret_shards[SHARDS_MAX])
 {

@@ -9,36 +9,35 @@
 #include "common/clock.h"
 #include "proto/validate.h"
 
-/* How long a node that has failed is not believed to lead. */
+/* How long a node that has failed is skipped as a leader. */
 #define SHUN_MS 1000
 
 /* A node that has replicas. */
 struct node {
     uint32_t id;
     struct rpc_peer *peer; /* borrowed from the rpc client */
-    uint64_t answered;     /* when it last answered anything, by the routes'
-                              clock; 0: never */
-    bool is_failing;       /* found silent, and has answered nothing since */
-    int64_t failed_ms;     /* when it was last found silent, clock_mono_ms() */
+    uint64_t answered;     /* its last reply, on the routes' clock; 0: never */
+    bool is_failing;       /* timed out, and has not replied since */
+    int64_t failed_ms;     /* its last timeout; clock_mono_ms() */
 };
 
-/* Why a replica is believed to lead. */
+/* Why a replica is the presumed leader. */
 enum reason {
-    REASON_GUESS, /* it is its turn to be asked */
+    REASON_GUESS, /* next in rotation */
     REASON_TOLD,  /* by another replica */
-    REASON_ANSWER /* it has answered as the leader */
+    REASON_ANSWER /* it has replied as the leader */
 };
 
-/* One shard, and who is believed to lead it. */
+/* One shard and its presumed leader. */
 struct route {
     uint32_t replicas[REPLICAS_MAX]; /* indices into the nodes */
     size_t n_replicas;
     size_t leader;   /* index into replicas */
-    uint64_t belief; /* number of this belief, ascending */
+    uint64_t belief; /* generation of the presumed leader */
     enum reason reason;
 };
 
-/* What a map gives. */
+/* The routes derived from one cluster map. */
 struct table {
     struct node *nodes; /* owned, in the map's order */
     size_t n_nodes;
@@ -52,7 +51,7 @@ struct shard_routes {
     pthread_mutex_t lock;
     /* Guarded by lock. */
     struct table table;
-    uint64_t clock; /* ticks when a replica is asked, and when one answers */
+    uint64_t clock; /* ticks on each request and each reply */
 };
 
 /* ------------------------------------------------------------------ the map */
@@ -160,7 +159,7 @@ void shard_routes_free(struct shard_routes *routes)
     }
 }
 
-/* Go on believing what was learnt, as far as it still makes sense. */
+/* Carry the cached state over to the new table, where it still applies. */
 static void keep_beliefs(struct table *old, struct table *new, size_t n_shards)
 {
     for (size_t i = 0; i < new->n_nodes; i++) {
@@ -229,7 +228,7 @@ static struct node *replica(const struct table *table,
     return &table->nodes[route->replicas[index]];
 }
 
-/* It has failed just now, and nobody has heard of it since. */
+/* Whether the node has failed recently and not replied since. */
 static bool is_shunned(const struct node *node, int64_t now_ms)
 {
     return node->is_failing && now_ms - node->failed_ms < SHUN_MS;
@@ -274,7 +273,7 @@ static void believe(struct route *route, size_t leader, enum reason reason)
     route->reason = reason;
 }
 
-/* If there is somebody better. */
+/* Move on from a node that has failed recently, if another is available. */
 static void avoid_shunned(const struct table *table,
                           struct route *route,
                           int64_t now_ms)
@@ -334,7 +333,7 @@ void shard_routes_answered(struct shard_routes *routes,
     (void)pthread_mutex_lock(&routes->lock);
     route = &table->routes[target->shard];
     index = find_replica(table, route, target->node);
-    /* An answer that was long on its way says nothing of now. */
+    /* A reply that was delayed does not identify the current leader. */
     if (note_answer_locked(routes, target) != NULL &&
         index < route->n_replicas &&
         (route->belief == target->belief || route->reason != REASON_ANSWER)) {

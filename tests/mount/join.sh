@@ -98,7 +98,7 @@ mv "$work/next.pem" "$identities/node-2.pem"
 must_log 'a new certificate is in use'
 gabion client add pc "$work/next.pem" --authority "$identities/authority.pem"
 mv "$work/next.pem" "$work/laptop.pem"
-wait_until 60 grep -q 'the mount has another identity' "$work/cluster/mount.log" || fail "the mount keeps its identity"
+wait_until 60 grep -q 'identity reloaded' "$work/cluster/mount.log" || fail "the mount keeps its identity"
 wait_until 60 is_round $(($(cat "$work/round") + 3)) || fail "the mount hangs"
 gabion client remove laptop
 cluster stop 2 # all connect anew

@@ -79,5 +79,5 @@ gabion top --once >"$work/top"
 mkdir "$work/mnt2"
 cluster mount "$work/mnt2" "metrics=127.0.0.1:$own" >/dev/null
 cmp "$work/big" "$work/mnt2/big"
-grep -q " warn no metrics are served .*127.0.0.1:$own" "$work/cluster/mount.log" ||
+grep -q " warn cannot start the metrics endpoint .*127.0.0.1:$own" "$work/cluster/mount.log" ||
     fail "nothing said of the taken port"

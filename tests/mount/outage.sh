@@ -72,7 +72,7 @@ wait_until 60 test -s "$mnt/held" || fail "nothing is mapped"
 kill -STOP "${nodes[@]}"
 pid=$(mount_pid)
 kill -TERM "$pid"
-wait_until 60 grep -q "although programs use" "$work/cluster/mount.log" || fail "it is not being unmounted"
+wait_until 60 grep -q "mount is busy, detaching it" "$work/cluster/mount.log" || fail "it is not being unmounted"
 kill -KILL "$pid"
 { kill -9 "${loads[0]}" && wait "${loads[0]}"; } 2>/dev/null || true
 loads=()
