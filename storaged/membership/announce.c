@@ -7,10 +7,12 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "proto/cluster_client.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
-#define CALL_MS 5000
+#define CALL_MS    5000
+#define GET_MAP_MS 1000
 
 static bool is_registered(const struct announce *announce,
                           const struct cluster_map *map)
@@ -73,9 +75,62 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
     return rc;
 }
 
+/* Return the node's map if it is newer than `known`, otherwise NULL. */
+static struct cluster_map *get_newer_map(struct rpc_client *rpc,
+                                         const struct cluster_node *node,
+                                         const struct cluster_map *known)
+{
+    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
+    struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
+                             .lane = RPC_CONTROL,
+                             .request = &request.base,
+                             .reply_type = &gabion__get_map_reply__descriptor,
+                             .deadline_ms = clock_mono_ms() + GET_MAP_MS };
+    struct cluster_map *newer = NULL;
+    struct rpc_peer *peer;
+
+    request.protocol = CLUSTER_PROTOCOL;
+    request.cluster = known->id;
+    request.known = known->version;
+    if (rpc_client_peer(rpc, node->address, &peer) == 0 &&
+        rpc_call_sync(rpc, peer, &call) == 0) {
+        const Gabion__ClusterMap *map =
+            ((const Gabion__GetMapReply *)call.reply)->map;
+
+        if (map == NULL || map->id != known->id ||
+            map->version <= known->version ||
+            cluster_map_decode(map, &newer, NULL) != 0) {
+            newer = NULL;
+        }
+    }
+    rpc_call_clear(&call);
+    return newer;
+}
+
+/* The node's regular polling (map_follow.h) stays with the listed replicas of
+ * shard 0 for as long as they reply, even if they have lost their metadata. */
+static void search_newer_map(const struct announce *announce,
+                             const struct cluster_map *map)
+{
+    struct cluster_map *newer = NULL;
+
+    for (size_t i = 0; i < map->n_nodes && newer == NULL &&
+                       !announce->is_over(announce->context);
+         i++) {
+        if (map->nodes[i].id != announce->node) {
+            newer = get_newer_map(announce->rpc, &map->nodes[i], map);
+        }
+    }
+    if (newer != NULL) {
+        announce->offer_map(announce->offer_context, newer);
+        cluster_map_unref(newer);
+    }
+}
+
 bool announce_run(struct announce *announce, const struct cluster_map *map)
 {
     const struct cluster_node *node = cluster_map_node(map, announce->node);
+    int rc;
 
     if (is_registered(announce, map)) {
         announce->told = 0;
@@ -88,7 +143,11 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
                  "restart the node with an unused id");
         return true;
     }
-    if (call_leader(announce, map) == 0) {
+    rc = call_leader(announce, map);
+    if (rc == -EHOSTUNREACH && announce->offer_map != NULL) {
+        search_newer_map(announce, map);
+    }
+    if (rc == 0) {
         log_info("announced to the cluster node=%" PRIu32
                  " incarnation=%016" PRIx64 " address=%s",
                  announce->node, announce->incarnation, announce->address);

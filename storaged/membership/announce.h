@@ -19,10 +19,16 @@ struct announce {
     struct rpc_client *rpc;         /* borrowed */
     bool (*is_over)(void *context); /* as in struct leader_call */
     void *context;                  /* borrowed, for is_over */
-    int told; /* private: the last error logged; 0: none */
+    /* Receives a newer map, borrowed, that another node has. May be NULL. */
+    void (*offer_map)(void *context, struct cluster_map *map);
+    void *offer_context; /* borrowed, for offer_map */
+    int told;            /* private: the last error logged; 0: none */
 };
 
 /* Announce the node unless the map lists it as alive, with its current
  * incarnation and address. Errors are logged. Returns
- * whether the caller should retry. May block for a few seconds. */
+ * whether the caller should retry. May block for a few seconds.
+ *
+ * If shard 0 has no reachable leader, `map` may list the wrong replicas, as it
+ * does after a restore. The other nodes are then searched for a newer map. */
 bool announce_run(struct announce *announce, const struct cluster_map *map);

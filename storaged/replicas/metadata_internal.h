@@ -72,11 +72,6 @@ struct cluster_map *metadata_get_map(struct metadata *metadata);
  * node is unknown. */
 struct rpc_peer *metadata_find_peer(void *context, uint32_t node);
 
-/* shard_config.fetch; the context is the metadata. */
-int metadata_fetch(void *context,
-                   const struct shard_fetch *fetch,
-                   struct errmsg *msg);
-
 /* Open all replicas in the Raft log.
  * Errors, described in `msg`: those of meta_service_start(); -EBADMSG */
 MUST_CHECK int metadata_replicas_open(struct metadata *metadata,

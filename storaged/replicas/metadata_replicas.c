@@ -46,9 +46,10 @@ static bool is_local_error(int rc)
     return rc == -EIO || rc == -ENOSPC || rc == -ENOMEM || rc == -ECANCELED;
 }
 
-int metadata_fetch(void *context,
-                   const struct shard_fetch *fetch,
-                   struct errmsg *msg)
+/* shard_config.fetch */
+static int fetch_copy(void *context,
+                      const struct shard_fetch *fetch,
+                      struct errmsg *msg)
 {
     static const struct timespec pause = { .tv_nsec =
                                                FETCH_PAUSE_MS * 1000000L };
@@ -116,7 +117,7 @@ static struct meta_service_config service_config(struct metadata *metadata,
                    .map = founding->map,
                    .wal_pages_max = metadata->config.wal_pages_max,
                    .snapshot_entries = metadata->config.snapshot_entries,
-                   .fetch = metadata_fetch,
+                   .fetch = fetch_copy,
                    .fetch_context = metadata },
         .expiry_ms = metadata->config.expiry_ms,
         .reserve = metadata->config.reserve,

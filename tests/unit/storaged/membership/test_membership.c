@@ -12,6 +12,8 @@
 #include "common/object/policy.h"
 #include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/backup/backup.h"
+#include "storaged/offline.h"
 #include "storaged/replicas/recover.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
@@ -488,10 +490,60 @@ START_TEST(two_of_five_replicas_recover_a_cluster)
 }
 END_TEST
 
+/* The maps of the other nodes lead them only to each other. */
+START_TEST(a_backup_is_restored_on_a_node_without_a_replica_of_shard_0)
+{
+    char dir[sizeof world.dir + 16];
+    struct backup backup = { .dir = dir };
+    struct restore restore = { .backup = dir };
+    struct daemon_options options = { .id = 1 };
+    struct backup_result result;
+    struct errmsg msg = { "" };
+    int64_t taken_ns;
+
+    node_world_init(&world, 4, 1, "replicas=3");
+    node_world_settle(&world);
+    create_files("before", 3);
+    (void)snprintf(dir, sizeof dir, "%s/backup", world.dir);
+    backup.rpc = world.rpc;
+    backup.map = node_world_get_map(&world);
+    ck_assert_msg(backup_take(&backup, &result, &msg) == 0, "%s", msg.text);
+    while (cluster_shard_replica_on(&backup.map->shards[0], options.id) != 0) {
+        options.id++;
+    }
+    cluster_map_unref(backup.map);
+
+    for (uint32_t node = 1; node <= 4; node++) {
+        char *meta = strdup(node_world_path(&world, "node%u/meta", node, 0));
+
+        node_world_stop(&world, node);
+        ck_assert_int_eq(
+            rename(meta, node_world_path(&world, "lost%u", node, 0)), 0);
+        free(meta);
+    }
+    for (uint32_t node = 1; node <= 4; node++) {
+        if (node != options.id) {
+            node_world_start(&world, node);
+        }
+    }
+    options.data = strdup(node_world_path(&world, "node%u", options.id, 0));
+    ck_assert_msg(
+        offline_restore(&options, world.map, &restore, &taken_ns, &msg) == 0,
+        "%s", msg.text);
+    node_world_start(&world, options.id);
+    daemon_options_clear(&options);
+
+    node_world_settle(&world);
+    world.session = 0;
+    check_files("before", 3);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("membership");
     TCase *tcase = tcase_create("membership");
+    TCase *restore = tcase_create("restore");
 
     tcase_set_timeout(tcase, 300);
     tcase_add_checked_fixture(tcase, NULL, teardown);
@@ -506,5 +558,10 @@ int main(void)
     tcase_add_test(tcase, what_is_interrupted_is_finished);
     tcase_add_test(tcase, two_of_five_replicas_recover_a_cluster);
     suite_add_tcase(suite, tcase);
+    tcase_set_timeout(restore, 300);
+    tcase_add_checked_fixture(restore, NULL, teardown);
+    tcase_add_test(restore,
+                   a_backup_is_restored_on_a_node_without_a_replica_of_shard_0);
+    suite_add_tcase(suite, restore);
     return run_suite(suite);
 }
