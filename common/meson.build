@@ -25,7 +25,8 @@ subdir('rpc')
 
 common_lib = static_library('common', common_sources,
   include_directories: [root, include_directories('/usr/include/jerasure', is_system: true)],
-  dependencies: [threads, protobuf_c, grpc, openssl, inih, microhttpd, isal, jerasure])
+  dependencies: [threads, protobuf_c, grpc, openssl, inih, microhttpd, isal, jerasure],
+  cpp_args: '-std=c++17')
 common = declare_dependency(
   link_with: common_lib,
   include_directories: root,

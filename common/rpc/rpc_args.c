@@ -3,12 +3,13 @@
 #include <dlfcn.h>
 #include <pthread.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include <grpc/support/log.h>
-
+#include "common/clock_pause.h"
 #include "common/log.h"
+#include "common/rpc/rpc_log.h"
 #include "common/rpc/rpc_message.h"
 #include "common/tls/identity.h"
 
@@ -22,8 +23,8 @@
 #define DATA_FRAME_SIZE (1 << 20)
 #define LOOKAHEAD_BYTES (4 << 20)
 
-/* What both sides want. Retries and channelz cost CPU per call and serve
- * nothing here; a compressed message would inflate behind the size limit. */
+/* Arguments of both sides. Retries and channelz cost CPU per call and are not
+ * needed. A compressed message could inflate beyond the size limit. */
 #define ARGS_COMMON                                                    \
     ARG("grpc.http2.lookahead_bytes", LOOKAHEAD_BYTES),                \
         ARG("grpc.enable_retries", 0), ARG("grpc.enable_channelz", 0), \
@@ -32,8 +33,8 @@
         ARG("grpc.keepalive_permit_without_calls", 1),                 \
         ARG("grpc.http2.max_pings_without_data", 0)
 
-/* A peer that answers no ping within four seconds counts as dead. The minimum
- * backoff is also the time a connection attempt may take. */
+/* A peer that does not reply to pings for four seconds counts as down. The
+ * minimum backoff is also the time limit of a connection attempt. */
 #define ARGS_CLIENT                                                        \
     ARGS_COMMON,                                                           \
         ARG("grpc.max_receive_message_length", (int)RPC_MESSAGE_SIZE_MAX), \
@@ -58,8 +59,8 @@
 
 #define N_ARGS(args) (sizeof(args) / sizeof *(args))
 
-/* Raft's streams wait for this channel: a node that is back must be found
- * before an election goes amiss. */
+/* Raft's streams use this channel, so it must reconnect to a restarted node
+ * before an election times out. */
 static grpc_arg control_args[] = {
     ARGS_CLIENT,
     ARG_HOST,
@@ -114,48 +115,63 @@ void rpc_grpc_watch_handshakes(void)
     __atomic_store_n(&watches_handshakes, true, __ATOMIC_RELAXED);
 }
 
-/* gRPC tells of them nowhere else, and not whose they were. */
+/* gRPC reports failed handshakes only in its log, and without the peer's
+ * address. Older versions write "fatal error" and newer ones "error". */
 static void log_handshake(const char *message)
 {
-    static const char failed[] = "Handshake failed with fatal error ";
+    static const char failed[] = "Handshake failed with ";
+    static const char error[] = "error ";
     static struct log_limit limit;
+    const char *reason;
     uint64_t n_more;
 
-    if (__atomic_load_n(&watches_handshakes, __ATOMIC_RELAXED) &&
-        strncmp(message, failed, strlen(failed)) == 0 &&
+    if (!__atomic_load_n(&watches_handshakes, __ATOMIC_RELAXED) ||
+        strncmp(message, failed, strlen(failed)) != 0) {
+        return;
+    }
+    reason = strstr(message, error);
+    if (reason != NULL &&
         log_limit_pass(&limit, HANDSHAKES_PERIOD_MS, &n_more) != 0) {
         log_warn("audit refused=connection reason=\"%s\" more=%llu",
-                 message + strlen(failed), (unsigned long long)n_more);
+                 reason + strlen(error), (unsigned long long)n_more);
     }
 }
 
-static void on_grpc_log(gpr_log_func_args *args)
+static void on_grpc_log(const char *file, int line, const char *message)
 {
-    log_handshake(args->message);
-    log_debug("grpc %s file=%s:%d", args->message, args->file, args->line);
+    log_handshake(message);
+    log_debug("grpc %s file=%s:%d", message, file, line);
 }
 
-/* Debian 12 builds Abseil, on which gRPC stands, with the search for lock
- * cycles on, at a tenth of the CPU of a small call. Its switch is a C++
- * function, absl::SetMutexDeadlockDetectionMode(kIgnore), found by its mangled
- * name; a build that has no such name keeps the search. */
-static void stop_lock_search(void)
+/* Debian builds Abseil, which gRPC uses, with deadlock detection, at a tenth of
+ * the CPU time of a small call. The switch is the C++ function
+ * absl::SetMutexDeadlockDetectionMode(kIgnore). Its mangled name contains the
+ * ABI namespace: debian3 on Debian 12, debian7 on Debian 13. Other builds of
+ * Abseil are left as they are. */
+static void disable_deadlock_detection(void)
 {
-    static const char name[] = "_ZN4absl7debian329SetMutexDeadlockDetectionMode"
-                               "ENS0_15OnDeadlockCycleE";
-    void *symbol = dlsym(RTLD_DEFAULT, name);
-    void (*set_mode)(int mode);
+    for (int abi = 3; abi <= 9; abi++) {
+        char name[96];
+        void *symbol;
+        void (*set_mode)(int mode);
 
-    if (symbol != NULL) {
-        memcpy(&set_mode, &symbol, sizeof set_mode);
-        set_mode(0);
+        (void)snprintf(name, sizeof name,
+                       "_ZN4absl7debian%d29SetMutexDeadlockDetectionMode"
+                       "ENS0_15OnDeadlockCycleE",
+                       abi);
+        symbol = dlsym(RTLD_DEFAULT, name);
+        if (symbol != NULL) {
+            memcpy(&set_mode, &symbol, sizeof set_mode);
+            set_mode(0);
+            return;
+        }
     }
 }
 
-/* gRPC would go down to TLS 1.2, and has no other switch for that than the list
- * of that version's ciphers, read once from the environment. One that nobody
- * can use, for want of a shared secret, leaves TLS 1.3 alone. */
-static void want_tls_13(void)
+/* gRPC's only way to disable TLS 1.2 is that version's cipher list, which it
+ * reads once from the environment. A cipher that needs a pre-shared key cannot
+ * be negotiated, so only TLS 1.3 remains. */
+static void require_tls_13(void)
 {
     static const char unusable[] = "PSK-AES256-GCM-SHA384";
 
@@ -163,12 +179,48 @@ static void want_tls_13(void)
     (void)setenv("GRPC_SSL_CIPHER_SUITES", unusable, 1);
 }
 
+/* How far gRPC's monotonic clock is ahead of CLOCK_MONOTONIC: 0 in gRPC 1.51,
+ * five seconds in 1.83. Set once, by set_up_once(). */
+static int64_t clock_offset_ms;
+
+static int64_t system_ms(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* Read both clocks within the same millisecond. */
+static void measure_clock_offset(void)
+{
+    int64_t before_ms;
+    gpr_timespec now;
+
+    do {
+        before_ms = system_ms();
+        now = gpr_now(GPR_CLOCK_MONOTONIC);
+    } while (system_ms() != before_ms);
+    clock_offset_ms = now.tv_sec * 1000 + now.tv_nsec / 1000000 - before_ms;
+}
+
+gpr_timespec rpc_deadline(int64_t mono_ms)
+{
+    int64_t ms;
+
+    if (__builtin_add_overflow(clock_system_ms(mono_ms), clock_offset_ms,
+                               &ms)) {
+        ms = INT64_MAX;
+    }
+    return gpr_time_from_millis(ms, GPR_CLOCK_MONOTONIC);
+}
+
 static void set_up_once(void)
 {
-    want_tls_13();
-    gpr_set_log_function(on_grpc_log);
-    gpr_set_log_verbosity(GPR_LOG_SEVERITY_ERROR);
-    stop_lock_search();
+    measure_clock_offset();
+    require_tls_13();
+    rpc_log_redirect(on_grpc_log);
+    disable_deadlock_detection();
 }
 
 void rpc_grpc_ref(void)

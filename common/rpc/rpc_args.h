@@ -1,9 +1,12 @@
-/* gRPC as Gabion sets it up: life cycle, log, channel arguments.
+/* gRPC as Gabion sets it up: life cycle, log, clock, channel arguments.
  *
  * For the rpc_* modules only: gRPC stays inside them. */
 #pragma once
 
+#include <stdint.h>
+
 #include <grpc/grpc.h>
+#include <grpc/support/time.h>
 
 /* The metadata key with which a server signals that it has accepted a
  * stream. */
@@ -20,6 +23,9 @@ void rpc_grpc_watch_handshakes(void);
 /* Drop a reference to gRPC. Dropping the last one stops gRPC's threads before
  * this returns. */
 void rpc_grpc_unref(void);
+
+/* Convert `mono_ms` (clock_mono_ms()) to a gRPC deadline. INT64_MAX: none. */
+gpr_timespec rpc_deadline(int64_t mono_ms);
 
 /* The arguments of a channel for small calls, of one for blocks, of a server.
  * Static. */

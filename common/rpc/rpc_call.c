@@ -1,4 +1,4 @@
-/* Queues, and the calls on them, from their start to their results. */
+/* Client-side completion queues, and the life cycle of a call. */
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"

@@ -3,16 +3,7 @@
 
 #include <stdbool.h>
 
-#include <grpc/support/time.h>
-
-#include "common/clock_pause.h"
 #include "common/rpc/rpc_client.h"
-
-/* Convert `mono_ms` (clock_mono_ms()) to a gRPC deadline. */
-static inline gpr_timespec rpc_deadline(int64_t mono_ms)
-{
-    return gpr_time_from_millis(clock_system_ms(mono_ms), GPR_CLOCK_MONOTONIC);
-}
 
 /* Return the `polls` argument of rpc_client_new(). True means that no other
  * thread in this process is guaranteed to poll. */

@@ -7,6 +7,9 @@
 #include <stdbool.h>
 
 #include <grpc/grpc_security.h>
+#if __has_include(<grpc/credentials.h>)
+#include <grpc/credentials.h> /* split off in newer versions */
+#endif
 
 #include "common/err.h"
 
@@ -20,26 +23,26 @@ MUST_CHECK int rpc_credentials_channel(
     const char *address,
     grpc_channel_credentials **ret_credentials);
 
-/* A "badge" holds a server's identity, which can be replaced while it runs. */
+/* Holds a server's identity, which can be replaced while the server runs. */
 struct rpc_badge;
 
-/* Create a badge. With `is_for_anybody`, callers need no certificate. Takes a
- * reference to `identity`; NULL selects plain text. Errors: -ENOMEM */
+/* With `is_for_anybody`, callers need no certificate. Takes a reference to
+ * `identity`; NULL selects plain text. Errors: -ENOMEM */
 MUST_CHECK int rpc_badge_new(struct identity *identity,
                              bool is_for_anybody,
                              struct rpc_badge **ret_badge);
 
-/* Free the badge, after its server has been freed. NULL is allowed. */
+/* Free it after its server has been freed. NULL is allowed. */
 void rpc_badge_free(struct rpc_badge *badge);
 
-/* Whether the badge has an identity. */
+/* Whether the server uses TLS. */
 bool rpc_badge_is_secure(const struct rpc_badge *badge);
 
 /* Present `identity` on new connections. Thread-safe. */
 void rpc_badge_change(struct rpc_badge *badge, struct identity *identity);
 
 /* Create credentials for serving at `listen`. The caller releases
- * `*ret_credentials`, and the badge must outlive them.
+ * `*ret_credentials`, which must not outlive the first argument.
  *
  * Errors, described in `msg`: -EPERM plain text on a non-loopback address */
 MUST_CHECK int rpc_credentials_server(struct rpc_badge *badge,

@@ -1,13 +1,12 @@
-/* Who collects completions: rpc_stream_send() takes those that have come before
- * it concludes that a frame must wait behind another one; as gRPC writes to the
- * socket on the calling thread, the completion of the last frame is nearly
- * always there. Only when a frame does wait is the thread woken, to go on when
- * the one before it is through. Otherwise the thread looks now and then whether
- * a connection has come or gone.
+/* rpc_stream_send() collects pending completions before it queues a frame
+ * behind another one. gRPC writes to the socket on the calling thread, so the
+ * previous frame has nearly always completed. The streams' thread is woken only
+ * when a frame has to wait, and sends it when its predecessor completes.
+ * Otherwise the thread checks the connections periodically.
  *
- * gRPC's I/O is moved by any thread that polls (rpc_client.c): a server's, or,
- * in a process without one, this thread, for as long as a stream is not up or a
- * frame waits. */
+ * gRPC performs I/O on any thread that polls (rpc_client.c). That is a server's
+ * poller or, in a process without a server, the streams' thread while a stream
+ * is down or a frame is waiting. */
 #include "common/rpc/rpc_stream.h"
 
 #include <assert.h>
@@ -348,8 +347,7 @@ static void on_ended(struct rpc_stream *stream, bool is_ok)
 /* Handle what has completed, waiting for the first until `deadline_ms`. */
 static void collect(struct rpc_streams *streams, int64_t deadline_ms)
 {
-    gpr_timespec deadline =
-        gpr_time_from_millis(clock_system_ms(deadline_ms), GPR_CLOCK_MONOTONIC);
+    gpr_timespec deadline = rpc_deadline(deadline_ms);
 
     for (;;) {
         grpc_event event =

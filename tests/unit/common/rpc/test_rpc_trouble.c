@@ -13,12 +13,12 @@
 #include <check.h>
 #include <grpc/byte_buffer.h>
 #include <grpc/grpc.h>
-#include <grpc/grpc_security.h>
 #include <grpc/slice.h>
 
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_client.h"
+#include "common/rpc/rpc_credentials.h"
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_server.h"
 #include "tests/lib/rpc_world.h"
