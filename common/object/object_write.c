@@ -1,17 +1,19 @@
 /* Storing stripes.
  *
- * A block goes to its home; when the home is down or fails, to a spare that is
- * up, in the failure domain with the fewest blocks of the stripe. When no node
- * is left for it in this round it stays out: the stripe is complete with
- * min_write blocks. With fewer, nodes that failed are tried again after a
- * pause, though others may still be busy; when none is, those that seem down
- * are tried too, and a new round begins, until the deadline. */
+ * A block goes to its assigned node. If that node is down or fails, the block
+ * goes to a spare that is up, in the failure domain with the fewest blocks of
+ * the stripe. If no node is left in this round, the block is skipped: the
+ * stripe is complete with min_write blocks. With fewer, failed nodes are
+ * retried after a backoff, even while other transfers are in flight. Once none
+ * is in flight, the nodes that seem down are tried too and a new round begins,
+ * until the deadline. */
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
@@ -154,30 +156,16 @@ int object_writer_error(int rc)
 /* Make room in the record for `stripe`. Errors: -ENOMEM */
 static int reserve_locked(struct object_writer *writer, uint32_t stripe)
 {
-    uint32_t n = writer->n_stripes > 0 ? writer->n_stripes : 16;
-    struct placed *placed;
-    bool *is_put;
+    size_t n = writer->n_stripes;
+    size_t n_placed = n * writer->n_blocks;
 
-    if (stripe < writer->n_stripes) {
-        return 0;
-    }
-    while (n <= stripe) {
-        n *= 2;
-    }
-    placed =
-        realloc(writer->placed, (size_t)n * writer->n_blocks * sizeof *placed);
-    if (placed == NULL) {
+    if (ARRAY_RESERVE(&writer->is_put, &n, (size_t)stripe + 1) != 0 ||
+        ARRAY_RESERVE(&writer->placed, &n_placed, n * writer->n_blocks) != 0) {
         return -ENOMEM;
     }
-    writer->placed = placed;
-    is_put = realloc(writer->is_put, n * sizeof *is_put);
-    if (is_put == NULL) {
-        return -ENOMEM;
-    }
-    writer->is_put = is_put;
-    memset(is_put + writer->n_stripes, 0,
-           (n - writer->n_stripes) * sizeof *is_put);
-    writer->n_stripes = n;
+    memset(writer->is_put + writer->n_stripes, 0,
+           (n - writer->n_stripes) * sizeof *writer->is_put);
+    writer->n_stripes = (uint32_t)n;
     return 0;
 }
 

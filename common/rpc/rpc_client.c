@@ -5,7 +5,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <grpc/grpc.h>
 #include <grpc/support/time.h>
@@ -15,58 +14,36 @@
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/thread/worker.h"
 #include "common/tls/identity.h"
 
-/* See keep_polling(). */
-#define NAP_NS         50000000
-#define KEEPER_POLL_MS 2
+/* See poll_when_idle(). */
+#define POLL_PERIOD_MS 50
+#define BRIEF_POLL_MS  2
 #define RECONNECT_MS   1000
 
 struct rpc_client {
     pthread_key_t thread_queue;  /* struct rpc_queue, owned by its thread */
-    grpc_completion_queue *idle; /* owned: where the keeper polls; NULL: there
-                                    is no keeper */
-    pthread_t keeper;
+    grpc_completion_queue *idle; /* owned: polled by `poller`; may be NULL */
+    struct worker poller;
     struct metric_table *calls; /* owned */
     uint64_t waits; /* atomic: threads in rpc_queue_wait() now (low half) and
                        how often it was entered (high half) */
-    int64_t reconnecting_until_ms; /* atomic: see keep_polling() */
+    uint64_t last_waits;           /* `waits` at the poller's previous step */
+    int64_t reconnecting_until_ms; /* atomic: see poll_when_idle() */
 
     pthread_mutex_t lock;      /* guards what follows */
     struct identity *identity; /* counted; NULL: plain text */
     struct rpc_peer *peers;    /* owned; only ever grows */
     size_t n_queues;
-    bool is_stopping;    /* the keeper shall end */
-    pthread_cond_t stop; /* is_stopping was set */
 };
 
-/* ------------------------------------------------------------------ keeper */
+/* ------------------------------------------------------------- idle polling */
 
-/* Returns whether the client is being freed. */
-static bool nap(struct rpc_client *client, int64_t deadline_ns)
+static void poll_until(struct rpc_client *client, int64_t deadline_ms)
 {
-    const struct timespec deadline =
-        clock_system_timespec((deadline_ns + 999999) / 1000000);
-    bool is_stopping;
-    int rc = 0;
-
-    (void)pthread_mutex_lock(&client->lock);
-    while (!client->is_stopping && rc == 0) {
-        rc = pthread_cond_clockwait(&client->stop, &client->lock,
-                                    CLOCK_MONOTONIC, &deadline);
-    }
-    is_stopping = client->is_stopping;
-    (void)pthread_mutex_unlock(&client->lock);
-    return is_stopping;
-}
-
-/* Returns whether the client is being freed. */
-static bool poll_until(struct rpc_client *client, int64_t deadline_ms)
-{
-    grpc_event event = grpc_completion_queue_next(
-        client->idle, rpc_deadline(deadline_ms), NULL);
-
-    return event.type == GRPC_QUEUE_SHUTDOWN;
+    (void)grpc_completion_queue_next(client->idle, rpc_deadline(deadline_ms),
+                                     NULL);
 }
 
 static bool is_reconnecting(const struct rpc_client *client)
@@ -75,59 +52,49 @@ static bool is_reconnecting(const struct rpc_client *client)
            __atomic_load_n(&client->reconnecting_until_ms, __ATOMIC_RELAXED);
 }
 
-/* gRPC moves bytes, connects and answers pings only while some thread polls,
- * and one polling thread serves all. While callers wait on their queues, they
- * poll; a keeper beside them would catch their events and have to wake them,
- * which doubles the cost of a small call. So the keeper naps nearly all of the
- * time: pings have seconds, and who waits for a connection polls. It polls for
- * a moment between its naps, unless a caller has waited since the last one.
+/* gRPC transfers data, connects and replies to pings only while some thread
+ * polls, and one polling thread serves all. Callers poll while they wait on
+ * their queues. Another poller would intercept their events and have to wake
+ * them, which doubles the cost of a small call. This worker therefore sleeps
+ * nearly all the time, and polls briefly only if no caller has waited since its
+ * previous step. That is enough for pings, whose timeouts are seconds.
  *
  * Calls to an unreachable peer are the exception: they fail without polling,
- * and a connection attempt that nobody polls times out. So for RECONNECT_MS
- * after such a call the keeper polls instead of napping, unless a caller is
- * waiting at that moment. */
-static void *keep_polling(void *context)
+ * and a connection attempt times out unless it is polled. For RECONNECT_MS
+ * after such a call the worker polls continuously, unless a caller is
+ * waiting. */
+static int64_t poll_when_idle(void *context)
 {
     struct rpc_client *client = context;
-    uint64_t seen = 0;
-    bool is_stopping = false;
+    uint64_t waits = __atomic_load_n(&client->waits, __ATOMIC_RELAXED);
+    int64_t next_ms = clock_mono_ms() + POLL_PERIOD_MS;
+    bool is_unpolled = (uint32_t)waits == 0;
+    int64_t left_ms;
 
-    while (!is_stopping) {
-        uint64_t waits = __atomic_load_n(&client->waits, __ATOMIC_RELAXED);
-        int64_t next_ns = clock_mono_ns() + NAP_NS;
-        bool is_unpolled = (uint32_t)waits == 0;
-
-        if (is_unpolled && is_reconnecting(client)) {
-            is_stopping = poll_until(client, next_ns / 1000000);
-        } else if (is_unpolled && waits == seen) {
-            is_stopping = poll_until(client, clock_mono_ms() + KEEPER_POLL_MS);
-        }
-        seen = waits;
-        is_stopping = is_stopping || nap(client, next_ns);
+    if (is_unpolled && is_reconnecting(client)) {
+        poll_until(client, next_ms);
+    } else if (is_unpolled && waits == client->last_waits) {
+        poll_until(client, clock_mono_ms() + BRIEF_POLL_MS);
     }
-    return NULL;
+    client->last_waits = waits;
+    left_ms = next_ms - clock_mono_ms();
+    return left_ms > 0 ? left_ms : 0;
 }
 
-static int start_keeper(struct rpc_client *client)
+static int start_poller(struct rpc_client *client)
 {
     client->idle = grpc_completion_queue_create_for_next(NULL);
-    if (pthread_create(&client->keeper, NULL, keep_polling, client) != 0) {
-        grpc_completion_queue_shutdown(client->idle);
-        (void)keep_polling(client);
-        grpc_completion_queue_destroy(client->idle);
-        client->idle = NULL;
-        return -ENOMEM;
-    }
-    return 0;
+    return worker_start(&client->poller, "rpc-idle", poll_when_idle, client, 0);
 }
 
-static void stop_keeper(struct rpc_client *client)
+static void stop_poller(struct rpc_client *client)
 {
     if (client->idle == NULL) {
         return;
     }
+    worker_request_stop(&client->poller);
     grpc_completion_queue_shutdown(client->idle);
-    (void)pthread_join(client->keeper, NULL);
+    worker_stop(&client->poller);
     while (grpc_completion_queue_next(client->idle,
                                       gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL)
                .type != GRPC_QUEUE_SHUTDOWN) {
@@ -158,17 +125,6 @@ static void free_thread_queue(void *queue)
     rpc_queue_free(queue);
 }
 
-static void destroy(struct rpc_client *client)
-{
-    (void)pthread_cond_destroy(&client->stop);
-    (void)pthread_mutex_destroy(&client->lock);
-    (void)pthread_key_delete(client->thread_queue);
-    rpc_grpc_unref();
-    identity_unref(client->identity);
-    metric_table_free(client->calls);
-    free(client);
-}
-
 int rpc_client_new(bool polls, struct rpc_client **ret_client)
 {
     struct rpc_client *client = calloc(1, sizeof *client);
@@ -182,10 +138,9 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     }
     rpc_grpc_ref();
     (void)pthread_mutex_init(&client->lock, NULL);
-    (void)pthread_cond_init(&client->stop, NULL);
     if (metric_table_new(&client->calls) != 0 ||
-        (polls && start_keeper(client) != 0)) {
-        destroy(client);
+        (polls && start_poller(client) != 0)) {
+        rpc_client_free(client);
         return -ENOMEM;
     }
     *ret_client = client;
@@ -237,15 +192,18 @@ void rpc_client_free(struct rpc_client *client)
     rpc_queue_free(pthread_getspecific(client->thread_queue));
     (void)pthread_mutex_lock(&client->lock);
     assert(client->n_queues == 0);
-    client->is_stopping = true;
-    (void)pthread_cond_signal(&client->stop);
     (void)pthread_mutex_unlock(&client->lock);
     while ((peer = client->peers) != NULL) {
         client->peers = peer->next;
         rpc_peer_free(peer);
     }
-    stop_keeper(client);
-    destroy(client);
+    stop_poller(client);
+    (void)pthread_mutex_destroy(&client->lock);
+    (void)pthread_key_delete(client->thread_queue);
+    rpc_grpc_unref();
+    identity_unref(client->identity);
+    metric_table_free(client->calls);
+    free(client);
 }
 
 /* -------------------------------------------------------- peers and queues */
