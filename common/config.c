@@ -28,11 +28,11 @@ struct reader {
     struct errmsg *msg;    /* borrowed */
     FILE *file;            /* owned */
     struct seen_key *seen; /* owned list */
-    unsigned line;         /* the one that libinih works on, from 1 */
-    int rc;                /* first failure: nothing is told after it */
+    unsigned line;         /* the current line, from 1 */
+    int rc;                /* the first error; later ones are ignored */
 };
 
-/* Tell the first failure, in front of which the place goes. */
+/* Record an error at the current line, unless there is one already. */
 static void fail_at(struct reader *reader, int rc, const char *what)
 {
     if (reader->rc == 0) {
@@ -43,9 +43,9 @@ static void fail_at(struct reader *reader, int rc, const char *what)
 
 /* ------------------------------------------------------------------ lines */
 
-/* Feed libinih a line, as fgets() would. It is told no blanks at the start of
- * a line, which it takes for a continuation of the value before, and no line
- * that it would cut in two. */
+/* Pass libinih a line, as fgets() would. Leading blanks are removed, because
+ * libinih would take the line for a continuation. A line that it would split is
+ * rejected. */
 static char *next_line(char *buffer, int size, void *context)
 {
     struct reader *reader = context;
@@ -71,10 +71,10 @@ static char *next_line(char *buffer, int size, void *context)
     reader->line++;
     skip = strspn(line, " \t");
     if (strlen(line) != (size_t)length) {
-        fail_at(reader, -EINVAL, "not text: the line contains a NUL byte");
+        fail_at(reader, -EINVAL, "the line contains a NUL byte");
     } else if ((size_t)length - skip >= (size_t)size) {
-        (void)snprintf(what, sizeof what, "longer than %d characters",
-                       size - 2);
+        (void)snprintf(what, sizeof what,
+                       "the line is longer than %d characters", size - 2);
         fail_at(reader, -EINVAL, what);
     } else {
         memcpy(buffer, line + skip, (size_t)length - skip + 1);
@@ -101,7 +101,7 @@ static bool is_section(const char *section,
     return strcmp(section, name) == 0;
 }
 
-/* The key of this name, or NULL after having told what is unknown. */
+/* Find a key, or record an error and return NULL. */
 static const struct config_key *find_key(struct reader *reader,
                                          const char *section,
                                          const char *name,
@@ -245,12 +245,13 @@ int config_read(const char *path,
             fail_at(&reader, -ENOMEM, err_text(ENOMEM));
         } else if (bad_line > 0 &&
                    (reader.rc == 0 || (unsigned)bad_line < reader.line)) {
-            /* The parser goes on after a line that it cannot make out, and
-             * tells its number at the end. */
+            /* libinih continues after a syntax error and returns its line
+             * number at the end. */
             reader.rc = 0;
             reader.line = (unsigned)bad_line;
             fail_at(&reader, -EINVAL,
-                    "neither [section], 'key = value' nor '# comment'");
+                    "syntax error: expected [section], 'key = value' or '# "
+                    "comment'");
         }
         rc = reader.rc;
     }

@@ -29,15 +29,15 @@ void errmsg_set(struct errmsg *msg, const char *format, ...)
 
 const char *err_text(int error)
 {
-    /* Peers send any number, even the one that has no positive. */
+    /* A peer can send any number, including INT_MIN. */
     int number = error >= 0 ? error : error == INT_MIN ? INT_MAX : -error;
     const char *text = strerrordesc_np(number);
 
     if (number == EHOSTUNREACH) {
-        return "Node cannot be reached"; /* that no route leads there is rare */
+        return "Node is unreachable"; /* "No route to host" would mislead */
     }
     if (number == EREMCHG) {
-        return "This replica does not lead the shard";
+        return "Replica is not the shard leader";
     }
     return text != NULL ? text : "unknown error";
 }

@@ -10,7 +10,7 @@
 #include "common/log.h"
 #include "common/rpc_address.h"
 
-/* Of requests, with all their headers. */
+/* The size limit of a request, including its headers. */
 #define REQUEST_SIZE_MAX 16384u
 
 #define PAGE_PATH "/metrics"
@@ -21,7 +21,7 @@ struct metrics_http {
     struct MHD_Daemon *daemon;         /* owned */
 };
 
-/* Answer with `text`, which the response frees. */
+/* Reply with `text`, which the response frees. */
 static enum MHD_Result answer(struct MHD_Connection *connection,
                               unsigned status,
                               char *text,
@@ -46,7 +46,7 @@ static enum MHD_Result answer(struct MHD_Connection *connection,
     return result;
 }
 
-/* Say in one line what is wrong with the request. */
+/* Reply with a one-line error message. */
 static enum MHD_Result refuse(struct MHD_Connection *connection,
                               unsigned status,
                               const char *why)
@@ -69,7 +69,7 @@ static enum MHD_Result send_page(struct metrics_http *http,
         return MHD_NO;
     }
     http->config.write(http->config.context, page);
-    if (fclose(page) != 0) { /* out of memory: half a page would be a lie */
+    if (fclose(page) != 0) { /* out of memory: send no partial page */
         free(text);
         return MHD_NO;
     }
@@ -94,12 +94,12 @@ static enum MHD_Result serve(void *context,
     (void)state;
     if (strcmp(url, PAGE_PATH) != 0) {
         return refuse(connection, MHD_HTTP_NOT_FOUND,
-                      "There is only " PAGE_PATH ".\n");
+                      "Not found. Metrics are at " PAGE_PATH ".\n");
     }
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 &&
         strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
         return refuse(connection, MHD_HTTP_METHOD_NOT_ALLOWED,
-                      "This page can only be read.\n");
+                      "Method not allowed. Use GET or HEAD.\n");
     }
     return send_page(context, connection);
 }
@@ -125,7 +125,10 @@ int metrics_http_parse(const char *value,
         return 0;
     }
     if (rpc_address_check_listen(value) != 0) {
-        errmsg_set(msg, "'%s' is neither no nor like 127.0.0.1:9700", value);
+        errmsg_set(msg,
+                   "invalid address '%s': expected host:port, such as "
+                   "127.0.0.1:9700, or 'no'",
+                   value);
         return -EINVAL;
     }
     *ret_address = strdup(value);

@@ -225,13 +225,14 @@ static int look_up(const char *text,
     int rc = parse(text, &address);
 
     if (rc != 0) {
-        errmsg_set(msg, "cannot listen at %s: not an address like host:port",
+        errmsg_set(msg,
+                   "cannot listen on %s: invalid address, expected host:port",
                    text);
         return rc;
     }
     rc = getaddrinfo(address.host, address.port, &hints, ret_infos);
     if (rc != 0) {
-        errmsg_set(msg, "cannot listen at %s: %s", text, gai_strerror(rc));
+        errmsg_set(msg, "cannot listen on %s: %s", text, gai_strerror(rc));
         return -EADDRNOTAVAIL;
     }
     return 0;
@@ -330,12 +331,12 @@ int rpc_address_diagnose(const char *text, struct errmsg *msg)
     freeaddrinfo(infos);
     if (rc == -EADDRINUSE) {
         errmsg_set(msg,
-                   "cannot listen at %s: the port is in use by another program",
+                   "cannot listen on %s: the port is in use by another program",
                    text);
     } else if (rc != 0) {
-        errmsg_set(msg, "cannot listen at %s: %s", text, err_text(rc));
+        errmsg_set(msg, "cannot listen on %s: %s", text, err_text(rc));
     } else {
-        errmsg_set(msg, "cannot listen at %s", text);
+        errmsg_set(msg, "cannot listen on %s", text);
         rc = -EIO;
     }
     return rc;

@@ -152,7 +152,8 @@ static int reply_error(const struct block_op *op,
     if (error == 0) {
         return 0;
     }
-    log_debug("block refused node=%u stripe=%u index=%u error=%s detail=%.200s",
+    log_debug("block request failed node=%u stripe=%u index=%u error=%s "
+              "detail=%.200s",
               op->node, op->key.stripe, op->key.index, err_text(error), detail);
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
         if (error == known[i]) {
@@ -214,7 +215,7 @@ static int take_get(struct block_op *op, const struct rpc_call *call)
         size != expected_size(op, reply->block_length) ||
         reply->n_checksum != checksum_units(size)) {
         log_debug(
-            "senseless block node=%u stripe=%u index=%u offset=%u size=%zu",
+            "invalid block reply node=%u stripe=%u index=%u offset=%u size=%zu",
             op->node, op->key.stripe, op->key.index, reply->offset, size);
         return -EPROTO;
     }

@@ -8,7 +8,7 @@
 #include "common/log.h"
 #include "common/tls/identity.h"
 
-/* A seed that does not answer for this long is left for the next one. */
+/* The time limit for one seed, and the pause after all have been tried. */
 #define SEED_MS  1500
 #define PAUSE_MS 200
 
@@ -39,59 +39,57 @@ static int decode_reply(const Gabion__GetMapReply *reply,
 
     if (reply->error != 0) {
         rc = reply->error > 0 && reply->error < 4096 ? -reply->error : -EPROTO;
-        errmsg_set(msg, "%s refuses: %s", seed,
+        errmsg_set(msg, "%s rejected the request: %s", seed,
                    reply->detail[0] != '\0' ? reply->detail : err_text(rc));
         return rc;
     }
     if (reply->map == NULL) {
-        errmsg_set(msg, "%s answers without a cluster map", seed);
+        errmsg_set(msg, "%s replied without a cluster map", seed);
         return -EINVAL;
     }
     rc = cluster_map_decode(reply->map, ret_map, &why);
     if (rc != 0) {
-        errmsg_set(msg, "%s has a cluster map that makes no sense: %s", seed,
-                   why.text);
+        errmsg_set(msg, "%s sent an invalid cluster map: %s", seed, why.text);
     }
     return rc;
 }
 
-/* What may be wrong with the identities, in the light of gRPC's words. */
+/* A hint about the identities, derived from gRPC's error text. */
 static const char *identity_hint(const char *reason)
 {
     if (strstr(reason, "certificate verify failed") != NULL) {
-        return ": it is of another cluster than this identity, or its own has "
-               "expired";
+        return "; TLS verification failed: the node belongs to another "
+               "cluster, or its certificate has expired";
     }
     if (strstr(reason, "Socket closed") != NULL) {
-        return ": it may want an identity, or another one";
+        return "; the node closed the connection: check that you use an "
+               "identity of this cluster";
     }
     return "";
 }
 
-static void say_no_answer(const struct cluster_query *query,
-                          const char *seed,
-                          int rc,
-                          const char *reason,
-                          struct errmsg *msg)
+static void describe_failure(const struct cluster_query *query,
+                             const char *seed,
+                             int rc,
+                             const char *reason,
+                             struct errmsg *msg)
 {
     if (rc == -EACCES) {
         errmsg_set(msg, "%s: %s", seed, reason);
     } else if (query->n_seeds == 1) {
-        errmsg_set(msg, "%s does not answer as a Gabion node: %s%s", seed,
-                   err_text(rc), identity_hint(reason));
+        errmsg_set(msg, "cannot connect to %s: %s%s", seed, err_text(rc),
+                   identity_hint(reason));
     } else {
-        errmsg_set(msg,
-                   "none of %zu nodes answers as a Gabion node; the last tried "
-                   "is %s: %s%s",
+        errmsg_set(msg, "none of %zu nodes is reachable; last tried %s: %s%s",
                    query->n_seeds, seed, err_text(rc), identity_hint(reason));
     }
 }
 
-static int ask_seed(struct rpc_client *rpc,
-                    const struct cluster_query *query,
-                    const char *seed,
-                    struct cluster_map **ret_map,
-                    struct errmsg *msg)
+static int query_seed(struct rpc_client *rpc,
+                      const struct cluster_query *query,
+                      const char *seed,
+                      struct cluster_map **ret_map,
+                      struct errmsg *msg)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
     struct rpc_call call = {
@@ -111,12 +109,14 @@ static int ask_seed(struct rpc_client *rpc,
     request.cluster = query->cluster;
     rc = rpc_client_peer(rpc, seed, &peer);
     if (rc == -EPERM) {
-        errmsg_set(msg, "%s is not on this machine: that needs an identity",
+        errmsg_set(msg,
+                   "%s is not a loopback address: the connection needs an "
+                   "identity file",
                    seed);
         return rc;
     }
     if (rc != 0) {
-        errmsg_set(msg, "'%s' is not an address", seed);
+        errmsg_set(msg, "invalid address '%s': expected host:port", seed);
         return rc;
     }
     rc = rpc_call_sync(rpc, peer, &call);
@@ -124,13 +124,13 @@ static int ask_seed(struct rpc_client *rpc,
         rc = decode_reply((const Gabion__GetMapReply *)call.reply, seed,
                           ret_map, msg);
     } else {
-        say_no_answer(query, seed, rc, rpc_call_reason(&call), msg);
+        describe_failure(query, seed, rc, rpc_call_reason(&call), msg);
     }
     rpc_call_clear(&call);
     return rc;
 }
 
-static bool may_get_better(int rc)
+static bool is_transient(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
 }
@@ -146,8 +146,8 @@ int cluster_client_get_map(struct rpc_client *rpc,
     for (size_t i = 0; query->n_seeds > 0; i++) {
         const char *seed = query->seeds[i % query->n_seeds];
 
-        rc = ask_seed(rpc, query, seed, ret_map, msg);
-        if (!may_get_better(rc)) {
+        rc = query_seed(rpc, query, seed, ret_map, msg);
+        if (!is_transient(rc)) {
             return rc;
         }
         log_debug("cannot get the cluster map seed=%s error=%s", seed,

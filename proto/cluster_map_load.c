@@ -1,23 +1,22 @@
-/* cluster.conf: the map of a cluster as its administrator writes it.
+/* cluster.conf: the initial cluster map, written by the administrator.
  *
  *   [cluster]
  *   id = 0123456789abcdef       16 hex digits, random, never changed
  *   policy = ec:4+2             or copies:N; ec:4+2 by default
  *   unit = 256K                 bytes of a full block
  *   min_write = 5               k+1 by default
- *   shards = 16                 of the metadata, 1..64; for ever
- *   replicas = 5                of each shard, an odd number of nodes; 2m+1
- *                               by default, if there are so many nodes
- *   dead_after = 600            seconds after which the replicas of a node that
- *                               does not answer move to others; 0: never
- *   scrub_period = 1209600      seconds in which each node checks all its
+ *   shards = 16                 metadata shards, 1..64; never changed
+ *   replicas = 5                per shard, odd; 2m+1 by default, if there are
+ *                               enough nodes
+ *   dead_after = 600            seconds after which an unreachable node is
+ *                               declared dead; 0: never
+ *   scrub_period = 1209600      seconds in which each node verifies all its
  *                               blocks; 0: never
- *   orphan_after = 3600         seconds after which blocks that no mount has
- *                               committed are deleted; 0: never
- *   rewrite_after = 600         seconds that a fragmented file has to be quiet
- *                               before it is rewritten in order; 0: neither
- *                               that, nor is space reclaimed from objects of
- *                               which little is left
+ *   orphan_after = 3600         seconds after which uncommitted blocks are
+ *                               deleted; 0: never
+ *   rewrite_after = 600         idle seconds after which a fragmented file is
+ *                               rewritten; 0 disables this and the compaction
+ *                               of mostly unused objects
  *
  *   [node 1]                    one section for each node
  *   address = host:port
@@ -55,7 +54,7 @@
 #define REWRITE_AFTER_DEFAULT 600u
 #define SECONDS_MAX           100000000u
 
-/* What the file says. */
+/* The contents of the file. */
 struct cluster_conf {
     uint64_t id;        /* 0: not given */
     uint32_t k, m;      /* of the policy */
@@ -63,7 +62,7 @@ struct cluster_conf {
     uint32_t min_write; /* 0: not given */
     uint32_t n_shards;
     uint32_t n_replicas; /* of each shard; 0: not given */
-    uint32_t n_wanted;   /* the same when there are more nodes */
+    uint32_t n_wanted;   /* the target if there are enough nodes */
     uint32_t dead_after_s;
     uint32_t scrub_period_s;
     uint32_t orphan_after_s;
@@ -90,7 +89,7 @@ static int set_id(void *target,
         conf->id = strtoull(value, NULL, 16);
     }
     if (conf->id == 0) {
-        errmsg_set(msg, "'%s' is not %u hex digits other than 0", value,
+        errmsg_set(msg, "'%s' is not a nonzero number of %u hex digits", value,
                    ID_DIGITS);
         return -EINVAL;
     }
@@ -134,7 +133,7 @@ static int parse_u32(const char *value,
     uint64_t number;
 
     if (config_parse_uint(value, 1, max, &number) != 0) {
-        errmsg_set(msg, "'%s' is not a number of 1..%" PRIu32, value, max);
+        errmsg_set(msg, "'%s' is not a number in 1..%" PRIu32, value, max);
         return -EINVAL;
     }
     *ret = (uint32_t)number;
@@ -163,7 +162,7 @@ static int set_shards(void *target,
     return parse_u32(value, SHARDS_MAX, &conf->n_shards, msg);
 }
 
-/* With an even number one more node may not be lost than with one less. */
+/* An even number of replicas tolerates no more failures than one fewer. */
 static int set_replicas(void *target,
                         const char *suffix,
                         const char *value,
@@ -174,8 +173,10 @@ static int set_replicas(void *target,
 
     (void)suffix;
     if (rc == 0 && conf->n_replicas % 2 == 0) {
-        errmsg_set(msg, "%s is even: that is no safer than %" PRIu32, value,
-                   conf->n_replicas - 1);
+        errmsg_set(msg,
+                   "%s is even: it tolerates no more failures than %" PRIu32
+                   "; use an odd number",
+                   value, conf->n_replicas - 1);
         rc = -EINVAL;
     }
     return rc;
@@ -188,7 +189,7 @@ static int parse_seconds(const char *value,
     uint64_t seconds;
 
     if (config_parse_uint(value, 0, SECONDS_MAX, &seconds) != 0) {
-        errmsg_set(msg, "'%s' is not a number of seconds, 0..%u", value,
+        errmsg_set(msg, "'%s' is not a number of seconds in 0..%u", value,
                    SECONDS_MAX);
         return -EINVAL;
     }
@@ -242,7 +243,7 @@ static int set_rewrite_after(void *target,
 
 /* --------------------------------------------------------- [node N] setters */
 
-/* The node of a section, made when it is new. */
+/* Find or add the node of a section. */
 static int find_node(struct cluster_conf *conf,
                      const char *suffix,
                      struct cluster_node **ret_node,
@@ -255,7 +256,7 @@ static int find_node(struct cluster_conf *conf,
         return rc;
     }
     if (*suffix == '0') {
-        errmsg_set(msg, "write the node's id without a leading 0");
+        errmsg_set(msg, "node id '%s' must not have a leading 0", suffix);
         return -EINVAL;
     }
     for (size_t i = 0; i < conf->n_nodes; i++) {
@@ -288,7 +289,7 @@ static int set_address(void *target,
     for (size_t i = 0; i < conf->n_nodes; i++) {
         if (conf->nodes[i].address != NULL &&
             strcmp(conf->nodes[i].address, value) == 0) {
-            errmsg_set(msg, "node %" PRIu32 " has the address %s, too",
+            errmsg_set(msg, "node %" PRIu32 " already has the address %s",
                        conf->nodes[i].id, value);
             return -EINVAL;
         }
@@ -310,7 +311,7 @@ static int set_zone(void *target,
         return rc;
     }
     if (config_parse_uint(value, 0, UINT32_MAX, &zone) != 0) {
-        errmsg_set(msg, "'%s' is not a number of 0..%" PRIu32, value,
+        errmsg_set(msg, "'%s' is not a number in 0..%" PRIu32, value,
                    UINT32_MAX);
         return -EINVAL;
     }
@@ -347,7 +348,7 @@ static const struct config_key keys[] = {
     { "node ", "weight", set_weight },
 };
 
-/* So that metadata survives what data survives: 2m+1. */
+/* With 2m+1 replicas, metadata tolerates as many failures as data. */
 static uint32_t wanted_replicas(const struct cluster_conf *conf)
 {
     uint32_t n = 2 * conf->m + 1;
@@ -355,7 +356,7 @@ static uint32_t wanted_replicas(const struct cluster_conf *conf)
     return n < REPLICAS_MAX ? n : REPLICAS_MAX;
 }
 
-/* As many as are wanted or as there are nodes, and an odd number. */
+/* The largest odd number that exceeds neither the target nor the nodes. */
 static uint32_t default_replicas(const struct cluster_conf *conf)
 {
     size_t n = conf->n_wanted < conf->n_nodes ? conf->n_wanted : conf->n_nodes;
@@ -363,7 +364,7 @@ static uint32_t default_replicas(const struct cluster_conf *conf)
     return (uint32_t)(n - (n % 2 == 0));
 }
 
-/* What must be given, and what follows from other values. */
+/* Check the required settings and derive the defaults. */
 static int complete(struct cluster_conf *conf,
                     const char *path,
                     struct errmsg *msg)
@@ -373,7 +374,8 @@ static int complete(struct cluster_conf *conf,
         return -EINVAL;
     }
     if (conf->n_nodes == 0) {
-        errmsg_set(msg, "%s: there is no section [node 1]", path);
+        errmsg_set(msg, "%s: no nodes are defined: add a section [node 1]",
+                   path);
         return -EINVAL;
     }
     for (size_t i = 0; i < conf->n_nodes; i++) {
@@ -392,8 +394,10 @@ static int complete(struct cluster_conf *conf,
         conf->n_replicas = default_replicas(conf);
     }
     if (conf->n_replicas > conf->n_nodes) {
-        errmsg_set(msg, "%s: %" PRIu32 " replicas need as many nodes", path,
-                   conf->n_replicas);
+        errmsg_set(msg,
+                   "%s: %" PRIu32 " replicas need at least as many nodes: add "
+                   "nodes or lower 'replicas'",
+                   path, conf->n_replicas);
         return -EINVAL;
     }
     return 0;
@@ -420,7 +424,7 @@ static int place(const struct cluster_conf *conf, struct cluster_map *draft)
     return rc;
 }
 
-/* By way of the message, so that one set of checks judges every map. */
+/* Encode and decode the map, so that it is validated like any other. */
 static int make_map(struct cluster_conf *conf,
                     struct cluster_map **ret_map,
                     struct errmsg *msg)

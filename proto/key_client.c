@@ -6,14 +6,14 @@
 
 #include "common/clock.h"
 
-/* A node that does not answer for this long is left for the next one. */
+/* The time limit for one node. */
 #define NODE_MS 1000
 
-/* Before all are asked again. */
+/* The pause after all nodes have been tried. */
 #define PAUSE_MS 200
 
-/* `ret_key` may be NULL: no key was asked for. Errors: -EAGAIN the node has
- * missed the newest cluster map; -ENOKEY */
+/* `ret_key` is NULL if no key was requested. Errors: -EAGAIN the node does not
+ * have the newest cluster map; -ENOKEY */
 static int take_reply(Gabion__GetKeyReply *reply,
                       struct cipher_key *ret_key,
                       struct errmsg *msg)
@@ -60,9 +60,10 @@ static int ask(struct rpc_client *rpc,
     return rc;
 }
 
-/* Ask each node once, but when all are silent no longer than until the
- * deadline. Errors: -ENOKEY none has the key; -EAGAIN none that has answered,
- * but others may; -ETIMEDOUT, -EHOSTUNREACH all were silent */
+/* Query each node once, but stop at the deadline if none has replied.
+ *
+ * Errors: -ENOKEY no node has the key; -EAGAIN no node that replied has it;
+ * -ETIMEDOUT, -EHOSTUNREACH no node replied */
 static int ask_all(struct rpc_client *rpc,
                    const struct cluster_map *map,
                    const struct key_query *query,
@@ -70,7 +71,7 @@ static int ask_all(struct rpc_client *rpc,
                    struct errmsg *msg)
 {
     Gabion__GetKeyRequest request = GABION__GET_KEY_REQUEST__INIT;
-    size_t first = (size_t)clock_mono_ms(); /* another one each time */
+    size_t first = (size_t)clock_mono_ms(); /* spreads the load */
     size_t n_refusals = 0;
     bool has_answer = false;
     int rc = -EHOSTUNREACH;

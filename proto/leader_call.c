@@ -9,7 +9,7 @@
 #define ATTEMPT_MS 1000
 #define PAUSE_MS   50
 
-/* The field of a message, which it has. */
+/* The field `name` of a message. The field must exist. */
 static const void *field(const ProtobufCMessage *message, const char *name)
 {
     const ProtobufCFieldDescriptor *found =
@@ -30,8 +30,8 @@ int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail)
     return error >= 0 && error < 4096 ? error : EPROTO;
 }
 
-/* Ask one node. Errors: -EREMCHG it does not lead, then `*ret_leader` is the
- * node that does, or 0; those of rpc_call_sync() */
+/* Call one node. Errors: -EREMCHG it is not the leader, and `*ret_leader` is
+ * its leader hint or 0; those of rpc_call_sync() */
 static int ask(const struct leader_call *call,
                uint32_t node,
                uint32_t *ret_leader,

@@ -6,16 +6,16 @@
 #include "common/log.h"
 #include "proto/cluster_client.h"
 
-#define SLICE_MS 200  /* how often a wait looks for its end */
-#define GRACE_MS 5000 /* for the way of the answer */
+#define SLICE_MS 200  /* how often a wait checks for cancellation */
+#define GRACE_MS 5000 /* allowance for the reply to arrive */
 
-/* Rests: after a failure, longer with each one more, and after an answer of a
- * node that does not hold the question. */
+/* The backoff after failures, and the delay after a node has replied at once
+ * instead of holding the long poll. */
 #define REST_MIN_MS   100
 #define REST_MAX_MS   3000
 #define REST_EARLY_MS 500
 
-/* Whose turn it is, or NULL when there is nobody else. */
+/* The next node to poll, or NULL if there is no other node. */
 static const struct cluster_node *find_node(struct map_follow *follow,
                                             const struct cluster_map *map)
 {
@@ -39,10 +39,10 @@ static const struct cluster_node *find_node(struct map_follow *follow,
 
 static void note_done(struct rpc_call *call)
 {
-    (void)call; /* is_finished says it */
+    (void)call; /* the caller polls is_finished */
 }
 
-/* As rpc_call_sync(), but -ECANCELED when it is over. */
+/* Like rpc_call_sync(), but can be cancelled (-ECANCELED). */
 static int wait_for(struct map_follow *follow,
                     struct rpc_peer *peer,
                     struct rpc_call *call)
@@ -85,7 +85,7 @@ static int take_reply(const Gabion__GetMapReply *reply,
         rc = -EINVAL;
     }
     if (rc != 0) {
-        log_debug("a cluster map makes no sense error=\"%s\"", why.text);
+        log_debug("received an invalid cluster map error=\"%s\"", why.text);
         return rc;
     }
     *ret_newer = map;
@@ -146,7 +146,7 @@ int map_follow_step(struct map_follow *follow,
 
         follow->n_failures = 0;
         *ret_rest_ms = rc == -EAGAIN && is_early ? REST_EARLY_MS : 0;
-        /* the next replica: this one may be cut off from the others */
+        /* Rotate, in case this replica is partitioned from the others. */
         follow->turn = (follow->turn + 1) % known->shards[0].n_replicas;
         return rc;
     }

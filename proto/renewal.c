@@ -10,8 +10,7 @@
 
 #define CALL_MS 5000
 
-/* After how long nodes are asked again when none could give a certificate: at
- * first, and in the end. */
+/* The initial and maximum backoff after no node has issued a certificate. */
 #define RETRY_MS_MIN 4000
 #define RETRY_MS_MAX 3600000
 
@@ -26,8 +25,8 @@ static bool is_due(const struct renewal *renewal,
            clock_mono_ms() >= renewal->retry_ms;
 }
 
-/* Whether others would believe it here and now, where a clock may be wrong: it
- * takes the place of one that they do believe. */
+/* Verify the new certificate before it replaces a working one: the issuer's
+ * clock may be wrong. */
 static int check(const struct key_request *key, const char *certificates)
 {
     struct identity *identity = NULL;
@@ -36,12 +35,14 @@ static int check(const struct key_request *key, const char *certificates)
 
     identity_unref(identity);
     if (rc != 0) {
-        log_warn("a new certificate is no good error=\"%s\"", msg.text);
+        log_warn("renewed certificate is invalid error=\"%s\"", msg.text);
     }
     return rc;
 }
 
-/* Ask one node. Errors: -ENOSYS it has no authority; -EPROTO it refuses; others
+/* Request a certificate from one node.
+ *
+ * Errors: -ENOSYS it has no authority; -EPROTO it rejects the request; others
  * of rpc_call_sync(), key_request_identify() and `keep` */
 static int ask(const struct renewal *renewal,
                const char *address,
@@ -77,7 +78,8 @@ static int ask(const struct renewal *renewal,
     }
     rpc_call_clear(&call);
     if (rc != 0 && rc != -ENOSYS) {
-        log_debug("no certificate from=%s error=\"%s\"", address, err_text(rc));
+        log_debug("certificate renewal failed from=%s error=\"%s\"", address,
+                  err_text(rc));
     }
     return rc;
 }

@@ -19,13 +19,6 @@ bool validate_is_inode(uint64_t ino)
     return ino > 0 && ino <= INT64_MAX;
 }
 
-/* Whether bytes offset..offset+length-1 lie below the largest file offset. */
-bool validate_is_range(uint64_t offset, uint64_t length)
-{
-    return length > 0 && offset <= FILE_OFFSET_MAX &&
-           length <= FILE_OFFSET_MAX - offset;
-}
-
 static bool is_owner(uint32_t id)
 {
     return id != UINT32_MAX; /* chown(2): no change */
@@ -58,24 +51,58 @@ static bool equals(const ProtobufCBinaryData *bytes, const char *text)
            memcmp(bytes->data, text, bytes->len) == 0;
 }
 
-int check(bool is_right, struct errmsg *msg, const char *what)
+int validate_errno(int64_t error, struct errmsg *msg)
 {
-    if (is_right) {
-        return 0;
+    return REQUIRE(error >= 0 && error <= ERRNO_MAX, msg,
+                   "error code %" PRId64 " is out of range", error);
+}
+
+int validate_inode(uint64_t ino, struct errmsg *msg)
+{
+    return REQUIRE(validate_is_inode(ino), msg,
+                   "inode number %" PRIu64 " is out of range", ino);
+}
+
+int validate_inodes(const uint64_t *inos, size_t n_inos, struct errmsg *msg)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < n_inos && rc == 0; i++) {
+        rc = validate_inode(inos[i], msg);
     }
-    errmsg_set(msg, "%s", what);
-    return -EINVAL;
+    return rc;
+}
+
+static int validate_file_size(uint64_t size, struct errmsg *msg)
+{
+    return REQUIRE(size <= FILE_OFFSET_MAX, msg,
+                   "file size %" PRIu64 " is out of range", size);
+}
+
+int validate_range(uint64_t offset, uint64_t length, struct errmsg *msg)
+{
+    return REQUIRE(length > 0 && offset <= FILE_OFFSET_MAX &&
+                       length <= FILE_OFFSET_MAX - offset,
+                   msg,
+                   "invalid file range: offset %" PRIu64 ", length %" PRIu64,
+                   offset, length);
+}
+
+static int validate_packed_policy(uint32_t policy, struct errmsg *msg)
+{
+    return REQUIRE(policy_is_valid(policy), msg,
+                   "unknown storage policy %#" PRIx32, policy);
 }
 
 int validate_name(const ProtobufCBinaryData *name, struct errmsg *msg)
 {
     if (name->len == 0 || name->len > NAME_LENGTH_MAX) {
-        errmsg_set(msg, "a name of %zu bytes", name->len);
-        return -EINVAL;
+        return INVALID(msg, "invalid name length %zu", name->len);
     }
-    return check(!has_nul(name) && memchr(name->data, '/', name->len) == NULL &&
-                     !equals(name, ".") && !equals(name, ".."),
-                 msg, "a name that no entry can have");
+    return REQUIRE(
+        !has_nul(name) && memchr(name->data, '/', name->len) == NULL &&
+            !equals(name, ".") && !equals(name, ".."),
+        msg, "invalid name: it is '.' or '..', or contains '/' or NUL");
 }
 
 int validate_object_id(const ProtobufCBinaryData *bytes,
@@ -83,12 +110,24 @@ int validate_object_id(const ProtobufCBinaryData *bytes,
                        struct errmsg *msg)
 {
     if (bytes->len != OBJECT_ID_SIZE) {
-        errmsg_set(msg, "an object id of %zu bytes", bytes->len);
-        return -EINVAL;
+        return INVALID(msg, "invalid object id length %zu", bytes->len);
     }
     object_id_decode(bytes->data, ret_id);
-    return check(ret_id->session != 0 && ret_id->serial != 0, msg,
-                 "an object id with a zero half");
+    return REQUIRE(ret_id->session != 0 && ret_id->serial != 0, msg,
+                   "invalid object id: session or serial is 0");
+}
+
+int validate_object_ids(const ProtobufCBinaryData *ids,
+                        size_t n_ids,
+                        struct errmsg *msg)
+{
+    struct object_id id;
+    int rc = 0;
+
+    for (size_t i = 0; i < n_ids && rc == 0; i++) {
+        rc = validate_object_id(&ids[i], &id, msg);
+    }
+    return rc;
 }
 
 int validate_block_key(const Gabion__BlockKey *key,
@@ -98,16 +137,16 @@ int validate_block_key(const Gabion__BlockKey *key,
     int rc;
 
     if (key == NULL) {
-        return check(false, msg, "the block key is missing");
+        return INVALID(msg, "the block key is missing");
     }
     rc = validate_object_id(&key->object, &ret_key->object, msg);
     if (rc != 0) {
         return rc;
     }
     if (key->stripe >= STRIPES_MAX || key->index >= EC_BLOCKS_MAX) {
-        errmsg_set(msg, "stripe %" PRIu32 ", block %" PRIu32 " out of range",
-                   key->stripe, key->index);
-        return -EINVAL;
+        return INVALID(msg,
+                       "stripe %" PRIu32 ", block %" PRIu32 " out of range",
+                       key->stripe, key->index);
     }
     ret_key->stripe = key->stripe;
     ret_key->index = key->index;
@@ -117,12 +156,11 @@ int validate_block_key(const Gabion__BlockKey *key,
 int validate_coding(uint32_t k, uint32_t m, uint32_t unit, struct errmsg *msg)
 {
     if (k == 0 || k > EC_K_MAX || m > EC_M_MAX) {
-        errmsg_set(msg, "code %" PRIu32 "+%" PRIu32 " out of range", k, m);
-        return -EINVAL;
+        return INVALID(
+            msg, "erasure code %" PRIu32 "+%" PRIu32 " is out of range", k, m);
     }
     if (unit == 0 || unit > BLOCK_LENGTH_MAX || unit % BLOCK_UNIT_STEP != 0) {
-        errmsg_set(msg, "unit of %" PRIu32 " bytes", unit);
-        return -EINVAL;
+        return INVALID(msg, "invalid stripe unit of %" PRIu32 " bytes", unit);
     }
     return 0;
 }
@@ -141,14 +179,17 @@ int validate_object_info(const Gabion__ObjectInfo *object, struct errmsg *msg)
         return rc;
     }
     if (object->size == 0 || object->size > OBJECT_SIZE_MAX) {
-        errmsg_set(msg, "object of %" PRIu64 " bytes", object->size);
-        return -EINVAL;
+        return INVALID(msg, "object size %" PRIu64 " is out of range",
+                       object->size);
     }
-    rc = check(object->missing >> (object->k + object->m) == 0, msg,
-               "missing blocks that the object never had");
-    return rc != 0 ? rc
-                   : check(object->missing == 0 || object->layout == 0, msg,
-                           "missing blocks that are at their homes");
+    rc = REQUIRE(object->missing >> (object->k + object->m) == 0, msg,
+                 "missing-block mask %#" PRIx32 " exceeds the stripe width",
+                 object->missing);
+    return rc != 0
+               ? rc
+               : REQUIRE(
+                     object->missing == 0 || object->layout == 0, msg,
+                     "an object with missing blocks must not have a layout");
 }
 
 static int validate_objects(Gabion__ObjectInfo *const *objects,
@@ -170,29 +211,31 @@ static int validate_extent(const Gabion__Extent *extent,
 {
     const Gabion__ObjectInfo *object;
 
-    if (!validate_is_range(extent->offset, extent->length)) {
-        return check(false, msg, "an extent outside of any file");
+    if (validate_range(extent->offset, extent->length, msg) != 0) {
+        return -EINVAL;
     }
     if (extent->object == 0) {
         const struct inline_place place = { extent->stream,
                                             extent->object_offset };
 
-        return check(extent->data.len == extent->length &&
-                         extent->length <= INLINE_LENGTH_MAX &&
-                         inline_place_is_valid(&place),
-                     msg, "an inline extent without exactly its bytes");
+        return REQUIRE(
+            extent->data.len == extent->length &&
+                extent->length <= INLINE_LENGTH_MAX &&
+                inline_place_is_valid(&place),
+            msg, "inline extent has an invalid length or cipher position");
     }
     if (extent->object > n_objects) {
-        return check(false, msg, "an extent of no object");
+        return INVALID(msg, "extent refers to object %" PRIu32 " of %zu",
+                       extent->object, n_objects);
     }
     object = objects[extent->object - 1];
-    return check(extent->data.len == 0 && extent->stream == 0 &&
-                     extent->length <= object->size &&
-                     extent->object_offset <= object->size - extent->length,
-                 msg, "an extent outside of its object");
+    return REQUIRE(extent->data.len == 0 && extent->stream == 0 &&
+                       extent->length <= object->size &&
+                       extent->object_offset <= object->size - extent->length,
+                   msg, "extent exceeds its object or also has inline data");
 }
 
-/* Valid each, ascending, not overlapping. */
+/* The extents must be valid, ascending and disjoint. */
 static int validate_extents(Gabion__Extent *const *extents,
                             size_t n_extents,
                             Gabion__ObjectInfo *const *objects,
@@ -208,7 +251,7 @@ static int validate_extents(Gabion__Extent *const *extents,
             return rc;
         }
         if (extents[i]->offset < end) {
-            return check(false, msg, "extents that overlap or go back");
+            return INVALID(msg, "extents overlap or are out of order");
         }
         end = extents[i]->offset + extents[i]->length;
     }
@@ -217,22 +260,24 @@ static int validate_extents(Gabion__Extent *const *extents,
 
 int validate_attr(const Gabion__Attr *attr, struct errmsg *msg)
 {
-    int rc = check(validate_is_inode(attr->ino), msg, "an inode number of 0");
+    int rc = validate_inode(attr->ino, msg);
 
     if (rc == 0) {
-        rc =
-            check(validate_is_type(attr->mode), msg, "an unknown type of file");
+        rc = REQUIRE(validate_is_type(attr->mode), msg, "invalid file mode %#o",
+                     attr->mode);
     }
     if (rc == 0) {
-        rc = check(attr->size <= FILE_OFFSET_MAX &&
-                       attr->allocated <= FILE_OFFSET_MAX,
-                   msg, "an impossible file size");
+        rc = validate_file_size(attr->size, msg);
     }
     if (rc == 0) {
-        rc = check(attr->parent <= INT64_MAX, msg, "an impossible parent");
+        rc = validate_file_size(attr->allocated, msg);
     }
     if (rc == 0) {
-        rc = check(policy_is_valid(attr->policy), msg, "an unknown policy");
+        rc = REQUIRE(attr->parent <= INT64_MAX, msg,
+                     "parent inode %" PRIu64 " is out of range", attr->parent);
+    }
+    if (rc == 0) {
+        rc = validate_packed_policy(attr->policy, msg);
     }
     return rc;
 }
@@ -243,11 +288,10 @@ int validate_layout_reply(const Gabion__GetLayoutReply *reply,
     int rc;
 
     if (reply->error != 0) {
-        return check(reply->error > 0 && reply->error <= ERRNO_MAX, msg,
-                     "an error that is none");
+        return validate_errno(reply->error, msg);
     }
     if (reply->attr == NULL) {
-        return check(false, msg, "a layout without attributes");
+        return INVALID(msg, "layout reply has no attributes");
     }
     rc = validate_attr(reply->attr, msg);
     if (rc == 0) {
@@ -258,19 +302,14 @@ int validate_layout_reply(const Gabion__GetLayoutReply *reply,
                               reply->n_object, msg);
     }
     if (rc == 0) {
-        /* who asks for the rest would ask for ever */
-        rc = check(reply->end || reply->n_extent > 0, msg,
-                   "a layout that neither ends nor goes on");
+        /* Otherwise the caller would request the same page forever. */
+        rc = REQUIRE(reply->end || reply->n_extent > 0, msg,
+                     "layout reply is empty but not final");
     }
     return rc;
 }
 
 /* --------------------------------------------------------------------- ops */
-
-int validate_inode(uint64_t ino, struct errmsg *msg)
-{
-    return check(validate_is_inode(ino), msg, "an inode number out of range");
-}
 
 /* An entry of a directory. */
 static int validate_entry(uint64_t parent,
@@ -292,23 +331,23 @@ int validate_create(const Gabion__Create *op, struct errmsg *msg)
         rc = validate_inode(op->ino, msg);
     }
     if (rc == 0) {
-        rc = check(validate_is_type(op->mode) && op->umask <= 0777, msg,
-                   "an unknown type of file or permission");
+        rc = REQUIRE(validate_is_type(op->mode) && op->umask <= 0777, msg,
+                     "invalid file mode %#o or umask %#o", op->mode, op->umask);
     }
     if (rc == 0) {
-        rc = check(is_owner(op->uid) && is_owner(op->gid), msg,
-                   "an owner that nobody can be");
+        rc = REQUIRE(is_owner(op->uid) && is_owner(op->gid), msg,
+                     "invalid owner: uid or gid is -1");
     }
     if (rc == 0) {
-        rc = check(is_device || op->rdev == 0, msg,
-                   "a device number for what is no device");
+        rc = REQUIRE(is_device || op->rdev == 0, msg,
+                     "device number given for a file that is not a device");
     }
     if (rc == 0) {
-        rc = check(is_link ? op->target.len > 0 &&
-                                 op->target.len <= SYMLINK_LENGTH_MAX &&
-                                 !has_nul(&op->target)
-                           : op->target.len == 0,
-                   msg, "a target that no symbolic link can have");
+        rc = REQUIRE(is_link ? op->target.len > 0 &&
+                                   op->target.len <= SYMLINK_LENGTH_MAX &&
+                                   !has_nul(&op->target)
+                             : op->target.len == 0,
+                     msg, "invalid symbolic link target");
     }
     return rc;
 }
@@ -328,7 +367,8 @@ static int validate_rename(const Gabion__Rename *op, struct errmsg *msg)
         rc = validate_entry(op->new_parent, &op->new_name, msg);
     }
     if (rc == 0) {
-        rc = check(op->flags <= RENAME_FLAG_MAX, msg, "unknown rename flags");
+        rc = REQUIRE(op->flags <= RENAME_FLAG_MAX, msg,
+                     "unknown rename flags %#" PRIx32, op->flags);
     }
     return rc;
 }
@@ -338,27 +378,23 @@ static int validate_set_attr(const Gabion__SetAttr *op, struct errmsg *msg)
     int rc = validate_inode(op->ino, msg);
 
     if (rc == 0) {
-        rc = check((op->valid & ~SET_ATTR_ALL) == 0, msg,
-                   "attributes that cannot be set");
+        rc = REQUIRE((op->valid & ~SET_ATTR_ALL) == 0, msg,
+                     "unknown attribute mask %#" PRIx32, op->valid);
     }
     if (rc == 0) {
-        rc = check((op->valid & SET_ATTR_MODE) == 0 || op->mode <= 07777, msg,
-                   "unknown permissions");
+        rc = REQUIRE((op->valid & SET_ATTR_MODE) == 0 || op->mode <= 07777, msg,
+                     "invalid permission bits %#o", op->mode);
     }
     if (rc == 0) {
-        rc = check(((op->valid & SET_ATTR_UID) == 0 || is_owner(op->uid)) &&
-                       ((op->valid & SET_ATTR_GID) == 0 || is_owner(op->gid)),
-                   msg, "an owner that nobody can be");
+        rc = REQUIRE(((op->valid & SET_ATTR_UID) == 0 || is_owner(op->uid)) &&
+                         ((op->valid & SET_ATTR_GID) == 0 || is_owner(op->gid)),
+                     msg, "invalid owner: uid or gid is -1");
     }
-    if (rc == 0) {
-        rc = check((op->valid & SET_ATTR_SIZE) == 0 ||
-                       op->size <= FILE_OFFSET_MAX,
-                   msg, "an impossible file size");
+    if (rc == 0 && (op->valid & SET_ATTR_SIZE) != 0) {
+        rc = validate_file_size(op->size, msg);
     }
-    if (rc == 0) {
-        rc = check((op->valid & SET_ATTR_POLICY) == 0 ||
-                       policy_is_valid(op->policy),
-                   msg, "an unknown policy");
+    if (rc == 0 && (op->valid & SET_ATTR_POLICY) != 0) {
+        rc = validate_packed_policy(op->policy, msg);
     }
     return rc;
 }
@@ -370,9 +406,9 @@ static int validate_xattr_name(uint64_t ino,
     int rc = validate_inode(ino, msg);
 
     if (rc == 0) {
-        rc = check(name->len > 0 && name->len <= NAME_LENGTH_MAX &&
-                       !has_nul(name),
-                   msg, "a name that no extended attribute can have");
+        rc = REQUIRE(name->len > 0 && name->len <= NAME_LENGTH_MAX &&
+                         !has_nul(name),
+                     msg, "invalid extended attribute name");
     }
     return rc;
 }
@@ -382,22 +418,23 @@ static int validate_set_xattr(const Gabion__SetXattr *op, struct errmsg *msg)
     int rc = validate_xattr_name(op->ino, &op->name, msg);
 
     if (rc == 0) {
-        rc = check(op->value.len <= XATTR_VALUE_MAX &&
-                       op->flags <= XATTR_FLAG_MAX,
-                   msg, "an extended attribute out of range");
+        rc = REQUIRE(
+            op->value.len <= XATTR_VALUE_MAX && op->flags <= XATTR_FLAG_MAX,
+            msg, "extended attribute is too large or has invalid flags");
     }
     return rc;
 }
 
 static int validate_file_set(const Gabion__FileWrite *file, struct errmsg *msg)
 {
-    int rc =
-        check(file->set->ino == file->ino, msg, "attributes of another file");
+    int rc = REQUIRE(file->set->ino == file->ino, msg,
+                     "commit sets the attributes of another inode");
 
     if (rc == 0) {
-        rc = check((file->set->valid &
-                    (SET_ATTR_SIZE | SET_ATTR_MTIME | SET_ATTR_POLICY)) == 0,
-                   msg, "attributes that come with the bytes");
+        rc = REQUIRE((file->set->valid &
+                      (SET_ATTR_SIZE | SET_ATTR_MTIME | SET_ATTR_POLICY)) == 0,
+                     msg,
+                     "a commit cannot set the size, mtime or policy attribute");
     }
     return rc != 0 ? rc : validate_set_attr(file->set, msg);
 }
@@ -411,8 +448,7 @@ static int validate_commit(const Gabion__CommitWrites *op, struct errmsg *msg)
 
         rc = validate_inode(file->ino, msg);
         if (rc == 0) {
-            rc = check(file->end <= FILE_OFFSET_MAX, msg,
-                       "an impossible file size");
+            rc = validate_file_size(file->end, msg);
         }
         if (rc == 0) {
             rc = validate_extents(file->extent, file->n_extent, op->object,
@@ -430,12 +466,11 @@ static int validate_allocate(const Gabion__Allocate *op, struct errmsg *msg)
     int rc = validate_inode(op->ino, msg);
 
     if (rc == 0) {
-        rc = check(validate_is_range(op->offset, op->length), msg,
-                   "a range outside of any file");
+        rc = validate_range(op->offset, op->length, msg);
     }
     if (rc == 0) {
-        rc = check(op->how >= 1 && op->how <= ALLOCATE_HOW_MAX, msg,
-                   "an unknown way to allocate");
+        rc = REQUIRE(op->how >= 1 && op->how <= ALLOCATE_HOW_MAX, msg,
+                     "unknown allocation mode %" PRIu32, op->how);
     }
     return rc;
 }
@@ -448,14 +483,12 @@ static int validate_clone(const Gabion__Clone *op, struct errmsg *msg)
         rc = validate_inode(op->ino, msg);
     }
     if (rc == 0) {
-        rc = check(validate_is_range(op->source_offset, op->length) &&
-                       validate_is_range(op->offset, op->length),
-                   msg, "a range outside of any file");
+        rc = validate_range(op->source_offset, op->length, msg);
     }
-    return rc;
+    return rc != 0 ? rc : validate_range(op->offset, op->length, msg);
 }
 
-/* The host's name goes to logs: it must not be able to forge a line. */
+/* The host name is logged, so it must not be able to forge a log line. */
 static int validate_open_session(const Gabion__OpenSession *op,
                                  struct errmsg *msg)
 {
@@ -466,28 +499,25 @@ static int validate_open_session(const Gabion__OpenSession *op,
     for (size_t i = 0; i < length && is_plain; i++) {
         is_plain = isgraph((unsigned char)host[i]) && host[i] != '"';
     }
-    return check(is_plain, msg, "a host name of strange characters");
+    return REQUIRE(is_plain, msg,
+                   "host name is too long or has invalid characters");
 }
 
 static int validate_give(const Gabion__GiveLeases *op, struct errmsg *msg)
 {
-    int rc = check(op->n_ino <= GIVE_LEASES_MAX, msg, "too many leases");
+    int rc = REQUIRE(op->n_ino <= GIVE_LEASES_MAX, msg, "too many leases: %zu",
+                     op->n_ino);
 
-    for (size_t i = 0; i < op->n_ino && rc == 0; i++) {
-        rc = validate_inode(op->ino[i], msg);
-    }
-    return rc;
+    return rc != 0 ? rc : validate_inodes(op->ino, op->n_ino, msg);
 }
 
 static int validate_reads(const Gabion__NoteReads *op, struct errmsg *msg)
 {
-    int rc = check(op->n_ino <= NOTE_READS_MAX && op->n_atime_ns == op->n_ino,
-                   msg, "too many reads, or not as many times");
+    int rc = REQUIRE(op->n_ino <= NOTE_READS_MAX && op->n_atime_ns == op->n_ino,
+                     msg, "invalid atime update: %zu inodes, %zu times",
+                     op->n_ino, op->n_atime_ns);
 
-    for (size_t i = 0; i < op->n_ino && rc == 0; i++) {
-        rc = validate_inode(op->ino[i], msg);
-    }
-    return rc;
+    return rc != 0 ? rc : validate_inodes(op->ino, op->n_ino, msg);
 }
 
 int validate_lock(const Gabion__LockFile *lock, struct errmsg *msg)
@@ -495,32 +525,13 @@ int validate_lock(const Gabion__LockFile *lock, struct errmsg *msg)
     int rc = validate_inode(lock->ino, msg);
 
     if (rc == 0) {
-        rc = check(lock->type <= LOCK_TYPE_MAX, msg, "an unknown type of lock");
+        rc = REQUIRE(lock->type <= LOCK_TYPE_MAX, msg,
+                     "unknown lock type %" PRIu32, lock->type);
     }
     if (rc == 0) {
-        rc = check(lock->first <= lock->last && lock->last <= FILE_OFFSET_MAX,
-                   msg, "a lock outside of any file");
-    }
-    return rc;
-}
-
-static int validate_reap(const Gabion__ReapOrphans *op, struct errmsg *msg)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < op->n_ino && rc == 0; i++) {
-        rc = validate_inode(op->ino[i], msg);
-    }
-    return rc;
-}
-
-static int validate_forget(const Gabion__ForgetObjects *op, struct errmsg *msg)
-{
-    struct object_id id;
-    int rc = 0;
-
-    for (size_t i = 0; i < op->n_id && rc == 0; i++) {
-        rc = validate_object_id(&op->id[i], &id, msg);
+        rc = REQUIRE(lock->first <= lock->last && lock->last <= FILE_OFFSET_MAX,
+                     msg, "invalid lock range %" PRIu64 "..%" PRIu64,
+                     lock->first, lock->last);
     }
     return rc;
 }
@@ -556,13 +567,16 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_MIGRATE:
         return 0;
     case GABION__OP__BODY_RESERVE_INODES:
-        return check(op->reserve_inodes->count >= 1 &&
-                         op->reserve_inodes->count <= RESERVE_INODES_MAX,
-                     msg, "a number of inodes out of range");
+        return REQUIRE(op->reserve_inodes->count >= 1 &&
+                           op->reserve_inodes->count <= RESERVE_INODES_MAX,
+                       msg, "inode count %" PRIu32 " is out of range",
+                       op->reserve_inodes->count);
     case GABION__OP__BODY_REAP_ORPHANS:
-        return validate_reap(op->reap_orphans, msg);
+        return validate_inodes(op->reap_orphans->ino, op->reap_orphans->n_ino,
+                               msg);
     case GABION__OP__BODY_FORGET_OBJECTS:
-        return validate_forget(op->forget_objects, msg);
+        return validate_object_ids(op->forget_objects->id,
+                                   op->forget_objects->n_id, msg);
     case GABION__OP__BODY_SET_MAP:
         return validate_set_map(op->set_map, msg);
     case GABION__OP__BODY_MARK_OBJECTS:
@@ -572,11 +586,13 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_SET_LAYOUT:
         return validate_set_layout(op->set_layout, msg);
     case GABION__OP__BODY_REFUSE_OBJECTS:
-        return validate_refuse(op->refuse_objects, msg);
+        return validate_object_ids(op->refuse_objects->id,
+                                   op->refuse_objects->n_id, msg);
     case GABION__OP__BODY_CLAIM_OBJECT:
-        return check(op->claim_object->number > 0 &&
-                         op->claim_object->number >> OBJECT_SHARD_SHIFT == 0,
-                     msg, "an object of a number that there is not");
+        return REQUIRE(op->claim_object->number > 0 &&
+                           op->claim_object->number >> OBJECT_SHARD_SHIFT == 0,
+                       msg, "object number %" PRIu64 " is out of range",
+                       op->claim_object->number);
     case GABION__OP__BODY_MOVE_EXTENTS:
         return validate_move(op->move_extents, msg);
     case GABION__OP__BODY_SETTLE_FILES:
@@ -594,8 +610,8 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     }
 }
 
-/* Ops that the session has given up; some may be younger than this one, which
- * is then sent again. */
+/* The ops that the session has abandoned. If `op` is a retry, some of them may
+ * be newer than it. */
 static int validate_given_up(const Gabion__Op *op, struct errmsg *msg)
 {
     bool is_good = op->n_given_up <= OP_GIVEN_UP_MAX;
@@ -604,25 +620,26 @@ static int validate_given_up(const Gabion__Op *op, struct errmsg *msg)
         is_good = op->given_up[i] > 0 && op->given_up[i] <= INT64_MAX &&
                   op->given_up[i] != op->sequence;
     }
-    return check(is_good, msg, "an op that gives up what it cannot");
+    return REQUIRE(is_good, msg, "invalid list of abandoned ops");
 }
 
 int validate_op(const Gabion__Op *op, struct errmsg *msg)
 {
-    /* Whoever opens a session has none yet, and the shard needs no sequence
-     * for its own ops. */
+    /* OpenSession has no session yet, and a shard's own ops have no sequence
+     * number. */
     bool is_numbered =
         op->session != 0 && op->body_case != GABION__OP__BODY_OPEN_SESSION;
     int rc;
 
     if (is_numbered && (op->sequence == 0 || op->acked >= op->sequence)) {
-        errmsg_set(msg, "op %" PRIu64 " acknowledges %" PRIu64, op->sequence,
-                   op->acked);
-        return -EINVAL;
+        return INVALID(msg,
+                       "invalid sequence number %" PRIu64
+                       " with acknowledgement %" PRIu64,
+                       op->sequence, op->acked);
     }
     /* All members of the union are pointers. */
     if (op->body_case != GABION__OP__BODY__NOT_SET && op->create == NULL) {
-        return check(false, msg, "an op without a body");
+        return INVALID(msg, "op has no body");
     }
     if (op->n_given_up > 0 && validate_given_up(op, msg) != 0) {
         return -EINVAL;
@@ -640,13 +657,14 @@ int validate_submit(const Gabion__SubmitRequest *request, struct errmsg *msg)
             return rc;
         }
         if (validate_is_txn(request->op[i])) {
-            return check(false, msg, "an op that only shards make");
+            return INVALID(msg,
+                           "transaction ops are accepted only from shards");
         }
         if (i > 0 &&
             (request->op[i]->session != request->op[0]->session ||
              request->op[i]->sequence <= request->op[i - 1]->sequence)) {
-            return check(false, msg,
-                         "ops that are not of one session in ascending order");
+            return INVALID(msg,
+                           "ops are out of order or from different sessions");
         }
     }
     return 0;
@@ -658,8 +676,8 @@ int validate_term_check(const Gabion__TermCheckRequest *request,
                         struct errmsg *msg)
 {
     if (request->n_group > TERM_CHECK_GROUPS_MAX) {
-        errmsg_set(msg, "a term check of %zu groups", request->n_group);
-        return -EINVAL;
+        return INVALID(msg, "too many groups in a term check: %zu",
+                       request->n_group);
     }
     return 0;
 }
@@ -670,19 +688,18 @@ int validate_term_check_reply(const Gabion__TermCheckReply *reply,
 {
     size_t n = reply->error == 0 ? n_groups : 0;
 
-    if (reply->error < 0 || reply->error > ERRNO_MAX) {
-        errmsg_set(msg, "error %" PRId32, reply->error);
+    if (validate_errno(reply->error, msg) != 0) {
         return -EINVAL;
     }
     if (reply->n_replica != n || reply->n_term != n) {
-        errmsg_set(msg, "%zu replicas and %zu terms for %zu groups",
-                   reply->n_replica, reply->n_term, n);
-        return -EINVAL;
+        return INVALID(msg,
+                       "reply has %zu replicas and %zu terms for %zu groups",
+                       reply->n_replica, reply->n_term, n);
     }
     for (size_t i = 0; i < n; i++) {
         if (reply->term[i] > INT64_MAX ||
             (reply->replica[i] == 0 && reply->term[i] != 0)) {
-            return check(false, msg, "a term that no replica can have");
+            return INVALID(msg, "invalid Raft term %" PRIu64, reply->term[i]);
         }
     }
     return 0;

@@ -1,15 +1,10 @@
-/* What a shard lists of the names that lead from shard to shard. */
-#include <errno.h>
-#include <sys/stat.h>
-
+/* Validation of a shard's list of cross-shard directory entries. */
 #include "proto/validate_internal.h"
 
 /* Exactly a type, without permissions. */
 static bool is_type(uint32_t type)
 {
-    return type == S_IFREG || type == S_IFDIR || type == S_IFLNK ||
-           type == S_IFCHR || type == S_IFBLK || type == S_IFIFO ||
-           type == S_IFSOCK;
+    return validate_is_type(type) && (type & 07777u) == 0;
 }
 
 static bool is_name(const Gabion__CrossingName *name)
@@ -29,23 +24,23 @@ int validate_crossings(const Gabion__ListCrossingsReply *reply,
                        uint64_t after,
                        struct errmsg *msg)
 {
-    int rc = check(reply->error >= 0 && reply->error <= ERRNO_MAX, msg,
-                   "an error that is none");
+    int rc = validate_errno(reply->error, msg);
 
     for (size_t i = 0; rc == 0 && i < reply->n_name; i++) {
-        rc = check(is_name(reply->name[i]), msg, "a name out of range");
+        rc = REQUIRE(is_name(reply->name[i]), msg,
+                     "invalid cross-shard directory entry");
     }
     for (size_t i = 0; rc == 0 && i < reply->n_inode; i++) {
-        rc = check(is_inode(reply->inode[i]), msg, "an inode out of range");
-    }
-    for (size_t i = 0; rc == 0 && i < reply->n_busy; i++) {
-        rc = check(validate_is_inode(reply->busy[i]), msg,
-                   "an inode number out of range");
+        rc = REQUIRE(is_inode(reply->inode[i]), msg,
+                     "invalid cross-shard inode");
     }
     if (rc == 0) {
-        /* who asks for the rest would ask for ever */
-        rc = check(reply->next == 0 || reply->next > after, msg,
-                   "a listing that goes back");
+        rc = validate_inodes(reply->busy, reply->n_busy, msg);
+    }
+    if (rc == 0) {
+        /* Otherwise the caller would request the same page forever. */
+        rc = REQUIRE(reply->next == 0 || reply->next > after, msg,
+                     "listing cursor does not advance");
     }
     return rc;
 }

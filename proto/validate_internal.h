@@ -1,6 +1,7 @@
 /* Declarations shared by the files that implement proto/validate.h. */
 #pragma once
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -25,8 +26,11 @@
 #define SET_ATTR_POLICY  64u
 #define SET_ATTR_ALL     127u
 
-/* Return 0 if `is_right`, otherwise -EINVAL with `what` in `msg`. */
-MUST_CHECK int check(bool is_right, struct errmsg *msg, const char *what);
+/* Set `msg` from a format and its arguments, and evaluate to -EINVAL. */
+#define INVALID(msg, ...) (errmsg_set(msg, __VA_ARGS__), -EINVAL)
+
+/* Evaluate to 0 if `is_valid`, otherwise to INVALID(). */
+#define REQUIRE(is_valid, msg, ...) ((is_valid) ? 0 : INVALID(msg, __VA_ARGS__))
 
 MUST_CHECK int validate_set_map(const Gabion__SetMap *op, struct errmsg *msg);
 
@@ -36,18 +40,27 @@ MUST_CHECK int validate_settle(const Gabion__SettleObjects *op,
                                struct errmsg *msg);
 MUST_CHECK int validate_set_layout(const Gabion__SetLayout *op,
                                    struct errmsg *msg);
-MUST_CHECK int validate_refuse(const Gabion__RefuseObjects *op,
-                               struct errmsg *msg);
 
 /* Validation of parts of ops (validate.c). */
+MUST_CHECK int validate_errno(int64_t error, struct errmsg *msg);
 MUST_CHECK int validate_inode(uint64_t ino, struct errmsg *msg);
+MUST_CHECK int validate_inodes(const uint64_t *inos,
+                               size_t n_inos,
+                               struct errmsg *msg);
+MUST_CHECK int validate_object_ids(const ProtobufCBinaryData *ids,
+                                   size_t n_ids,
+                                   struct errmsg *msg);
 MUST_CHECK int validate_object_info(const Gabion__ObjectInfo *object,
                                     struct errmsg *msg);
 MUST_CHECK int validate_attr(const Gabion__Attr *attr, struct errmsg *msg);
 MUST_CHECK int validate_create(const Gabion__Create *op, struct errmsg *msg);
 bool validate_is_inode(uint64_t ino);
 bool validate_is_type(uint32_t mode); /* file type and permissions */
-bool validate_is_range(uint64_t offset, uint64_t length);
+
+/* Check that the range is not empty and ends within the largest file. */
+MUST_CHECK int validate_range(uint64_t offset,
+                              uint64_t length,
+                              struct errmsg *msg);
 
 /* Validation of cross-shard transaction ops (validate_txn.c). */
 bool validate_is_txn(const Gabion__Op *op);

@@ -29,31 +29,27 @@ static int validate_node(const Gabion__Node *node,
     char target[RPC_TARGET_SIZE_MAX];
 
     if (node->id == 0 || node->id > NODE_ID_MAX) {
-        errmsg_set(msg, "node id %" PRIu32 " is not in 1..%u", node->id,
-                   NODE_ID_MAX);
-        return -EINVAL;
+        return INVALID(msg, "node id %" PRIu32 " is not in 1..%u", node->id,
+                       NODE_ID_MAX);
     }
     if (has_id(ids, node->id)) {
-        errmsg_set(msg, "node %" PRIu32 " is there twice", node->id);
-        return -EINVAL;
+        return INVALID(msg, "duplicate node id %" PRIu32, node->id);
     }
     ids->bits[node->id / 8] =
         (uint8_t)(ids->bits[node->id / 8] | 1U << node->id % 8);
     if (node->weight == 0 || node->weight > WEIGHT_MAX) {
-        errmsg_set(msg, "the weight of node %" PRIu32 " is not in 1..%u",
-                   node->id, WEIGHT_MAX);
-        return -EINVAL;
+        return INVALID(msg, "the weight of node %" PRIu32 " is not in 1..%u",
+                       node->id, WEIGHT_MAX);
     }
     if (node->address == NULL || rpc_address_check_listen(node->address) != 0 ||
         rpc_address_target(node->address, target) != 0) {
-        errmsg_set(msg, "the address of node %" PRIu32 " is not host:port",
-                   node->id);
-        return -EINVAL;
+        return INVALID(msg, "the address of node %" PRIu32 " is not host:port",
+                       node->id);
     }
     return 0;
 }
 
-/* A data directory has one node. */
+/* No two nodes may share a data directory. */
 static int validate_incarnation(const Gabion__ClusterMap *map,
                                 size_t node_index,
                                 struct errmsg *msg)
@@ -62,11 +58,10 @@ static int validate_incarnation(const Gabion__ClusterMap *map,
 
     for (size_t i = 0; i < node_index && node->incarnation != 0; i++) {
         if (map->node[i]->incarnation == node->incarnation) {
-            errmsg_set(msg,
-                       "nodes %" PRIu32 " and %" PRIu32
-                       " have the same incarnation",
-                       map->node[i]->id, node->id);
-            return -EINVAL;
+            return INVALID(msg,
+                           "nodes %" PRIu32 " and %" PRIu32
+                           " have the same incarnation",
+                           map->node[i]->id, node->id);
         }
     }
     return 0;
@@ -76,8 +71,9 @@ static int validate_nodes(const Gabion__ClusterMap *map,
                           struct id_set *ret_ids,
                           struct errmsg *msg)
 {
-    int rc = check(map->n_node > 0 && map->n_node <= PLACEMENT_NODES_MAX, msg,
-                   "no nodes, or too many");
+    int rc = REQUIRE(map->n_node > 0 && map->n_node <= PLACEMENT_NODES_MAX, msg,
+                     "node count %zu is not in 1..%u", map->n_node,
+                     PLACEMENT_NODES_MAX);
 
     memset(ret_ids, 0, sizeof *ret_ids);
     for (size_t i = 0; i < map->n_node && rc == 0; i++) {
@@ -95,7 +91,7 @@ static int validate_policy(const Gabion__ClusterMap *map, struct errmsg *msg)
     int rc;
 
     if (policy == NULL) {
-        return check(false, msg, "the policy is missing");
+        return INVALID(msg, "the policy is missing");
     }
     rc = validate_coding(policy->k, policy->m, policy->unit, msg);
     if (rc != 0) {
@@ -103,16 +99,14 @@ static int validate_policy(const Gabion__ClusterMap *map, struct errmsg *msg)
     }
     if (policy->min_write < policy->k ||
         policy->min_write > policy->k + policy->m) {
-        errmsg_set(msg, "min_write is not in %" PRIu32 "..%" PRIu32, policy->k,
-                   policy->k + policy->m);
-        return -EINVAL;
+        return INVALID(msg, "min_write is not in %" PRIu32 "..%" PRIu32,
+                       policy->k, policy->k + policy->m);
     }
     if (policy->k + policy->m > map->n_node) {
-        errmsg_set(msg,
-                   "%" PRIu32 "+%" PRIu32 " blocks need as many nodes, there "
-                   "are %zu",
-                   policy->k, policy->m, map->n_node);
-        return -EINVAL;
+        return INVALID(msg,
+                       "the policy needs %" PRIu32 "+%" PRIu32
+                       " nodes, but the cluster has %zu",
+                       policy->k, policy->m, map->n_node);
     }
     return 0;
 }
@@ -122,24 +116,21 @@ static int validate_replicas(const Gabion__Shard *shard,
                              struct errmsg *msg)
 {
     if (shard->n_replica == 0 || shard->n_replica > REPLICAS_MAX) {
-        errmsg_set(msg, "shard %" PRIu32 " has no replicas, or more than %u",
-                   shard->id, REPLICAS_MAX);
-        return -EINVAL;
+        return INVALID(msg,
+                       "shard %" PRIu32 " has no replicas, or more than %u",
+                       shard->id, REPLICAS_MAX);
     }
     for (size_t i = 0; i < shard->n_replica; i++) {
         if (!has_id(ids, shard->replica[i])) {
-            errmsg_set(msg,
-                       "shard %" PRIu32 " is on node %" PRIu32
-                       ", which is not there",
-                       shard->id, shard->replica[i]);
-            return -EINVAL;
+            return INVALID(
+                msg, "shard %" PRIu32 " has a replica on unknown node %" PRIu32,
+                shard->id, shard->replica[i]);
         }
         for (size_t j = 0; j < i; j++) {
             if (shard->replica[j] == shard->replica[i]) {
-                errmsg_set(msg,
-                           "shard %" PRIu32 " is on node %" PRIu32 " twice",
-                           shard->id, shard->replica[i]);
-                return -EINVAL;
+                return INVALID(
+                    msg, "shard %" PRIu32 " has two replicas on node %" PRIu32,
+                    shard->id, shard->replica[i]);
             }
         }
     }
@@ -149,9 +140,10 @@ static int validate_replicas(const Gabion__Shard *shard,
 static int validate_replica_ids(const Gabion__Shard *shard, struct errmsg *msg)
 {
     if (shard->n_replica_id != 0 && shard->n_replica_id != shard->n_replica) {
-        errmsg_set(msg, "shard %" PRIu32 " has not an id for each replica",
-                   shard->id);
-        return -EINVAL;
+        return INVALID(msg,
+                       "shard %" PRIu32
+                       " has different numbers of replicas and replica ids",
+                       shard->id);
     }
     for (size_t i = 0; i < shard->n_replica_id; i++) {
         bool is_good = shard->replica_id[i] != 0;
@@ -160,11 +152,9 @@ static int validate_replica_ids(const Gabion__Shard *shard, struct errmsg *msg)
             is_good = is_good && shard->replica_id[j] != shard->replica_id[i];
         }
         if (!is_good) {
-            errmsg_set(msg,
-                       "a replica of shard %" PRIu32
-                       " has no id, or that of another one",
-                       shard->id);
-            return -EINVAL;
+            return INVALID(
+                msg, "shard %" PRIu32 " has a missing or duplicate replica id",
+                shard->id);
         }
     }
     return 0;
@@ -177,11 +167,14 @@ static int take_slots(const Gabion__Shard *shard,
 {
     if (shard->first_slot > shard->last_slot ||
         shard->last_slot >= METADATA_SLOTS) {
-        return check(false, msg, "metadata slots out of range");
+        return INVALID(msg, "the slots of shard %" PRIu32 " are out of range",
+                       shard->id);
     }
     for (uint32_t slot = shard->first_slot; slot <= shard->last_slot; slot++) {
         if (served[slot]) {
-            return check(false, msg, "a metadata slot is served twice");
+            return INVALID(
+                msg, "metadata slot %" PRIu32 " is assigned to two shards",
+                slot);
         }
         served[slot] = true;
     }
@@ -194,17 +187,20 @@ static int validate_shards(const Gabion__ClusterMap *map,
                            struct errmsg *msg)
 {
     bool served[METADATA_SLOTS] = { false };
-    int rc = check(map->n_shard > 0 && map->n_shard <= SHARDS_MAX, msg,
-                   "no shards, or too many");
+    int rc =
+        REQUIRE(map->n_shard > 0 && map->n_shard <= SHARDS_MAX, msg,
+                "shard count %zu is not in 1..%u", map->n_shard, SHARDS_MAX);
 
     if (rc == 0) {
-        rc = check(map->replicas <= REPLICAS_MAX &&
-                       (map->replicas == 0 || map->replicas % 2 == 1),
-                   msg, "not an odd number of replicas, or too many");
+        rc = REQUIRE(map->replicas <= REPLICAS_MAX &&
+                         (map->replicas == 0 || map->replicas % 2 == 1),
+                     msg,
+                     "replica count %" PRIu32 " is not an odd number up to %u",
+                     map->replicas, REPLICAS_MAX);
     }
     for (size_t i = 0; i < map->n_shard && rc == 0; i++) {
-        rc = check(map->shard[i]->id == i, msg,
-                   "the shards are not numbered from 0");
+        rc = REQUIRE(map->shard[i]->id == i, msg,
+                     "the shards are not numbered from 0");
         if (rc == 0) {
             rc = validate_replicas(map->shard[i], ids, msg);
         }
@@ -216,7 +212,8 @@ static int validate_shards(const Gabion__ClusterMap *map,
         }
     }
     for (size_t slot = 0; slot < METADATA_SLOTS && rc == 0; slot++) {
-        rc = check(served[slot], msg, "a metadata slot is not served");
+        rc = REQUIRE(served[slot], msg,
+                     "metadata slot %zu is not assigned to a shard", slot);
     }
     return rc;
 }
@@ -229,29 +226,31 @@ static int validate_placement(const Gabion__ClusterMap *map,
 
     if (width == 0 || width > PLACEMENT_WIDTH_MAX || width > map->n_node ||
         width < map->policy->k + map->policy->m) {
-        errmsg_set(msg, "placement lists of %" PRIu32 " nodes", width);
-        return -EINVAL;
+        return INVALID(msg, "invalid placement width %" PRIu32, width);
     }
     if (map->homes != 0 &&
         (map->homes < map->policy->k + map->policy->m || map->homes > width)) {
-        errmsg_set(msg, "%" PRIu32 " homes for each partition", map->homes);
-        return -EINVAL;
+        return INVALID(
+            msg, "invalid number of assigned nodes per partition: %" PRIu32,
+            map->homes);
     }
     if (map->n_placement != (size_t)PLACEMENT_PARTITIONS * width) {
-        return check(false, msg, "the placement is incomplete");
+        return INVALID(msg, "the placement table is incomplete");
     }
     for (size_t i = 0; i < map->n_placement; i++) {
         size_t first = i - i % width;
 
         if (!has_id(ids, map->placement[i])) {
-            errmsg_set(
-                msg, "the placement names node %" PRIu32 ", which is not there",
-                map->placement[i]);
-            return -EINVAL;
+            return INVALID(msg,
+                           "the placement table lists unknown node %" PRIu32,
+                           map->placement[i]);
         }
         for (size_t j = first; j < i; j++) {
             if (map->placement[j] == map->placement[i]) {
-                return check(false, msg, "the placement lists a node twice");
+                return INVALID(msg,
+                               "the placement table lists node %" PRIu32
+                               " twice in a partition",
+                               map->placement[i]);
             }
         }
     }
@@ -267,21 +266,22 @@ static int validate_confines(const Gabion__Client *client, struct errmsg *msg)
     if (confines == NULL) {
         return 0;
     }
-    return check(is_marked && confines->number > 0 &&
-                     confines->number <= MAP_CLIENTS_MAX &&
-                     confines->above < confines->number &&
-                     (confines->root == 0 || ino_realm(confines->root) != 0) &&
-                     confines->squash <= GABION__SQUASH__SQUASH_ALL,
-                 msg, "a client with impossible confines");
+    return REQUIRE(
+        is_marked && confines->number > 0 &&
+            confines->number <= MAP_CLIENTS_MAX &&
+            confines->above < confines->number &&
+            (confines->root == 0 || ino_realm(confines->root) != 0) &&
+            confines->squash <= GABION__SQUASH__SQUASH_ALL,
+        msg, "client '%s' has invalid restrictions", client->name);
 }
 
 int validate_limits(const Gabion__ClientLimits *limits, struct errmsg *msg)
 {
-    return check(
+    return REQUIRE(
         (limits->ops == 0 || limits->ops >= CLIENT_OPS_MIN) &&
             (limits->bytes == 0 || (limits->bytes >= CLIENT_BYTES_MIN &&
                                     limits->bytes <= CLIENT_BYTES_MAX)),
-        msg, "a client with impossible limits");
+        msg, "client rate limits are out of range");
 }
 
 static bool has_other_number(const Gabion__Client *client,
@@ -291,16 +291,18 @@ static bool has_other_number(const Gabion__Client *client,
            client->confines->number != other->confines->number;
 }
 
-/* Each has an id of its own, and of those with one name one is left at most. */
+/* Client ids are unique, and so are the names of clients that are not
+ * removed. */
 static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
 {
-    int rc = check(map->n_client <= MAP_CLIENTS_MAX, msg, "too many clients");
+    int rc = REQUIRE(map->n_client <= MAP_CLIENTS_MAX, msg,
+                     "more than %u clients", MAP_CLIENTS_MAX);
 
     for (size_t i = 0; i < map->n_client && rc == 0; i++) {
         const Gabion__Client *client = map->client[i];
 
-        rc = check(client->id != 0 && role_is_name(client->name), msg,
-                   "a client without an id or a name");
+        rc = REQUIRE(client->id != 0 && role_is_name(client->name), msg,
+                     "a client has no id or an invalid name");
         if (rc == 0) {
             rc = validate_confines(client, msg);
         }
@@ -310,11 +312,11 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
         for (size_t j = 0; j < i && rc == 0; j++) {
             const Gabion__Client *other = map->client[j];
 
-            rc = check(client->id != other->id &&
-                           has_other_number(client, other) &&
-                           (client->removed || other->removed ||
-                            strcmp(client->name, other->name) != 0),
-                       msg, "a client is there twice");
+            rc = REQUIRE(client->id != other->id &&
+                             has_other_number(client, other) &&
+                             (client->removed || other->removed ||
+                              strcmp(client->name, other->name) != 0),
+                         msg, "duplicate client '%s'", client->name);
         }
     }
     return rc;
@@ -329,7 +331,8 @@ static int validate_keys(const Gabion__ClusterMap *map, struct errmsg *msg)
 
         if (number < 1 || number > OBJECT_KEYS_MAX ||
             (seen & 1u << number) != 0 || map->key[i]->check == 0) {
-            return check(false, msg, "a key that is none, or is there twice");
+            return INVALID(msg, "invalid or duplicate encryption key %" PRIu32,
+                           number);
         }
         seen |= 1u << number;
     }
@@ -339,12 +342,13 @@ static int validate_keys(const Gabion__ClusterMap *map, struct errmsg *msg)
 int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)
 {
     struct id_set ids;
-    int rc = check(map->id != 0 && map->version != 0, msg,
-                   "a map without cluster id or version");
+    int rc = REQUIRE(map->id != 0 && map->version != 0, msg,
+                     "the cluster map has no cluster id or no version");
 
     if (rc == 0) {
-        rc = check(map->last_node <= UINT16_MAX, msg,
-                   "a node was removed whose id is out of range");
+        rc = REQUIRE(map->last_node <= UINT16_MAX, msg,
+                     "removed node id %" PRIu32 " is out of range",
+                     map->last_node);
     }
 
     if (rc == 0) {
@@ -375,13 +379,16 @@ int validate_set_map(const Gabion__SetMap *op, struct errmsg *msg)
     int rc;
 
     if (map == NULL) {
-        return check(false, msg, "a map that cannot be decoded");
+        return INVALID(msg, "cannot decode the cluster map");
     }
     rc = validate_cluster_map(map, msg);
     if (rc == 0) {
-        rc = check(op->version > 0 && op->version < INT64_MAX &&
-                       map->version == op->version + 1,
-                   msg, "a map that is not of the next version");
+        rc = REQUIRE(op->version > 0 && op->version < INT64_MAX &&
+                         map->version == op->version + 1,
+                     msg,
+                     "cluster map version %" PRIu64
+                     " does not follow version %" PRIu64,
+                     map->version, op->version);
     }
     gabion__cluster_map__free_unpacked(map, NULL);
     return rc;

@@ -1,13 +1,12 @@
-/* Names, and the bytes of files, stay in their realm (proto/ino.h). That is
- * what inode numbers and object ids are believed for by whoever serves a
- * confined client, so no mount may do otherwise, whatever it is allowed. */
-#include <errno.h>
+/* Directory entries and file data must stay in their realm (proto/ino.h). Nodes
+ * authorize confined clients by the realm in inode numbers and object ids, so
+ * this rule applies to every mount, whatever its permissions. */
 #include <sys/stat.h>
 
 #include "proto/ino.h"
 #include "proto/validate_internal.h"
 
-static bool is_one(uint64_t ino, uint64_t other)
+static bool is_same_realm(uint64_t ino, uint64_t other)
 {
     return ino_realm(ino) == ino_realm(other);
 }
@@ -42,27 +41,27 @@ static bool are_own_objects(const Gabion__CommitWrites *op)
 
 int validate_realms(const Gabion__Op *op, struct errmsg *msg)
 {
-    bool is_right = true;
+    bool is_valid = true;
 
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE: /* a directory may begin another realm */
-        is_right = is_one(op->create->ino, op->create->parent) ||
+        is_valid = is_same_realm(op->create->ino, op->create->parent) ||
                    S_ISDIR(op->create->mode);
         break;
     case GABION__OP__BODY_LINK:
-        is_right = is_one(op->link->ino, op->link->parent);
+        is_valid = is_same_realm(op->link->ino, op->link->parent);
         break;
     case GABION__OP__BODY_RENAME:
-        is_right = is_one(op->rename->parent, op->rename->new_parent);
+        is_valid = is_same_realm(op->rename->parent, op->rename->new_parent);
         break;
     case GABION__OP__BODY_CLONE:
-        is_right = is_one(op->clone->ino, op->clone->source);
+        is_valid = is_same_realm(op->clone->ino, op->clone->source);
         break;
     case GABION__OP__BODY_COMMIT_WRITES:
-        is_right = are_own_objects(op->commit_writes);
+        is_valid = are_own_objects(op->commit_writes);
         break;
     default:
         break;
     }
-    return check(is_right, msg, "an op that joins two realms");
+    return REQUIRE(is_valid, msg, "op crosses a realm boundary");
 }

@@ -1,4 +1,6 @@
-/* Form checks of what keeps blocks where they belong. */
+/* Validation of the messages for repairing, scrubbing and rewriting objects. */
+#include <inttypes.h>
+
 #include "common/object/ec.h"
 #include "common/object/objio.h"
 #include "proto/validate_internal.h"
@@ -13,8 +15,8 @@ int validate_stored_object(const Gabion__StoredObject *object,
         rc = validate_coding(object->k, object->m, object->unit, msg);
     }
     if (rc == 0) {
-        rc = check(object->size > 0 && object->size <= OBJECT_SIZE_MAX, msg,
-                   "an object of a size that there is not");
+        rc = REQUIRE(object->size > 0 && object->size <= OBJECT_SIZE_MAX, msg,
+                     "object size %" PRIu64 " is out of range", object->size);
     }
     ret_object->size = object->size;
     ret_object->k = object->k;
@@ -33,8 +35,9 @@ int validate_mark(const Gabion__MarkObjects *op, struct errmsg *msg)
     for (size_t i = 0; i < op->n_object && rc == 0; i++) {
         rc = validate_object_id(&op->object[i]->id, &id, msg);
         if (rc == 0) {
-            rc = check(op->object[i]->lacking <= EC_BLOCKS_MAX, msg,
-                       "an object that lacks more blocks than it can have");
+            rc = REQUIRE(op->object[i]->lacking <= EC_BLOCKS_MAX, msg,
+                         "missing-block count %" PRIu32 " is out of range",
+                         op->object[i]->lacking);
         }
     }
     return rc;
@@ -43,7 +46,8 @@ int validate_mark(const Gabion__MarkObjects *op, struct errmsg *msg)
 int validate_settle(const Gabion__SettleObjects *op, struct errmsg *msg)
 {
     struct object_id id;
-    int rc = check(op->layout != 0, msg, "objects at home under no layout");
+    int rc = REQUIRE(op->layout != 0, msg,
+                     "the layout of the repaired objects is 0");
 
     for (size_t i = 0; i < op->n_object && rc == 0; i++) {
         rc = validate_object_id(&op->object[i]->id, &id, msg);
@@ -53,18 +57,7 @@ int validate_settle(const Gabion__SettleObjects *op, struct errmsg *msg)
 
 int validate_set_layout(const Gabion__SetLayout *op, struct errmsg *msg)
 {
-    return check(op->pass != 0, msg, "a pass without a number");
-}
-
-int validate_refuse(const Gabion__RefuseObjects *op, struct errmsg *msg)
-{
-    struct object_id id;
-    int rc = 0;
-
-    for (size_t i = 0; i < op->n_id && rc == 0; i++) {
-        rc = validate_object_id(&op->id[i], &id, msg);
-    }
-    return rc;
+    return REQUIRE(op->pass != 0, msg, "the repair pass number is 0");
 }
 
 static int validate_piece(const Gabion__MovedPiece *piece,
@@ -74,48 +67,46 @@ static int validate_piece(const Gabion__MovedPiece *piece,
     int rc = validate_inode(piece->ino, msg);
 
     if (rc == 0) {
-        rc = check(validate_is_range(piece->offset, piece->length) &&
-                       piece->length <= OBJECT_SIZE_MAX,
-                   msg, "a piece outside of any file");
+        rc = validate_range(piece->offset, piece->length, msg);
     }
     return rc != 0
                ? rc
-               : check(piece->old < n_old &&
-                           piece->old_offset <= OBJECT_SIZE_MAX - piece->length,
-                       msg, "a piece outside of any object");
+               : REQUIRE(
+                     piece->old < n_old && piece->length <= OBJECT_SIZE_MAX &&
+                         piece->old_offset <= OBJECT_SIZE_MAX - piece->length,
+                     msg, "moved range exceeds its source object");
 }
 
 int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
 {
-    struct object_id id;
     uint64_t ino = 0;
-    uint64_t end = 0; /* of what came before in the file */
+    uint64_t end = 0; /* of the previous piece of the file */
     uint64_t size = 0;
     int rc;
 
     if (op->object == NULL) {
-        return check(false, msg, "a move to no object");
+        return INVALID(msg, "the target object is missing");
     }
     rc = validate_object_info(op->object, msg);
-    for (size_t i = 0; i < op->n_old && rc == 0; i++) {
-        rc = validate_object_id(&op->old[i], &id, msg);
+    if (rc == 0) {
+        rc = validate_object_ids(op->old, op->n_old, msg);
     }
     for (size_t i = 0; i < op->n_piece && rc == 0; i++) {
         const Gabion__MovedPiece *piece = op->piece[i];
 
         rc = validate_piece(piece, op->n_old, msg);
         if (rc == 0) {
-            rc = check(piece->ino > ino ||
-                           (piece->ino == ino && piece->offset >= end),
-                       msg, "pieces that overlap or go back");
+            rc = REQUIRE(piece->ino > ino ||
+                             (piece->ino == ino && piece->offset >= end),
+                         msg, "moved ranges overlap or are out of order");
         }
         ino = piece->ino;
         end = piece->offset + piece->length;
         size += piece->length;
     }
     return rc != 0 ? rc
-                   : check(size == op->object->size, msg,
-                           "pieces that do not make up the object");
+                   : REQUIRE(size == op->object->size, msg,
+                             "moved ranges do not add up to the object size");
 }
 
 int validate_settle_files(const Gabion__SettleFiles *op, struct errmsg *msg)
@@ -132,18 +123,21 @@ int validate_judge_request(const Gabion__JudgeObjectsRequest *request,
                            struct errmsg *msg)
 {
     struct object_id id;
-    int rc =
-        check(request->n_object > 0 && request->n_object <= JUDGED_OBJECTS_MAX,
-              msg, "not 1..1024 objects to be judged");
+    int rc = REQUIRE(request->n_object > 0 &&
+                         request->n_object <= JUDGED_OBJECTS_MAX,
+                     msg, "object count %zu is not in 1..%u", request->n_object,
+                     JUDGED_OBJECTS_MAX);
 
     for (size_t i = 0; i < request->n_object && rc == 0; i++) {
         const Gabion__HeldObject *object = request->object[i];
 
         rc = validate_object_id(&object->id, &id, msg);
         if (rc == 0) {
-            rc = check(object_id_shard(&id) == request->shard &&
-                           object->damaged <= EC_BLOCKS_MAX,
-                       msg, "an object of another shard, or damaged too often");
+            rc = REQUIRE(object_id_shard(&id) == request->shard &&
+                             object->damaged <= EC_BLOCKS_MAX,
+                         msg,
+                         "object belongs to another shard, or its "
+                         "damaged-block count is out of range");
         }
     }
     return rc;
@@ -153,13 +147,14 @@ int validate_judge_reply(const Gabion__JudgeObjectsReply *reply,
                          size_t n_objects,
                          struct errmsg *msg)
 {
-    int rc = check(reply->n_verdict == n_objects, msg,
-                   "not one verdict for each object");
+    int rc = REQUIRE(reply->n_verdict == n_objects, msg,
+                     "reply has %zu states for %zu objects", reply->n_verdict,
+                     n_objects);
 
     for (size_t i = 0; i < reply->n_verdict && rc == 0; i++) {
-        rc = check(reply->verdict[i] >= OBJECT_SETTLED &&
-                       reply->verdict[i] <= OBJECT_REFUSED,
-                   msg, "an unknown verdict");
+        rc = REQUIRE(reply->verdict[i] >= OBJECT_SETTLED &&
+                         reply->verdict[i] <= OBJECT_REFUSED,
+                     msg, "unknown object state %" PRIu32, reply->verdict[i]);
     }
     return rc;
 }

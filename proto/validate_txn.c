@@ -1,4 +1,4 @@
-/* Ops and requests between the shards. */
+/* Validation of the ops and requests of cross-shard transactions. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
@@ -9,11 +9,11 @@
 static int validate_new_inode(const Gabion__TxnInode *inode, struct errmsg *msg)
 {
     if (inode == NULL || inode->attr == NULL) {
-        return check(false, msg, "a step without its inode");
+        return INVALID(msg, "transaction step has no inode");
     }
     if (inode->access_acl.len > XATTR_VALUE_MAX ||
         inode->default_acl.len > XATTR_VALUE_MAX) {
-        return check(false, msg, "an ACL out of range");
+        return INVALID(msg, "ACL is too large");
     }
     return validate_attr(inode->attr, msg);
 }
@@ -23,30 +23,32 @@ static int validate_name_step(const Gabion__TxnStep *step, struct errmsg *msg)
     int rc = validate_name(&step->name, msg);
 
     if (rc == 0) {
-        rc = check(step->old_ino <= INT64_MAX && step->new_ino <= INT64_MAX,
-                   msg, "an inode number out of range");
+        rc = REQUIRE(step->old_ino <= INT64_MAX && step->new_ino <= INT64_MAX,
+                     msg, "inode number is out of range");
     }
     if (rc == 0) {
-        rc = check(step->new_ino == 0 || (validate_is_type(step->new_type) &&
-                                          (step->new_type & 07777u) == 0),
-                   msg, "an unknown type of file");
+        rc = REQUIRE(step->new_ino == 0 || (validate_is_type(step->new_type) &&
+                                            (step->new_type & 07777u) == 0),
+                     msg, "invalid file type %#o", step->new_type);
     }
-    return rc != 0 ? rc
-                   : check(step->refuse <= ERRNO_MAX, msg, "no such errno");
+    return rc != 0 ? rc : validate_errno(step->refuse, msg);
 }
 
 static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
 {
-    int rc = check(step->kind >= TXN_STEP_NAME && step->kind <= TXN_STEP_MOVES,
-                   msg, "a step of an unknown kind");
+    int rc =
+        REQUIRE(step->kind >= TXN_STEP_NAME && step->kind <= TXN_STEP_MOVES,
+                msg, "unknown transaction step kind %" PRIu32, step->kind);
 
     if (rc == 0) {
-        rc = check(step->place <= TXN_PLACES_MAX, msg, "no such place");
+        rc = REQUIRE(step->place <= TXN_PLACES_MAX, msg,
+                     "result index %" PRIu32 " is out of range", step->place);
     }
     if (rc == 0) {
-        rc = check(step->kind == TXN_STEP_MOVES ? step->ino == 0
-                                                : validate_is_inode(step->ino),
-                   msg, "an inode number out of range");
+        rc =
+            REQUIRE(step->kind == TXN_STEP_MOVES ? step->ino == 0
+                                                 : validate_is_inode(step->ino),
+                    msg, "inode number is out of range");
     }
     if (rc == 0 && step->kind == TXN_STEP_NAME) {
         rc = validate_name_step(step, msg);
@@ -55,11 +57,12 @@ static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
         rc = validate_new_inode(step->inode, msg);
     }
     if (rc == 0 && step->kind == TXN_STEP_INSERT) {
-        rc = check(step->inode->attr->ino == step->ino, msg,
-                   "a step for another inode");
+        rc = REQUIRE(step->inode->attr->ino == step->ino, msg,
+                     "transaction step has the attributes of another inode");
     }
     if (rc == 0 && step->kind == TXN_STEP_MOVE) {
-        rc = check(step->parent <= INT64_MAX, msg, "an impossible parent");
+        rc = REQUIRE(step->parent <= INT64_MAX, msg,
+                     "parent inode %" PRIu64 " is out of range", step->parent);
     }
     return rc;
 }
@@ -68,7 +71,8 @@ static int validate_steps(Gabion__TxnStep *const *steps,
                           size_t n_steps,
                           struct errmsg *msg)
 {
-    int rc = check(n_steps <= TXN_STEPS_MAX, msg, "too many steps");
+    int rc = REQUIRE(n_steps <= TXN_STEPS_MAX, msg,
+                     "too many transaction steps: %zu", n_steps);
 
     for (size_t i = 0; i < n_steps && rc == 0; i++) {
         rc = validate_step(steps[i], msg);
@@ -78,13 +82,13 @@ static int validate_steps(Gabion__TxnStep *const *steps,
 
 static int validate_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
 {
-    int rc = check(op->error <= ERRNO_MAX, msg, "no such errno");
+    int rc = validate_errno(op->error, msg);
 
     if (rc == 0) {
-        rc = check(op->error != 0 ||
-                       (op->n_shard >= 1 && op->n_shard <= TXN_PARTS_MAX &&
-                        op->last < op->n_shard),
-                   msg, "a transaction of an impossible number of parts");
+        rc = REQUIRE(op->error != 0 ||
+                         (op->n_shard >= 1 && op->n_shard <= TXN_PARTS_MAX &&
+                          op->last < op->n_shard),
+                     msg, "invalid number of transaction participants");
     }
     if (rc == 0) {
         rc = validate_steps(op->step, op->n_step, msg);
@@ -95,8 +99,9 @@ static int validate_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
 
 static int validate_part(uint64_t number, uint32_t part, struct errmsg *msg)
 {
-    return check(number > 0 && number <= INT64_MAX && part < TXN_PARTS_MAX, msg,
-                 "no such part of a transaction");
+    return REQUIRE(number > 0 && number <= INT64_MAX && part < TXN_PARTS_MAX,
+                   msg, "invalid transaction %" PRIu64 ", part %" PRIu32,
+                   number, part);
 }
 
 static int validate_prepare(const Gabion__TxnPrepare *op, struct errmsg *msg)
@@ -104,8 +109,9 @@ static int validate_prepare(const Gabion__TxnPrepare *op, struct errmsg *msg)
     int rc = validate_part(op->number, op->part, msg);
 
     if (rc == 0) {
-        rc = check(op->low <= op->number, msg,
-                   "a transaction below the mark that it brings");
+        rc = REQUIRE(op->low <= op->number, msg,
+                     "transaction %" PRIu64 " is below its low-water mark",
+                     op->number);
     }
     return rc != 0 ? rc : validate_steps(op->step, op->n_step, msg);
 }
@@ -115,12 +121,12 @@ static int validate_txn_commit(const Gabion__TxnCommit *op, struct errmsg *msg)
     int rc = validate_part(op->number, 0, msg);
 
     if (rc == 0) {
-        rc = check(op->n_attr == op->n_place && op->n_attr <= TXN_PLACES_MAX,
-                   msg, "results without their places");
+        rc = REQUIRE(op->n_attr == op->n_place && op->n_attr <= TXN_PLACES_MAX,
+                     msg, "invalid number of transaction results");
     }
     for (size_t i = 0; i < op->n_attr && rc == 0; i++) {
-        rc = check(op->place[i] >= 1 && op->place[i] <= TXN_PLACES_MAX, msg,
-                   "no such place");
+        rc = REQUIRE(op->place[i] >= 1 && op->place[i] <= TXN_PLACES_MAX, msg,
+                     "result index %" PRIu32 " is out of range", op->place[i]);
         if (rc == 0 && op->attr[i]->ino != 0) {
             rc = validate_attr(op->attr[i], msg);
         }
@@ -138,13 +144,13 @@ int validate_txn_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_TXN_COMMIT:
         return validate_txn_commit(op->txn_commit, msg);
     case GABION__OP__BODY_TXN_ABORT:
-        return check(op->txn_abort->error <= ERRNO_MAX, msg, "no such errno");
+        return validate_errno(op->txn_abort->error, msg);
     case GABION__OP__BODY_TXN_FINISH:
         return validate_part(op->txn_finish->number, op->txn_finish->part, msg);
     case GABION__OP__BODY_TXN_FORGET:
         return validate_part(op->txn_forget->number, 0, msg);
     default:
-        return check(false, msg, "an op of an unknown kind");
+        return INVALID(msg, "unknown op type %d", (int)op->body_case);
     }
 }
 
@@ -160,19 +166,21 @@ int validate_txn_request(const Gabion__TxnRequest *request, struct errmsg *msg)
 
     switch (request->body_case) {
     case GABION__TXN_REQUEST__BODY_OP:
-        rc = check(request->op != NULL && validate_is_txn(request->op), msg,
-                   "an op that is not between shards");
+        rc = REQUIRE(request->op != NULL && validate_is_txn(request->op), msg,
+                     "op is not a transaction op");
         return rc != 0 ? rc : validate_op(request->op, msg);
     case GABION__TXN_REQUEST__BODY_PEEK:
         if (request->peek == NULL || request->peek->ino > INT64_MAX) {
-            return check(false, msg, "an inode number out of range");
+            return INVALID(msg, "inode number is out of range");
         }
         return request->peek->name.len > 0
                    ? validate_name(&request->peek->name, msg)
                    : 0;
     case GABION__TXN_REQUEST__BODY_STATUS:
-        return check(request->status != NULL, msg, "a question about nothing");
+        return REQUIRE(request->status != NULL, msg,
+                       "transaction status request is empty");
     default:
-        return check(false, msg, "a request of an unknown kind");
+        return INVALID(msg, "unknown transaction request type %d",
+                       (int)request->body_case);
     }
 }

@@ -74,8 +74,8 @@ static int parse(FILE *stream,
     OPENSSL_cleanse(line, sizeof line);
     if (rc != 0) {
         errmsg_set(msg,
-                   "%s:%u: this is no key: each has a line of its own, with a "
-                   "number of 1..%u and %u hexadecimal digits",
+                   "%s:%u: invalid key: expected a unique number in 1..%u and "
+                   "%u hexadecimal digits",
                    path, n_lines, OBJECT_KEYS_MAX, 2 * CIPHER_KEY_SIZE);
     } else if (ferror(stream)) {
         errmsg_set(msg, "%s: cannot be read", path);
@@ -95,13 +95,15 @@ int key_file_read(const char *path,
     *ret_file = (struct key_file){ .newest = 0 };
     if (stream == NULL) {
         rc = -errno;
-        errmsg_set(msg, "%s: the keys of encrypted data cannot be read: %s",
-                   path, err_text(rc));
+        errmsg_set(msg, "%s: cannot read the data encryption keys: %s", path,
+                   err_text(rc));
         return rc;
     }
     (void)setvbuf(stream, NULL, _IONBF, 0); /* leaves no copy in a buffer */
     if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
-        errmsg_set(msg, "%s: everybody can read this secret: chmod 600 %s",
+        errmsg_set(msg,
+                   "%s: the file holds a secret but is accessible to all "
+                   "users: run chmod 600 %s",
                    path, path);
         rc = -EACCES;
     }
@@ -184,9 +186,10 @@ static int check_old(const char *path, const char *text, struct errmsg *msg)
         rc = parse_text(text, path, &new, msg);
     }
     if (rc == 0 && !has_all(&new, &old)) {
-        errmsg_set(
-            msg, "%s has other keys, which may be the only copy: move it away",
-            path);
+        errmsg_set(msg,
+                   "%s contains different keys and may be their only copy: "
+                   "move it elsewhere first",
+                   path);
         rc = -EEXIST;
     }
     key_file_clear(&old);

@@ -1,8 +1,9 @@
 /* Making an object's blocks durable.
  *
- * Every node that took blocks is asked to sync. If it is the same process that
- * took them, they are durable then. If it has started anew since, each block is
- * asked for: what it still has is durable, for SYNC covers all that it has. */
+ * SYNC is sent to every node that stored blocks. If the node has not restarted
+ * since the puts, that makes the blocks durable. If it has, each block is
+ * requested: those that still exist are durable, because SYNC covers everything
+ * that the node has. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>

@@ -14,15 +14,15 @@
  * of successive prefixes are the shares of positions; a position of a round and
  * a round of a zone are chosen independently, so their shares multiply.
  *
- * 1. keep    entries that still are nodes and obey the rule
+ * 1. keep    entries that are still nodes and obey the rule
  * 2. fill    the gaps, drawing from an urn of what each node has yet to get
  * 3. settle  entries of nodes above their share go to nodes below it
  *
- * In a table that was there before an entry is data that must move: it changes
- * only for the sake of shares of all positions together. A node of the old list
- * takes another position of that list only if no other node can: its block of
- * the old position would be where readers search last, and where mounts of
- * older releases do not search at all. */
+ * In an existing table, changing an entry moves data, so entries change only to
+ * correct the shares of all positions together. A node of the old list takes
+ * another position in that list only if no other node can: its block of the old
+ * position would be where readers search last, and where mounts of older
+ * releases do not search at all. */
 #include "common/object/placement_plan.h"
 
 #include <assert.h>

@@ -48,8 +48,8 @@ int policy_parse(const char *text,
     }
     if (rc != 0) {
         errmsg_set(msg,
-                   "'%s' is neither ec:K+M (K 1..%u, M 0..%u) nor copies:N "
-                   "(N 1..%u)",
+                   "invalid policy '%s': expected ec:K+M (K 1..%u, M 0..%u) or "
+                   "copies:N (N 1..%u)",
                    text, EC_K_MAX, EC_M_MAX, EC_M_MAX + 1);
         return -EINVAL;
     }
@@ -70,7 +70,9 @@ int policy_parse_choice(const char *text,
     *ret_is_encrypted = text[length] != '\0';
     if (length >= sizeof coding ||
         (*ret_is_encrypted && strcmp(text + length, SUFFIX) != 0)) {
-        errmsg_set(msg, "'%s' is no policy: only " SUFFIX " may follow", text);
+        errmsg_set(msg,
+                   "invalid policy '%s': the only allowed suffix is " SUFFIX,
+                   text);
         return -EINVAL;
     }
     memcpy(coding, text, length);

@@ -10,12 +10,12 @@
 
 #include "common/tls/identity.h"
 
-/* Errors: -EINVAL it is none of ours */
+/* Errors: -EINVAL the URI is not a role */
 static int parse_uri(const grpc_auth_property *uri, struct role *ret_role)
 {
     size_t n = strlen(IDENTITY_URI_PREFIX);
 
-    /* What has a NUL inside is not what it seems. */
+    /* An embedded NUL would hide the rest of the URI. */
     if (strlen(uri->value) != uri->value_length ||
         strncmp(uri->value, IDENTITY_URI_PREFIX, n) != 0) {
         return -EINVAL;

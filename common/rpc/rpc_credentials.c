@@ -12,8 +12,8 @@
 struct rpc_badge {
     bool is_for_anybody;
     pthread_mutex_t lock;      /* guards what follows */
-    struct identity *identity; /* counted; NULL: plain text, for ever */
-    bool is_news;              /* gRPC does not have it yet */
+    struct identity *identity; /* counted; NULL: always plain text */
+    bool is_changed;           /* gRPC does not have it yet */
 };
 
 /* ---------------------------------------------------------------- channels */
@@ -53,7 +53,7 @@ int rpc_badge_new(struct identity *identity,
     (void)pthread_mutex_init(&badge->lock, NULL);
     badge->is_for_anybody = is_for_anybody;
     badge->identity = identity_ref(identity);
-    badge->is_news = true;
+    badge->is_changed = true;
     *ret_badge = badge;
     return 0;
 }
@@ -79,13 +79,13 @@ void rpc_badge_change(struct rpc_badge *badge, struct identity *identity)
     (void)pthread_mutex_lock(&badge->lock);
     old = badge->identity;
     badge->identity = identity_ref(identity);
-    badge->is_news = true;
+    badge->is_changed = true;
     (void)pthread_mutex_unlock(&badge->lock);
     identity_unref(old);
 }
 
-/* Who is called by somebody who knows no more than a fingerprint of the
- * authority shows its certificate, too. NULL: out of memory. */
+/* A server for anonymous callers also sends the authority's certificate,
+ * because they know only its fingerprint. Returns NULL when out of memory. */
 static grpc_ssl_server_certificate_config *make_config(
     const struct rpc_badge *badge)
 {
@@ -106,8 +106,8 @@ static grpc_ssl_server_certificate_config *make_config(
     return config;
 }
 
-/* As grpc_ssl_server_certificate_config_callback: before each handshake. */
-static grpc_ssl_certificate_config_reload_status show_badge(
+/* A grpc_ssl_server_certificate_config_callback; runs before each handshake. */
+static grpc_ssl_certificate_config_reload_status fetch_config(
     void *context,
     grpc_ssl_server_certificate_config **ret_config)
 {
@@ -116,9 +116,9 @@ static grpc_ssl_certificate_config_reload_status show_badge(
         GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
 
     (void)pthread_mutex_lock(&badge->lock);
-    if (badge->is_news) {
+    if (badge->is_changed) {
         *ret_config = make_config(badge);
-        badge->is_news = *ret_config == NULL;
+        badge->is_changed = *ret_config == NULL;
         status = *ret_config != NULL ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW
                                      : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_FAIL;
     }
@@ -134,9 +134,9 @@ int rpc_credentials_server(struct rpc_badge *badge,
     if (badge->identity == NULL) {
         if (!rpc_address_is_loopback(listen)) {
             errmsg_set(msg,
-                       "cannot listen at %s without an identity: whoever "
-                       "reaches it could read and change everything. Give "
-                       "`identity`, or listen at 127.0.0.1",
+                       "cannot listen on %s without an identity: all data "
+                       "would be accessible without authentication. Set "
+                       "'identity', or listen on 127.0.0.1",
                        listen);
             return -EPERM;
         }
@@ -148,6 +148,6 @@ int rpc_credentials_server(struct rpc_badge *badge,
             badge->is_for_anybody
                 ? GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE
                 : GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY,
-            show_badge, badge));
+            fetch_config, badge));
     return 0;
 }

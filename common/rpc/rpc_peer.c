@@ -42,7 +42,7 @@ static int open_channels(const struct identity *identity,
     return channels != NULL ? 0 : -ENOMEM;
 }
 
-/* Whether both are connected; if not, they try. */
+/* Whether both channels are connected. Those that are not start connecting. */
 static bool are_connected(const struct rpc_channels *channels)
 {
     bool is_ready = true;
@@ -148,7 +148,8 @@ const char *rpc_peer_address(const struct rpc_peer *peer)
     return peer->address;
 }
 
-/* A missed deadline says nothing about the connection: keepalive tells. */
+/* A missed deadline does not mean that the peer is down: keepalive detects
+ * that. */
 void rpc_peer_note(struct rpc_peer *peer, grpc_status_code status)
 {
     if (status == GRPC_STATUS_UNAVAILABLE) {

@@ -1,14 +1,14 @@
-/* A request's life; all steps but the handler's run on the poller that owns the
- * completion queue, so that the pollers share nothing:
+/* The life cycle of a request. All steps but the handler's run on the poller
+ * that owns the completion queue, so the pollers share no state:
  *
  *   arm ──▶ ARMED ──call arrives──▶ SERVING ──rpc_reply, rpc_refuse──▶ ANSWERED
  *              ▲              (decoded, with its handler)                 │
  *              └───────── recycle ◀──── batch completed ◀─────────────────┘
  *
  * Each poller keeps `armed_max` requests armed for each method, until
- * SERVING_MAX of the method are in service: further calls then wait inside
- * gRPC with their messages, of each connection as many as it may have streams.
- * One more, of no method, is armed for calls that name none of ours. */
+ * SERVING_MAX requests of the method are being served. Further calls then wait
+ * inside gRPC, up to the stream limit of each connection. One more request is
+ * armed for calls to unknown methods. */
 #include "common/rpc/rpc_request.h"
 
 #include <assert.h>
@@ -215,7 +215,7 @@ void rpc_reply(struct rpc_request *request,
     } else {
         request->sent = NULL;
         start_answer(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
-                     "the answer is too long");
+                     "the reply is too large");
     }
 }
 
@@ -314,7 +314,7 @@ static void serve(struct rpc_request *request)
         /* gRPC's own limit is that of streams. */
         count_call(request, -EMSGSIZE);
         start_answer(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
-                     "the request is too long");
+                     "the request is too large");
         return;
     }
     request->received = NULL;

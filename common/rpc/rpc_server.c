@@ -93,7 +93,7 @@ int rpc_server_admit(const struct rpc_server *server,
         return 0;
     }
     if (rpc_caller_find(call, &caller) != 0) {
-        errmsg_set(why, "the certificate does not say who this is");
+        errmsg_set(why, "the client certificate has no Gabion role");
         return -EACCES;
     }
     return guard->admit(guard->context, &caller, method, why);
@@ -252,13 +252,14 @@ int rpc_server_new_guarded(const struct rpc_guard *guard,
     int rc = rpc_address_check_listen(listen);
 
     if (rc != 0 || n_pollers == 0) {
-        errmsg_set(msg, "cannot listen at %s: %s", listen,
-                   rc != 0 ? "not an address like host:port" : "no pollers");
+        errmsg_set(msg, "cannot listen on %s: %s", listen,
+                   rc != 0 ? "invalid address, expected host:port"
+                           : "no pollers");
         return -EINVAL;
     }
     server = alloc_server(n_pollers);
     if (server == NULL) {
-        errmsg_set(msg, "cannot listen at %s: out of memory", listen);
+        errmsg_set(msg, "cannot listen on %s: out of memory", listen);
         return -ENOMEM;
     }
     server->guard = *guard;
@@ -279,7 +280,7 @@ int rpc_server_new_guarded(const struct rpc_guard *guard,
         rc = register_methods(server);
     }
     if (rc != 0) {
-        errmsg_set(msg, "cannot listen at %s: %s", listen, err_text(rc));
+        errmsg_set(msg, "cannot listen on %s: %s", listen, err_text(rc));
     } else {
         rc = bind_port(server, listen, msg);
     }

@@ -1,11 +1,11 @@
-/* A stream's life, all of it on the poller of its completion queue:
+/* The life cycle of a stream, which runs on the poller of its completion queue:
  *
  *   arm ──▶ ARMED ──opened──▶ OPEN ──frame refused, client's end──▶ ENDED
  *                              │ ▲                                    │
  *                    received ─▼ │ frame accepted: receive    status is sent
  *                              frame()
  *
- * An open stream has up to three batches under way: `close` from the start,
+ * An open stream has up to three batches in flight: `close` from the start,
  * which gRPC completes when the call is over; `receive`, one at a time; and
  * `end`, which sends the status. When none is left the stream is freed. */
 #include "common/rpc/rpc_server_stream.h"

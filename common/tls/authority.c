@@ -20,12 +20,11 @@
 #define OWN_VALID_S (30 * YEAR_S)
 #define SERIAL_BITS 127
 
-/* Of keys that others have made: as P-256 and RSA with 3072 bits have it. */
+/* The minimum strength of a requester's key: that of P-256 or RSA-3072. */
 #define SECURITY_BITS_MIN 128
 
-#define CLOCK_SKEW_S                                         \
-    3600 /* a certificate is valid on clocks that are behind \
-          */
+/* Certificates are backdated, for clocks that are behind. */
+#define CLOCK_SKEW_S 3600
 
 struct authority {
     struct pem_file file; /* owned */
@@ -58,7 +57,7 @@ static int set_name(X509_NAME *name, const char *text)
                : -ENOMEM;
 }
 
-/* `issuer` is the certificate itself for one that stands for itself. */
+/* For a self-signed certificate, `issuer` is the certificate itself. */
 static int add_extension(X509 *certificate,
                          X509 *issuer,
                          int nid,
@@ -78,7 +77,7 @@ static int add_extension(X509 *certificate,
     return rc;
 }
 
-/* All that certificates of authorities and of others have in common. */
+/* Set the fields that CA and leaf certificates have in common. */
 static int fill(X509 *certificate,
                 const char *name,
                 EVP_PKEY *key,
@@ -159,7 +158,7 @@ static int make_certificate(const struct authority *authority,
 
 /* ------------------------------------------------------------------- files */
 
-/* The parts as text, `issuer` only if not NULL. */
+/* Format the parts as PEM text. `issuer` may be NULL. */
 static int print(X509 *certificate,
                  const EVP_PKEY *key,
                  X509 *issuer,
@@ -182,7 +181,7 @@ static int print(X509 *certificate,
     return *ret_pem != NULL ? 0 : -ENOMEM;
 }
 
-/* The end of making a file: `rc` is how its certificate has come out. */
+/* Write the file if `rc`, the result of creating its certificate, is 0. */
 static int write_file(const char *path,
                       int rc,
                       X509 *certificate,
@@ -201,7 +200,7 @@ static int write_file(const char *path,
         free(text);
     }
     if (rc != 0) {
-        errmsg_set(msg, "%s: cannot be made: %s", path, err_text(rc));
+        errmsg_set(msg, "%s: cannot be created: %s", path, err_text(rc));
     }
     ERR_clear_error();
     return rc;
@@ -241,8 +240,8 @@ int authority_issue(const struct authority *authority,
 
 /* ---------------------------------------------------------------- requests */
 
-/* Read a request, which may be anything; NULL: it is none, or whoever sends it
- * does not have the key. Its key is borrowed from it. */
+/* Parse an untrusted signing request. Returns NULL if it is malformed, its key
+ * is weak or its signature is wrong. `*ret_key` is borrowed from the result. */
 static X509_REQ *read_request(const char *text, EVP_PKEY **ret_key)
 {
     BIO *bio = BIO_new_mem_buf(text, -1);
@@ -309,7 +308,8 @@ int authority_fingerprint(const struct authority *authority,
                : -ENOMEM;
 }
 
-/* HMAC-SHA256 under the private key, which no signature can be taken for. */
+/* The result is an HMAC, so it cannot be mistaken for a signature by the
+ * key. */
 int authority_seal(const struct authority *authority,
                    const uint8_t *data,
                    size_t size,
@@ -348,7 +348,7 @@ int authority_load(const char *path,
     }
     rc = pem_file_read(path, &authority->file, msg);
     if (rc == 0 && X509_check_ca(authority->file.certificate) == 0) {
-        errmsg_set(msg, "%s: this is no authority's certificate", path);
+        errmsg_set(msg, "%s: not a CA certificate", path);
         rc = -EINVAL;
     }
     if (rc != 0) {

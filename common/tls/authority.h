@@ -67,8 +67,8 @@ MUST_CHECK int authority_fingerprint(
     const struct authority *authority,
     uint8_t digest[AUTHORITY_FINGERPRINT_SIZE]);
 
-/* Compute a "seal" of at most 32 bytes over `data`: an HMAC-SHA256 keyed with
- * the authority's private key. Errors: -ENOMEM */
+/* Compute a MAC of at most 32 bytes over `data`: an HMAC-SHA256 keyed with the
+ * authority's private key. Errors: -ENOMEM */
 MUST_CHECK int authority_seal(const struct authority *authority,
                               const uint8_t *data,
                               size_t size,

@@ -11,8 +11,8 @@
 
 #define TIMEOUT_S 5
 
-/* How often OpenSSL looks whether there is an answer. */
-#define NAP_MS 10
+/* How often OpenSSL polls for a reply. */
+#define POLL_MS 10
 
 /* The certificate of the chain that has the fingerprint, borrowed, or NULL. */
 static X509 *find_authority(STACK_OF(X509) * chain, const uint8_t *fingerprint)
@@ -30,7 +30,7 @@ static X509 *find_authority(STACK_OF(X509) * chain, const uint8_t *fingerprint)
     return NULL;
 }
 
-static int believe(X509 *authority, struct identity **ret_identity)
+static int trust(X509 *authority, struct identity **ret_identity)
 {
     BIO *text = BIO_new(BIO_s_mem());
     char *pem = NULL;
@@ -48,13 +48,13 @@ static int believe(X509 *authority, struct identity **ret_identity)
     return rc;
 }
 
-/* Shake hands over `bio`, which leads to the server, and look at what it shows.
- * Nothing is believed yet, and nothing is said. */
-static int meet(BIO *bio,
-                const char *address,
-                const uint8_t *fingerprint,
-                struct identity **ret_identity,
-                struct errmsg *msg)
+/* Perform a TLS handshake over `bio` and search the server's certificate chain.
+ * The server is not authenticated yet, and no data is sent. */
+static int handshake(BIO *bio,
+                     const char *address,
+                     const uint8_t *fingerprint,
+                     struct identity **ret_identity,
+                     struct errmsg *msg)
 {
     SSL *ssl = NULL;
     X509 *authority;
@@ -63,20 +63,22 @@ static int meet(BIO *bio,
     if (ssl == NULL || BIO_set_conn_hostname(bio, address) != 1) {
         return -ENOMEM;
     }
-    if (BIO_do_connect_retry(bio, TIMEOUT_S, NAP_MS) != 1) {
-        errmsg_set(msg, "%s does not answer, or not to whoever wants to join",
+    if (BIO_do_connect_retry(bio, TIMEOUT_S, POLL_MS) != 1) {
+        errmsg_set(msg,
+                   "cannot connect to %s: the node is unreachable or does not "
+                   "accept join requests",
                    address);
         return -EHOSTUNREACH;
     }
     authority = find_authority(SSL_get_peer_cert_chain(ssl), fingerprint);
     if (authority == NULL) {
         errmsg_set(msg,
-                   "%s is not of the cluster that has made the join token: its "
-                   "authority is another one",
+                   "%s belongs to another cluster: its certificate authority "
+                   "does not match the join token",
                    address);
         return -EACCES;
     }
-    return believe(authority, ret_identity);
+    return trust(authority, ret_identity);
 }
 
 int first_contact(const char *address,
@@ -96,7 +98,7 @@ int first_contact(const char *address,
         bio = BIO_new_ssl_connect(context);
     }
     if (bio != NULL) {
-        rc = meet(bio, address, fingerprint, ret_identity, msg);
+        rc = handshake(bio, address, fingerprint, ret_identity, msg);
     }
     BIO_free_all(bio);
     SSL_CTX_free(context);

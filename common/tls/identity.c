@@ -17,15 +17,15 @@ struct identity {
     unsigned n_refs; /* atomic */
     struct role role;
     int64_t made_s;    /* since the epoch */
-    int64_t expires_s; /* likewise */
+    int64_t expires_s; /* since the epoch */
     char *certificate; /* owned, as what follows */
     char *key;
     char *authorities;
 };
 
-/* Some threads of gRPC are never joined: they may be in a handshake, or have
- * OpenSSL's state to free, while the program ends. So OpenSSL must not be torn
- * down at exit(3), which only the first of all calls can tell it. */
+/* Some gRPC threads are never joined and may still use OpenSSL while the
+ * program exits. OpenSSL must therefore not clean up at exit(3), which can be
+ * requested only in the very first call to it. */
 __attribute__((constructor)) static void keep_openssl(void)
 {
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
@@ -33,7 +33,7 @@ __attribute__((constructor)) static void keep_openssl(void)
 
 /* ------------------------------------------------------------------ checks */
 
-/* The text of a URI of ours, or NULL. */
+/* The role in a "gabion:" URI, or NULL for any other name. */
 static const char *role_text(const GENERAL_NAME *name)
 {
     size_t n = strlen(IDENTITY_URI_PREFIX);
@@ -69,15 +69,15 @@ static int check_role(X509 *certificate,
 {
     if (find_role(certificate, ret_role) != 0) {
         errmsg_set(msg,
-                   "%s: the certificate has no role: a URI such as "
-                   "gabion:client/laptop among its alternative names",
+                   "%s: the certificate has no role: it needs a subject "
+                   "alternative name such as URI:gabion:client/laptop",
                    path);
         return -EINVAL;
     }
     if (ret_role->kind == ROLE_NODE &&
         X509_check_host(certificate, IDENTITY_HOST, 0, 0, NULL) != 1) {
         errmsg_set(msg,
-                   "%s: the certificate of a node needs the alternative name "
+                   "%s: a node certificate needs the subject alternative name "
                    "DNS:" IDENTITY_HOST,
                    path);
         return -EINVAL;
@@ -92,8 +92,11 @@ static int64_t to_seconds(const ASN1_TIME *time)
     return ASN1_TIME_to_tm(time, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
 }
 
-/* Say why the certificate does not hold; returns the errno for that. */
-static int complain(int error, const char *path, X509 *own, struct errmsg *msg)
+/* Describe a verification error in `msg`, and return its negative errno. */
+static int describe_error(int error,
+                          const char *path,
+                          X509 *own,
+                          struct errmsg *msg)
 {
     time_t end = (time_t)to_seconds(X509_get0_notAfter(own));
     struct tm tm;
@@ -101,18 +104,19 @@ static int complain(int error, const char *path, X509 *own, struct errmsg *msg)
 
     if (error == X509_V_ERR_CERT_HAS_EXPIRED) {
         (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end, &tm));
-        errmsg_set(msg, "%s: the certificate has expired, on %s", path, date);
+        errmsg_set(msg, "%s: the certificate has expired (valid until %s)",
+                   path, date);
         return -EKEYEXPIRED;
     }
     if (error == X509_V_ERR_CERT_NOT_YET_VALID) {
-        errmsg_set(msg,
-                   "%s: the certificate is not valid yet: is this machine's "
-                   "clock right?",
-                   path);
+        errmsg_set(
+            msg,
+            "%s: the certificate is not valid yet: check this machine's clock",
+            path);
     } else {
         errmsg_set(msg,
-                   "%s: the certificate does not come from an authority in the "
-                   "same file: %s",
+                   "%s: the certificate is not signed by a CA certificate in "
+                   "the same file: %s",
                    path, X509_verify_cert_error_string(error));
     }
     return -EINVAL;
@@ -137,8 +141,9 @@ static int check_signed(const struct pem_file *file,
     X509_STORE_CTX_free(check);
     X509_STORE_free(store);
     ERR_clear_error();
-    return error == X509_V_OK ? 0
-                              : complain(error, path, file->certificate, msg);
+    return error == X509_V_OK
+               ? 0
+               : describe_error(error, path, file->certificate, msg);
 }
 
 /* -------------------------------------------------------------------- life */
@@ -175,7 +180,7 @@ static int print_parts(struct identity *identity, const struct pem_file *file)
                : -ENOMEM;
 }
 
-/* What the file says, once it is checked. */
+/* Verify the file and copy its contents to `identity`. */
 static int fill(struct identity *identity,
                 const struct pem_file *file,
                 const char *path,

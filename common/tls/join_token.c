@@ -1,8 +1,8 @@
-/* As bytes, numbers most significant byte first, in base64 with "-_" (RFC 4648,
- * section 5):
+/* A token is the following bytes in URL-safe base64 (RFC 4648, section 5).
+ * Numbers are big-endian. The checksum detects copying mistakes.
  *
- *   1 version   2 node   8 made_ms   4 valid_s   32 fingerprint   16 seal
- *   3 checksum of all that, for whoever has missed a letter */
+ *   1 version  2 node  8 made_ms  4 valid_s  32 fingerprint  16 MAC  3 checksum
+ */
 #include "common/tls/join_token.h"
 
 #include <errno.h>
@@ -16,10 +16,10 @@
 
 #define VERSION     1u
 #define SIZE        66u
-#define SEALED_SIZE 47u /* what is before the seal */
-#define SUMMED_SIZE 63u /* what is before the checksum */
+#define SEALED_SIZE 47u /* the bytes before the MAC */
+#define SUMMED_SIZE 63u /* the bytes before the checksum */
 
-/* A token may come from a clock that is so far ahead. */
+/* How far the issuer's clock may be ahead. */
 #define CLOCK_SKEW_MS 300000
 
 static const char digits[] =
@@ -129,13 +129,14 @@ int join_token_parse(const char *text,
 
     if (!decode(text, bytes) || get(&end, SIZE - SUMMED_SIZE) != sum(bytes)) {
         errmsg_set(msg,
-                   "this is no join token, or not all of it: they have %d "
-                   "letters, digits and -_",
+                   "invalid or incomplete join token: expected %d characters "
+                   "(letters, digits, '-' and '_')",
                    JOIN_TOKEN_SIZE - 1);
         return -EINVAL;
     }
     if (get(&at, 1) != VERSION) {
-        errmsg_set(msg, "the join token is of another version of Gabion");
+        errmsg_set(msg,
+                   "the join token is from an incompatible version of Gabion");
         return -EINVAL;
     }
     token.node = (uint32_t)get(&at, 2);
@@ -145,7 +146,8 @@ int join_token_parse(const char *text,
     memcpy(token.seal, at + sizeof token.fingerprint, sizeof token.seal);
     if (token.node == 0 || token.made_ms < 0 || token.made_ms > INT64_MAX / 2 ||
         token.valid_s > JOIN_TOKEN_VALID_S_MAX) {
-        errmsg_set(msg, "the join token makes no sense");
+        errmsg_set(msg, "invalid join token: its node id or validity period is "
+                        "out of range");
         return -EINVAL;
     }
     *ret_token = token;
@@ -164,14 +166,14 @@ static int check_time(const struct join_token *token,
     if (now_ms >= end_ms) {
         (void)strftime(date, sizeof date, "%F %R UTC", gmtime_r(&end_s, &tm));
         errmsg_set(msg,
-                   "the join token has expired, on %s: make another by 'gabion "
-                   "node token %" PRIu32 "'",
+                   "the join token has expired (valid until %s): create a new "
+                   "one with 'gabion node token %" PRIu32 "'",
                    date, token->node);
         return -EKEYEXPIRED;
     }
     if (token->made_ms > now_ms + CLOCK_SKEW_MS) {
-        errmsg_set(msg, "the join token is from the future: are the clocks of "
-                        "both machines right?");
+        errmsg_set(msg, "the join token is not valid yet: check the clocks of "
+                        "both machines");
         return -EKEYEXPIRED;
     }
     return 0;
@@ -192,12 +194,13 @@ int join_token_check(const struct join_token *token,
     if (rc != 0) {
         return rc;
     }
-    /* In the same time wherever they differ. */
+    /* Compare in constant time. */
     for (size_t i = 0; i < sizeof seal; i++) {
         difference = (uint8_t)(difference | (seal[i] ^ token->seal[i]));
     }
     if (difference != 0) {
-        errmsg_set(msg, "the join token is none of this cluster's authority");
+        errmsg_set(msg, "the join token was not issued by this cluster's "
+                        "certificate authority");
         return -EACCES;
     }
     return check_time(token, now_ms, msg);

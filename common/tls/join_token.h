@@ -2,7 +2,7 @@
  * presents it to become a node.
  *
  * The cluster's authority (common/tls/authority.h) authenticates a token's
- * contents with a MAC (the "seal"). Issued tokens therefore need not be stored:
+ * contents with a MAC. Issued tokens therefore need not be stored:
  * any holder of the authority's key can verify one. The cluster enforces single
  * use (storaged/join/registrar.h): a token is valid only if it was created
  * after the last token that the node used. */
@@ -22,8 +22,8 @@ struct authority;
 #define JOIN_TOKEN_VALID_S_MAX 2592000u /* 30 days */
 
 /* The message for a token that is used or superseded; takes the node id. */
-#define JOIN_TOKEN_USED                                              \
-    "the join token has been used, or a later one: make another by " \
+#define JOIN_TOKEN_USED                                                  \
+    "the join token has been used or superseded: create a new one with " \
     "'gabion node token %" PRIu32 "'"
 
 struct join_token {

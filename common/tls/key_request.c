@@ -15,8 +15,7 @@ struct key_request {
     char *text;    /* owned */
 };
 
-/* Who it is for is up to the authority: the request says nothing but the key.
- */
+/* The request contains only the key: the authority chooses the subject. */
 static int print_request(struct key_request *request)
 {
     X509_REQ *draft = X509_REQ_new();
@@ -101,7 +100,7 @@ static char *print_identity(const struct key_request *request, const char *pem)
     return pem_take_text(text);
 }
 
-/* `*ret_text` is to be given to wipe(). */
+/* The caller releases `*ret_text` with wipe(). */
 static int combine(const struct key_request *request,
                    const char *pem,
                    char **ret_text,
@@ -110,8 +109,9 @@ static int combine(const struct key_request *request,
     int rc = check_certificate(request, pem);
 
     if (rc != 0) {
-        errmsg_set(msg, "the certificate that came is not for the key it was "
-                        "asked for");
+        errmsg_set(
+            msg,
+            "the issued certificate does not match the key of the request");
         return rc;
     }
     *ret_text = print_identity(request, pem);

@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
+
 int pem_no_password(char *buffer, /* NOLINT: its type is OpenSSL's */
                     int size,
                     int is_writing,
@@ -30,7 +32,9 @@ static int check_mode(BIO *file, const char *path, struct errmsg *msg)
 
     (void)BIO_get_fp(file, &stream);
     if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
-        errmsg_set(msg, "%s: everybody can read this secret: chmod 600 %s",
+        errmsg_set(msg,
+                   "%s: the file holds a secret but is accessible to all "
+                   "users: run chmod 600 %s",
                    path, path);
         return -EACCES;
     }
@@ -59,7 +63,7 @@ static int read_certificates(BIO *file, struct pem_file *pem)
     return 0;
 }
 
-static int read_all(BIO *file,
+static int read_pem(BIO *file,
                     const char *path,
                     struct pem_file *pem,
                     struct errmsg *msg)
@@ -73,14 +77,15 @@ static int read_all(BIO *file,
     pem->key = PEM_read_bio_PrivateKey(file, NULL, pem_no_password, NULL);
     ERR_clear_error();
     if (pem->certificate == NULL || pem->key == NULL) {
-        errmsg_set(msg, "%s: no %s in PEM format is there", path,
+        errmsg_set(msg, "%s: no %s in PEM format found", path,
                    pem->certificate == NULL ? "certificate"
-                                            : "key without a password");
+                                            : "unencrypted private key");
         return -EINVAL;
     }
     if (X509_check_private_key(pem->certificate, pem->key) != 1) {
         ERR_clear_error();
-        errmsg_set(msg, "%s: the key is not that of the first certificate",
+        errmsg_set(msg,
+                   "%s: the private key does not match the first certificate",
                    path);
         return -EINVAL;
     }
@@ -93,7 +98,7 @@ static int read_parts(BIO *file,
                       struct errmsg *msg)
 {
     struct pem_file pem = { NULL };
-    int rc = read_all(file, path, &pem, msg);
+    int rc = read_pem(file, path, &pem, msg);
 
     if (rc != 0) {
         pem_file_close(&pem);
@@ -150,13 +155,12 @@ void pem_file_close(struct pem_file *file)
 
 static int write_text(int fd, const char *text)
 {
-    size_t n = strlen(text);
+    int rc = fd_write_all(fd, text, strlen(text));
 
-    errno = EIO;
-    return write(fd, text, n) == (ssize_t)n && fsync(fd) == 0 ? 0 : -errno;
+    return rc == 0 && fsync(fd) != 0 ? -errno : rc;
 }
 
-/* Make a file that was not there. */
+/* Create a file that does not exist yet. */
 static int write_new(const char *path, const char *text)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -175,23 +179,7 @@ static int write_new(const char *path, const char *text)
     return rc;
 }
 
-/* Have the names in the directory of `path` survive. */
-static int sync_names(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char *dir =
-        slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-    int fd = dir != NULL ? open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    int rc = fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    free(dir);
-    return rc;
-}
-
-/* Have `draft` belong to whom the file `path` belongs to, if there is one. */
+/* Give `draft` the owner and mode of `path`, if that exists. */
 static int keep_owner(const char *path, const char *draft)
 {
     struct stat old;
@@ -205,9 +193,9 @@ static int keep_owner(const char *path, const char *draft)
                : -errno;
 }
 
-/* Have the draft for oneself, empty, until it is closed: several programs may
- * replace the same file. Another's that was cut short is taken over; one that
- * has got its name while this one waited is none any more. */
+/* Open and lock the temporary file, because several programs may replace the
+ * same file. A file left by a crashed program is reused. If the file was
+ * renamed while this call waited for the lock, a new one is opened. */
 static int open_draft(const char *draft, int *ret_fd)
 {
     struct stat opened;
@@ -272,7 +260,7 @@ int pem_file_write(const char *path, const char *text, bool replaces)
 {
     int rc = replaces ? replace(path, text) : write_new(path, text);
 
-    return rc == 0 ? sync_names(path) : rc;
+    return rc == 0 ? fd_sync_parent(path) : rc;
 }
 
 int pem_put_certificate(BIO *text, X509 *certificate)

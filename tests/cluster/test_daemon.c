@@ -298,7 +298,7 @@ static const struct {
 } bad_configs[] = {
     { "id=2\n", 1, "node 2 is not in" },
     { "id=1\ncolour=red\n", 1, "storaged.conf:6: unknown key 'colour'" },
-    { "id=1\nlisten=nowhere\n", 2, "cannot listen at nowhere" },
+    { "id=1\nlisten=nowhere\n", 2, "cannot listen on nowhere" },
     { "id=1\nlisten=192.0.2.1:7000\n", 2, "without an identity" },
 };
 

@@ -27,7 +27,7 @@ cluster up --nodes 4 --tls >/dev/null
 be_admin
 add_client laptop
 cluster mount "$mnt" "identity=$work/laptop.pem" >/dev/null
-expect_error "does not answer" join "$(make_token)" # nobody has the authority
+expect_error "does not accept join requests" join "$(make_token)" # nobody has the authority
 cluster stop 1
 echo "authority = $identities/authority.pem" >>"$work/cluster/node1/storaged.conf"
 cluster start 1
@@ -35,7 +35,7 @@ cluster start 1
 # Tokens that are good for nothing.
 expect_error "has no node 5" join "$(make_token)"
 "$build/ctl/gabion" cluster create "$work/other" 127.0.0.1 >/dev/null
-expect_error "is not of the cluster that has made the join token" \
+expect_error "does not match the join token" \
     join "$("$build/ctl/gabion" node token 5 --authority "$work/other/authority.pem")"
 
 # Keys that only this machine has stay.

@@ -65,7 +65,7 @@ expect_coding "4+2 4+2 1+2 1+2 2+1 2+1" \
 
 echo "refused"
 expect_error "ec:8+3 needs 11 nodes, but only 6 are usable" policy "$mnt/usual" ec:8+3
-expect_error "is neither ec:K+M" policy "$mnt/usual" ec:8
+expect_error "expected ec:K+M" policy "$mnt/usual" ec:8
 expect_error "Invalid argument" setfattr -n gabion.policy -v ec:8 "$mnt/usual"
 expect_error "No space left" setfattr -n gabion.policy -v copies:7 "$mnt/usual"
 expect_error "is not on a gabion mount" policy "$work"

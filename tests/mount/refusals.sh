@@ -68,7 +68,7 @@ audited 'connection .*no shared cipher' knock admin 10.77.0.3 TLSv1_2 "$work/adm
 echo "another authority"
 "$ctl" cluster create "$work/other" 10.77.0.1 >/dev/null
 cp "$work/other/admin.pem" "$work/stranger.pem"
-expect_error "of another cluster than this identity" as stranger "$ctl" status
+expect_error "the node belongs to another cluster" as stranger "$ctl" status
 audited 'connection .*certificate verify failed' knock stranger 10.77.0.2 TLSv1_3 "$work/stranger.pem"
 
 echo "expired"

@@ -127,9 +127,9 @@ static const struct {
       "given twice" },
     { "[paint]\ncolour=mauve\n", 2, "colour: 'mauve' is not a colour" },
     { "[paint]\nsize=much\n", 2, "size: Invalid argument" },
-    { "[paint]\nsize\n", 2, "neither [section]" },
-    { "[paint\ncolour=red\n", 1, "neither [section]" },
-    { "[paint]\nsize\ncolour=mauve\n", 2, "neither [section]" },
+    { "[paint]\nsize\n", 2, "expected [section]" },
+    { "[paint\ncolour=red\n", 1, "expected [section]" },
+    { "[paint]\nsize\ncolour=mauve\n", 2, "expected [section]" },
     { "[paint]\ncolour=mauve\nsize\n", 2, "not a colour" },
 };
 
@@ -170,7 +170,7 @@ START_TEST(a_line_that_is_too_long_is_refused_not_cut)
     memcpy(text, "[paint]\ncolour=", 15);
     text[sizeof text - 1] = '\0';
     ck_assert_int_eq(read_text(text, &seen, &msg), -EINVAL);
-    ck_assert_ptr_nonnull(strstr(msg.text, ":2: longer than"));
+    ck_assert_ptr_nonnull(strstr(msg.text, ":2: the line is longer"));
     ck_assert_str_eq(seen.text, "");
 }
 END_TEST

@@ -54,7 +54,7 @@ END_TEST
 
 START_TEST(a_node_that_is_down_is_not_called_a_missing_route)
 {
-    ck_assert_str_eq(err_text(-EHOSTUNREACH), "Node cannot be reached");
+    ck_assert_str_eq(err_text(-EHOSTUNREACH), "Node is unreachable");
 }
 END_TEST
 

@@ -99,7 +99,7 @@ START_TEST(a_foreign_address_is_diagnosed)
 
     ck_assert_int_eq(rpc_address_diagnose("192.0.2.1:7000", &msg),
                      -EADDRNOTAVAIL);
-    ck_assert_str_eq(msg.text, "cannot listen at 192.0.2.1:7000: Cannot assign "
+    ck_assert_str_eq(msg.text, "cannot listen on 192.0.2.1:7000: Cannot assign "
                                "requested address");
 }
 END_TEST

@@ -169,7 +169,7 @@ static const struct {
     { { "status" }, "give --cluster" },
     { { "policy" }, "a path on" },
     { { "policy", "/mnt", "-R" }, "needs a policy" },
-    { { "policy", "/mnt", "ec:8" }, "'ec:8' is neither" },
+    { { "policy", "/mnt", "ec:8" }, "invalid policy 'ec:8'" },
     { { "policy", "/mnt", "copies:2", "x" }, "'x'" },
     { { "status", "--metadata", "--cluster", "a:1" }, "'--metadata'" },
     { { "status", "--now", "--cluster", "a:1" }, "unknown" },

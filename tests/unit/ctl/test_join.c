@@ -161,7 +161,7 @@ START_TEST(a_token_of_somebody_else_is_refused)
     char token[JOIN_TOKEN_SIZE];
 
     make_token("other.pem", 2, token);
-    be_refused(token, -EACCES, "is not of the cluster");
+    be_refused(token, -EACCES, "belongs to another cluster");
     make_token("ours.pem", 3, token);
     be_refused(token, -ENOENT, "has no node 3");
 }

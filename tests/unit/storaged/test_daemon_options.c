@@ -190,7 +190,7 @@ static const struct {
     { "[node]\nlisten=\n", ":2: listen: host:port is missing" },
     { "[node]\nreserve=lots\n", ":2: reserve: 'lots'" },
     { "[node]\nreserve=9000000T\n", ":2: reserve:" },
-    { "[node]\nmetrics=yes\n", ":2: metrics: 'yes' is neither no nor like" },
+    { "[node]\nmetrics=yes\n", ":2: metrics: invalid address 'yes'" },
     { "[node]\nlog_level=loud\n", ":2: log_level: 'loud'" },
     { "[node]\ncolour=red\n", ":2: unknown key 'colour'" },
     { "[daemon]\nid=1\n", ":2: unknown section [daemon]" },

@@ -50,7 +50,7 @@ START_TEST(other_words_are_no_policy)
     uint32_t m;
 
     ck_assert_int_eq(policy_parse(bad[_i], &k, &m, &msg), -EINVAL);
-    ck_assert_ptr_nonnull(strstr(msg.text, "is neither ec:K+M"));
+    ck_assert_ptr_nonnull(strstr(msg.text, "expected ec:K+M"));
 }
 END_TEST
 

@@ -391,7 +391,7 @@ START_TEST(a_port_in_use_is_told)
     char expected[128];
 
     (void)snprintf(expected, sizeof expected,
-                   "cannot listen at %s: the port is in use by another program",
+                   "cannot listen on %s: the port is in use by another program",
                    world.address);
     ck_assert_int_eq(rpc_server_new(world.address, NULL, 0, 1, &second, &msg),
                      -EADDRINUSE);
@@ -418,7 +418,8 @@ START_TEST(bad_arguments_are_EINVAL)
     ck_assert_int_eq(rpc_server_new("nonsense", NULL, 0, 1, &server, &msg),
                      -EINVAL);
     ck_assert_str_eq(
-        msg.text, "cannot listen at nonsense: not an address like host:port");
+        msg.text,
+        "cannot listen on nonsense: invalid address, expected host:port");
     ck_assert_int_eq(rpc_server_new("127.0.0.1:0", NULL, 0, 0, &server, &msg),
                      -EINVAL);
     ck_assert_int_eq(rpc_server_new("127.0.0.1:0", twice, 2, 1, &server, &msg),

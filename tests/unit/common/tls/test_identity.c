@@ -112,13 +112,13 @@ START_TEST(an_identity_that_everybody_can_read_is_refused)
     const char *path = identity_issue("ours", "admin/ann", 60);
 
     ck_assert_int_eq(chmod(path, 0644), 0);
-    refuse(path, -EACCES, "everybody can read this secret");
+    refuse(path, -EACCES, "accessible to all users");
 }
 END_TEST
 
 START_TEST(an_authority_is_no_identity)
 {
-    refuse(identity_file("ours.pem"), -EINVAL, "does not come from");
+    refuse(identity_file("ours.pem"), -EINVAL, "is not signed by");
 }
 END_TEST
 
@@ -129,7 +129,7 @@ START_TEST(an_identity_is_no_authority)
     const char *path = identity_issue("ours", "node/1", 60);
 
     ck_assert_int_eq(authority_load(path, &authority, &msg), -EINVAL);
-    ck_assert_ptr_nonnull(strstr(msg.text, "no authority's certificate"));
+    ck_assert_ptr_nonnull(strstr(msg.text, "not a CA certificate"));
 }
 END_TEST
 
@@ -155,7 +155,7 @@ START_TEST(a_certificate_of_another_authority_is_refused)
     /* The last certificate is replaced. */
     refuse(compose("f=%s; sed -i '1,/END PRIVATE/!d' $f; cat %s >>$f", own,
                    identity_file("other.pem")),
-           -EINVAL, "does not come from an authority");
+           -EINVAL, "is not signed by a CA");
 }
 END_TEST
 
@@ -164,7 +164,7 @@ START_TEST(a_file_without_its_key_is_refused)
     const char *path = identity_issue("ours", "admin/ann", 60);
 
     refuse(compose("sed -i '/BEGIN PRIVATE/,/END PRIVATE/d' %s %s", path, ""),
-           -EINVAL, "no key without a password");
+           -EINVAL, "no unencrypted private key");
     refuse(identity_file("absent"), -ENOENT, "absent: ");
 }
 END_TEST

@@ -129,15 +129,15 @@ START_TEST(only_the_authority_makes_tokens)
     struct join_token token = make(text);
     struct join_token forged = token;
 
-    refuse(&token, other, NOW_MS, -EACCES, "none of this cluster's authority");
+    refuse(&token, other, NOW_MS, -EACCES, "not issued by this cluster");
     forged.node = 4;
-    refuse(&forged, ours, NOW_MS, -EACCES, "none of this cluster's authority");
+    refuse(&forged, ours, NOW_MS, -EACCES, "not issued by this cluster");
     forged = token;
     forged.valid_s *= 2;
-    refuse(&forged, ours, NOW_MS, -EACCES, "none of this cluster's authority");
+    refuse(&forged, ours, NOW_MS, -EACCES, "not issued by this cluster");
     forged = token;
     forged.made_ms++;
-    refuse(&forged, ours, NOW_MS, -EACCES, "none of this cluster's authority");
+    refuse(&forged, ours, NOW_MS, -EACCES, "not issued by this cluster");
 }
 END_TEST
 

@@ -255,7 +255,7 @@ START_TEST(what_cannot_be_checked_is_told)
     rpc_server_stop(server, 0);
     expect(list, 1, true, FSCK_INCOMPLETE,
            "{\"shards\":[{\"shard\":0,\"node\":2,\"checked\":false,\"error\":"
-           "\"Node cannot be reached\"}],\"between_shards\":{\"checked\":false,"
+           "\"Node is unreachable\"}],\"between_shards\":{\"checked\":false,"
            "\"error\":\"shard 0: no leader is reachable\"}}\n");
 }
 END_TEST

@@ -128,7 +128,7 @@ static void be_refused(struct rpc_client *rpc,
 START_TEST(an_identity_of_another_cluster_is_refused)
 {
     be_refused(connect_as(identity_issue("other", "admin/ann", DAY_S)), address,
-               "of another cluster");
+               "belongs to another cluster");
 }
 END_TEST
 
@@ -184,7 +184,7 @@ START_TEST(a_client_cannot_pose_as_a_node)
     ck_assert_int_eq(rpc_server_start(server), 0);
     (void)snprintf(seed, sizeof seed, "127.0.0.1:%d", rpc_server_port(server));
     be_refused(connect_as(identity_issue("ours", "admin/ann", DAY_S)), seed,
-               "does not answer as a Gabion node");
+               "cannot connect to");
     rpc_server_stop(server, 0);
     rpc_server_free(server);
     identity_unref(laptop);
