@@ -1,4 +1,4 @@
-/* Checking blocks where they lie, and remembering which are damaged. */
+/* Verifies stored blocks, and records in the index which are damaged. */
 #include <errno.h>
 #include <fcntl.h>
 
@@ -6,8 +6,7 @@
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* Let the kernel forget the bytes of a record, unless they are yet to be
- * written. */
+/* Drop the clean pages of a record from the page cache. */
 static void drop_cached(const struct segment *segment,
                         const struct index_row *row)
 {
@@ -47,13 +46,8 @@ static int mark(struct block_store *store,
     (void)pthread_mutex_lock(&store->index_lock);
     rc = index_tx_begin(store, &tx);
     if (rc == 0) {
-        rc = block_store_check_index(
-            store, block_index_mark_damaged(store->index, place, damage));
-        if (rc == 0) {
-            rc = index_tx_commit(&tx);
-        } else {
-            index_tx_abort(&tx);
-        }
+        rc = block_index_mark_damaged(store->index, place, damage);
+        rc = index_tx_end(&tx, block_store_check_index(store, rc));
     }
     (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
@@ -71,7 +65,7 @@ int block_store_mark_unreferenced(struct block_store *store,
     return mark(store, block->place, DAMAGE_UNREFERENCED);
 }
 
-int block_store_suspect(struct block_store *store, const struct block_key *key)
+int block_store_verify(struct block_store *store, const struct block_key *key)
 {
     struct block_info block;
     struct index_row row;

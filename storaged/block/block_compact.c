@@ -1,12 +1,12 @@
-/* Compaction. Erasing gives back whole pages only, so a page stays as long as
- * one live record touches it: of small blocks, many dead ones leave most of
- * their space behind. And a segment file stays for its last live block.
+/* Compaction. Erasing frees only whole pages, so one live record keeps its page
+ * allocated, and deleted small blocks leave most of their space in use. One
+ * live block also keeps its segment file in existence.
  *
- * Live blocks are copied to the end of the log, synced there, and then take the
- * place of the old ones in the index, which erases those (index_tx.h). All that
- * happens under the index lock: no deletion and no erasing comes between. A
- * crash anywhere leaves both copies in the log, and the scan takes the later
- * one if it is sound. */
+ * Live blocks are copied to the end of the log and synced. The copies then
+ * replace the old rows in the index, which erases the old records (index_tx.h).
+ * The index lock is held throughout, so no deletion can intervene. After a
+ * crash both copies are in the log, and recovery takes the later one if it is
+ * valid. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,29 +15,29 @@
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* Bytes that are moved at a time, and so while the index waits. */
+/* Limits of one step, which holds the index lock. */
 #define STEP_SIZE (4u << 20)
 #define STEP_ROWS 256u
 
-/* A segment is worth it when it takes twice the space of what lives in it and
- * this much more, or when less than a part of it lives. */
+/* A segment is compacted if it occupies twice the size of its live records plus
+ * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. */
 #define WASTE_MIN (256u << 10)
 #define LIVE_PART 16u
 
-/* Bytes of the records that live in a segment, with headers, about. */
+/* Approximate size of the live records of a segment, including headers. */
 static uint64_t live_size(const struct segment *segment)
 {
     return segment->live_bytes + segment->live_bytes / 1024 +
            segment->n_live * (RECORD_HEADER_MIN + RECORD_ALIGN / 2);
 }
 
-/* Bytes that compacting the segment gives back; 0: it is not worth it. */
+/* Bytes that compacting the segment would free; 0: it is not worthwhile. */
 static uint64_t gain_of(struct block_store *store, struct segment *segment)
 {
     uint64_t live = live_size(segment);
     uint64_t allocated;
 
-    if (!segment->quiet || segment->is_stuck || segment->n_live == 0) {
+    if (!segment->is_sealed || segment->is_stuck || segment->n_live == 0) {
         return 0;
     }
     allocated = segment_set_measure(&store->set, segment);
@@ -48,7 +48,7 @@ static uint64_t gain_of(struct block_store *store, struct segment *segment)
     return allocated > live ? allocated - live : 1;
 }
 
-/* The segment that gives back most; NULL: none. */
+/* Choose the segment with the greatest gain, or NULL. */
 static int choose_locked(struct block_store *store,
                          struct segment **ret_segment)
 {
@@ -75,8 +75,8 @@ static int choose_locked(struct block_store *store,
     return 0;
 }
 
-/* Append a copy of the block, whose key is claimed. `row` is then where it is.
- * Errors: -EBADMSG it cannot be read as it was written */
+/* Append a copy of a block whose key is claimed, and update `row` to the new
+ * place. Errors: -EBADMSG the block is damaged */
 static int copy_block(struct block_store *store,
                       struct index_row *row,
                       struct reservation *ret_reservation)
@@ -110,8 +110,8 @@ static int copy_block(struct block_store *store,
     return rc;
 }
 
-/* Bring a block to the end of the log, unless it has been put anew. Errors: as
- * copy_block() */
+/* Move a block to the end of the log, unless a put has replaced it.
+ * Errors: those of copy_block() */
 static int move_block(struct block_store *store,
                       const struct index_row *old,
                       uint64_t *bytes)
@@ -141,8 +141,8 @@ static int move_block(struct block_store *store,
     return rc;
 }
 
-/* Move blocks of a segment; `*ret_end`: there are no more in it. What is
- * damaged stays, until it is put again. */
+/* Move some blocks of a segment. `*ret_end` is set if no more remain. Damaged
+ * blocks stay until they are replaced or deleted. */
 static int move_some_locked(struct block_store *store,
                             uint64_t number,
                             bool *ret_end,
@@ -178,8 +178,8 @@ static int move_some_locked(struct block_store *store,
     return rc;
 }
 
-/* What has been copied takes the place of the old ones, once it is durable. */
-static int settle_locked(struct block_store *store)
+/* Sync the copies, then make them replace the originals. */
+static int commit_locked(struct block_store *store)
 {
     struct index_tx tx;
     int rc = block_store_sync(store);
@@ -187,7 +187,7 @@ static int settle_locked(struct block_store *store)
     if (rc == 0) {
         rc = index_tx_begin(store, &tx);
     }
-    return rc == 0 ? index_tx_commit(&tx) : rc;
+    return rc == 0 ? index_tx_end(&tx, 0) : rc;
 }
 
 static int compact_locked(struct block_store *store, uint64_t *ret_bytes)
@@ -204,9 +204,9 @@ static int compact_locked(struct block_store *store, uint64_t *ret_bytes)
         segment->is_stuck = true;
     }
     if (*ret_bytes > 0) {
-        int settle_rc = settle_locked(store);
+        int commit_rc = commit_locked(store);
 
-        rc = rc < 0 ? rc : settle_rc;
+        rc = rc < 0 ? rc : commit_rc;
     }
     return rc;
 }

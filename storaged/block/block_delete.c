@@ -9,7 +9,7 @@
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* Say in the log what is deleted. */
+/* Append a tombstone or a removal record to the log. */
 static int append_record(struct block_store *store,
                          enum record_type type,
                          const uint8_t *entries,
@@ -21,7 +21,7 @@ static int append_record(struct block_store *store,
     struct reservation reservation;
     int rc;
 
-    memcpy(&iov.iov_base, &entries, sizeof entries); /* it is only read */
+    memcpy(&iov.iov_base, &entries, sizeof entries); /* casts away const */
     checksum_compute(entries, length, record.checksums);
     rc = block_store_append(store, &record, &payload, &reservation);
     if (rc == 0) {
@@ -49,6 +49,22 @@ static int append_tombstone(struct block_store *store,
     return rc;
 }
 
+/* End a transaction that has removed `n_blocks` rows, and count them. */
+static int end_deletion(struct index_tx *tx,
+                        int rc,
+                        uint64_t n_blocks,
+                        uint64_t *ret_n_blocks)
+{
+    struct block_counts *counts = &tx->store->counts;
+
+    rc = index_tx_end(tx, rc);
+    if (rc == 0) {
+        (void)__atomic_add_fetch(&counts->deletes, n_blocks, __ATOMIC_RELAXED);
+        *ret_n_blocks = n_blocks;
+    }
+    return rc;
+}
+
 static int remove_rows_locked(struct block_store *store,
                               const struct object_id *objects,
                               size_t n_objects,
@@ -67,23 +83,13 @@ static int remove_rows_locked(struct block_store *store,
         rc = index_tx_remove_object(&tx, &objects[i], &n);
         n_blocks += n;
     }
-    if (rc < 0) {
-        index_tx_abort(&tx);
-        return rc;
-    }
-    rc = index_tx_commit(&tx);
-    if (rc == 0) {
-        (void)__atomic_add_fetch(&store->counts.deletes, n_blocks,
-                                 __ATOMIC_RELAXED);
-        *ret_n_blocks = n_blocks;
-    }
-    return rc;
+    return end_deletion(&tx, rc, n_blocks, ret_n_blocks);
 }
 
-/* Append the tombstone and remove the rows. No other transaction comes between:
- * it could tell the index to cover the tombstone before what that says is done,
- * and a start after a crash would not look at it. `*ret_is_full`: there was no
- * room for the tombstone. */
+/* Append the tombstone and remove the rows under one hold of the index lock. A
+ * transaction in between could advance `covered` past the tombstone, and
+ * recovery would then skip it. `*ret_is_full` is set if the disk had no space
+ * for the tombstone. */
 static int delete_locked(struct block_store *store,
                          const struct object_id *objects,
                          size_t n_objects,
@@ -98,8 +104,9 @@ static int delete_locked(struct block_store *store,
                : rc;
 }
 
-/* Without room for a tombstone the blocks go first: their space makes room. If
- * there is none even then, erased headers and the index must do. */
+/* On a full disk the blocks are erased first, to make space for the tombstone.
+ * If that is not enough, only the erased headers and the index record the
+ * deletion. */
 int block_store_delete_objects(struct block_store *store,
                                const struct object_id *objects,
                                size_t n_objects,
@@ -130,8 +137,7 @@ int block_store_delete_objects(struct block_store *store,
 
 /* ---------------------------------------------------------- single blocks */
 
-/* Name the places of those blocks that have not moved. A place whose segment is
- * not there any more needs no removal. */
+/* Log the places of the blocks, except those whose segment no longer exists. */
 static int append_removal(struct index_tx *tx,
                           const struct block_info *blocks,
                           size_t n)
@@ -162,9 +168,9 @@ static int append_removal(struct index_tx *tx,
     return rc;
 }
 
-/* The removal is appended within the transaction, which began before it: so the
- * index cannot cover it before it is carried out. Without room for it erased
- * headers and the index must do. */
+/* The transaction begins before the removal record is appended, so `covered`
+ * cannot pass the record before it is applied. On a full disk only the erased
+ * headers and the index record the deletion. */
 static int delete_blocks_locked(struct block_store *store,
                                 const struct block_info *blocks,
                                 size_t n,
@@ -185,17 +191,7 @@ static int delete_blocks_locked(struct block_store *store,
         rc = index_tx_remove_place(&tx, blocks[i].place, &found);
         n_blocks += found;
     }
-    if (rc < 0) {
-        index_tx_abort(&tx);
-        return rc;
-    }
-    rc = index_tx_commit(&tx);
-    if (rc == 0) {
-        (void)__atomic_add_fetch(&store->counts.deletes, n_blocks,
-                                 __ATOMIC_RELAXED);
-        *ret_n_blocks = n_blocks;
-    }
-    return rc;
+    return end_deletion(&tx, rc, n_blocks, ret_n_blocks);
 }
 
 int block_store_delete_blocks(struct block_store *store,
@@ -224,34 +220,34 @@ int block_store_delete_blocks(struct block_store *store,
 int block_store_delete_surplus(struct block_store *store,
                                const struct block_info *blocks,
                                size_t n,
-                               bool (*may)(void *context),
+                               bool (*is_allowed)(void *context),
                                void *context,
                                uint64_t *ret_n_blocks)
 {
     int rc = -EAGAIN;
 
     *ret_n_blocks = 0;
-    (void)pthread_rwlock_wrlock(&store->promises);
-    if (may(context)) {
+    (void)pthread_rwlock_wrlock(&store->placement_lock);
+    if (is_allowed(context)) {
         rc = block_store_delete_blocks(store, blocks, n, ret_n_blocks);
     }
-    (void)pthread_rwlock_unlock(&store->promises);
+    (void)pthread_rwlock_unlock(&store->placement_lock);
     return rc;
 }
 
 void block_store_hold(struct block_store *store)
 {
-    (void)pthread_rwlock_rdlock(&store->promises);
+    (void)pthread_rwlock_rdlock(&store->placement_lock);
 }
 
 void block_store_let_go(struct block_store *store)
 {
-    (void)pthread_rwlock_unlock(&store->promises);
+    (void)pthread_rwlock_unlock(&store->placement_lock);
 }
 
 /* --------------------------------------------------------- empty segments */
 
-/* Whether a segment is empty by what the last transaction has seen. */
+/* Whether any segment is empty as of the last transaction. */
 static bool has_empty_locked(struct block_store *store, int *ret_rc)
 {
     struct segment **segments;
@@ -264,13 +260,13 @@ static bool has_empty_locked(struct block_store *store, int *ret_rc)
         return false;
     }
     for (size_t i = 0; i < n && !found; i++) {
-        found = segments[i]->quiet && segments[i]->n_live == 0;
+        found = segments[i]->is_sealed && segments[i]->n_live == 0;
     }
     free(segments);
     return found;
 }
 
-/* Forget in the index, then unlink, what is empty and wholly covered. */
+/* Drop the empty, fully covered segments from the index, then unlink them. */
 static int remove_empty_locked(struct block_store *store)
 {
     struct index_tx tx;
@@ -286,19 +282,16 @@ static int remove_empty_locked(struct block_store *store)
     for (size_t i = 0; i < tx.n_segments && rc == 0; i++) {
         struct segment *segment = tx.segments[i];
 
-        if (segment->quiet && segment->n_live == 0 &&
-            segment->delta_live == 0 && segment->covered == segment->settled) {
+        if (segment->is_sealed && segment->n_live == 0 &&
+            segment->delta_live == 0 &&
+            segment->covered == segment->completed) {
             empty[n_empty++] = segment;
             rc = block_store_check_index(
                 store,
                 block_index_remove_segment(store->index, segment->number));
         }
     }
-    if (rc < 0) {
-        index_tx_abort(&tx);
-    } else {
-        rc = index_tx_commit(&tx);
-    }
+    rc = index_tx_end(&tx, rc);
     for (size_t i = 0; i < n_empty && rc == 0; i++) {
         log_debug("removing an empty segment segment=%" PRIx64,
                   empty[i]->number);

@@ -1,6 +1,5 @@
-/* Noticing that segments of a running store were removed, replaced or
- * truncated. The store then fails; opening it again finds out which blocks are
- * left. */
+/* Detects segments of an open store that were removed, replaced or truncated.
+ * The store then fails, and recovery determines which blocks are left. */
 #include <errno.h>
 
 #include "storaged/block/block_state.h"

@@ -7,7 +7,8 @@
 #include "common/log.h"
 #include "storaged/block/block_state.h"
 
-/* Find where a block lies, by asking those who know for sure. */
+/* Look up a block in the pending table and the index, bypassing the row cache.
+ */
 static int look_up_row(struct block_store *store,
                        const struct block_key *key,
                        struct index_row *ret_row)
@@ -76,9 +77,10 @@ static void report_damage(struct block_store *store,
     }
 }
 
-/* Read header and payload into `iov`: bytes read or a negative errno. Where
- * they do not lie together, the disk is to fetch both at the same time, so that
- * who must wait waits once: also when it is another thread that waits. */
+/* Read the header and the payload into `iov`. Returns the bytes read or a
+ * negative errno. If the two are not adjacent, readahead fetches them in
+ * parallel, so that this or a later blocking read waits for the disk only once.
+ */
 static ssize_t read_parts(struct block_store *store,
                           const struct segment *segment,
                           uint32_t offset,
@@ -108,7 +110,7 @@ static ssize_t read_parts(struct block_store *store,
     return n_data < 0 ? n_data : n + n_data;
 }
 
-/* Read what was asked of the block at `row`. */
+/* Read the planned range of the block at `row`. */
 static int read_piece(struct block_store *store,
                       const struct index_row *row,
                       int flags,
@@ -149,7 +151,7 @@ static int read_piece(struct block_store *store,
     return rc;
 }
 
-/* Widen what is asked for to whole units. */
+/* Widen the requested range to whole checksum units. */
 static int plan_piece(const struct index_row *row,
                       uint32_t offset,
                       uint32_t length,
@@ -226,7 +228,7 @@ static int get_once(struct block_store *store,
     return rc;
 }
 
-/* Without the index and the disk, and without explaining anything. */
+/* Read using only the row cache and the page cache. Any failure is -EAGAIN. */
 static int get_cached(struct block_store *store,
                       const struct block_key *key,
                       uint32_t offset,
@@ -242,11 +244,11 @@ static int get_cached(struct block_store *store,
     return 0;
 }
 
-static int get_waiting(struct block_store *store,
-                       const struct block_key *key,
-                       uint32_t offset,
-                       uint32_t length,
-                       struct block_piece *ret_piece)
+static int get_blocking(struct block_store *store,
+                        const struct block_key *key,
+                        uint32_t offset,
+                        uint32_t length,
+                        struct block_piece *ret_piece)
 {
     struct index_row row;
     int rc;
@@ -276,27 +278,11 @@ int block_store_get(struct block_store *store,
 
     (void)__atomic_add_fetch(&store->n_calls, 1, __ATOMIC_RELAXED);
     rc = cached ? get_cached(store, key, offset, length, ret_piece)
-                : get_waiting(store, key, offset, length, ret_piece);
+                : get_blocking(store, key, offset, length, ret_piece);
     if (rc == 0) {
         (void)__atomic_add_fetch(&store->counts.gets, 1, __ATOMIC_RELAXED);
         (void)__atomic_add_fetch(&store->counts.get_bytes, ret_piece->length,
                                  __ATOMIC_RELAXED);
     }
-    return rc;
-}
-
-int block_store_verify(struct block_store *store, const struct block_key *key)
-{
-    struct index_row row;
-    struct record record;
-    int rc;
-
-    do {
-        rc = find_row(store, key, &row);
-        if (rc == 0) {
-            rc = block_get_verify_row(store, &row, &record);
-            rc = rc < 0 ? block_get_explain(store, &row, rc) : 0;
-        }
-    } while (rc == -EAGAIN);
     return rc;
 }

@@ -8,10 +8,10 @@
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* Rows of the index that are looked at together. */
+/* Rows per index query. */
 #define ROWS 128u
 
-/* A walk over the blocks of one object that are here. */
+/* An iteration over the stored blocks of one object. */
 struct walk {
     struct block_store *store;        /* borrowed */
     const struct object_info *object; /* borrowed */
@@ -19,10 +19,10 @@ struct walk {
     void (*visit)(struct walk *walk, const struct block_key *key);
     uint32_t *counts;  /* borrowed: by index */
     uint64_t *stripes; /* borrowed: a bit for each */
-    uint32_t index;    /* that `stripes` is about */
+    uint32_t index;    /* the block index that `stripes` refers to */
 };
 
-/* The last key that a block of an earlier object can have. */
+/* The greatest key of any earlier object. */
 static struct block_key key_before(const struct object_id *object)
 {
     struct block_key key = { *object, UINT32_MAX, UINT32_MAX };
@@ -33,9 +33,9 @@ static struct block_key key_before(const struct object_id *object)
     return key;
 }
 
-/* Whether the row is a block that the object has, and all of it, sound as far
- * as anybody knows. */
-static bool is_whole(const struct walk *walk, const struct index_row *row)
+/* Whether the row is a block of the object, has the expected length and is not
+ * known to be damaged. */
+static bool is_usable(const struct walk *walk, const struct index_row *row)
 {
     const struct object_info *object = walk->object;
 
@@ -69,7 +69,7 @@ static int walk_object(struct walk *walk)
                 0) {
                 return 0;
             }
-            if (is_whole(walk, &rows[i])) {
+            if (is_usable(walk, &rows[i])) {
                 walk->visit(walk, &rows[i].key);
             }
         }
@@ -106,7 +106,7 @@ int block_held(struct block_store *store,
     return rc;
 }
 
-static void note_stripe(struct walk *walk, const struct block_key *key)
+static void mark_stripe(struct walk *walk, const struct block_key *key)
 {
     if (key->index == walk->index) {
         walk->stripes[key->stripe / 64] |= 1ull << key->stripe % 64;
@@ -120,7 +120,7 @@ int block_held_stripes(struct block_store *store,
 {
     struct walk walk = { .store = store,
                          .object = object,
-                         .visit = note_stripe,
+                         .visit = mark_stripe,
                          .stripes = ret_stripes,
                          .index = index };
     uint32_t n_stripes = stripe_count(object->size, object->k, object->unit);

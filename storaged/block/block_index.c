@@ -1,3 +1,5 @@
+/* The writing side of the block index: its schema, opening, and transactions.
+ */
 #include <assert.h>
 #include <endian.h>
 #include <errno.h>
@@ -8,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
+#include "common/hash_table.h"
 #include "storaged/block/block_index_internal.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
@@ -15,7 +19,7 @@
 /* Kept in PRAGMA user_version. */
 #define FORMAT 2
 
-/* Below this size the file is always checked thoroughly when opened. */
+/* An index up to this size gets a full integrity check at every start. */
 #define SMALL_SIZE (64 << 20)
 
 #define BUSY_MS    5000
@@ -67,6 +71,22 @@ static const char *const statement_text[INDEX_STATEMENTS] = {
         " ORDER BY number",
 };
 
+int index_row_compare_places(const void *a, const void *b)
+{
+    uint64_t first = ((const struct index_row *)a)->place;
+    uint64_t second = ((const struct index_row *)b)->place;
+
+    return (first > second) - (first < second);
+}
+
+uint64_t index_key_hash(const struct block_key *key)
+{
+    uint64_t object =
+        hash_u64(hash_u64(key->object.session) ^ key->object.serial);
+
+    return hash_u64(object ^ ((uint64_t)key->stripe << 32 | key->index));
+}
+
 int index_error(int sqlite_rc)
 {
     switch (sqlite_rc & 0xff) {
@@ -90,8 +110,8 @@ int index_error(int sqlite_rc)
     }
 }
 
-/* SQLite knows a full disk only where it writes its files; where it makes room
- * in them, that is an I/O error. */
+/* SQLite reports SQLITE_FULL only for writes. A failure to extend a file is an
+ * I/O error with errno ENOSPC. */
 static int error_of(sqlite3 *db, int sqlite_rc)
 {
     bool is_full = (sqlite_rc & 0xff) == SQLITE_IOERR &&
@@ -143,7 +163,7 @@ int index_read_row(sqlite3_stmt *statement, struct index_row *ret_row)
     return 0;
 }
 
-/* Run a statement that answers no rows. */
+/* Run a statement that returns no rows. */
 static int run(struct block_index *index, enum index_statement which)
 {
     sqlite3_stmt *statement = index->statements[which];
@@ -196,7 +216,7 @@ static int query_number(sqlite3 *db, const char *text, int64_t *ret_number)
     return rc == SQLITE_DONE ? -EBADMSG : index_error(rc);
 }
 
-/* Whether `check`, a pragma that answers "ok", does so. */
+/* Run `check`, a pragma that returns "ok" on success. */
 static int run_check(sqlite3 *db, const char *check)
 {
     sqlite3_stmt *statement = NULL;
@@ -218,7 +238,7 @@ static int run_check(sqlite3 *db, const char *check)
     return index_error(rc);
 }
 
-/* Make the tables of a new database, or check those of an old one. */
+/* Create the tables of a new database, or verify an existing one. */
 static int check_content(struct block_index *index)
 {
     struct stat status;
@@ -411,24 +431,6 @@ int block_index_insert(struct block_index *index,
     return rc < 0 ? rc : write_row(index, INDEX_UPDATE, row);
 }
 
-/* Append to a growing array. */
-static int push_row(struct index_row **rows,
-                    size_t *n,
-                    const struct index_row *row)
-{
-    if ((*n & (*n - 1)) == 0) {
-        size_t capacity = *n > 0 ? 2 * *n : 1;
-        struct index_row *grown = reallocarray(*rows, capacity, sizeof *grown);
-
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        *rows = grown;
-    }
-    (*rows)[(*n)++] = *row;
-    return 0;
-}
-
 int block_index_remove_object(struct block_index *index,
                               const struct object_id *object,
                               struct index_row **ret_rows,
@@ -438,7 +440,6 @@ int block_index_remove_object(struct block_index *index,
     struct block_key end = { *object, UINT32_MAX, UINT32_MAX };
     sqlite3_stmt *statement = index->statements[INDEX_REMOVE_OBJECT];
     struct index_row *rows = NULL;
-    struct index_row row;
     size_t n = 0;
     int step;
     int rc;
@@ -449,10 +450,10 @@ int block_index_remove_object(struct block_index *index,
         step = sqlite3_step(statement);
         rc = index_error(step);
         if (step == SQLITE_ROW) {
-            rc = index_read_row(statement, &row);
+            rc = ARRAY_GROW(&rows, n);
         }
         if (step == SQLITE_ROW && rc == 0) {
-            rc = push_row(&rows, &n, &row);
+            rc = index_read_row(statement, &rows[n++]);
         }
     } while (step == SQLITE_ROW && rc == 0);
     (void)sqlite3_reset(statement);
@@ -572,22 +573,14 @@ int block_index_segments(struct block_index *index,
 {
     sqlite3_stmt *statement = index->statements[INDEX_SEGMENTS];
     struct index_segment *list = NULL;
-    size_t capacity = 0;
     size_t n = 0;
     int step;
     int rc = 0;
 
     while ((step = sqlite3_step(statement)) == SQLITE_ROW) {
-        if (n == capacity) {
-            struct index_segment *grown;
-
-            capacity = capacity > 0 ? 2 * capacity : 64;
-            grown = reallocarray(list, capacity, sizeof *grown);
-            if (grown == NULL) {
-                rc = -ENOMEM;
-                break;
-            }
-            list = grown;
+        rc = ARRAY_GROW(&list, n);
+        if (rc < 0) {
+            break;
         }
         list[n++] = (struct index_segment){
             .number = (uint64_t)sqlite3_column_int64(statement, 0),
@@ -612,8 +605,8 @@ int block_index_segments(struct block_index *index,
 
 int block_index_sync(struct block_index *index)
 {
-    /* A passive checkpoint would leave out, and say nothing of, what readers
-     * are in the way of. */
+    /* A passive checkpoint would silently skip the frames that readers block.
+     */
     int rc = sqlite3_wal_checkpoint_v2(index->db, NULL, SQLITE_CHECKPOINT_FULL,
                                        NULL, NULL);
 

@@ -34,6 +34,12 @@ struct index_row {
     enum block_damage damage; /* DAMAGE_NONE in a new row */
 };
 
+/* Order two `struct index_row` by place, for qsort(3) and bsearch(3). */
+int index_row_compare_places(const void *a, const void *b);
+
+/* A hash of a key, for tables in memory. */
+uint64_t index_key_hash(const struct block_key *key);
+
 struct index_segment {
     uint64_t number;
     uint64_t salt;
@@ -85,8 +91,8 @@ MUST_CHECK int block_index_mark_damaged(struct block_index *index,
                                         uint64_t place,
                                         enum block_damage damage);
 
-/* Store and read a note: a number that is meant to be lost when the index is
- * lost. A note that was never stored reads as 0. */
+/* Set and read a variable: a number that is meant to be lost when the index is
+ * lost. A variable that was never set reads as 0. */
 MUST_CHECK int block_index_put_note(struct block_index *index,
                                     uint32_t id,
                                     uint64_t value);

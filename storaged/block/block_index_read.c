@@ -4,7 +4,7 @@
 
 #include "storaged/block/block_index_internal.h"
 
-/* What a reader can list. */
+/* The listing queries. */
 enum list {
     LIST_BY_KEY,
     LIST_BY_PLACE,
@@ -107,7 +107,8 @@ static int take_reader(struct block_index *index,
     return 0;
 }
 
-static void give_reader(struct block_index *index, struct index_reader *reader)
+static void return_reader(struct block_index *index,
+                          struct index_reader *reader)
 {
     (void)pthread_mutex_lock(&index->lock);
     reader->next = index->idle;
@@ -127,14 +128,14 @@ int block_index_lookup(struct block_index *index,
     }
     index_bind_key(reader->lookup, 1, key);
     rc = index_run_row(reader->lookup, ret_row);
-    give_reader(index, reader);
+    return_reader(index, reader);
     if (rc == 0 && ret_row->place == 0) {
         rc = -ENOENT;
     }
     return rc;
 }
 
-/* Run a list whose first parameter is bound. */
+/* Run a listing query whose first parameter is bound. */
 static int read_list(sqlite3_stmt *statement,
                      size_t limit,
                      struct index_row *ret_rows,
@@ -177,7 +178,7 @@ int block_index_list(struct block_index *index,
         (void)sqlite3_bind_zeroblob(reader->lists[LIST_BY_KEY], 1, 0);
     }
     rc = read_list(reader->lists[LIST_BY_KEY], limit, ret_rows, ret_n);
-    give_reader(index, reader);
+    return_reader(index, reader);
     return rc;
 }
 
@@ -198,6 +199,6 @@ int block_index_walk(struct block_index *index,
     statement = reader->lists[damaged ? LIST_DAMAGED : LIST_BY_PLACE];
     index_bind_number(statement, 1, after);
     rc = read_list(statement, limit, ret_rows, ret_n);
-    give_reader(index, reader);
+    return_reader(index, reader);
     return rc;
 }

@@ -5,9 +5,9 @@
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
 
-/* Checksum of the unit that starts at `skip` in part `*at` of the iov; both go
- * on to the next unit. A unit that is torn between parts is put together
- * first. */
+/* Return the checksum of the unit at offset `*skip` of part `*at` of the iov,
+ * and advance both to the next unit. A unit that spans parts is copied first.
+ */
 static uint32_t unit_checksum(const struct block_payload *payload,
                               size_t *at,
                               size_t *skip,
@@ -106,7 +106,7 @@ int block_store_append(struct block_store *store,
     if (rc == 0) {
         rc = write_checked(store, ret_reservation, record, payload);
         if (rc < 0) {
-            /* Taking the place back would set the size of the file, too. */
+            /* Cancelling the reservation would also change the file's size. */
             (void)segment_set_settle(&store->set, ret_reservation,
                                      rc == -ESTALE);
         }
@@ -130,8 +130,9 @@ int block_store_append(struct block_store *store,
     }
 }
 
-/* Whether the block to be put is there already. Errors: -ENOENT no, or it is
- * damaged; -EEXIST with other bytes; -EIO, -ENOMEM */
+/* Return 0 if the block is already stored with the same bytes.
+ * Errors: -ENOENT it is missing or damaged; -EEXIST its bytes differ; -EIO,
+ * -ENOMEM */
 static int compare_stored(struct block_store *store,
                           const struct index_row *row,
                           const struct block_payload *payload)
@@ -154,9 +155,9 @@ static int compare_stored(struct block_store *store,
     return rc == -ENOMEM ? rc : -ENOENT;
 }
 
-/* Store a block whose key is claimed. `row` is what pending knows of it. On
- * success `*ret_reservation` is to be settled, unless its segment is NULL: the
- * block was there. */
+/* Store a block whose key is claimed. `row` is its pending row. On success the
+ * caller completes `*ret_reservation`, unless its segment is NULL because the
+ * block was already stored. */
 static int put_claimed(struct block_store *store,
                        const struct block_payload *payload,
                        bool makes_room,
@@ -225,7 +226,7 @@ static int put(struct block_store *store,
         uint32_t backlog = segment_set_settle(&store->set, &reservation, true);
 
         row_cache_put(&store->rows, &row);
-        index_keeper_note(&store->keeper, n_rows, backlog);
+        index_keeper_note(store, n_rows, backlog);
     }
     if (rc == 0) {
         (void)__atomic_add_fetch(&store->counts.puts, 1, __ATOMIC_RELAXED);

@@ -31,34 +31,33 @@
 /* Size of the table of blocks for which a warning has been logged. */
 #define REPORTED_SLOTS 1024u
 
-/* Lock order: promises; index_lock; the lock of `sync`; the locks of keeper,
- * set, pending, erasure and space. No other lock is taken while one of the last
- * five is held. */
+/* Lock order: placement_lock; index_lock; the lock of `sync`; the locks of
+ * flusher, set, pending, erasure and space. No other lock is taken while one of
+ * the last five is held. */
 struct block_store {
-    int dir_fd;                 /* owned: the data directory */
-    char *index_path;           /* owned */
-    struct disk *disk;          /* borrowed */
-    struct segment_set set;     /* the segments */
-    struct pending pending;     /* blocks not yet in the index */
-    struct row_cache rows;      /* places of recently used blocks */
-    struct erasure erasure;     /* what is being erased */
-    struct space space;         /* free disk space */
-    struct group_sync sync;     /* runs segment_set_sync() */
-    struct index_keeper keeper; /* the background thread */
-    pthread_rwlock_t promises;  /* see block_store_hold() */
-    pthread_mutex_t
-        index_lock;            /* one writer of the index; see struct segment */
-    struct block_index *index; /* owned */
-    uint64_t instance;         /* random id, new for each open */
-    uint64_t previous;         /* see block_store_previous_instance() */
-    bool has_lost;             /* recovery found blocks missing */
-    uint64_t filesystem;       /* see space_identity() */
-    uint64_t n_calls;          /* atomic: puts and gets so far */
-    struct block_counts counts; /* each member is atomic */
-    struct metric_calls syncs;  /* of the segments */
-    int failure;                /* atomic: the negative errno that has stopped
-                                   all writing, or 0 */
-    bool index_broken;          /* atomic: to be rebuilt at the next start */
+    int dir_fd;                      /* owned: the data directory */
+    char *index_path;                /* owned */
+    struct disk *disk;               /* borrowed */
+    struct segment_set set;          /* the segments */
+    struct pending pending;          /* blocks not yet in the index */
+    struct row_cache rows;           /* places of recently used blocks */
+    struct erasure erasure;          /* what is being erased */
+    struct space space;              /* free disk space */
+    struct group_sync sync;          /* runs segment_set_sync() */
+    struct index_keeper flusher;     /* the background thread */
+    pthread_rwlock_t placement_lock; /* see block_store_hold() */
+    pthread_mutex_t index_lock;      /* serializes writers of the index */
+    struct block_index *index;       /* owned */
+    uint64_t instance;               /* random id, new for each open */
+    uint64_t previous;               /* see block_store_previous_instance() */
+    bool has_lost;                   /* recovery found blocks missing */
+    uint64_t filesystem;             /* see space_identity() */
+    uint64_t n_calls;                /* atomic: puts and gets so far */
+    struct block_counts counts;      /* each member is atomic */
+    struct metric_calls syncs;       /* of the segments */
+    int failure;       /* atomic: the negative errno that has stopped
+                          all writing, or 0 */
+    bool index_broken; /* atomic: to be rebuilt at the next start */
     /* limits log messages about failed index writes */
     struct log_limit flush_limit;
     /* atomic: places for which a warning was logged */

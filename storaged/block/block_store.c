@@ -18,10 +18,10 @@
 #include "storaged/block/index_tx.h"
 #include "storaged/block/recovery.h"
 
-/* The note in the index that holds the instance after a clean close. */
+/* The index variable that holds the instance after a clean close. */
 #define NOTE_CLOSED UINT32_MAX
 
-/* Trouble. */
+/* Failures. */
 
 bool block_store_has_failed(const struct block_store *store)
 {
@@ -96,14 +96,12 @@ static void init_parts(struct block_store *store,
     pending_init(&store->pending);
     erasure_init(&store->erasure);
     group_sync_init(&store->sync, sync_segments, store);
-    index_keeper_init(&store->keeper);
-    (void)pthread_rwlock_init(&store->promises, NULL);
+    (void)pthread_rwlock_init(&store->placement_lock, NULL);
     (void)pthread_mutex_init(&store->index_lock, NULL);
 }
 
 static void close_parts(struct block_store *store)
 {
-    index_keeper_close(&store->keeper);
     group_sync_close(&store->sync);
     erasure_close(&store->erasure);
     pending_close(&store->pending);
@@ -111,7 +109,7 @@ static void close_parts(struct block_store *store)
     row_cache_close(&store->rows);
     space_close(&store->space);
     (void)pthread_mutex_destroy(&store->index_lock);
-    (void)pthread_rwlock_destroy(&store->promises);
+    (void)pthread_rwlock_destroy(&store->placement_lock);
 }
 
 static int open_directories(struct block_store *store,
@@ -162,7 +160,7 @@ static int open_new_index(struct block_store *store, struct errmsg *msg)
     return block_index_open(store->index_path, &store->index, msg);
 }
 
-/* Open the index, or make a new one, and bring it up to date. */
+/* Open or create the index, and reconcile it with the segments. */
 static int open_index(struct block_store *store, struct errmsg *msg)
 {
     struct stat status;
@@ -198,8 +196,8 @@ static int open_index(struct block_store *store, struct errmsg *msg)
     return rc;
 }
 
-/* Find out whether this instance continues another one. */
-static int take_previous(struct block_store *store, struct errmsg *msg)
+/* Determine whether this instance continues a cleanly closed one. */
+static int load_previous_instance(struct block_store *store, struct errmsg *msg)
 {
     uint64_t closed = 0;
     int rc = block_store_get_note(store, NOTE_CLOSED, &closed);
@@ -224,7 +222,7 @@ static void store_free(struct block_store *store)
     free(store);
 }
 
-/* A store whose directories are open; nothing else yet. */
+/* Allocate a store and open its directories. */
 static int store_new(const struct block_store_options *options,
                      struct block_store **ret_store,
                      struct errmsg *msg)
@@ -265,7 +263,9 @@ int block_store_open(const struct block_store_options *options,
     if (options->segment_size > SEGMENT_SIZE_MAX ||
         (options->segment_size > 0 &&
          options->segment_size < 2 * RECORD_PAYLOAD_MAX)) {
-        errmsg_set(msg, "the segment size must be from 2 MiB to 256 MiB");
+        errmsg_set(msg,
+                   "invalid segment size %u: it must be from 2 MiB to 256 MiB",
+                   options->segment_size);
         return -EINVAL;
     }
     rc = store_new(options, &store, msg);
@@ -277,13 +277,13 @@ int block_store_open(const struct block_store_options *options,
         rc = open_index(store, msg);
     }
     if (rc == 0) {
-        rc = take_previous(store, msg);
+        rc = load_previous_instance(store, msg);
     }
     if (rc == 0) {
         rc = block_delete_empty_segments(store);
     }
     if (rc == 0) {
-        rc = index_keeper_start(&store->keeper, store);
+        rc = index_keeper_start(store);
     }
     if (rc < 0) {
         close_parts(store);
@@ -314,8 +314,7 @@ void block_store_close(struct block_store *store)
     if (store == NULL) {
         return;
     }
-    index_keeper_close(&store->keeper);
-    index_keeper_init(&store->keeper);
+    worker_stop(&store->flusher.worker);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
             block_store_put_note(store, NOTE_CLOSED, store->instance) == 0 &&
             block_index_sync(store->index) == 0;
@@ -355,12 +354,12 @@ uint64_t block_store_activity(const struct block_store *store)
     return __atomic_load_n(&store->n_calls, __ATOMIC_RELAXED);
 }
 
-/* What to list: by keys, or by places. */
+/* The range of a listing, by key or by place. */
 struct range {
     const struct block_key *after_key; /* borrowed; NULL: from the first */
     uint64_t after_place;
     bool by_place;
-    bool damaged; /* by place: only such blocks */
+    bool damaged; /* by place: only damaged blocks */
 };
 
 static int list_range(struct block_store *store,
@@ -448,7 +447,7 @@ static void get_counts(const struct block_store *store,
     };
 }
 
-/* Count what lives in the segments. */
+/* Count the live blocks of all segments. */
 static int count_blocks(struct block_store *store,
                         struct block_store_stats *stats)
 {

@@ -104,11 +104,6 @@ MUST_CHECK int block_store_get(struct block_store *store,
                                bool cached,
                                struct block_piece *ret_piece);
 
-/* Read a block from the disk and check it.
- * Errors: -ENOENT, -EBADMSG damaged (logged once per block), -EIO */
-MUST_CHECK int block_store_verify(struct block_store *store,
-                                  const struct block_key *key);
-
 /* Make all puts and deletions that have returned durable. Concurrent callers
  * share one sync.
  * Errors: -EIO the disk failed, now or earlier: blocks put since the last
@@ -180,12 +175,12 @@ MUST_CHECK int block_store_delete_blocks(struct block_store *store,
 
 /* Like block_store_delete_blocks(), for copies that are surplus under a
  * placement that may change. Waits until no thread holds the store
- * (block_store_hold()), then calls `may` to confirm that the placement still
- * applies. Returns -EAGAIN if `may` returns false. */
+ * (block_store_hold()), then calls `is_allowed` to confirm that the placement
+ * still applies. Returns -EAGAIN if `is_allowed` returns false. */
 MUST_CHECK int block_store_delete_surplus(struct block_store *store,
                                           const struct block_info *blocks,
                                           size_t n,
-                                          bool (*may)(void *context),
+                                          bool (*is_allowed)(void *context),
                                           void *context,
                                           uint64_t *ret_n_blocks);
 
@@ -215,11 +210,11 @@ MUST_CHECK int block_store_mark_damaged(struct block_store *store,
 MUST_CHECK int block_store_mark_unreferenced(struct block_store *store,
                                              const struct block_info *block);
 
-/* Handle a reader's report of a damaged block: verify it as block_store_check()
- * does, and mark it if it is damaged.
- * Errors: those of block_store_check() and block_store_mark_damaged() */
-MUST_CHECK int block_store_suspect(struct block_store *store,
-                                   const struct block_key *key);
+/* Look up a block, verify it as block_store_check() does, and mark it if it is
+ * damaged. Errors: those of block_store_check() and block_store_mark_damaged()
+ */
+MUST_CHECK int block_store_verify(struct block_store *store,
+                                  const struct block_key *key);
 
 /* Reclaim space that erasing could not free because live blocks are too close
  * to dead ones: move some blocks of a mostly dead segment to the end of the
@@ -228,10 +223,9 @@ MUST_CHECK int block_store_suspect(struct block_store *store,
 MUST_CHECK int block_store_compact(struct block_store *store,
                                    uint64_t *ret_bytes);
 
-/* Store and read a note: a number that, like the marks of damaged blocks, is
- * kept until the index is lost. A note that was never stored reads as 0. The
- * caller chooses `id`, below UINT32_MAX.
- * Errors: -EIO, -ENOSPC, -ENOMEM */
+/* Set and read a variable: a number that, like the marks of damaged blocks, is
+ * kept until the index is lost. A variable that was never set reads as 0. The
+ * caller chooses `id`, below UINT32_MAX. Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_put_note(struct block_store *store,
                                     uint32_t id,
                                     uint64_t value);

@@ -29,22 +29,15 @@ void erasure_end(struct erasure *erasure)
     (void)__atomic_add_fetch(&erasure->generation, 1, __ATOMIC_SEQ_CST);
 }
 
-static int compare_place(const void *key, const void *element)
-{
-    uint64_t place = *(const uint64_t *)key;
-    const struct index_row *row = element;
-
-    return (place > row->place) - (place < row->place);
-}
-
 bool erasure_has(struct erasure *erasure, uint64_t place)
 {
+    const struct index_row row = { .place = place };
     bool has;
 
     (void)pthread_mutex_lock(&erasure->lock);
     has = erasure->n_rows > 0 &&
-          bsearch(&place, erasure->rows, erasure->n_rows, sizeof *erasure->rows,
-                  compare_place) != NULL;
+          bsearch(&row, erasure->rows, erasure->n_rows, sizeof *erasure->rows,
+                  index_row_compare_places) != NULL;
     (void)pthread_mutex_unlock(&erasure->lock);
     return has;
 }

@@ -1,39 +1,27 @@
-/* The background thread ("keeper") of a block store. It moves pending rows to
- * the index in batches, starts kernel writeback during streaming puts, and
- * syncs data that no client has synced, so that a restart has little to
- * scan. */
+/* The background thread of a block store. It moves pending rows to the index in
+ * batches, starts kernel writeback during streaming puts, and syncs data that
+ * no client has synced, so that a restart has little to scan. */
 #pragma once
 
-#include <pthread.h>
-#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/thread/worker.h"
 
 struct block_store;
 
+/* Zero-initialize it. Stop it with worker_stop(). */
 struct index_keeper {
-    pthread_t thread;
-    bool started;          /* thread runs */
-    pthread_mutex_t lock;  /* guards what follows */
-    pthread_cond_t wakeup; /* uses the monotonic clock */
-    bool stopping;
-    bool kicked; /* work is waiting */
+    struct worker worker;
+    int64_t flush_ms; /* earliest time to index a small batch of rows */
 };
 
-/* Initialize without starting the thread. The keeper may be woken before
- * index_keeper_start(). */
-void index_keeper_init(struct index_keeper *keeper);
+/* Errors: -EAGAIN no thread could be created. */
+MUST_CHECK int index_keeper_start(struct block_store *store);
 
-/* Errors: -EAGAIN, -ENOMEM no thread could be created. */
-MUST_CHECK int index_keeper_start(struct index_keeper *keeper,
-                                  struct block_store *store);
-
-/* Stop the thread, if it runs, and release the keeper's resources. */
-void index_keeper_close(struct index_keeper *keeper);
-
-/* Notify the keeper of a completed put: `n_rows` rows are waiting for the
- * index, and `backlog` bytes for writeback. Cheap. */
-void index_keeper_note(struct index_keeper *keeper,
+/* Report a completed put: `n_rows` rows are waiting for the index, and
+ * `backlog` bytes for writeback. Cheap and thread-safe. */
+void index_keeper_note(struct block_store *store,
                        size_t n_rows,
                        uint32_t backlog);

@@ -3,10 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/block/block_state.h"
 
-/* Payload of the greatest tombstone or removal. */
+/* Maximum payload of a tombstone or removal record. */
 #define TOMBSTONE_MAX (BLOCK_STORE_DELETE_MAX * OBJECT_ID_SIZE)
 
 static void tx_release(struct index_tx *tx)
@@ -20,15 +21,16 @@ static void tx_release(struct index_tx *tx)
     free(tx->dead);
 }
 
-void index_tx_abort(struct index_tx *tx)
+static void tx_abort(struct index_tx *tx)
 {
     block_index_rollback(tx->store->index);
     tx_release(tx);
 }
 
-/* The order matters: a put leaves its row with the pending before it settles,
- * so all rows of settled places are among those taken after the snapshot; and
- * the list of segments, taken last, has the segments of all these rows. */
+/* The order matters. A put adds its pending row before it completes its
+ * reservation, so the rows read after the snapshot include all completed puts.
+ * The segment list is read last, so it includes the segments of all those rows.
+ */
 static int tx_load(struct index_tx *tx)
 {
     struct block_store *store = tx->store;
@@ -55,28 +57,14 @@ int index_tx_begin(struct block_store *store, struct index_tx *tx)
         rc = index_tx_insert(tx, &tx->pending[i]);
     }
     if (rc < 0) {
-        index_tx_abort(tx);
+        tx_abort(tx);
     }
     return rc;
 }
 
 struct segment *index_tx_segment(const struct index_tx *tx, uint64_t number)
 {
-    size_t low = 0;
-    size_t high = tx->n_segments;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (tx->segments[middle]->number < number) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < tx->n_segments && tx->segments[low]->number == number
-               ? tx->segments[low]
-               : NULL;
+    return segment_list_find(tx->segments, tx->n_segments, number);
 }
 
 static void count_row(const struct index_tx *tx,
@@ -91,23 +79,16 @@ static void count_row(const struct index_tx *tx,
     }
 }
 
-/* A row has gone: count that, and remember to erase the place. */
-static int kill_row(struct index_tx *tx, const struct index_row *row)
+/* Account for a deleted row, and queue its place for erasing. */
+static int queue_erase(struct index_tx *tx, const struct index_row *row)
 {
-    if (tx->n_dead == tx->dead_capacity) {
-        size_t capacity = tx->dead_capacity > 0 ? 2 * tx->dead_capacity : 64;
-        struct index_row *grown =
-            reallocarray(tx->dead, capacity, sizeof *grown);
+    int rc = ARRAY_GROW(&tx->dead, tx->n_dead);
 
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        tx->dead = grown;
-        tx->dead_capacity = capacity;
+    if (rc == 0) {
+        tx->dead[tx->n_dead++] = *row;
+        count_row(tx, row, -1);
     }
-    tx->dead[tx->n_dead++] = *row;
-    count_row(tx, row, -1);
-    return 0;
+    return rc;
 }
 
 int index_tx_insert(struct index_tx *tx, const struct index_row *row)
@@ -120,7 +101,7 @@ int index_tx_insert(struct index_tx *tx, const struct index_row *row)
         count_row(tx, row, 1);
     }
     if (rc == 0 && old.place != 0 && old.place != row->place) {
-        rc = kill_row(tx, &old);
+        rc = queue_erase(tx, &old);
     }
     return rc;
 }
@@ -136,7 +117,7 @@ int index_tx_remove_object(struct index_tx *tx,
         block_index_remove_object(tx->store->index, object, &rows, &n));
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        rc = kill_row(tx, &rows[i]);
+        rc = queue_erase(tx, &rows[i]);
     }
     free(rows);
     *ret_n_blocks = n;
@@ -150,7 +131,7 @@ int index_tx_remove_place(struct index_tx *tx, uint64_t place, bool *ret_found)
         tx->store, block_index_remove_place(tx->store->index, place, &row));
 
     if (rc == 0 && row.place != 0) {
-        rc = kill_row(tx, &row);
+        rc = queue_erase(tx, &row);
     }
     if (ret_found != NULL) {
         *ret_found = row.place != 0;
@@ -177,25 +158,26 @@ int index_tx_forget(struct index_tx *tx,
     return block_store_check_index(tx->store, rc);
 }
 
-/* Dead records that lie side by side, and what is erased with them. */
+/* A run of adjacent dead records, and the wider range that is erased with it.
+ */
 struct span {
     uint32_t from;
     uint32_t end;
-    uint32_t low; /* where the live record below ends, or 0 */
+    uint32_t low; /* end of the preceding live record, or 0 */
     uint32_t wide_from;
     uint32_t wide_end;
 };
 
-/* Widen the span to whole pages as far as the live records next to it allow, so
- * that a page goes with the last record that touched it. Beyond the first
- * unsettled place nothing is known about the neighbours. Returns false when a
- * live record overlaps: the index is not to be trusted then. */
+/* Widen the span to page boundaries as far as the neighbouring live records
+ * allow, so that a page is freed with its last record. Above the first
+ * incomplete reservation the neighbours are unknown. Returns false if a live
+ * record overlaps the span, which means that the index is damaged. */
 static bool widen(const struct segment *segment,
                   const struct index_row *below,
                   const struct index_row *above,
                   struct span *span)
 {
-    uint32_t high = segment->settled;
+    uint32_t high = segment->completed;
     uint32_t page_from = span->from & ~(PAGE_LIMIT - 1);
     uint32_t page_end = (span->end + PAGE_LIMIT - 1) & ~(PAGE_LIMIT - 1);
 
@@ -214,22 +196,21 @@ static bool widen(const struct segment *segment,
     if (segment->unreadable) {
         return true;
     }
-    if (span->from <= segment->settled) {
+    if (span->from <= segment->completed) {
         span->wide_from = page_from > span->low ? page_from : span->low;
     }
-    if (span->end <= segment->settled) {
+    if (span->end <= segment->completed) {
         span->wide_end = page_end < high ? page_end : high;
     }
     return true;
 }
 
-/* Give up of what was added to the span what has records. Those are tombstones
- * and removals, which no index knows: until the index is on stable storage they
- * are all that keeps a deletion from being undone. One that reaches into the
- * span may begin before it. */
-static void spare_tombstones(struct disk *disk,
-                             const struct segment *segment,
-                             struct span *span)
+/* Shrink the widened span so that it excludes tombstones and removal records.
+ * The index does not list them, but until it is durable only they keep a
+ * deletion from being undone. Such a record may begin before the span. */
+static void exclude_tombstones(struct disk *disk,
+                               const struct segment *segment,
+                               struct span *span)
 {
     const uint32_t reach = record_size(TOMBSTONE_MAX);
     uint32_t at = span->wide_from > span->low + reach ? span->wide_from - reach
@@ -250,7 +231,7 @@ static void spare_tombstones(struct disk *disk,
     }
 }
 
-/* Erase `n` dead records that lie side by side. */
+/* Erase `n` adjacent dead records. */
 static int erase_run(struct index_tx *tx,
                      const struct index_row *rows,
                      size_t n)
@@ -276,7 +257,7 @@ static int erase_run(struct index_tx *tx,
         return rc == -ENOENT ? 0 : rc;
     }
     if (widen(segment, &below, &above, &span)) {
-        spare_tombstones(store->disk, segment, &span);
+        exclude_tombstones(store->disk, segment, &span);
         rc = segment_set_erase(&store->set, segment, span.wide_from,
                                span.wide_end);
     } else {
@@ -284,14 +265,6 @@ static int erase_run(struct index_tx *tx,
     }
     segment_set_release(&store->set, segment);
     return rc;
-}
-
-static int compare_places(const void *a, const void *b)
-{
-    uint64_t first = ((const struct index_row *)a)->place;
-    uint64_t second = ((const struct index_row *)b)->place;
-
-    return (first > second) - (first < second);
 }
 
 static bool is_next(const struct index_row *row, const struct index_row *next)
@@ -312,7 +285,7 @@ static int erase_dead(struct index_tx *tx)
     if (rc < 0) {
         return rc;
     }
-    qsort(rows, tx->n_dead, sizeof *rows, compare_places);
+    qsort(rows, tx->n_dead, sizeof *rows, index_row_compare_places);
     erasure_begin(&tx->store->erasure, rows, tx->n_dead);
     tx->dead = NULL;
     for (size_t i = 1; i <= tx->n_dead && rc == 0; i++) {
@@ -357,11 +330,13 @@ static int write_segments(struct index_tx *tx)
     return block_store_check_index(tx->store, rc);
 }
 
-int index_tx_commit(struct index_tx *tx)
+int index_tx_end(struct index_tx *tx, int rc)
 {
     struct block_store *store = tx->store;
-    int rc = erase_dead(tx);
 
+    if (rc == 0) {
+        rc = erase_dead(tx);
+    }
     if (rc == 0) {
         rc = write_segments(tx);
     }
@@ -369,7 +344,7 @@ int index_tx_commit(struct index_tx *tx)
         rc = block_store_check_index(store, block_index_commit(store->index));
     }
     if (rc < 0) {
-        index_tx_abort(tx);
+        tx_abort(tx);
         return rc;
     }
     for (size_t i = 0; i < tx->n_segments; i++) {
@@ -395,11 +370,11 @@ int index_tx_flush(struct block_store *store)
     (void)pthread_mutex_lock(&store->index_lock);
     rc = index_tx_begin(store, &tx);
     if (rc == 0) {
-        rc = index_tx_commit(&tx);
+        rc = index_tx_end(&tx, 0);
     }
     (void)pthread_mutex_unlock(&store->index_lock);
     if (rc < 0 && log_limit_pass(&store->flush_limit, 60000, &n_dropped) != 0) {
-        log_warn("cannot write the block index, will try again error=%s",
+        log_warn("cannot write the block index, retrying error=%s",
                  err_text(rc));
     }
     return rc;

@@ -33,15 +33,15 @@ struct index_tx {
     size_t n_pending;
     struct index_row *dead; /* owned: places to erase */
     size_t n_dead;
-    size_t dead_capacity;
 };
 
-/* Errors of all index_tx functions: -EIO, -ENOSPC, -ENOMEM. When a function
- * other than index_tx_begin() or index_tx_commit() fails, the caller must call
- * index_tx_abort(). */
+/* Errors of all index_tx functions: -EIO, -ENOSPC, -ENOMEM. Once
+ * index_tx_begin() has succeeded, the caller must call index_tx_end(). */
 MUST_CHECK int index_tx_begin(struct block_store *store, struct index_tx *tx);
-MUST_CHECK int index_tx_commit(struct index_tx *tx);
-void index_tx_abort(struct index_tx *tx);
+
+/* Commit if `rc` is 0 and return the result. Otherwise roll back and return
+ * `rc`. */
+MUST_CHECK int index_tx_end(struct index_tx *tx, int rc);
 
 /* Return the segment with this number, borrowed, or NULL if it is unknown. */
 struct segment *index_tx_segment(const struct index_tx *tx, uint64_t number);

@@ -10,23 +10,15 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/hash_table.h"
 #include "common/object_id.h"
 #include "storaged/block/block_index.h"
 
-#define PENDING_BUCKETS 8192u
-
-struct pending_entry {
-    /* row.place is 0 unless a stored block is waiting to be indexed */
-    struct index_row row;
-    bool claimed;               /* a put of this key is in progress */
-    struct pending_entry *next; /* owned: next of the bucket */
-};
-
 struct pending {
-    pthread_mutex_t lock;                           /* guards everything */
-    pthread_cond_t released;                        /* a claim has ended */
-    size_t n_rows;                                  /* entries with a place */
-    struct pending_entry *buckets[PENDING_BUCKETS]; /* owned */
+    pthread_mutex_t lock;      /* guards everything */
+    pthread_cond_t released;   /* a claim has ended */
+    size_t n_rows;             /* entries with a place */
+    struct hash_table entries; /* owned: by key */
 };
 
 void pending_init(struct pending *pending);

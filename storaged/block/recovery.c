@@ -10,31 +10,32 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/log.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* A segment file of the directory. */
+/* A segment file that was found in the directory. */
 struct found {
     uint64_t number;
     uint64_t salt;
-    uint32_t size; /* bytes, cut to SEGMENT_SIZE_MAX */
+    uint32_t size; /* bytes, at most SEGMENT_SIZE_MAX */
 };
 
 struct recovery {
     struct block_store *store; /* borrowed */
-    bool is_new;               /* the index is */
-    struct index_tx tx;        /* all that is done, in one */
+    bool is_new;               /* the index is empty */
+    struct index_tx tx;        /* the only transaction of a recovery */
     struct object_id *deleted; /* owned: objects that tombstones name */
     size_t n_deleted;
     uint64_t *removed; /* owned: places that removals name */
     size_t n_removed;
     uint64_t n_found;   /* blocks added to the index */
-    uint64_t n_dropped; /* incomplete ones */
+    uint64_t n_dropped; /* incomplete records */
     uint64_t n_gaps;    /* places where a header should have been */
 };
 
-/* The disk as a scan reads it: counts what could not be read. */
+/* A wrapper of the disk that counts the failed reads of a scan. */
 struct watch {
     struct disk disk;  /* first */
     struct disk *real; /* borrowed: the store's */
@@ -47,8 +48,8 @@ struct scan {
     struct recovery *recovery; /* borrowed */
     struct segment *segment;   /* borrowed, in use */
     uint32_t size;             /* of the file, bytes */
-    uint32_t end;              /* of the last sound record */
-    bool check_payload;        /* believe only what passes its checksums */
+    uint32_t end;              /* of the last valid record */
+    bool check_payload;        /* verify payloads as well as headers */
 };
 
 static int compare_found(const void *a, const void *b)
@@ -76,20 +77,15 @@ static int push_found(DIR *dir,
     found.size = status.st_size < (off_t)SEGMENT_SIZE_MAX
                      ? (uint32_t)status.st_size
                      : SEGMENT_SIZE_MAX;
-    if ((*n & (*n - 1)) == 0) {
-        struct found *grown =
-            reallocarray(*list, *n > 0 ? 2 * *n : 1, sizeof *grown);
-
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        *list = grown;
+    if (ARRAY_GROW(list, *n) < 0) {
+        return -ENOMEM;
     }
     (*list)[(*n)++] = found;
     return 0;
 }
 
-/* All segment files by number. Frees nothing on failure: the caller does. */
+/* List all segment files, sorted by number. The caller frees the list, also on
+ * failure. */
 static int read_directory(int dir_fd, struct found **list, size_t *n)
 {
     const struct dirent *entry;
@@ -127,8 +123,7 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
     int rc = read_directory(store->set.dir_fd, &list, &n);
 
     if (rc < 0) {
-        errmsg_set(msg, "cannot read the directory of segments: %s",
-                   err_text(rc));
+        errmsg_set(msg, "cannot read the segment directory: %s", err_text(rc));
     }
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = segment_set_add(&store->set, list[i].number, list[i].salt,
@@ -136,7 +131,7 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
         if (rc == -EEXIST) {
             errmsg_set(msg,
                        "two segments have the number %016" PRIx64
-                       ": remove the one that does not belong here",
+                       ": remove the file that does not belong to this node",
                        list[i].number);
             rc = -EBADMSG;
         }
@@ -145,8 +140,8 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
     return rc;
 }
 
-/* Take over what the index knows of a segment, or forget it if its file is gone
- * or another one. */
+/* Load a segment's state from the index, or drop it from the index if its file
+ * is missing or has been replaced. */
 static int match_segment(struct recovery *recovery,
                          const struct index_segment *known)
 {
@@ -165,9 +160,10 @@ static int match_segment(struct recovery *recovery,
     }
     /* A power failure may take a segment that was never synced. */
     if (known->n_live > 0 && known->covered > 0) {
-        log_error("a segment is missing, its blocks are lost segment=%" PRIx64
-                  " blocks=%" PRIu64,
-                  known->number, known->n_live);
+        log_error(
+            "a segment file is missing, its blocks are lost segment=%" PRIx64
+            " blocks=%" PRIu64,
+            known->number, known->n_live);
     }
     rc = index_tx_forget(&recovery->tx, &lost, 0);
     if (rc == 0) {
@@ -193,47 +189,32 @@ static int match_segments(struct recovery *recovery)
     return rc;
 }
 
-/* The array of `n` with room for one more: it doubles when it is full. NULL:
- * out of memory, the array is as it was. */
-static void *grow(void *array, size_t n, size_t size)
-{
-    return (n & (n - 1)) == 0 ? reallocarray(array, n > 0 ? 2 * n : 1, size)
-                              : array;
-}
-
-/* An entry of a tombstone. */
+/* Record an entry of a tombstone. */
 static int push_deleted(struct recovery *recovery, const uint8_t *id)
 {
-    struct object_id *list =
-        grow(recovery->deleted, recovery->n_deleted, sizeof *list);
-
-    if (list == NULL) {
+    if (ARRAY_GROW(&recovery->deleted, recovery->n_deleted) < 0) {
         return -ENOMEM;
     }
-    recovery->deleted = list;
-    object_id_decode(id, &list[recovery->n_deleted++]);
+    object_id_decode(id, &recovery->deleted[recovery->n_deleted++]);
     return 0;
 }
 
-/* An entry of a removal. A segment that has gone since is nobody's business,
- * even if another one has its number. */
+/* Record an entry of a removal, unless its segment no longer exists. The salt
+ * distinguishes a later segment with the same number. */
 static int push_removed(struct recovery *recovery, const uint8_t *entry)
 {
     const struct segment *segment;
     struct record_removal removal;
-    uint64_t *list;
 
     record_removal_decode(entry, &removal);
     segment = index_tx_segment(&recovery->tx, place_segment(removal.place));
     if (segment == NULL || segment->salt != removal.salt) {
         return 0;
     }
-    list = grow(recovery->removed, recovery->n_removed, sizeof *list);
-    if (list == NULL) {
+    if (ARRAY_GROW(&recovery->removed, recovery->n_removed) < 0) {
         return -ENOMEM;
     }
-    recovery->removed = list;
-    list[recovery->n_removed++] = removal.place;
+    recovery->removed[recovery->n_removed++] = removal.place;
     return 0;
 }
 
@@ -253,8 +234,8 @@ static ssize_t watched_read(struct disk *disk,
 
 static_assert(OBJECT_ID_SIZE == RECORD_REMOVAL_SIZE, "entries of one size");
 
-/* Remember what a tombstone or a removal names. Errors: -EBADMSG it is not
- * sound; -ENOMEM */
+/* Record the entries of a tombstone or removal.
+ * Errors: -EBADMSG the record is damaged; -ENOMEM */
 static int read_deletions(struct scan *scan,
                           uint32_t offset,
                           const struct record *record)
@@ -284,7 +265,7 @@ static int read_deletions(struct scan *scan,
     return rc;
 }
 
-/* Whether a record is all there. One that cannot be read may be. */
+/* Check that a record is complete. An unreadable one is assumed to be. */
 static int check_record(struct scan *scan,
                         uint32_t offset,
                         const struct record *record)
@@ -301,11 +282,11 @@ static int check_record(struct scan *scan,
                : 0;
 }
 
-/* Take in a record. Errors: -EBADMSG it is not sound; -EIO the index failed;
- * -ENOSPC, -ENOMEM */
-static int take_record(struct scan *scan,
-                       uint32_t offset,
-                       const struct record *record)
+/* Apply a record to the index.
+ * Errors: -EBADMSG it is damaged; -EIO the index failed; -ENOSPC, -ENOMEM */
+static int replay_record(struct scan *scan,
+                         uint32_t offset,
+                         const struct record *record)
 {
     struct index_row row = { record->key, place_make(scan->segment, offset),
                              record->length, DAMAGE_NONE };
@@ -322,8 +303,8 @@ static int take_record(struct scan *scan,
     return rc;
 }
 
-/* What the last process was writing when it ended goes, so that it cannot come
- * back by a scan that does not look at payloads. */
+/* Erase an incomplete record, so that a later scan that verifies only headers
+ * cannot accept it. */
 static int drop_record(struct scan *scan, uint32_t offset, uint32_t end)
 {
     struct block_store *store = scan->recovery->store;
@@ -335,8 +316,8 @@ static int drop_record(struct scan *scan, uint32_t offset, uint32_t end)
     return segment_set_erase(&store->set, scan->segment, offset, end);
 }
 
-/* Whether something other than a hole lies at a place. */
-static bool has_bytes(struct scan *scan, uint32_t offset)
+/* Whether the bytes at `offset` are anything but a hole. */
+static bool has_data(struct scan *scan, uint32_t offset)
 {
     uint8_t bytes[RECORD_ALIGN] = { 0 };
     struct iovec iov = { bytes, sizeof bytes };
@@ -364,10 +345,10 @@ static int scan_records(struct scan *scan, uint32_t from)
                                scan->size, &offset, &record) == 0) {
         uint32_t end = offset + record_size(record.length);
 
-        if (offset != from && has_bytes(scan, from)) {
+        if (offset != from && has_data(scan, from)) {
             scan->recovery->n_gaps++;
         }
-        rc = take_record(scan, offset, &record);
+        rc = replay_record(scan, offset, &record);
         if (rc == 0) {
             scan->end = end;
         } else if (rc == -EBADMSG) {
@@ -378,13 +359,12 @@ static int scan_records(struct scan *scan, uint32_t from)
     return rc;
 }
 
-/* Behind the last sound record of the last segment there may be a part of
- * another one. */
-static int cut_tail(struct scan *scan)
+/* Remove any partial record after the last valid one of the last segment. */
+static int truncate_tail(struct scan *scan)
 {
     struct block_store *store = scan->recovery->store;
 
-    if (scan->end < scan->size && has_bytes(scan, scan->end)) {
+    if (scan->end < scan->size && has_data(scan, scan->end)) {
         log_warn("dropping an incomplete record at the end segment=%" PRIx64
                  " offset=%u bytes=%u",
                  scan->segment->number, scan->end, scan->size - scan->end);
@@ -392,20 +372,19 @@ static int cut_tail(struct scan *scan)
     return segment_set_cut(&store->set, scan->segment, scan->end);
 }
 
-/* What cannot be read now may be read at the next start: keep it all. */
+/* Leave the segment unchanged, because it may be readable at the next start. */
 static void keep_unreadable(struct scan *scan)
 {
-    log_error("parts of a segment cannot be read, the next start tries again: "
+    log_error("parts of a segment are unreadable, the next start retries: "
               "check the disk segment=%" PRIx64 " failed_reads=%" PRIu64,
               scan->segment->number, scan->watch.n_failed);
     scan->recovery->store->has_lost = true;
     segment_set_mark_unreadable(&scan->recovery->store->set, scan->segment);
 }
 
-/* After a sync that failed the kernel may keep pages as clean that the disk has
- * never seen. A scan must not believe them, so let it read from the disk.
- * Whether this sync succeeds does not matter: what it cannot write is not
- * found. */
+/* After a failed sync the kernel may keep clean pages that never reached the
+ * disk, so the scan must bypass the cache. The result of this sync does not
+ * matter: the scan does not find what it could not write. */
 static void drop_cached(const struct scan *scan)
 {
     const struct segment *segment = scan->segment;
@@ -427,7 +406,7 @@ static int scan_segment(struct scan *scan, bool is_last)
     if (rc == 0 && scan->watch.n_failed > 0) {
         keep_unreadable(scan);
     } else if (rc == 0 && is_last) {
-        rc = cut_tail(scan);
+        rc = truncate_tail(scan);
     }
     if (rc == 0) {
         rc = store->disk->sync(store->disk, segment->fd);
@@ -455,9 +434,10 @@ static int recover_segment(struct recovery *recovery,
         if (segment->covered == segment->tail) {
             return 0;
         }
-        log_error("a segment has been cut off, blocks are lost segment=%" PRIx64
-                  " bytes=%u expected=%u",
-                  segment->number, segment->tail, segment->covered);
+        log_error(
+            "a segment file is truncated, blocks are lost segment=%" PRIx64
+            " bytes=%u expected=%u",
+            segment->number, segment->tail, segment->covered);
         segment->covered = segment->tail;
         segment_set_seal(&store->set);
         return 0;
@@ -483,8 +463,8 @@ static int recover_segment(struct recovery *recovery,
     return rc;
 }
 
-/* Mark the blocks as damaged that reach beyond the end of the file, so that
- * they count as missing. Their places must not be used again. */
+/* Mark the blocks that extend past the end of the file as damaged, so that they
+ * count as missing. Their places must not be reused. */
 static int mark_truncated(struct block_store *store,
                           const struct segment *segment)
 {
@@ -548,19 +528,13 @@ int recovery_run(struct block_store *store, bool is_new, struct errmsg *msg)
     (void)pthread_mutex_lock(&store->index_lock);
     rc = index_tx_begin(store, &recovery.tx);
     if (rc == 0) {
-        rc = recover_all(&recovery);
-        if (rc < 0) {
-            index_tx_abort(&recovery.tx);
-        } else {
-            rc = index_tx_commit(&recovery.tx);
-        }
+        rc = index_tx_end(&recovery.tx, recover_all(&recovery));
     }
     (void)pthread_mutex_unlock(&store->index_lock);
     free(recovery.deleted);
     free(recovery.removed);
     if (rc < 0) {
-        errmsg_set(msg, "cannot bring the block index up to date: %s",
-                   err_text(rc));
+        errmsg_set(msg, "cannot recover the block index: %s", err_text(rc));
     } else if (recovery.n_found + recovery.n_dropped + recovery.n_gaps > 0) {
         log_info("block store recovered found=%" PRIu64 " dropped=%" PRIu64
                  " damaged=%" PRIu64 " deleted_objects=%zu",

@@ -7,20 +7,7 @@
  * cache holds. */
 #define N_SLOTS (1u << 20)
 
-static uint64_t mix(uint64_t hash, uint64_t value)
-{
-    hash = (hash ^ value) * 0x9e3779b97f4a7c15u;
-    return hash ^ hash >> 32;
-}
-
-static uint64_t hash_of(const struct block_key *key)
-{
-    uint64_t hash = mix(mix(0, key->object.session), key->object.serial);
-
-    return mix(hash, (uint64_t)key->stripe << 32 | key->index);
-}
-
-/* The parts of a hash that slot and tag are made of have no bit in common. */
+/* The slot and the tag use different bits of the hash. */
 static size_t slot_of(uint64_t hash)
 {
     return (size_t)(hash >> 32) % N_SLOTS;
@@ -50,7 +37,7 @@ void row_cache_close(struct row_cache *cache)
 
 void row_cache_put(struct row_cache *cache, const struct index_row *row)
 {
-    uint64_t hash = hash_of(&row->key);
+    uint64_t hash = index_key_hash(&row->key);
     size_t slot = slot_of(hash);
 
     (void)pthread_mutex_lock(&cache->locks[slot % ROW_CACHE_LOCKS]);
@@ -63,7 +50,7 @@ bool row_cache_find(struct row_cache *cache,
                     const struct block_key *key,
                     struct index_row *ret_row)
 {
-    uint64_t hash = hash_of(key);
+    uint64_t hash = index_key_hash(key);
     size_t slot = slot_of(hash);
     struct row_slot found;
 

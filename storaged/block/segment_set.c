@@ -11,10 +11,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 
-/* Open files of segments: a quarter of what the process may have. */
+/* Segments may use a quarter of the process's file descriptors. */
 static unsigned open_files_max(void)
 {
     struct rlimit limit;
@@ -34,6 +35,7 @@ void segment_set_init(struct segment_set *set,
            size_max >= record_size(RECORD_PAYLOAD_MAX));
     memset(set, 0, sizeof *set);
     (void)pthread_mutex_init(&set->lock, NULL);
+    TAILQ_INIT(&set->reservations);
     set->dir_fd = dir_fd;
     set->disk = disk;
     set->size_max = size_max;
@@ -50,7 +52,7 @@ static void segment_free(struct segment *segment)
 
 void segment_set_close(struct segment_set *set)
 {
-    assert(set->oldest == NULL);
+    assert(TAILQ_EMPTY(&set->reservations));
     for (size_t i = 0; i < set->n_segments; i++) {
         assert(set->segments[i]->n_users == 0);
         segment_free(set->segments[i]);
@@ -60,7 +62,7 @@ void segment_set_close(struct segment_set *set)
     (void)pthread_mutex_destroy(&set->lock);
 }
 
-/* Put a new segment at the end of the list. */
+/* Append a new segment to the list. */
 static int append_locked(struct segment_set *set,
                          uint64_t number,
                          uint64_t salt,
@@ -68,16 +70,8 @@ static int append_locked(struct segment_set *set,
 {
     struct segment *segment;
 
-    if (set->n_segments == set->capacity) {
-        size_t capacity = set->capacity > 0 ? 2 * set->capacity : 16;
-        struct segment **grown =
-            reallocarray(set->segments, capacity, sizeof(struct segment *));
-
-        if (grown == NULL) {
-            return -ENOMEM;
-        }
-        set->segments = grown;
-        set->capacity = capacity;
+    if (ARRAY_GROW(&set->segments, set->n_segments) < 0) {
+        return -ENOMEM;
     }
     segment = calloc(1, sizeof *segment);
     if (segment == NULL) {
@@ -119,28 +113,28 @@ int segment_set_add(struct segment_set *set,
     return rc;
 }
 
-static struct segment *find_locked(const struct segment_set *set,
-                                   uint64_t number)
+static int compare_number(const void *key, const void *element)
 {
-    size_t low = 0;
-    size_t high = set->n_segments;
+    uint64_t number = *(const uint64_t *)key;
+    uint64_t other = (*(struct segment *const *)element)->number;
 
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (set->segments[middle]->number < number) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < set->n_segments && set->segments[low]->number == number
-               ? set->segments[low]
-               : NULL;
+    return (number > other) - (number < other);
 }
 
-/* Close the file that has been idle longest. One with changes that were never
- * synced stays open: closing it could lose the news of a write error. */
+struct segment *segment_list_find(struct segment *const *list,
+                                  size_t n,
+                                  uint64_t number)
+{
+    struct segment *const *found =
+        n > 0 ? bsearch(&number, list, n, sizeof(struct segment *),
+                        compare_number)
+              : NULL;
+
+    return found != NULL ? *found : NULL;
+}
+
+/* Close the least recently used idle file. A file with unsynced changes stays
+ * open, because closing it could lose a write error. */
 static void close_idle_locked(struct segment_set *set)
 {
     struct segment *idle = NULL;
@@ -198,7 +192,7 @@ int segment_set_use(struct segment_set *set,
     int rc;
 
     (void)pthread_mutex_lock(&set->lock);
-    segment = find_locked(set, number);
+    segment = segment_list_find(set->segments, set->n_segments, number);
     rc = segment != NULL ? use_locked(set, segment) : -ENOENT;
     (void)pthread_mutex_unlock(&set->lock);
     if (rc == 0) {
@@ -233,7 +227,7 @@ static void mark_dirty_locked(struct segment_set *set, struct segment *segment)
     }
 }
 
-/* Make a new active segment. */
+/* Create a new active segment. */
 static int roll_locked(struct segment_set *set)
 {
     struct segment *segment;
@@ -277,21 +271,18 @@ int segment_set_reserve(struct segment_set *set,
         segment = set->active;
         *ret_reservation = (struct reservation){ .segment = segment,
                                                  .offset = segment->tail,
-                                                 .size = size,
-                                                 .prev = set->newest };
+                                                 .size = size };
         segment->tail += size;
-        *(set->newest != NULL ? &set->newest->next : &set->oldest) =
-            ret_reservation;
-        set->newest = ret_reservation;
+        TAILQ_INSERT_TAIL(&set->reservations, ret_reservation, link);
     }
     (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
 
-/* Take a place back. At the end of the segment the file is cut, else a hole is
- * left. */
-static void take_back_locked(struct segment_set *set,
-                             struct reservation *reservation)
+/* Cancel a reservation: truncate the file if it is the last one, or else punch
+ * a hole. */
+static void cancel_locked(struct segment_set *set,
+                          struct reservation *reservation)
 {
     struct segment *segment = reservation->segment;
     uint32_t offset = reservation->offset;
@@ -304,20 +295,10 @@ static void take_back_locked(struct segment_set *set,
     }
     rc = segment_erase(set->disk, segment, offset, end);
     if (rc < 0) {
-        log_warn("cannot erase what is left of a failed put segment=%" PRIx64
+        log_warn("cannot erase a partially written block segment=%" PRIx64
                  " offset=%u error=%s",
                  segment->number, offset, err_text(rc));
     }
-}
-
-static void unlink_locked(struct segment_set *set,
-                          const struct reservation *reservation)
-{
-    struct reservation *prev = reservation->prev;
-    struct reservation *next = reservation->next;
-
-    *(prev != NULL ? &prev->next : &set->oldest) = next;
-    *(next != NULL ? &next->prev : &set->newest) = prev;
 }
 
 uint32_t segment_set_settle(struct segment_set *set,
@@ -329,9 +310,9 @@ uint32_t segment_set_settle(struct segment_set *set,
 
     (void)pthread_mutex_lock(&set->lock);
     if (!stored) {
-        take_back_locked(set, reservation);
+        cancel_locked(set, reservation);
     }
-    unlink_locked(set, reservation);
+    TAILQ_REMOVE(&set->reservations, reservation, link);
     mark_dirty_locked(set, segment);
     backlog = segment->tail - segment->written_out;
     release_locked(set, segment);
@@ -339,10 +320,11 @@ uint32_t segment_set_settle(struct segment_set *set,
     return backlog;
 }
 
-static uint32_t settled_locked(const struct segment_set *set,
-                               const struct segment *segment)
+static uint32_t completed_locked(const struct segment_set *set,
+                                 const struct segment *segment)
 {
-    for (struct reservation *r = set->oldest; r != NULL; r = r->next) {
+    for (const struct reservation *r = TAILQ_FIRST(&set->reservations);
+         r != NULL; r = TAILQ_NEXT(r, link)) {
         if (r->segment == segment) {
             return r->offset;
         }
@@ -356,7 +338,7 @@ uint64_t segment_set_next_place(struct segment_set *set)
 
     (void)pthread_mutex_lock(&set->lock);
     place = set->active != NULL
-                ? place_make(set->active, settled_locked(set, set->active))
+                ? place_make(set->active, completed_locked(set, set->active))
                 : (set->last_number + 1) << PLACE_BITS;
     (void)pthread_mutex_unlock(&set->lock);
     return place;
@@ -368,14 +350,15 @@ void segment_set_snapshot(struct segment_set *set)
     for (size_t i = 0; i < set->n_segments; i++) {
         struct segment *segment = set->segments[i];
 
-        segment->settled = settled_locked(set, segment);
-        segment->stable = segment->settled < segment->synced ? segment->settled
-                                                             : segment->synced;
-        segment->quiet =
-            segment->settled == segment->tail && segment != set->active;
+        segment->completed = completed_locked(set, segment);
+        segment->stable = segment->completed < segment->synced
+                              ? segment->completed
+                              : segment->synced;
+        segment->is_sealed =
+            segment->completed == segment->tail && segment != set->active;
         if (segment->unreadable) {
             segment->stable = 0;
-            segment->quiet = false;
+            segment->is_sealed = false;
         }
     }
     (void)pthread_mutex_unlock(&set->lock);
@@ -458,10 +441,10 @@ int segment_set_erase(struct segment_set *set,
     return rc;
 }
 
-/* What one segment needs to be synced. */
+/* A segment that a sync must cover. */
 struct sync_target {
     struct segment *segment; /* counted by n_users */
-    uint32_t settled;        /* when the sync began */
+    uint32_t completed;      /* when the sync began */
 };
 
 static int collect_dirty(struct segment_set *set,
@@ -483,7 +466,7 @@ static int collect_dirty(struct segment_set *set,
         if (segment->dirty && (rc = use_locked(set, segment)) == 0) {
             segment->dirty = false;
             targets[n].segment = segment;
-            targets[n++].settled = settled_locked(set, segment);
+            targets[n++].completed = completed_locked(set, segment);
         }
     }
     if (rc == 0) {
@@ -495,8 +478,8 @@ static int collect_dirty(struct segment_set *set,
     return rc;
 }
 
-/* A disk that lacks memory has failed like any other: -ENOMEM would say that
- * nothing was tried. */
+/* ENOMEM from the disk is a failed sync. To the callers, -ENOMEM would mean
+ * that nothing was attempted. */
 static int sync_file(struct segment_set *set, int fd)
 {
     int rc = set->disk->sync(set->disk, fd);
@@ -529,8 +512,8 @@ int segment_set_sync(struct segment_set *set)
         (void)pthread_mutex_lock(&set->lock);
         if (sync_rc < 0) {
             rc = sync_rc;
-        } else if (targets[i].settled > segment->synced) {
-            segment->synced = targets[i].settled;
+        } else if (targets[i].completed > segment->synced) {
+            segment->synced = targets[i].completed;
         }
         release_locked(set, segment);
         (void)pthread_mutex_unlock(&set->lock);
@@ -558,7 +541,7 @@ void segment_set_write_out(struct segment_set *set, uint32_t size)
 
     (void)pthread_mutex_lock(&set->lock);
     active = set->active;
-    end = active != NULL ? settled_locked(set, active) : 0;
+    end = active != NULL ? completed_locked(set, active) : 0;
     if (active == NULL || end < size || active->written_out > end - size ||
         use_locked(set, active) < 0) {
         (void)pthread_mutex_unlock(&set->lock);

@@ -2,27 +2,27 @@
  * what needs a sync. Thread-safe unless a function states otherwise.
  *
  * Records are appended to one segment, the active one. A writer reserves a
- * place under the lock, writes without the lock, and then *settles* (completes)
+ * place under the lock, writes without the lock, and then completes
  * the reservation. Until then the writer has exclusive use of the place. Below
- * a segment's first unsettled place, everything is a complete record or a
- * hole. */
+ * a segment's first incomplete reservation, everything is a complete record or
+ * a hole. */
 #pragma once
 
 #include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
 #include "storaged/block/segment/segment.h"
 
 /* A place that is being written. The writer provides the memory. */
 struct reservation {
-    struct segment *segment;  /* counted by n_users */
-    uint32_t offset;          /* bytes */
-    uint32_t size;            /* bytes, a multiple of RECORD_ALIGN */
-    struct reservation *prev; /* borrowed: older. Guard: the set's lock */
-    struct reservation *next; /* borrowed: newer. Guard: the set's lock */
+    struct segment *segment;       /* counted by n_users */
+    uint32_t offset;               /* bytes */
+    uint32_t size;                 /* bytes, a multiple of RECORD_ALIGN */
+    TAILQ_ENTRY(reservation) link; /* guard: the set's lock */
 };
 
 struct segment_set {
@@ -33,12 +33,11 @@ struct segment_set {
     uint32_t size_max;         /* bytes of a segment; never changes */
     struct segment **segments; /* owned, sorted by number */
     size_t n_segments;
-    size_t capacity;            /* of `segments` */
-    struct segment *active;     /* borrowed; NULL: the next put creates one */
-    struct reservation *oldest; /* borrowed: list of unsettled reservations */
-    struct reservation *newest; /* borrowed */
-    unsigned n_open;            /* segments with an open file */
-    unsigned n_open_max;        /* above this, idle files are closed */
+    struct segment *active; /* borrowed; NULL: the next put creates one */
+    TAILQ_HEAD(, reservation)
+    reservations;        /* borrowed: those in progress, oldest first */
+    unsigned n_open;     /* segments with an open file */
+    unsigned n_open_max; /* above this, idle files are closed */
     /* highest segment number so far; none is reused while the set exists, so
      * places increase */
     uint64_t last_number;
@@ -97,8 +96,8 @@ uint32_t segment_set_settle(struct segment_set *set,
                             struct reservation *reservation,
                             bool stored);
 
-/* Record each segment's current progress in its `settled`, `stable` and `quiet`
- * fields. The caller holds the index lock. */
+/* Record each segment's current progress in its `completed`, `stable` and
+ * `is_sealed` fields. The caller holds the index lock. */
 void segment_set_snapshot(struct segment_set *set);
 
 /* Return all segments, sorted by number. The caller frees the list. The
@@ -106,6 +105,12 @@ void segment_set_snapshot(struct segment_set *set);
 MUST_CHECK int segment_set_list(struct segment_set *set,
                                 struct segment ***ret_list,
                                 size_t *ret_n);
+
+/* Return the segment with this number in a list from segment_set_list(), or
+ * NULL. */
+struct segment *segment_list_find(struct segment *const *list,
+                                  size_t n,
+                                  uint64_t number);
 
 /* Truncate a segment that was added at start-up to `tail` bytes.
  * Errors: those of ftruncate(2). */
@@ -130,10 +135,9 @@ MUST_CHECK int segment_set_erase(struct segment_set *set,
                                  uint32_t from,
                                  uint32_t end);
 
-/* Make all settled writes and all erasures so far durable. One call at a time.
- * Errors: -ENOMEM nothing was done; -EIO, -ENOSPC, ... data written since the
- *         last successful sync may be lost, and a retry would not detect
- *         that. */
+/* Make all completed writes and all erasures so far durable. One call at a
+ * time. Errors: -ENOMEM nothing was done; -EIO, -ENOSPC, ... data written since
+ * the last successful sync may be lost, and a retry would not detect that. */
 MUST_CHECK int segment_set_sync(struct segment_set *set);
 
 /* Start kernel writeback of the active segment if at least `size` bytes have

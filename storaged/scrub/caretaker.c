@@ -44,7 +44,7 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     const Gabion__ScrubRequest *request =
         (const Gabion__ScrubRequest *)rpc_request_message(rpc);
     struct caretaker *caretaker = context;
-    static char other_cluster[] = "this node is of another cluster";
+    static char other_cluster[] = "this node belongs to another cluster";
     struct inventory_stats stats;
     struct scrub_state state;
     Gabion__ScrubReply reply;

@@ -32,7 +32,7 @@ struct caretaker_config {
 MUST_CHECK int caretaker_new(const struct caretaker_config *config,
                              struct caretaker **ret_caretaker);
 
-/* The caretaker must be stopped or never started, and no request may be in
+/* The service must be stopped or never started, and no request may be in
  * progress. NULL is allowed. */
 void caretaker_free(struct caretaker *caretaker);
 

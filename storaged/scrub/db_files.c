@@ -65,7 +65,8 @@ static int convert(const char *path, bool is_protected, struct errmsg *msg)
         log_error("database is damaged file=%s", path);
         rc = page_seal_mark_damaged(path);
     } else if (rc == -ENOSPC) {
-        log_warn("no room to add page checksums, the next start tries again"
+        log_warn("not enough disk space to add page checksums, the next start "
+                 "retries"
                  " file=%s",
                  path);
         rc = 0;

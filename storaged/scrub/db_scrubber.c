@@ -8,22 +8,22 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_watch.h"
 
 #define PROBE_MS 1000
 
-/* A pass rests this many times as long as its last step took. */
-#define REST_FACTOR         8
-#define HURRIED_REST_FACTOR 1
+/* A pass pauses for this many times the duration of its last step. */
+#define PAUSE_FACTOR        8
+#define MANUAL_PAUSE_FACTOR 1
 
 struct db_scrubber {
-    char *data;                      /* owned */
-    struct page_watch *log;          /* owned */
-    struct page_watch *index;        /* owned */
-    struct keeper *keeper;           /* owned */
+    char *data;               /* owned */
+    struct page_watch *log;   /* owned */
+    struct page_watch *index; /* owned */
+    struct worker worker;
     const struct cluster_view *view; /* borrowed */
     atomic_bool needs_restart;
     atomic_uint n_requested; /* calls of db_scrubber_hurry() */
@@ -39,7 +39,7 @@ struct db_scrubber {
 };
 
 /* page_watch_cb */
-static void note_damage(void *context, const char *why)
+static void on_damage(void *context, const char *why)
 {
     struct db_scrubber *scrubber = context;
 
@@ -84,7 +84,7 @@ static bool is_pass_due(struct db_scrubber *scrubber)
             (uint64_t)elapsed_ms / 1000 >= period_s);
 }
 
-/* Returns how long to rest. */
+/* Verify some pages. Returns the delay before the next step. */
 static int64_t continue_pass(struct db_scrubber *scrubber)
 {
     const char *path = scrubber->paths.gl_pathv[scrubber->path_index];
@@ -97,15 +97,15 @@ static int64_t continue_pass(struct db_scrubber *scrubber)
         scrubber->scrub = (struct page_scrub){ 0 };
     }
     return (clock_mono_ms() - start_ms + 1) * (db_scrubber_is_hurried(scrubber)
-                                                   ? HURRIED_REST_FACTOR
-                                                   : REST_FACTOR);
+                                                   ? MANUAL_PAUSE_FACTOR
+                                                   : PAUSE_FACTOR);
 }
 
-/* keeper_step */
+/* worker_step */
 static int64_t step(void *context)
 {
     struct db_scrubber *scrubber = context;
-    int64_t rest_ms;
+    int64_t pause_ms;
 
     if (clock_mono_ms() - scrubber->probed_ms >= PROBE_MS) {
         log_failure(scrubber->data, page_scrub_probe_all(scrubber->data));
@@ -118,8 +118,8 @@ static int64_t step(void *context)
         atomic_store(&scrubber->n_served, scrubber->n_serving);
         return PROBE_MS;
     }
-    rest_ms = continue_pass(scrubber);
-    return rest_ms < PROBE_MS ? rest_ms : PROBE_MS;
+    pause_ms = continue_pass(scrubber);
+    return pause_ms < PROBE_MS ? pause_ms : PROBE_MS;
 }
 
 static int watch(struct db_scrubber *scrubber,
@@ -132,7 +132,7 @@ static int watch(struct db_scrubber *scrubber,
     if (asprintf(&path, "%s/%s", scrubber->data, name) < 0) {
         return -ENOMEM;
     }
-    rc = page_watch_new(path, note_damage, scrubber, ret_watch);
+    rc = page_watch_new(path, on_damage, scrubber, ret_watch);
     free(path);
     return rc;
 }
@@ -151,9 +151,6 @@ int db_scrubber_new(const char *data, struct db_scrubber **ret_scrubber)
     if (rc == 0) {
         rc = watch(scrubber, DB_FILES_INDEX, &scrubber->index);
     }
-    if (rc == 0) {
-        rc = keeper_new(step, scrubber, 0, &scrubber->keeper);
-    }
     if (rc != 0) {
         db_scrubber_free(scrubber);
         return rc;
@@ -167,7 +164,6 @@ void db_scrubber_free(struct db_scrubber *scrubber)
     if (scrubber == NULL) {
         return;
     }
-    keeper_free(scrubber->keeper);
     page_watch_free(scrubber->index);
     page_watch_free(scrubber->log);
     globfree(&scrubber->paths);
@@ -183,18 +179,18 @@ int db_scrubber_start(struct db_scrubber *scrubber,
     atomic_store(&scrubber->needs_restart, false);
     scrubber->view = view;
     start_pass(scrubber);
-    return keeper_start(scrubber->keeper);
+    return worker_start(&scrubber->worker, "db-scrub", step, scrubber, 0);
 }
 
 void db_scrubber_stop(struct db_scrubber *scrubber)
 {
-    keeper_stop(scrubber->keeper);
+    worker_stop(&scrubber->worker);
 }
 
 void db_scrubber_hurry(struct db_scrubber *scrubber)
 {
     (void)atomic_fetch_add(&scrubber->n_requested, 1);
-    keeper_wake(scrubber->keeper);
+    worker_wake(&scrubber->worker);
 }
 
 bool db_scrubber_is_hurried(struct db_scrubber *scrubber)

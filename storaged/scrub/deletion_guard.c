@@ -12,7 +12,8 @@
 struct batch {
     struct judged *objects; /* borrowed */
     size_t n;
-    uint32_t n_doomed[JUDGED_OBJECTS_MAX]; /* blocks that the verdict deletes */
+    uint32_t
+        n_deletable[JUDGED_OBJECTS_MAX]; /* blocks that the verdict deletes */
     struct verdict_claim claims[JUDGED_OBJECTS_MAX]; /* of one shard */
     struct judged *claimed[JUDGED_OBJECTS_MAX];      /* borrowed, by claim */
 };
@@ -24,18 +25,19 @@ static int compare_with_id(const void *id, const void *object)
     return object_id_compare(id, &((const struct judged *)object)->id);
 }
 
-static bool is_misplaced(const struct cluster_map *map,
-                         const struct block_key *key,
-                         uint32_t node)
+bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
+                                 const struct cluster_map *map,
+                                 const struct block_key *key)
 {
     return key->index >= placement_width(map->placement) ||
-           placement_nodes(map->placement, &key->object)[key->index] != node;
+           placement_nodes(map->placement, &key->object)[key->index] !=
+               guard->node;
 }
 
-static void count_doomed(struct batch *batch,
-                         const struct cluster_map *map,
-                         const struct block_key *key,
-                         uint32_t node)
+static void count_deletable(struct batch *batch,
+                            const struct cluster_map *map,
+                            const struct block_key *key,
+                            const struct deletion_guard *guard)
 {
     const struct judged *object =
         bsearch(&key->object, batch->objects, batch->n, sizeof *object,
@@ -44,8 +46,8 @@ static void count_doomed(struct batch *batch,
     assert(object != NULL);
     if (object->verdict == OBJECT_REFUSED ||
         (object->verdict == OBJECT_SETTLED && object->layout == map->layout &&
-         is_misplaced(map, key, node))) {
-        batch->n_doomed[object - batch->objects]++;
+         deletion_guard_is_misplaced(guard, map, key))) {
+        batch->n_deletable[object - batch->objects]++;
     }
 }
 
@@ -61,7 +63,8 @@ static int confirm_shard(struct batch *batch,
     for (size_t i = 0; i < batch->n; i++) {
         struct judged *object = &batch->objects[i];
 
-        if (batch->n_doomed[i] > 0 && object_id_shard(&object->id) == shard) {
+        if (batch->n_deletable[i] > 0 &&
+            object_id_shard(&object->id) == shard) {
             batch->claimed[n] = object;
             batch->claims[n++] =
                 (struct verdict_claim){ .id = object->id,
@@ -140,7 +143,7 @@ int deletion_guard_filter(struct deletion_guard *guard,
     batch->objects = objects;
     batch->n = n_objects;
     for (size_t i = 0; i < n_blocks; i++) {
-        count_doomed(batch, judge->map, &blocks[i].key, guard->node);
+        count_deletable(batch, judge->map, &blocks[i].key, guard);
     }
     for (uint32_t shard = 0; shard < judge->map->n_shards && rc == 0; shard++) {
         rc = confirm_shard(batch, judge, shard);
@@ -150,7 +153,7 @@ int deletion_guard_filter(struct deletion_guard *guard,
             guard->is_incomplete |=
                 object_id_shard(&objects[i].id) < judge->map->n_shards;
         } else if (objects[i].verdict == OBJECT_REFUSED &&
-                   !admit_orphans(guard, batch->n_doomed[i])) {
+                   !admit_orphans(guard, batch->n_deletable[i])) {
             objects[i].verdict = 0;
         }
     }

@@ -42,6 +42,11 @@ struct deletion_guard {
     atomic_bool is_allowed;  /* an administrator has ended the alarm */
 };
 
+/* Whether `map` assigns the block to a node other than this one. */
+bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
+                                 const struct cluster_map *map,
+                                 const struct block_key *key);
+
 /* Begin a pass of the inventory. The previous one need not have ended. */
 void deletion_guard_begin_pass(struct deletion_guard *guard);
 

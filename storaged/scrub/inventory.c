@@ -1,24 +1,24 @@
-/* Why a surplus copy may go.
+/* Why deleting a surplus copy is safe.
  *
- *   Claim: no shard believes a block to be at home because of a copy that is
- *   deleted as surplus, neither when it goes nor later.
+ *   Claim: no shard counts a block as present because of a copy that is deleted
+ *   as surplus, either at the time of the deletion or later.
  *
- *   Proof: the copy goes by a map M, with the layout L, of which this node is
- *   no home. M was known here when the shard said "settled under L", and is
- *   still the newest map here when the copy goes (are_valid()). If a shard
- *   believes in the copy, then by another layout N, because this node has said
- *   that it has the block. It says so only while N is the layout of its own
- *   newest map, and holds the store meanwhile (has_layout() of
- *   restore_service.c).
- *     - It said so after the copy went: no, it looked, and said no.
- *     - It said so while it knew M: no, N is not the layout of M.
- *     - It said so before it knew M: then the shard has turned to L since, and
- *       believes in nothing that it was told before. Should it turn to N again,
- *       under a leader who lags behind, it asks anew (apply_repair.c).
+ *   Proof: the copy is deleted under a map M whose layout L assigns the block
+ *   to another node. This node knew M when the shard reported the object as
+ *   healthy under L, and M is still its newest map at the deletion
+ *   (is_map_current()). A shard can only count the copy under another layout N,
+ *   after this node has reported the block as present. The node does that only
+ *   while N is the layout of its newest map, under block_store_hold()
+ *   (has_layout() in restore_service.c). There are three cases:
+ *     - It reported after the deletion: impossible, as the block was absent.
+ *     - It reported while M was its newest map: impossible, as N is not L.
+ *     - It reported before it knew M: the shard has since switched to L and
+ *       discarded all earlier reports. If a lagging leader switches back to N,
+ *       it queries the nodes again (apply_repair.c).
  *
- * Others may be restoring from the copy: they then make the block from any k
- * others. A home may lose its block after the shard has spoken: that is one of
- * k+m, found and repaired as any other. */
+ * A node that is restoring from the copy rebuilds the block from any k others
+ * instead. If an assigned node loses its block after the shard's reply, that is
+ * an ordinary loss of one of k+m blocks, which is detected and repaired. */
 #include "storaged/scrub/inventory.h"
 
 #include <assert.h>
@@ -30,31 +30,31 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/judge.h"
 
-/* Blocks that are looked at in one step, and the rest between steps: some ten
- * thousand blocks a second at most. */
-#define PORTION      512u
-#define STEP_REST_MS 50
+/* Blocks per step, and the pause between steps: at most about ten thousand
+ * blocks a second. */
+#define BATCH_BLOCKS  512u
+#define STEP_PAUSE_MS 50
 
-/* Rest after some of a segment was compacted. */
-#define COMPACT_REST_MS 500
+/* Pause after a step of compaction. */
+#define COMPACT_PAUSE_MS 500
 
-/* Rest between passes; a pass that took long is followed by so many times its
- * duration, so that objects which stay unsettled cost little. */
-#define PASS_REST_MIN_MS 500
-#define PASS_REST_MAX_MS 60000
-#define PASS_REST_FACTOR 9
+/* Pause between passes. It is at least PASS_PAUSE_FACTOR times the duration of
+ * the last pass, so that objects that stay degraded cost little. */
+#define PASS_PAUSE_MIN_MS 500
+#define PASS_PAUSE_MAX_MS 60000
+#define PASS_PAUSE_FACTOR 9
 
-/* Places whose age is known. */
+/* Number of (place, time) pairs that determine the age of blocks. */
 #define MARKS 16u
 
-/* With orphan_after = 0 blocks are only looked at for being surplus. */
+/* The age limit with orphan_after = 0, which deletes only surplus copies. */
 #define AGE_DEFAULT_S 3600u
 
-/* What is put later lies at `place` or above. */
+/* Blocks that are put after `ms` have a place of at least `place`. */
 struct age_mark {
     uint64_t place;
     int64_t ms; /* clock_mono_ms() */
@@ -62,16 +62,16 @@ struct age_mark {
 
 struct inventory {
     struct inventory_config config;
-    struct keeper *keeper; /* owned */
+    struct worker worker;
     struct deletion_guard guard;
 
-    /* The keeper's thread. */
-    uint64_t layout;     /* of the map that what follows is about */
-    uint64_t final_to;   /* blocks up to this place need no more looks */
-    uint64_t at;         /* the pass has come up to this place */
-    bool is_passing;     /* a pass is under way */
-    bool is_doubtful;    /* it has met a block that needs another look */
-    uint64_t end;        /* of the pass: younger blocks lie above */
+    /* The worker thread. */
+    uint64_t layout;     /* of the map that the members below refer to */
+    uint64_t final_to;   /* blocks up to this place need no further check */
+    uint64_t at;         /* the pass has reached this place */
+    bool is_running;     /* a pass is in progress */
+    bool needs_recheck;  /* the pass has found a block to check again */
+    uint64_t end;        /* of the pass: younger blocks have greater places */
     int64_t began_ms;    /* clock_mono_ms() */
     uint64_t damaged_at; /* damaged blocks up to this place are reported */
     struct age_mark marks[MARKS]; /* oldest first */
@@ -96,8 +96,8 @@ static void drop_marks(struct inventory *inventory, size_t n)
             inventory->n_marks * sizeof inventory->marks[0]);
 }
 
-/* Note where new blocks go by now, if the last note is not quite fresh. */
-static void note_age(struct inventory *inventory, int64_t limit_ms)
+/* Record the log's current end, unless the last mark is recent. */
+static void record_age(struct inventory *inventory, int64_t limit_ms)
 {
     int64_t now_ms = clock_mono_ms();
     size_t n = inventory->n_marks;
@@ -130,15 +130,14 @@ static uint64_t old_place(struct inventory *inventory, int64_t limit_ms)
     return n > 0 ? inventory->marks[0].place : 0;
 }
 
-/* ------------------------------------------------------------------ verdicts
- */
+/* ------------------------------------------------------------ object states */
 
-/* Blocks at hand, and what is known of their objects. */
-struct portion {
-    struct cluster_map *map; /* counted: as it was before asking */
-    struct block_info blocks[PORTION];
+/* A batch of blocks and the states of their objects. */
+struct batch {
+    struct cluster_map *map; /* counted: the newest map before the query */
+    struct block_info blocks[BATCH_BLOCKS];
     size_t n_blocks;
-    struct judged objects[PORTION]; /* as judge_objects() leaves them */
+    struct judged objects[BATCH_BLOCKS]; /* sorted by id */
     size_t n_objects;
 };
 
@@ -148,112 +147,117 @@ static int compare_objects(const void *a, const void *b)
                              &((const struct judged *)b)->id);
 }
 
-/* List the objects of the blocks, each once. Damaged blocks of the same index
- * in different stripes count as one: no stripe has lost more. */
-static void list_objects(struct portion *portion, bool is_old, bool are_damaged)
+/* List the distinct objects of the blocks. Damaged blocks with the same index
+ * in different stripes count once, because each stripe has lost only one of
+ * them. */
+static void list_objects(struct batch *batch, bool is_old, bool are_damaged)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < portion->n_blocks; i++) {
-        portion->objects[i] = (struct judged){
-            .id = portion->blocks[i].key.object,
+    for (size_t i = 0; i < batch->n_blocks; i++) {
+        batch->objects[i] = (struct judged){
+            .id = batch->blocks[i].key.object,
             .is_old = is_old,
-            .damaged = are_damaged ? 1u << portion->blocks[i].key.index % 32 : 0
+            .damaged = are_damaged ? 1u << batch->blocks[i].key.index % 32 : 0
         };
     }
-    if (portion->n_blocks > 0) {
-        qsort(portion->objects, portion->n_blocks, sizeof portion->objects[0],
+    if (batch->n_blocks > 0) {
+        qsort(batch->objects, batch->n_blocks, sizeof batch->objects[0],
               compare_objects);
     }
-    for (size_t i = 0; i < portion->n_blocks; i++) {
-        if (n > 0 && compare_objects(&portion->objects[i],
-                                     &portion->objects[n - 1]) == 0) {
-            portion->objects[n - 1].damaged |= portion->objects[i].damaged;
+    for (size_t i = 0; i < batch->n_blocks; i++) {
+        if (n > 0 &&
+            compare_objects(&batch->objects[i], &batch->objects[n - 1]) == 0) {
+            batch->objects[n - 1].damaged |= batch->objects[i].damaged;
         } else {
-            portion->objects[n++] = portion->objects[i];
+            batch->objects[n++] = batch->objects[i];
         }
     }
     for (size_t i = 0; i < n; i++) {
-        portion->objects[i].damaged =
-            (uint32_t)__builtin_popcount(portion->objects[i].damaged);
+        batch->objects[i].damaged =
+            (uint32_t)__builtin_popcount(batch->objects[i].damaged);
     }
-    portion->n_objects = n;
+    batch->n_objects = n;
 }
 
-/* judge.is_over */
+/* Aborts a query when the inventory stops. */
 static bool is_over(void *context)
 {
     const struct inventory *inventory = context;
 
-    return keeper_is_stopping(inventory->keeper);
+    return worker_is_stopping(&inventory->worker);
 }
 
-/* Ask about the listed objects. */
-static int ask(struct inventory *inventory, struct portion *portion)
+/* Query the states of the listed objects. */
+static int query_shards(struct inventory *inventory, struct batch *batch)
 {
-    const struct judge judge = { inventory->config.rpc, portion->map, is_over,
+    const struct judge judge = { inventory->config.rpc, batch->map, is_over,
                                  inventory };
-    int rc = judge_objects(&judge, portion->objects, portion->n_objects);
+    int rc = judge_objects(&judge, batch->objects, batch->n_objects);
 
-    if (rc == 0 && portion->n_objects > 0) {
-        qsort(portion->objects, portion->n_objects, sizeof portion->objects[0],
+    if (rc == 0 && batch->n_objects > 0) {
+        qsort(batch->objects, batch->n_objects, sizeof batch->objects[0],
               compare_objects);
     }
     return rc;
 }
 
-static const struct judged *object_of(const struct portion *portion,
+static const struct judged *object_of(const struct batch *batch,
                                       const struct block_info *block)
 {
     const struct judged wanted = { .id = block->key.object };
     const struct judged *found =
-        bsearch(&wanted, portion->objects, portion->n_objects,
-                sizeof portion->objects[0], compare_objects);
+        bsearch(&wanted, batch->objects, batch->n_objects,
+                sizeof batch->objects[0], compare_objects);
 
     assert(found != NULL);
     return found;
 }
 
-/* Whether the node is the home of a block. */
-static bool is_home(const struct inventory *inventory,
-                    const struct cluster_map *map,
-                    const struct block_key *key)
+/* Whether the block is a copy that belongs on another node, of an object that
+ * is complete on its assigned nodes. */
+static bool is_surplus(const struct inventory *inventory,
+                       const struct batch *batch,
+                       const struct block_info *block)
 {
-    return key->index < placement_width(map->placement) &&
-           placement_nodes(map->placement, &key->object)[key->index] ==
-               inventory->config.node;
+    const struct judged *object = object_of(batch, block);
+
+    return object->verdict == OBJECT_SETTLED &&
+           object->layout == batch->map->layout &&
+           deletion_guard_is_misplaced(&inventory->guard, batch->map,
+                                       &block->key);
 }
 
-/* ----------------------------------------------------------------- deletions
- */
+/* ---------------------------------------------------------------- deletions */
 
-/* What the rules for surplus copies are about. */
-struct rules {
+/* The map under which copies were found to be surplus. */
+struct map_check {
     const struct cluster_view *view; /* borrowed */
     uint64_t version;                /* of the map */
 };
 
-/* Whether that is still the newest map: under another one this node may have
- * been told to keep what was surplus. */
-static bool are_valid(void *context)
+/* Whether that map is still the newest. A newer one may assign the copies to
+ * this node. */
+static bool is_map_current(void *context)
 {
-    const struct rules *rules = context;
-    struct cluster_map *now = rules->view->map(rules->view->context);
-    bool valid = now->version == rules->version;
+    const struct map_check *map_check = context;
+    struct cluster_map *now = map_check->view->map(map_check->view->context);
+    bool valid = now->version == map_check->version;
 
     cluster_map_unref(now);
     return valid;
 }
 
 static int delete_blocks(struct inventory *inventory,
-                         const struct portion *portion,
+                         const struct batch *batch,
                          const struct block_info *orphans,
                          size_t n_orphans,
                          const struct block_info *surplus,
                          size_t n_surplus)
 {
     struct block_store *store = inventory->config.store;
-    struct rules rules = { inventory->config.view, portion->map->version };
+    struct map_check map_check = { inventory->config.view,
+                                   batch->map->version };
     uint64_t n = 0;
     int rc = 0;
 
@@ -263,42 +267,42 @@ static int delete_blocks(struct inventory *inventory,
                                  __ATOMIC_RELAXED);
     }
     if (rc == 0 && n_surplus > 0) {
-        rc = block_store_delete_surplus(store, surplus, n_surplus, are_valid,
-                                        &rules, &n);
+        rc = block_store_delete_surplus(store, surplus, n_surplus,
+                                        is_map_current, &map_check, &n);
         (void)__atomic_add_fetch(&inventory->stats.n_surplus, n,
                                  __ATOMIC_RELAXED);
     }
     return rc;
 }
 
-/* Go by the verdicts. `*ret_final` is how many of the first blocks need no more
- * looks. */
-static int carry_out(struct inventory *inventory,
-                     const struct portion *portion,
-                     size_t *ret_final)
+/* Delete the orphans and surplus copies. `*ret_final` is the number of leading
+ * blocks that need no further check. */
+static int delete_unneeded(struct inventory *inventory,
+                           const struct batch *batch,
+                           size_t *ret_final)
 {
-    struct block_info *orphans = calloc(PORTION, sizeof *orphans);
-    struct block_info *surplus = calloc(PORTION, sizeof *surplus);
+    struct block_info *orphans = calloc(BATCH_BLOCKS, sizeof *orphans);
+    struct block_info *surplus = calloc(BATCH_BLOCKS, sizeof *surplus);
     size_t n_orphans = 0;
     size_t n_surplus = 0;
     int rc = orphans != NULL && surplus != NULL ? 0 : -ENOMEM;
 
-    *ret_final = portion->n_blocks;
-    for (size_t i = 0; i < portion->n_blocks && rc == 0; i++) {
-        const struct block_info *block = &portion->blocks[i];
-        const struct judged *object = object_of(portion, block);
+    *ret_final = batch->n_blocks;
+    for (size_t i = 0; i < batch->n_blocks && rc == 0; i++) {
+        const struct block_info *block = &batch->blocks[i];
+        const struct judged *object = object_of(batch, block);
 
         if (object->verdict == OBJECT_REFUSED) {
             orphans[n_orphans++] = *block;
-        } else if (object->verdict != OBJECT_SETTLED ||
-                   object->layout != portion->map->layout) {
-            *ret_final = *ret_final < i ? *ret_final : i;
-        } else if (!is_home(inventory, portion->map, &block->key)) {
+        } else if (is_surplus(inventory, batch, block)) {
             surplus[n_surplus++] = *block;
+        } else if (object->verdict != OBJECT_SETTLED ||
+                   object->layout != batch->map->layout) {
+            *ret_final = *ret_final < i ? *ret_final : i;
         }
     }
     if (rc == 0) {
-        rc = delete_blocks(inventory, portion, orphans, n_orphans, surplus,
+        rc = delete_blocks(inventory, batch, orphans, n_orphans, surplus,
                            n_surplus);
     }
     free(orphans);
@@ -306,77 +310,63 @@ static int carry_out(struct inventory *inventory,
     return rc;
 }
 
-/* --------------------------------------------------------------------- steps
- */
+/* -------------------------------------------------------------------- steps */
 
-/* Look at the next blocks of the pass. */
-static int look(struct inventory *inventory, struct portion *portion)
+/* Check the next batch of the pass. */
+static int check_batch(struct inventory *inventory, struct batch *batch)
 {
     size_t n_final = 0;
     int rc = block_store_walk(inventory->config.store, inventory->at, false,
-                              PORTION, portion->blocks, &portion->n_blocks);
+                              BATCH_BLOCKS, batch->blocks, &batch->n_blocks);
 
     if (rc != 0) {
         return rc;
     }
-    inventory->is_passing = portion->n_blocks == PORTION;
-    while (portion->n_blocks > 0 &&
-           portion->blocks[portion->n_blocks - 1].place >= inventory->end) {
-        portion->n_blocks--;
-        inventory->is_passing = false;
+    inventory->is_running = batch->n_blocks == BATCH_BLOCKS;
+    while (batch->n_blocks > 0 &&
+           batch->blocks[batch->n_blocks - 1].place >= inventory->end) {
+        batch->n_blocks--;
+        inventory->is_running = false;
     }
-    if (portion->n_blocks == 0) {
+    if (batch->n_blocks == 0) {
         return 0;
     }
-    list_objects(portion, portion->map->orphan_after_s > 0, false);
-    rc = ask(inventory, portion);
+    list_objects(batch, batch->map->orphan_after_s > 0, false);
+    rc = query_shards(inventory, batch);
     if (rc == 0) {
-        const struct judge judge = { inventory->config.rpc, portion->map,
-                                     is_over, inventory };
+        const struct judge judge = { inventory->config.rpc, batch->map, is_over,
+                                     inventory };
 
-        rc = deletion_guard_filter(&inventory->guard, &judge, portion->blocks,
-                                   portion->n_blocks, portion->objects,
-                                   portion->n_objects);
+        rc = deletion_guard_filter(&inventory->guard, &judge, batch->blocks,
+                                   batch->n_blocks, batch->objects,
+                                   batch->n_objects);
     }
     if (rc == 0) {
-        rc = carry_out(inventory, portion, &n_final);
+        rc = delete_unneeded(inventory, batch, &n_final);
     }
     if (rc == 0) {
-        inventory->at = portion->blocks[portion->n_blocks - 1].place;
-        if (!inventory->is_doubtful && n_final > 0) {
-            inventory->final_to = portion->blocks[n_final - 1].place;
+        inventory->at = batch->blocks[batch->n_blocks - 1].place;
+        if (!inventory->needs_recheck && n_final > 0) {
+            inventory->final_to = batch->blocks[n_final - 1].place;
         }
-        inventory->is_doubtful |= n_final < portion->n_blocks;
+        inventory->needs_recheck |= n_final < batch->n_blocks;
     }
     return rc;
 }
 
-/* Whether the block is a copy that belongs on another node, of an object that
- * is complete on its assigned nodes. */
-static bool is_surplus(const struct inventory *inventory,
-                       const struct portion *portion,
-                       const struct block_info *block)
-{
-    const struct judged *object = object_of(portion, block);
-
-    return object->verdict == OBJECT_SETTLED &&
-           object->layout == portion->map->layout &&
-           !is_home(inventory, portion->map, &block->key);
-}
-
-/* Record in the store whether a file needs this damaged block. `*ret_is_news`
- * is set if the shard counts the block as intact. */
+/* Record in the store whether a file needs this damaged block.
+ * `*ret_must_report` is set if the shard counts the block as intact. */
 static int classify_damage(struct inventory *inventory,
-                           const struct portion *portion,
+                           const struct batch *batch,
                            const struct block_info *block,
-                           bool *ret_is_news)
+                           bool *ret_must_report)
 {
     struct block_store *store = inventory->config.store;
-    enum object_verdict verdict = object_of(portion, block)->verdict;
+    enum object_verdict verdict = object_of(batch, block)->verdict;
     bool is_needed = (verdict == OBJECT_SETTLED || verdict == OBJECT_ASTRAY) &&
-                     !is_surplus(inventory, portion, block);
+                     !is_surplus(inventory, batch, block);
 
-    *ret_is_news = is_needed && verdict == OBJECT_SETTLED;
+    *ret_must_report = is_needed && verdict == OBJECT_SETTLED;
     if (verdict == 0 || is_needed == (block->damage == DAMAGE_FOUND)) {
         return 0;
     }
@@ -385,33 +375,34 @@ static int classify_damage(struct inventory *inventory,
 }
 
 /* Report to the shards the damaged blocks that they count as intact. */
-static int report_damage(struct inventory *inventory, struct portion *portion)
+static int report_damage(struct inventory *inventory, struct batch *batch)
 {
     size_t n = 0;
     int rc =
         block_store_walk(inventory->config.store, inventory->damaged_at, true,
-                         PORTION, portion->blocks, &portion->n_blocks);
+                         BATCH_BLOCKS, batch->blocks, &batch->n_blocks);
 
-    if (rc != 0 || portion->n_blocks == 0) {
+    if (rc != 0 || batch->n_blocks == 0) {
         inventory->damaged_at = 0;
         return rc;
     }
-    list_objects(portion, false, false);
-    rc = ask(inventory, portion);
-    for (size_t i = 0; i < portion->n_blocks && rc == 0; i++) {
-        bool is_news;
+    list_objects(batch, false, false);
+    rc = query_shards(inventory, batch);
+    for (size_t i = 0; i < batch->n_blocks && rc == 0; i++) {
+        bool must_report;
 
-        rc = classify_damage(inventory, portion, &portion->blocks[i], &is_news);
-        if (is_news) {
-            portion->blocks[n++] = portion->blocks[i];
+        rc = classify_damage(inventory, batch, &batch->blocks[i], &must_report);
+        if (must_report) {
+            batch->blocks[n++] = batch->blocks[i];
         }
     }
-    inventory->damaged_at =
-        portion->n_blocks == PORTION ? portion->blocks[PORTION - 1].place : 0;
-    portion->n_blocks = n;
+    inventory->damaged_at = batch->n_blocks == BATCH_BLOCKS
+                                ? batch->blocks[BATCH_BLOCKS - 1].place
+                                : 0;
+    batch->n_blocks = n;
     if (rc == 0 && n > 0) {
-        list_objects(portion, false, true);
-        rc = ask(inventory, portion);
+        list_objects(batch, false, true);
+        rc = query_shards(inventory, batch);
     }
     if (rc == 0) {
         (void)__atomic_add_fetch(&inventory->stats.n_reported, n,
@@ -420,13 +411,13 @@ static int report_damage(struct inventory *inventory, struct portion *portion)
     return rc;
 }
 
-/* Begin a pass: from the first block that needs a look. */
+/* Begin a pass at the first block that needs a check. */
 static void begin_pass(struct inventory *inventory,
                        const struct cluster_map *map)
 {
     int64_t limit_ms = age_limit_ms(map);
 
-    note_age(inventory, limit_ms);
+    record_age(inventory, limit_ms);
     deletion_guard_begin_pass(&inventory->guard);
     if (inventory->layout != map->layout) {
         inventory->layout = map->layout;
@@ -434,8 +425,8 @@ static void begin_pass(struct inventory *inventory,
     }
     inventory->at = inventory->final_to;
     inventory->end = old_place(inventory, limit_ms);
-    inventory->is_doubtful = false;
-    inventory->is_passing = true;
+    inventory->needs_recheck = false;
+    inventory->is_running = true;
     inventory->began_ms = clock_mono_ms();
 }
 
@@ -449,135 +440,126 @@ static void end_pass(struct inventory *inventory, const struct cluster_map *map)
     }
 }
 
-/* After the pass, or a failure. */
-static int64_t rest_ms(const struct inventory *inventory,
-                       const struct cluster_map *map)
+/* The pause after a pass or a failure. */
+static int64_t pause_ms(const struct inventory *inventory,
+                        const struct cluster_map *map)
 {
     int64_t took_ms = clock_mono_ms() - inventory->began_ms;
-    int64_t rest = age_limit_ms(map) / (int64_t)MARKS;
+    int64_t pause = age_limit_ms(map) / (int64_t)MARKS;
 
-    if (rest > PASS_REST_MAX_MS) {
-        rest = PASS_REST_MAX_MS;
+    if (pause > PASS_PAUSE_MAX_MS) {
+        pause = PASS_PAUSE_MAX_MS;
     }
-    if (rest < PASS_REST_MIN_MS) {
-        rest = PASS_REST_MIN_MS;
+    if (pause < PASS_PAUSE_MIN_MS) {
+        pause = PASS_PAUSE_MIN_MS;
     }
-    return took_ms * PASS_REST_FACTOR > rest ? took_ms * PASS_REST_FACTOR
-                                             : rest;
+    return took_ms * PASS_PAUSE_FACTOR > pause ? took_ms * PASS_PAUSE_FACTOR
+                                               : pause;
 }
 
-/* `*ret_wait_ms`, unless it fails: when to go on; -1: at leisure. */
+/* Run one step. On success `*ret_wait_ms` is the delay before the next one, or
+ * -1 if the pass has ended. */
 static int run(struct inventory *inventory,
-               struct portion *portion,
+               struct batch *batch,
                int64_t *ret_wait_ms)
 {
     uint64_t n_compacted = 0;
     int rc = 0;
 
-    if (!inventory->is_passing) {
-        begin_pass(inventory, portion->map);
-        rc = report_damage(inventory, portion);
+    if (!inventory->is_running) {
+        begin_pass(inventory, batch->map);
+        rc = report_damage(inventory, batch);
     } else if (inventory->damaged_at > 0) {
-        rc = report_damage(inventory, portion);
+        rc = report_damage(inventory, batch);
     }
     if (rc == 0) {
-        rc = look(inventory, portion);
+        rc = check_batch(inventory, batch);
     }
-    if (rc == 0 && !inventory->is_passing) {
-        end_pass(inventory, portion->map);
+    if (rc == 0 && !inventory->is_running) {
+        end_pass(inventory, batch->map);
     }
-    if (rc != 0 || inventory->is_passing || inventory->damaged_at > 0) {
+    if (rc != 0 || inventory->is_running || inventory->damaged_at > 0) {
         *ret_wait_ms = 0;
         return rc;
     }
     rc = block_store_compact(inventory->config.store, &n_compacted);
-    *ret_wait_ms = n_compacted > 0 ? COMPACT_REST_MS : -1;
+    *ret_wait_ms = n_compacted > 0 ? COMPACT_PAUSE_MS : -1;
     return rc == -ENOSPC ? 0 : rc;
 }
 
-/* As keeper_step. */
+/* worker_step */
 static int64_t inventory_step(void *context)
 {
     static struct log_limit limit;
     struct inventory *inventory = context;
     const struct cluster_view *view = inventory->config.view;
-    struct portion *portion = calloc(1, sizeof *portion);
+    struct batch *batch = calloc(1, sizeof *batch);
     uint64_t dropped;
     int64_t wait_ms;
     int rc;
 
-    if (portion == NULL) {
-        return PASS_REST_MAX_MS;
+    if (batch == NULL) {
+        return PASS_PAUSE_MAX_MS;
     }
-    portion->map = view->map(view->context);
-    rc = run(inventory, portion, &wait_ms);
+    batch->map = view->map(view->context);
+    rc = run(inventory, batch, &wait_ms);
     if (rc != 0 && rc != -EAGAIN && rc != -ECANCELED &&
         log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("inventory interrupted, trying again error=\"%s\"",
+        log_warn("block inventory interrupted, retrying error=\"%s\"",
                  err_text(rc));
     }
     if (rc != 0) {
-        inventory->is_passing = false;
+        inventory->is_running = false;
     }
     if (rc != 0 || wait_ms < 0) {
-        wait_ms = rest_ms(inventory, portion->map);
+        wait_ms = pause_ms(inventory, batch->map);
     }
-    cluster_map_unref(portion->map);
-    free(portion);
+    cluster_map_unref(batch->map);
+    free(batch);
     return wait_ms;
 }
 
-/* ---------------------------------------------------------------------- life
- */
+/* ---------------------------------------------------------------- lifecycle */
 
 int inventory_new(const struct inventory_config *config,
                   struct inventory **ret_inventory)
 {
     struct inventory *inventory = calloc(1, sizeof *inventory);
-    int rc;
 
     if (inventory == NULL) {
         return -ENOMEM;
     }
     inventory->config = *config;
     inventory->guard.node = config->node;
-    rc =
-        keeper_new(inventory_step, inventory, STEP_REST_MS, &inventory->keeper);
-    if (rc != 0) {
-        inventory_free(inventory);
-        return rc;
-    }
     *ret_inventory = inventory;
     return 0;
 }
 
 void inventory_free(struct inventory *inventory)
 {
-    if (inventory != NULL) {
-        keeper_free(inventory->keeper);
-        free(inventory);
-    }
+    free(inventory);
 }
 
 int inventory_start(struct inventory *inventory)
 {
-    return keeper_start(inventory->keeper);
+    return worker_start(&inventory->worker, "inventory", inventory_step,
+                        inventory, STEP_PAUSE_MS);
 }
 
 void inventory_stop(struct inventory *inventory)
 {
-    keeper_stop(inventory->keeper);
+    worker_stop(&inventory->worker);
 }
 
 void inventory_wake(struct inventory *inventory)
 {
-    keeper_wake(inventory->keeper);
+    worker_wake(&inventory->worker);
 }
 
 void inventory_allow_deletion(struct inventory *inventory)
 {
     deletion_guard_allow(&inventory->guard);
-    keeper_wake(inventory->keeper);
+    worker_wake(&inventory->worker);
 }
 
 const _Atomic uint64_t *inventory_held_orphans(struct inventory *inventory)

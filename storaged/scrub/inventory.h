@@ -11,7 +11,7 @@
  * A block without a definite verdict is kept and queried again. Blocks are
  * visited in place order, which is their order of age. Each is checked when it
  * is `orphan_after` old, so that a mount has had enough time to commit it. It
- * is checked again only while its object is not settled (complete on its
+ * is checked again only while its object is not healthy (complete on its
  * assigned nodes), or when the layout changes. Age is measured only since the
  * process started, so clock jumps and downtime make no block older.
  *

@@ -9,41 +9,41 @@
 
 #define CALL_MS 3000
 
-/* A request to one shard, in one piece of memory. */
-struct question {
+/* A request to one shard, in a single allocation. */
+struct request_buffer {
     Gabion__JudgeObjectsRequest request;
     Gabion__HeldObject objects[JUDGED_OBJECTS_MAX];
     Gabion__HeldObject *pointers[JUDGED_OBJECTS_MAX];
     uint8_t ids[JUDGED_OBJECTS_MAX][OBJECT_ID_SIZE];
 };
 
-static void fill(struct question *question,
+static void fill(struct request_buffer *buffer,
                  const struct judge *judge,
                  const struct judged *objects,
                  size_t n)
 {
-    gabion__judge_objects_request__init(&question->request);
-    question->request.cluster = judge->map->id;
-    question->request.shard = object_id_shard(&objects[0].id);
-    question->request.n_object = n;
-    question->request.object = question->pointers;
+    gabion__judge_objects_request__init(&buffer->request);
+    buffer->request.cluster = judge->map->id;
+    buffer->request.shard = object_id_shard(&objects[0].id);
+    buffer->request.n_object = n;
+    buffer->request.object = buffer->pointers;
     for (size_t i = 0; i < n; i++) {
-        Gabion__HeldObject *to = &question->objects[i];
+        Gabion__HeldObject *to = &buffer->objects[i];
 
         gabion__held_object__init(to);
-        object_id_encode(&objects[i].id, question->ids[i]);
+        object_id_encode(&objects[i].id, buffer->ids[i]);
         to->id.len = OBJECT_ID_SIZE;
-        to->id.data = question->ids[i];
+        to->id.data = buffer->ids[i];
         to->is_old = objects[i].is_old;
         to->damaged = objects[i].damaged;
-        question->pointers[i] = to;
+        buffer->pointers[i] = to;
     }
 }
 
-/* Take the verdicts out of a reply, unless it tells of trouble. */
-static void take_verdicts(const Gabion__JudgeObjectsReply *reply,
-                          struct judged *objects,
-                          size_t n)
+/* Copy the states from a reply, unless it is an error or invalid. */
+static void read_reply(const Gabion__JudgeObjectsReply *reply,
+                       struct judged *objects,
+                       size_t n)
 {
     static struct log_limit limit;
     struct errmsg msg = { "" };
@@ -51,7 +51,7 @@ static void take_verdicts(const Gabion__JudgeObjectsReply *reply,
 
     if (reply->error != 0 || validate_judge_reply(reply, n, &msg) != 0) {
         if (log_limit_pass(&limit, 60000, &dropped)) {
-            log_warn("a shard does not judge objects shard=%u error=\"%s\"",
+            log_warn("cannot query object states shard=%u error=\"%s\"",
                      object_id_shard(&objects[0].id),
                      reply->error != 0 ? err_text(-reply->error) : msg.text);
         }
@@ -63,18 +63,18 @@ static void take_verdicts(const Gabion__JudgeObjectsReply *reply,
     }
 }
 
-/* Ask about objects of one shard. */
-static int ask(const struct judge *judge,
-               struct question *question,
-               struct judged *objects,
-               size_t n)
+/* Query objects of one shard. */
+static int query_shard(const struct judge *judge,
+                       struct request_buffer *buffer,
+                       struct judged *objects,
+                       size_t n)
 {
     const struct leader_call call = {
         .rpc = judge->rpc,
         .map = judge->map,
         .shard = object_id_shard(&objects[0].id),
         .method = "/gabion.Meta/JudgeObjects",
-        .request = &question->request.base,
+        .request = &buffer->request.base,
         .reply_type = &gabion__judge_objects_reply__descriptor,
         .deadline_ms = clock_mono_ms() + CALL_MS,
         .is_over = judge->is_over,
@@ -84,12 +84,12 @@ static int ask(const struct judge *judge,
     int rc;
 
     if (call.shard >= judge->map->n_shards) {
-        return 0; /* nobody can tell */
+        return 0; /* no such shard */
     }
-    fill(question, judge, objects, n);
+    fill(buffer, judge, objects, n);
     rc = leader_call_run(&call, &reply);
     if (rc == 0) {
-        take_verdicts((const Gabion__JudgeObjectsReply *)reply, objects, n);
+        read_reply((const Gabion__JudgeObjectsReply *)reply, objects, n);
         protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc == -EHOSTUNREACH ? 0 : rc;
@@ -108,9 +108,9 @@ static int compare_shards(const void *a, const void *b)
 
 int judge_objects(const struct judge *judge, struct judged *objects, size_t n)
 {
-    struct question *question = malloc(sizeof *question);
+    struct request_buffer *buffer = malloc(sizeof *buffer);
     size_t from = 0;
-    int rc = question != NULL ? 0 : -ENOMEM;
+    int rc = buffer != NULL ? 0 : -ENOMEM;
 
     if (n > 0) {
         qsort(objects, n, sizeof *objects, compare_shards);
@@ -123,9 +123,9 @@ int judge_objects(const struct judge *judge, struct judged *objects, size_t n)
                object_id_shard(&objects[end].id) == shard) {
             objects[end++].verdict = 0;
         }
-        rc = ask(judge, question, objects + from, end - from);
+        rc = query_shard(judge, buffer, objects + from, end - from);
         from = end;
     }
-    free(question);
+    free(buffer);
     return rc;
 }

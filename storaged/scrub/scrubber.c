@@ -7,45 +7,45 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/keeper.h"
+#include "common/thread/worker.h"
 
-/* Blocks that are checked in one step, and for how long at most. */
+/* Limits of one step. */
 #define STEP_BLOCKS 32u
 #define STEP_MS     50
 
-/* Rest after a step: so many times what it took while others use the store, and
- * this part of it else. */
-#define BUSY_REST_FACTOR  8
-#define IDLE_REST_DIVISOR 4
+/* The pause after a step, relative to its duration, while the store serves
+ * other I/O and while it is idle. */
+#define BUSY_PAUSE_FACTOR  8
+#define IDLE_PAUSE_DIVISOR 4
 
-/* How often one looks whether it is time, and notes how far the pass is. */
-#define WAIT_MS_MAX  60000
-#define WAIT_MS_MIN  10
-#define SAVE_MS      5000
-#define AFTER_ERR_MS 10000
+/* Limits of the wait for the next step, the interval at which progress is
+ * saved, and the delay after an error. */
+#define WAIT_MS_MAX 60000
+#define WAIT_MS_MIN 10
+#define SAVE_MS     5000
+#define RETRY_MS    10000
 
-/* The pass, as it is noted in the index. */
-enum note {
-    NOTE_NEXT = 1, /* all blocks up to this place are done */
-    NOTE_END,      /* it ends below this one; 0: none is under way */
-    NOTE_HURRIED,
-    NOTE_TOTAL, /* the rest as in struct scrub_state */
-    NOTE_DONE,
-    NOTE_STARTED,
-    NOTE_FINISHED,
-    NOTE_FOUND,
-    N_NOTES
+/* The state of a pass. Each value is saved in the index under its id. */
+enum variable {
+    VAR_NEXT = 1, /* all blocks up to this place are done */
+    VAR_END,      /* the pass ends below this place; 0: none is running */
+    VAR_MANUAL,
+    VAR_TOTAL, /* the rest as in struct scrub_state */
+    VAR_DONE,
+    VAR_STARTED,
+    VAR_FINISHED,
+    VAR_FOUND,
+    N_VARS
 };
 
 struct scrubber {
     struct scrubber_config config;
-    struct keeper *keeper;   /* owned */
-    uint64_t notes[N_NOTES]; /* written by the keeper's thread; guard: lock */
-    bool is_loaded;          /* the keeper's thread: notes are those of the
-                                index */
-    int64_t saved_ms;        /* the keeper's thread: clock_mono_ms() */
-    bool is_wanted;          /* guard: lock. A pass is to begin now */
-    uint64_t checked_bytes;  /* guard: lock, as the next one */
+    struct worker worker;
+    uint64_t vars[N_VARS]; /* written by the worker thread; guard: lock */
+    bool is_loaded;    /* worker thread: `vars` have been read from the index */
+    int64_t saved_ms;  /* the worker thread: clock_mono_ms() */
+    bool is_requested; /* guard: lock. A pass is to begin now */
+    uint64_t checked_bytes; /* guard: lock, as the next one */
     uint64_t n_damaged;
     pthread_mutex_t lock;
 };
@@ -55,46 +55,45 @@ static uint64_t now_s(void)
     return (uint64_t)(clock_real_ns() / 1000000000);
 }
 
-/* --------------------------------------------------------------------- notes
- */
+/* -------------------------------------------------------------- saved state */
 
-static void set_note(struct scrubber *scrubber, enum note note, uint64_t value)
+static void set_var(struct scrubber *scrubber,
+                    enum variable variable,
+                    uint64_t value)
 {
     (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->notes[note] = value;
+    scrubber->vars[variable] = value;
     (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
 static int load(struct scrubber *scrubber)
 {
-    for (uint32_t i = 1; i < N_NOTES; i++) {
+    for (uint32_t i = 1; i < N_VARS; i++) {
         uint64_t value;
         int rc = block_store_get_note(scrubber->config.store, i, &value);
 
         if (rc != 0) {
             return rc;
         }
-        set_note(scrubber, i, value);
+        set_var(scrubber, i, value);
     }
     scrubber->is_loaded = true;
     return 0;
 }
 
-/* Note how far the pass is. What is lost of it is done again. */
+/* Save the progress. After a crash, unsaved work is repeated. */
 static int save(struct scrubber *scrubber)
 {
     int rc = 0;
 
-    for (uint32_t i = 1; i < N_NOTES && rc == 0; i++) {
-        rc =
-            block_store_put_note(scrubber->config.store, i, scrubber->notes[i]);
+    for (uint32_t i = 1; i < N_VARS && rc == 0; i++) {
+        rc = block_store_put_note(scrubber->config.store, i, scrubber->vars[i]);
     }
     scrubber->saved_ms = clock_mono_ms();
     return rc;
 }
 
-/* ---------------------------------------------------------------------- pass
- */
+/* --------------------------------------------------------------------- pass */
 
 static int begin_pass(struct scrubber *scrubber, bool is_hurried)
 {
@@ -105,14 +104,14 @@ static int begin_pass(struct scrubber *scrubber, bool is_hurried)
         return rc;
     }
     (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->notes[NOTE_NEXT] = 0;
-    scrubber->notes[NOTE_END] = block_store_next_place(scrubber->config.store);
-    scrubber->notes[NOTE_HURRIED] = is_hurried;
-    scrubber->notes[NOTE_TOTAL] = stats.block_bytes;
-    scrubber->notes[NOTE_DONE] = 0;
-    scrubber->notes[NOTE_STARTED] = now_s();
-    scrubber->notes[NOTE_FOUND] = 0;
-    scrubber->is_wanted = false;
+    scrubber->vars[VAR_NEXT] = 0;
+    scrubber->vars[VAR_END] = block_store_next_place(scrubber->config.store);
+    scrubber->vars[VAR_MANUAL] = is_hurried;
+    scrubber->vars[VAR_TOTAL] = stats.block_bytes;
+    scrubber->vars[VAR_DONE] = 0;
+    scrubber->vars[VAR_STARTED] = now_s();
+    scrubber->vars[VAR_FOUND] = 0;
+    scrubber->is_requested = false;
     (void)pthread_mutex_unlock(&scrubber->lock);
     return save(scrubber);
 }
@@ -120,30 +119,29 @@ static int begin_pass(struct scrubber *scrubber, bool is_hurried)
 static int end_pass(struct scrubber *scrubber)
 {
     log_info("scrub finished bytes=%" PRIu64 " damaged_blocks=%" PRIu64,
-             scrubber->notes[NOTE_DONE], scrubber->notes[NOTE_FOUND]);
+             scrubber->vars[VAR_DONE], scrubber->vars[VAR_FOUND]);
     (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->notes[NOTE_END] = 0;
-    scrubber->notes[NOTE_HURRIED] = 0;
-    scrubber->notes[NOTE_FINISHED] = now_s();
+    scrubber->vars[VAR_END] = 0;
+    scrubber->vars[VAR_MANUAL] = 0;
+    scrubber->vars[VAR_FINISHED] = now_s();
     (void)pthread_mutex_unlock(&scrubber->lock);
     return save(scrubber);
 }
 
-/* A block has been checked. */
-static void note_checked(struct scrubber *scrubber,
-                         const struct block_info *block)
+static void count_checked(struct scrubber *scrubber,
+                          const struct block_info *block)
 {
     (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->notes[NOTE_NEXT] = block->place;
-    scrubber->notes[NOTE_DONE] += block->length;
+    scrubber->vars[VAR_NEXT] = block->place;
+    scrubber->vars[VAR_DONE] += block->length;
     scrubber->checked_bytes += block->length;
     (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
-static void note_damaged(struct scrubber *scrubber)
+static void count_damaged(struct scrubber *scrubber)
 {
     (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->notes[NOTE_FOUND]++;
+    scrubber->vars[VAR_FOUND]++;
     scrubber->n_damaged++;
     (void)pthread_mutex_unlock(&scrubber->lock);
 }
@@ -164,7 +162,7 @@ static int check_block(struct scrubber *scrubber,
                  ? block_store_mark_damaged(scrubber->config.store, block)
                  : 0;
         if (rc == 0) {
-            note_damaged(scrubber);
+            count_damaged(scrubber);
             scrubber->config.found(scrubber->config.context);
         }
     }
@@ -177,40 +175,39 @@ static int check_some(struct scrubber *scrubber)
     struct block_info blocks[STEP_BLOCKS];
     int64_t until_ms = clock_mono_ms() + STEP_MS;
     size_t n = 0;
-    int rc =
-        block_store_walk(scrubber->config.store, scrubber->notes[NOTE_NEXT],
-                         false, STEP_BLOCKS, blocks, &n);
+    int rc = block_store_walk(scrubber->config.store, scrubber->vars[VAR_NEXT],
+                              false, STEP_BLOCKS, blocks, &n);
 
     for (size_t i = 0; i < n && rc == 0 && clock_mono_ms() < until_ms; i++) {
-        if (blocks[i].place >= scrubber->notes[NOTE_END]) {
+        if (blocks[i].place >= scrubber->vars[VAR_END]) {
             n = 0;
             break;
         }
         rc = check_block(scrubber, &blocks[i]);
         if (rc == 0) {
-            note_checked(scrubber, &blocks[i]);
+            count_checked(scrubber, &blocks[i]);
         }
     }
     return rc == 0 && n == 0 ? end_pass(scrubber) : rc;
 }
 
-/* Milliseconds until the pass is behind its time; 0: it is. */
+/* Milliseconds until the pass falls behind its schedule; 0: it is behind. */
 static int64_t wait_ms(const struct scrubber *scrubber, uint64_t period_s)
 {
-    const uint64_t *notes = scrubber->notes;
-    uint64_t elapsed_s = now_s() - notes[NOTE_STARTED];
-    double due_s = (double)period_s * (double)notes[NOTE_DONE] /
-                   (double)(notes[NOTE_TOTAL] + 1);
+    const uint64_t *vars = scrubber->vars;
+    uint64_t elapsed_s = now_s() - vars[VAR_STARTED];
+    double due_s = (double)period_s * (double)vars[VAR_DONE] /
+                   (double)(vars[VAR_TOTAL] + 1);
     double left_ms = (due_s - (double)elapsed_s) * 1000;
 
-    if (notes[NOTE_HURRIED] != 0 || elapsed_s > period_s || left_ms <= 0) {
+    if (vars[VAR_MANUAL] != 0 || elapsed_s > period_s || left_ms <= 0) {
         return 0;
     }
     return left_ms < WAIT_MS_MAX ? (int64_t)left_ms + WAIT_MS_MIN : WAIT_MS_MAX;
 }
 
-/* Do some of the pass, then rest for a while. */
-static int64_t go_on(struct scrubber *scrubber, int *ret_rc)
+/* Run one step of the pass. Returns the pause before the next one. */
+static int64_t continue_pass(struct scrubber *scrubber, int *ret_rc)
 {
     struct block_store *store = scrubber->config.store;
     uint64_t activity = block_store_activity(store);
@@ -223,45 +220,45 @@ static int64_t go_on(struct scrubber *scrubber, int *ret_rc)
         *ret_rc = save(scrubber);
     }
     return block_store_activity(store) != activity
-               ? took_ms * BUSY_REST_FACTOR
-               : took_ms / IDLE_REST_DIVISOR;
+               ? took_ms * BUSY_PAUSE_FACTOR
+               : took_ms / IDLE_PAUSE_DIVISOR;
 }
 
-static bool is_wanted(struct scrubber *scrubber)
+static bool is_requested(struct scrubber *scrubber)
 {
-    bool wanted;
+    bool requested;
 
     (void)pthread_mutex_lock(&scrubber->lock);
-    wanted = scrubber->is_wanted;
+    requested = scrubber->is_requested;
     (void)pthread_mutex_unlock(&scrubber->lock);
-    return wanted;
+    return requested;
 }
 
 static int run(struct scrubber *scrubber, uint64_t period_s, int64_t *ret_wait)
 {
-    const uint64_t *notes = scrubber->notes;
+    const uint64_t *vars = scrubber->vars;
     int rc = scrubber->is_loaded ? 0 : load(scrubber);
 
     *ret_wait = WAIT_MS_MAX;
-    if (rc == 0 && is_wanted(scrubber)) {
+    if (rc == 0 && is_requested(scrubber)) {
         rc = begin_pass(scrubber, true);
     }
-    if (rc == 0 && notes[NOTE_END] == 0 && period_s > 0 &&
-        now_s() - notes[NOTE_STARTED] >= period_s) {
+    if (rc == 0 && vars[VAR_END] == 0 && period_s > 0 &&
+        now_s() - vars[VAR_STARTED] >= period_s) {
         rc = begin_pass(scrubber, false);
     }
-    if (rc != 0 || notes[NOTE_END] == 0 ||
-        (period_s == 0 && notes[NOTE_HURRIED] == 0)) {
+    if (rc != 0 || vars[VAR_END] == 0 ||
+        (period_s == 0 && vars[VAR_MANUAL] == 0)) {
         return rc;
     }
     *ret_wait = wait_ms(scrubber, period_s);
     if (*ret_wait == 0) {
-        *ret_wait = go_on(scrubber, &rc);
+        *ret_wait = continue_pass(scrubber, &rc);
     }
     return rc;
 }
 
-/* As keeper_step. */
+/* worker_step */
 static int64_t scrubber_step(void *context)
 {
     static struct log_limit limit;
@@ -279,30 +276,23 @@ static int64_t scrubber_step(void *context)
         return wait;
     }
     if (log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("scrub interrupted, trying again error=\"%s\"", err_text(rc));
+        log_warn("scrub interrupted, retrying error=\"%s\"", err_text(rc));
     }
-    return AFTER_ERR_MS;
+    return RETRY_MS;
 }
 
-/* ---------------------------------------------------------------------- life
- */
+/* ---------------------------------------------------------------- lifecycle */
 
 int scrubber_new(const struct scrubber_config *config,
                  struct scrubber **ret_scrubber)
 {
     struct scrubber *scrubber = calloc(1, sizeof *scrubber);
-    int rc;
 
     if (scrubber == NULL) {
         return -ENOMEM;
     }
     scrubber->config = *config;
     (void)pthread_mutex_init(&scrubber->lock, NULL);
-    rc = keeper_new(scrubber_step, scrubber, 0, &scrubber->keeper);
-    if (rc != 0) {
-        scrubber_free(scrubber);
-        return rc;
-    }
     *ret_scrubber = scrubber;
     return 0;
 }
@@ -310,7 +300,6 @@ int scrubber_new(const struct scrubber_config *config,
 void scrubber_free(struct scrubber *scrubber)
 {
     if (scrubber != NULL) {
-        keeper_free(scrubber->keeper);
         (void)pthread_mutex_destroy(&scrubber->lock);
         free(scrubber);
     }
@@ -318,41 +307,41 @@ void scrubber_free(struct scrubber *scrubber)
 
 int scrubber_start(struct scrubber *scrubber)
 {
-    return keeper_start(scrubber->keeper);
+    return worker_start(&scrubber->worker, "scrub", scrubber_step, scrubber, 0);
 }
 
 void scrubber_stop(struct scrubber *scrubber)
 {
-    keeper_stop(scrubber->keeper);
-    if (scrubber->is_loaded && scrubber->notes[NOTE_END] != 0 &&
+    worker_stop(&scrubber->worker);
+    if (scrubber->is_loaded && scrubber->vars[VAR_END] != 0 &&
         save(scrubber) != 0) {
-        log_warn("progress of the scrub not saved, some of it is done again");
+        log_warn("cannot save the scrub progress, some blocks will be checked "
+                 "again");
     }
-    scrubber->is_loaded = false;
 }
 
 void scrubber_hurry(struct scrubber *scrubber)
 {
     (void)pthread_mutex_lock(&scrubber->lock);
-    scrubber->is_wanted = true;
+    scrubber->is_requested = true;
     (void)pthread_mutex_unlock(&scrubber->lock);
-    keeper_wake(scrubber->keeper);
+    worker_wake(&scrubber->worker);
 }
 
 void scrubber_get_state(struct scrubber *scrubber,
                         struct scrub_state *ret_state)
 {
-    const uint64_t *notes = scrubber->notes;
+    const uint64_t *vars = scrubber->vars;
 
     (void)pthread_mutex_lock(&scrubber->lock);
     *ret_state = (struct scrub_state){
-        .is_running = notes[NOTE_END] != 0 || scrubber->is_wanted,
-        .is_hurried = notes[NOTE_HURRIED] != 0 || scrubber->is_wanted,
-        .total = notes[NOTE_TOTAL],
-        .done = notes[NOTE_DONE],
-        .started_s = notes[NOTE_STARTED],
-        .finished_s = notes[NOTE_FINISHED],
-        .n_found = notes[NOTE_FOUND],
+        .is_running = vars[VAR_END] != 0 || scrubber->is_requested,
+        .is_hurried = vars[VAR_MANUAL] != 0 || scrubber->is_requested,
+        .total = vars[VAR_TOTAL],
+        .done = vars[VAR_DONE],
+        .started_s = vars[VAR_STARTED],
+        .finished_s = vars[VAR_FINISHED],
+        .n_found = vars[VAR_FOUND],
         .checked_bytes = scrubber->checked_bytes,
         .n_damaged = scrubber->n_damaged,
     };

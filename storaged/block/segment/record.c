@@ -8,7 +8,7 @@
 #define MAGIC   0x43524247u /* "GBRC" */
 #define VERSION 1u
 
-/* Where the checksums start. */
+/* Offset of the payload checksums. */
 #define CHECKSUMS_AT 48u
 
 static void put_u16(uint8_t *target, uint16_t value)
@@ -53,7 +53,7 @@ static uint64_t get_u64(const uint8_t *source)
     return le64toh(value);
 }
 
-/* Where the header's own checksum lies, behind those of the payload. */
+/* Offset of the header's checksum, after those of the payload. */
 static size_t header_crc_at(size_t units)
 {
     return CHECKSUMS_AT + 4 * units;
@@ -84,7 +84,7 @@ void record_encode(const struct record *record,
     put_u32(at, checksum_crc32c(ret_header, (size_t)(at - ret_header)));
 }
 
-int record_is_likely(const uint8_t *bytes, uint64_t salt)
+bool record_is_likely(const uint8_t *bytes, uint64_t salt)
 {
     return get_u32(bytes) == MAGIC && get_u64(bytes + 8) == salt;
 }

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Parts given to one pwritev(2), and bytes looked at in one step of a search or
+/* Maximum iov parts per system call, and bytes per step of a search or
  * verification. */
 #define WINDOW_PARTS 64
 #define STEP_SIZE    65536u
@@ -45,7 +45,7 @@ bool segment_parse_name(const char *name,
     return true;
 }
 
-/* Fill `window` with what is left of header and payload behind the first `skip`
+/* Fill `window` with the header and payload that remain after the first `skip`
  * bytes. Returns the number of parts. */
 static int fill_window(struct iovec window[WINDOW_PARTS],
                        const struct iovec *header,
@@ -175,8 +175,8 @@ int segment_verify(struct disk *disk,
     return 0;
 }
 
-/* Skip a hole: the first multiple of RECORD_ALIGN at or behind `from` that may
- * hold data, or `end`. */
+/* Return the first multiple of RECORD_ALIGN at or after `from` that may hold
+ * data, or `end`. */
 static uint32_t skip_hole(const struct segment *segment,
                           uint32_t from,
                           uint32_t end)
@@ -194,8 +194,8 @@ static uint32_t skip_hole(const struct segment *segment,
     return found > from ? found : from;
 }
 
-/* Look through from..from+STEP_SIZE-1. Returns true when a header was found;
- * `*from` is where, or where to go on. */
+/* Search from..from+STEP_SIZE-1 for a header. Returns true if `*from` is now
+ * the offset of one; otherwise the search continues at `*from`. */
 static bool search_step(struct disk *disk,
                         const struct segment *segment,
                         uint32_t *from,

@@ -56,8 +56,8 @@ struct segment {
     uint64_t allocated; /* bytes on the disk. Guard: the set's lock */
     /* no put was in progress below this offset when the open transaction began.
      * Guard: the index lock */
-    uint32_t settled;
-    /* the lesser of `settled` and `synced` when the open transaction began.
+    uint32_t completed;
+    /* the lesser of `completed` and `synced` when the open transaction began.
      * Guard: the index lock */
     uint32_t stable;
     /* offset up to which the index covers the segment: see block_index.h.
@@ -65,7 +65,7 @@ struct segment {
     uint32_t covered;
     /* no put was in progress when the open transaction began, and nothing more
      * will be appended. Guard: the index lock */
-    bool quiet;
+    bool is_sealed;
     /* cannot be compacted, because its live blocks are damaged. Guard: the
      * index lock */
     bool is_stuck;

@@ -10,17 +10,18 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/work_queue.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
+#include "storaged/block/service/request_job.h"
 
 #define DELETE_OBJECTS_MAX 1024u
 #define LIST_BLOCKS_MAX    10000u
 
-/* Refusals of malformed requests are logged once in this time. */
+/* Minimum interval between log messages about invalid requests. */
 #define REFUSED_PERIOD_MS 60000
 
-/* A put that takes this long on a poller keeps the others off for a while. */
+/* After a put has blocked a poller for PUT_SLOW_MS, puts go to the thread pool
+ * for PUT_AVOID_MS. */
 #define PUT_SLOW_MS  5
 #define PUT_AVOID_MS 1000
 
@@ -36,37 +37,33 @@ enum method {
 };
 
 struct block_service {
-    struct block_store *store;    /* borrowed */
-    uint64_t cluster;             /* id */
-    uint32_t node;                /* id */
-    uint64_t incarnation;         /* of the data directory */
-    struct work_queue *transfers; /* owned: puts and gets */
-    struct work_queue *syncs;     /* owned: one thread */
-    struct work_queue *chores;    /* owned: one thread for the rest */
-    int64_t slow_until_ms;        /* atomic: until then pollers do no puts */
-    uint64_t load;                /* atomic: see block_service_load() */
-    int64_t certificate_ends_s;   /* atomic; 0: there is none */
+    struct block_store *store;     /* borrowed */
+    uint64_t cluster;              /* id */
+    uint32_t node;                 /* id */
+    uint64_t incarnation;          /* of the data directory */
+    struct thread_pool *transfers; /* owned: puts and gets */
+    struct thread_pool *syncs;     /* owned: one thread */
+    struct thread_pool *admin;  /* owned: one thread for all other requests */
+    int64_t slow_until_ms;      /* atomic: until then pollers do no puts */
+    uint64_t load;              /* atomic: see block_service_load() */
+    int64_t certificate_ends_s; /* atomic; 0: there is none */
     const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
     void (*damaged)(void *context);         /* see block_service_on_damage() */
     void *damaged_context;                  /* borrowed */
-    struct log_limit refused;               /* of complaints */
-    struct work sync_work;        /* in `syncs` while sync_is_queued */
-    pthread_mutex_t lock;         /* guards what follows */
-    struct job *waiting_for_sync; /* owned: the next sync's */
-    bool sync_is_queued;
+    struct log_limit refused;               /* limits warnings about requests */
+    struct pool_job sync_job;    /* in `syncs` while there are waiters */
+    pthread_mutex_t lock;        /* guards what follows */
+    struct sync_waiter *waiters; /* owned: for the next sync */
     struct rpc_method methods[N_METHODS];
 };
 
-/* A request handed to another thread. */
-struct job {
-    struct work work;              /* first */
-    struct block_service *service; /* borrowed */
-    struct rpc_request *request;   /* owned */
-    void (*serve)(struct block_service *service, struct rpc_request *request);
-    struct job *next; /* owned: next of waiting_for_sync */
+/* A SyncBlocks request that waits for the next sync. */
+struct sync_waiter {
+    struct rpc_request *request; /* owned */
+    struct sync_waiter *next;    /* owned */
 };
 
-/* What every answer says: 0 or a positive errno, and why. */
+/* The result and the error text that every reply contains. */
 struct outcome {
     int rc;            /* 0 or negative errno */
     struct errmsg msg; /* "": the usual text of rc */
@@ -86,7 +83,7 @@ static int32_t outcome_error(struct block_service *service,
     return -outcome->rc;
 }
 
-/* protobuf-c wants a pointer to char, and does not write there. */
+/* protobuf-c needs a non-const pointer, but does not write to it. */
 static char *outcome_detail(struct outcome *outcome)
 {
     if (outcome->rc < 0 && outcome->msg.text[0] == '\0') {
@@ -103,8 +100,8 @@ static int check_cluster(const struct block_service *service,
         return 0;
     }
     errmsg_set(msg,
-               "this node is of cluster %016" PRIx64
-               ", the request is for %016" PRIx64,
+               "this node belongs to cluster %016" PRIx64
+               ", but the request is for cluster %016" PRIx64,
                service->cluster, cluster);
     return -ESTALE;
 }
@@ -128,21 +125,21 @@ static int check_put(const struct block_service *service,
     }
     if (message->length == 0 || message->length > BLOCK_LENGTH_MAX ||
         message->length != rpc_request_payload_size(request)) {
-        errmsg_set(msg, "length %u with %zu bytes of data", message->length,
-                   rpc_request_payload_size(request));
+        errmsg_set(msg, "invalid block length %u with %zu bytes of data",
+                   message->length, rpc_request_payload_size(request));
         return -EINVAL;
     }
     if (message->n_checksum != checksum_units(message->length)) {
-        errmsg_set(msg, "%zu checksums for %u bytes", message->n_checksum,
-                   message->length);
+        errmsg_set(msg, "invalid number of checksums: %zu for %u bytes",
+                   message->n_checksum, message->length);
         return -EINVAL;
     }
     return 0;
 }
 
-static void serve_put(struct block_service *service,
-                      struct rpc_request *request)
+static void serve_put(struct rpc_request *request, void *context)
 {
+    struct block_service *service = context;
     const Gabion__PutBlockRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
@@ -168,11 +165,12 @@ static void serve_put(struct block_service *service,
 
 /* ------------------------------------------------------------------- gets */
 
-/* Check a block, and have it repaired if it is damaged. Errors: those of
- * block_store_suspect() */
-static int suspect(struct block_service *service, const struct block_key *key)
+/* Verify a block, and trigger its repair if it is damaged.
+ * Errors: those of block_store_verify() */
+static int verify_block(struct block_service *service,
+                        const struct block_key *key)
 {
-    int rc = block_store_suspect(service->store, key);
+    int rc = block_store_verify(service->store, key);
 
     if ((rc == -EBADMSG || rc == -EIO) && service->damaged != NULL) {
         service->damaged(service->damaged_context);
@@ -196,16 +194,17 @@ static int get_piece(struct block_service *service,
         rc = block_store_get(service->store, &key, message->offset,
                              message->length, cached, ret_piece);
         if (rc == -EINVAL) {
-            errmsg_set(msg, "offset %u, length %u: not in the block",
+            errmsg_set(msg, "offset %u, length %u is outside the block",
                        message->offset, message->length);
         } else if (rc == -EBADMSG || rc == -EIO) {
-            (void)suspect(service, &key);
+            (void)verify_block(service, &key);
         }
     }
     return rc;
 }
 
-/* Answer a GetBlock; false: not without waiting for the disk. */
+/* Reply to a GetBlock. With `cached`, return false instead of blocking on the
+ * disk. */
 static bool try_get(struct block_service *service,
                     struct rpc_request *request,
                     bool cached)
@@ -234,10 +233,9 @@ static bool try_get(struct block_service *service,
     return true;
 }
 
-static void serve_get(struct block_service *service,
-                      struct rpc_request *request)
+static void serve_get(struct rpc_request *request, void *context)
 {
-    (void)try_get(service, request, false);
+    (void)try_get(context, request, false);
 }
 
 /* ------------------------------------------------------------------ syncs */
@@ -255,42 +253,46 @@ static void reply_sync(struct block_service *service,
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
-/* One sync for all that have been waiting when it begins. */
-static void run_sync(struct work *work)
+/* Run one sync for all requests that are waiting now. */
+static void run_sync(struct pool_job *job)
 {
     struct block_service *service =
-        (struct block_service *)((char *)work -
-                                 offsetof(struct block_service, sync_work));
+        (struct block_service *)((char *)job -
+                                 offsetof(struct block_service, sync_job));
     struct outcome outcome = { 0, { "" } };
-    struct job *jobs;
+    struct sync_waiter *waiters;
 
     (void)pthread_mutex_lock(&service->lock);
-    jobs = service->waiting_for_sync;
-    service->waiting_for_sync = NULL;
-    service->sync_is_queued = false;
+    waiters = service->waiters;
+    service->waiters = NULL;
     (void)pthread_mutex_unlock(&service->lock);
     outcome.rc = block_store_sync(service->store);
-    while (jobs != NULL) {
-        struct job *job = jobs;
+    while (waiters != NULL) {
+        struct sync_waiter *waiter = waiters;
 
-        jobs = job->next;
-        reply_sync(service, job->request, &outcome);
-        free(job);
+        waiters = waiter->next;
+        reply_sync(service, waiter->request, &outcome);
+        free(waiter);
     }
 }
 
-static void wait_for_sync(struct block_service *service, struct job *job)
+static void wait_for_sync(struct block_service *service,
+                          struct rpc_request *request)
 {
-    bool push;
+    struct sync_waiter *waiter = malloc(sizeof *waiter);
+    bool is_first;
 
+    if (waiter == NULL) {
+        rpc_refuse(request, -ENOMEM, "out of memory");
+        return;
+    }
     (void)pthread_mutex_lock(&service->lock);
-    job->next = service->waiting_for_sync;
-    service->waiting_for_sync = job;
-    push = !service->sync_is_queued;
-    service->sync_is_queued = true;
+    is_first = service->waiters == NULL;
+    *waiter = (struct sync_waiter){ request, service->waiters };
+    service->waiters = waiter;
     (void)pthread_mutex_unlock(&service->lock);
-    if (push) {
-        work_queue_push(service->syncs, &service->sync_work);
+    if (is_first) {
+        thread_pool_submit(service->syncs, &service->sync_job);
     }
 }
 
@@ -308,13 +310,13 @@ static int delete_objects(struct block_service *service,
         return rc;
     }
     if (message->n_object > DELETE_OBJECTS_MAX) {
-        errmsg_set(msg, "%zu objects, at most %u are allowed",
+        errmsg_set(msg, "too many objects: %zu, the limit is %u",
                    message->n_object, DELETE_OBJECTS_MAX);
         return -EINVAL;
     }
     for (size_t i = 0; i < message->n_object; i++) {
         if (message->object[i].len != OBJECT_ID_SIZE) {
-            errmsg_set(msg, "an object id of %zu bytes",
+            errmsg_set(msg, "invalid object id of %zu bytes",
                        message->object[i].len);
             return -EINVAL;
         }
@@ -324,9 +326,9 @@ static int delete_objects(struct block_service *service,
                                       message->n_object, ret_n_blocks);
 }
 
-static void serve_delete(struct block_service *service,
-                         struct rpc_request *request)
+static void serve_delete(struct rpc_request *request, void *context)
 {
+    struct block_service *service = context;
     struct outcome outcome = { 0, { "" } };
     Gabion__DeleteObjectsReply reply;
 
@@ -348,7 +350,7 @@ struct list_entry {
     uint8_t object[OBJECT_ID_SIZE];
 };
 
-/* Everything that an answer to ListBlocks is made of; owned. */
+/* The memory of a ListBlocks reply; all owned. */
 struct list {
     struct block_info *blocks;
     struct list_entry *entries;
@@ -409,7 +411,7 @@ static int list_blocks(struct block_service *service,
         return rc;
     }
     if (message->limit == 0 || message->limit > LIST_BLOCKS_MAX) {
-        errmsg_set(msg, "a limit of %u, it must be 1..%u", message->limit,
+        errmsg_set(msg, "invalid limit %u: it must be 1..%u", message->limit,
                    LIST_BLOCKS_MAX);
         return -EINVAL;
     }
@@ -417,9 +419,9 @@ static int list_blocks(struct block_service *service,
                      message->limit, list);
 }
 
-static void serve_list(struct block_service *service,
-                       struct rpc_request *request)
+static void serve_list(struct rpc_request *request, void *context)
 {
+    struct block_service *service = context;
     const Gabion__ListBlocksRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
@@ -437,11 +439,11 @@ static void serve_list(struct block_service *service,
     list_free(&list);
 }
 
-/* ----------------------------------------------------------------- doubts */
+/* ----------------------------------------------------------- verification */
 
-static void serve_verify(struct block_service *service,
-                         struct rpc_request *request)
+static void serve_verify(struct rpc_request *request, void *context)
 {
+    struct block_service *service = context;
     const Gabion__VerifyBlockRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
@@ -454,16 +456,16 @@ static void serve_verify(struct block_service *service,
         outcome.rc = validate_block_key(message->key, &key, &outcome.msg);
     }
     if (outcome.rc == 0) {
-        outcome.rc = suspect(service, &key);
+        outcome.rc = verify_block(service, &key);
     }
     reply.error = outcome_error(service, "VerifyBlock", &outcome);
     reply.detail = outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
-/* ---------------------------------------------------------------- figures */
+/* ------------------------------------------------------------- statistics */
 
-/* A store that has failed is no redundancy, unless its disk is merely full. */
+/* A failed store must not count as redundancy, unless its disk is only full. */
 static int get_stats(struct block_service *service,
                      struct block_store_stats *ret_stats,
                      struct errmsg *msg)
@@ -478,9 +480,9 @@ static int get_stats(struct block_service *service,
     return block_store_stats(service->store, ret_stats);
 }
 
-static void serve_stats(struct block_service *service,
-                        struct rpc_request *request)
+static void serve_stats(struct rpc_request *request, void *context)
 {
+    struct block_service *service = context;
     const Gabion__NodeStatsRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
@@ -520,47 +522,9 @@ static void serve_stats(struct block_service *service,
 
 /* --------------------------------------------------------------- handlers */
 
-static void run_job(struct work *work)
+static void count_load(struct block_service *service, bool is_background)
 {
-    struct job *job = (struct job *)work;
-
-    job->serve(job->service, job->request);
-    free(job);
-}
-
-/* A job for the request; NULL: refused for want of memory. */
-static struct job *job_new(struct block_service *service,
-                           struct rpc_request *request)
-{
-    struct job *job = calloc(1, sizeof *job);
-
-    if (job == NULL) {
-        rpc_refuse(request, -ENOMEM, "out of memory");
-        return NULL;
-    }
-    job->work.run = run_job;
-    job->service = service;
-    job->request = request;
-    return job;
-}
-
-static void hand_over(struct block_service *service,
-                      struct rpc_request *request,
-                      struct work_queue *queue,
-                      void (*serve)(struct block_service *service,
-                                    struct rpc_request *request))
-{
-    struct job *job = job_new(service, request);
-
-    if (job != NULL) {
-        job->serve = serve;
-        work_queue_push(queue, &job->work);
-    }
-}
-
-static void count_load(struct block_service *service, bool is_keeper)
-{
-    (void)__atomic_fetch_add(&service->load, !is_keeper, __ATOMIC_RELAXED);
+    (void)__atomic_fetch_add(&service->load, !is_background, __ATOMIC_RELAXED);
 }
 
 void block_service_set_certificate(struct block_service *service,
@@ -588,9 +552,9 @@ uint64_t block_service_load(const struct block_service *service)
     return __atomic_load_n(&service->load, __ATOMIC_RELAXED);
 }
 
-/* Handing a put to another thread costs a fifth of its time, and a buffered
- * write rarely waits. When one does, the disk is behind: for a while puts then
- * go to the threads. */
+/* A thread switch adds a fifth to the time of a put, and a buffered write
+ * rarely blocks, so the poller serves puts itself. If one does block, the disk
+ * is saturated, and puts go to the thread pool for a while. */
 static void on_put(struct rpc_request *request, void *context)
 {
     const Gabion__PutBlockRequest *message =
@@ -601,10 +565,11 @@ static void on_put(struct rpc_request *request, void *context)
 
     count_load(service, message->keeper);
     if (start_ms < __atomic_load_n(&service->slow_until_ms, __ATOMIC_RELAXED)) {
-        hand_over(service, request, service->transfers, serve_put);
+        (void)request_job_submit(service->transfers, request, serve_put,
+                                 service);
         return;
     }
-    serve_put(service, request);
+    serve_put(request, service);
     end_ms = clock_mono_ms();
     if (end_ms - start_ms >= PUT_SLOW_MS) {
         __atomic_store_n(&service->slow_until_ms, end_ms + PUT_AVOID_MS,
@@ -620,7 +585,8 @@ static void on_get(struct rpc_request *request, void *context)
 
     count_load(service, message->keeper);
     if (!try_get(service, request, true)) {
-        hand_over(service, request, service->transfers, serve_get);
+        (void)request_job_submit(service->transfers, request, serve_get,
+                                 service);
     }
 }
 
@@ -630,7 +596,6 @@ static void on_sync(struct rpc_request *request, void *context)
         (const void *)rpc_request_message(request);
     struct block_service *service = context;
     struct outcome outcome = { 0, { "" } };
-    struct job *job;
 
     outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
     if (outcome.rc < 0) {
@@ -638,31 +603,28 @@ static void on_sync(struct rpc_request *request, void *context)
         return;
     }
     count_load(service, message->keeper);
-    job = job_new(service, request);
-    if (job != NULL) {
-        wait_for_sync(service, job);
-    }
+    wait_for_sync(service, request);
 }
 
 static void on_delete(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
 
-    hand_over(service, request, service->chores, serve_delete);
+    (void)request_job_submit(service->admin, request, serve_delete, service);
 }
 
 static void on_list(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
 
-    hand_over(service, request, service->chores, serve_list);
+    (void)request_job_submit(service->admin, request, serve_list, service);
 }
 
 static void on_verify(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
 
-    hand_over(service, request, service->chores, serve_verify);
+    (void)request_job_submit(service->admin, request, serve_verify, service);
 }
 
 static void on_stats(struct rpc_request *request, void *context)
@@ -672,9 +634,9 @@ static void on_stats(struct rpc_request *request, void *context)
     struct block_service *service = context;
 
     if (message->instance_only) {
-        serve_stats(service, request);
+        serve_stats(request, service);
     } else {
-        hand_over(service, request, service->chores, serve_stats);
+        (void)request_job_submit(service->admin, request, serve_stats, service);
     }
 }
 
@@ -716,17 +678,18 @@ int block_service_new(const struct block_service_options *options,
     service->cluster = options->cluster;
     service->node = options->node;
     service->incarnation = options->incarnation;
-    service->sync_work.run = run_sync;
+    service->sync_job.run = run_sync;
     (void)pthread_mutex_init(&service->lock, NULL);
     set_methods(service);
-    rc = work_queue_new(options->n_threads > 0 ? options->n_threads
-                                               : BLOCK_SERVICE_THREADS,
-                        &service->transfers);
+    rc = thread_pool_new("block-io",
+                         options->n_threads > 0 ? options->n_threads
+                                                : BLOCK_SERVICE_THREADS,
+                         &service->transfers);
     if (rc == 0) {
-        rc = work_queue_new(1, &service->syncs);
+        rc = thread_pool_new("block-sync", 1, &service->syncs);
     }
     if (rc == 0) {
-        rc = work_queue_new(1, &service->chores);
+        rc = thread_pool_new("block-admin", 1, &service->admin);
     }
     if (rc < 0) {
         block_service_free(service);
@@ -748,9 +711,9 @@ void block_service_free(struct block_service *service)
     if (service == NULL) {
         return;
     }
-    work_queue_free(service->transfers);
-    work_queue_free(service->syncs);
-    work_queue_free(service->chores);
+    thread_pool_free(service->transfers);
+    thread_pool_free(service->syncs);
+    thread_pool_free(service->admin);
     (void)pthread_mutex_destroy(&service->lock);
     free(service);
 }

@@ -5,30 +5,29 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/block_restore.h"
 #include "common/object/stripe.h"
-#include "common/thread/work_queue.h"
 #include "proto/block.pb-c.h"
 #include "proto/block_client.h"
 #include "proto/validate.h"
 #include "storaged/block/block_held.h"
+#include "storaged/block/service/request_job.h"
 
 #define OBJECTS_MAX 1024u
 
-/* Stripes that an object can have: its smallest unit is a checksum's. */
+/* Size of a bitmap with one bit for each stripe of the largest object. */
 #define STRIPE_WORDS (STRIPES_MAX / 64u)
 
-/* For the k reads that one block takes, and for a stripe that is written. */
+/* Timeout for the k reads of one block, and for writing one stripe. */
 #define TRANSFER_TIMEOUT_MS 5000
 
-/* A block that had company is followed by a rest of so many times its time, but
- * not longer than REST_MS_MAX. */
-#define REST_FACTOR 3
-#define REST_MS_MAX 500
+/* After a block that overlapped with foreground I/O, the thread sleeps
+ * THROTTLE_FACTOR times as long as the block took, at most THROTTLE_MS_MAX. */
+#define THROTTLE_FACTOR 3
+#define THROTTLE_MS_MAX 500
 
 enum method {
     CHECK,
@@ -38,26 +37,19 @@ enum method {
 
 struct restore_service {
     struct restore_options options;
-    struct block_client *client; /* owned */
-    struct objio *objio;         /* owned */
-    struct work_queue *checks;   /* owned: one thread */
-    struct work_queue *restores; /* owned: RESTORE_THREADS */
-    unsigned n_restores;         /* atomic: requests in `restores` */
-    uint64_t bytes;              /* atomic: of blocks restored so far */
-    pthread_mutex_t lock;        /* guards stopping */
+    struct block_client *client;  /* owned */
+    struct objio *objio;          /* owned */
+    struct thread_pool *checks;   /* owned: one thread */
+    struct thread_pool *restores; /* owned: RESTORE_THREADS */
+    unsigned n_restores;          /* atomic: requests in `restores` */
+    uint64_t bytes;               /* atomic: of blocks restored so far */
+    pthread_mutex_t lock;         /* guards stopping */
     pthread_cond_t stopped;
     bool stopping;
     struct rpc_method methods[N_METHODS];
 };
 
-/* A request handed to another thread. */
-struct job {
-    struct work work;                /* first */
-    struct restore_service *service; /* borrowed */
-    struct rpc_request *request;     /* owned */
-};
-
-/* Whether blocks belong where this layout says, by all that the node knows. */
+/* Whether `layout` is that of the node's newest map. */
 static bool has_layout(const struct restore_service *service, uint64_t layout)
 {
     const struct restore_options *options = &service->options;
@@ -70,24 +62,25 @@ static bool has_layout(const struct restore_service *service, uint64_t layout)
 
 /* ------------------------------------------------------------------- checks */
 
-/* What a CheckObjects asks. `objects` has room for OBJECTS_MAX. */
-static int read_check(const struct restore_service *service,
-                      const Gabion__CheckObjectsRequest *message,
-                      struct object_info *objects,
-                      struct errmsg *msg)
+/* Validate and decode a CheckObjects request. `objects` has OBJECTS_MAX
+ * elements. */
+static int parse_check(const struct restore_service *service,
+                       const Gabion__CheckObjectsRequest *message,
+                       struct object_info *objects,
+                       struct errmsg *msg)
 {
     int rc = 0;
 
     if (message->cluster != service->options.map->id) {
-        errmsg_set(msg, "this node is of another cluster");
+        errmsg_set(msg, "this node belongs to another cluster");
         return -ESTALE;
     }
     if (!has_layout(service, message->layout)) {
-        errmsg_set(msg, "this node has another map");
+        errmsg_set(msg, "this node's cluster map has a different layout");
         return -EAGAIN;
     }
     if (message->n_object > OBJECTS_MAX) {
-        errmsg_set(msg, "%zu objects, at most %u are allowed",
+        errmsg_set(msg, "too many objects: %zu, the limit is %u",
                    message->n_object, OBJECTS_MAX);
         return -EINVAL;
     }
@@ -97,12 +90,11 @@ static int read_check(const struct restore_service *service,
     return rc;
 }
 
-static void run_check(struct work *work)
+static void run_check(struct rpc_request *request, void *context)
 {
-    struct job *job = (struct job *)work;
-    struct restore_service *service = job->service;
+    struct restore_service *service = context;
     const Gabion__CheckObjectsRequest *message =
-        (const void *)rpc_request_message(job->request);
+        (const void *)rpc_request_message(request);
     struct object_info objects[OBJECTS_MAX];
     uint32_t held[OBJECTS_MAX];
     struct errmsg msg = { "" };
@@ -110,7 +102,7 @@ static void run_check(struct work *work)
     int rc;
 
     block_store_hold(service->options.store);
-    rc = read_check(service, message, objects, &msg);
+    rc = parse_check(service, message, objects, &msg);
     if (rc == 0 && message->sync) {
         rc = block_store_sync(service->options.store);
     }
@@ -124,8 +116,7 @@ static void run_check(struct work *work)
     reply.detail = msg.text;
     reply.held = held;
     reply.n_held = rc == 0 ? message->n_object : 0;
-    rpc_reply(job->request, &reply.base, NULL, 0, 0);
-    free(job);
+    rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
 /* ----------------------------------------------------------------- restores */
@@ -133,8 +124,8 @@ static void run_check(struct work *work)
 /* A RestoreBlocks being served. */
 struct restore {
     struct restore_service *service; /* borrowed */
-    uint64_t layout;                 /* that the request is about */
-    struct buf *buf;                 /* owned: of the block at hand */
+    uint64_t layout;                 /* of the request */
+    struct buf *buf;                 /* owned: for the current block */
     uint64_t bytes;                  /* stored so far */
 };
 
@@ -148,23 +139,21 @@ static bool is_stopping(struct restore_service *service)
     return stopping;
 }
 
-static void rest(struct restore_service *service, int64_t ms)
+static void throttle(struct restore_service *service, int64_t ms)
 {
-    int64_t until_ms = clock_mono_ms() + (ms < REST_MS_MAX ? ms : REST_MS_MAX);
-    struct timespec until = { .tv_sec = until_ms / 1000,
-                              .tv_nsec = until_ms % 1000 * 1000000 };
-    int rc = 0;
+    int64_t until_ms =
+        clock_mono_ms() + (ms < THROTTLE_MS_MAX ? ms : THROTTLE_MS_MAX);
 
     (void)pthread_mutex_lock(&service->lock);
-    while (!service->stopping && rc == 0) {
-        rc = pthread_cond_clockwait(&service->stopped, &service->lock,
-                                    CLOCK_MONOTONIC, &until);
+    while (!service->stopping &&
+           clock_cond_wait(&service->stopped, &service->lock, until_ms)) {
     }
     (void)pthread_mutex_unlock(&service->lock);
 }
 
-/* Room for what a block of the object is made from. */
-static int take_buf(struct restore *restore, const struct object_info *object)
+/* Allocate a buffer for the source blocks of one stripe of the object. */
+static int reserve_buf(struct restore *restore,
+                       const struct object_info *object)
 {
     size_t size = block_restore_buf_size(object);
 
@@ -203,9 +192,9 @@ static int restore_stripe(struct restore *restore,
     return rc;
 }
 
-/* Restore a stripe's block and give way to programs. */
-static int restore_gently(struct restore *restore,
-                          const struct lost_block *block)
+/* Restore a stripe's block, then yield to foreground I/O. */
+static int restore_throttled(struct restore *restore,
+                             const struct lost_block *block)
 {
     struct block_service *blocks = restore->service->options.blocks;
     uint64_t load = block_service_load(blocks);
@@ -213,15 +202,15 @@ static int restore_gently(struct restore *restore,
     int rc = restore_stripe(restore, block);
 
     if (block_service_load(blocks) != load) {
-        rest(restore->service, REST_FACTOR * (clock_mono_ms() - begin_ms) + 1);
+        throttle(restore->service,
+                 THROTTLE_FACTOR * (clock_mono_ms() - begin_ms) + 1);
     }
     return rc;
 }
 
-/* Which stripes' blocks are here. To leave one out says that it stays, so the
- * store is held while the layout is compared (block_store_hold()). With one
- * stripe it is known which is lacking. Errors: -EAGAIN there is another layout
- */
+/* Find the stripes whose block is already stored. The shard will rely on those
+ * blocks, so the layout is compared under block_store_hold(). An object with
+ * one stripe needs no lookup. Errors: -EAGAIN the layout has changed */
 static int find_stripes(struct restore *restore,
                         const struct object_info *object,
                         uint32_t index,
@@ -256,7 +245,7 @@ static int restore_block(struct restore *restore,
         rc = -EINVAL;
     }
     if (rc == 0) {
-        rc = take_buf(restore, &object);
+        rc = reserve_buf(restore, &object);
     }
     if (rc == 0) {
         n_stripes = stripe_count(object.size, object.k, object.unit);
@@ -269,7 +258,7 @@ static int restore_block(struct restore *restore,
             struct lost_block lost = { &object, i, block->index,
                                        block->source };
 
-            rc = restore_gently(restore, &lost);
+            rc = restore_throttled(restore, &lost);
         }
     }
     return rc;
@@ -290,12 +279,11 @@ static void restore_all(struct restore *restore,
     }
 }
 
-static void run_restore(struct work *work)
+static void run_restore(struct rpc_request *request, void *context)
 {
-    struct job *job = (struct job *)work;
-    struct restore_service *service = job->service;
+    struct restore_service *service = context;
     const Gabion__RestoreBlocksRequest *message =
-        (const void *)rpc_request_message(job->request);
+        (const void *)rpc_request_message(request);
     struct restore restore = { .service = service, .layout = message->layout };
     int32_t results[OBJECTS_MAX];
     Gabion__RestoreBlocksReply reply;
@@ -313,34 +301,16 @@ static void run_restore(struct work *work)
     }
     buf_unref(restore.buf);
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
-    rpc_reply(job->request, &reply.base, NULL, 0, 0);
-    free(job);
+    rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
 /* ----------------------------------------------------------------- handlers */
-
-static void hand_over(struct restore_service *service,
-                      struct rpc_request *request,
-                      struct work_queue *queue,
-                      void (*run)(struct work *work))
-{
-    struct job *job = calloc(1, sizeof *job);
-
-    if (job == NULL) {
-        rpc_refuse(request, -ENOMEM, "out of memory");
-        return;
-    }
-    job->work.run = run;
-    job->service = service;
-    job->request = request;
-    work_queue_push(queue, &job->work);
-}
 
 static void on_check(struct rpc_request *request, void *context)
 {
     struct restore_service *service = context;
 
-    hand_over(service, request, service->checks, run_check);
+    (void)request_job_submit(service->checks, request, run_check, service);
 }
 
 static void on_restore(struct rpc_request *request, void *context)
@@ -349,17 +319,19 @@ static void on_restore(struct rpc_request *request, void *context)
     unsigned n = __atomic_fetch_add(&service->n_restores, 1, __ATOMIC_RELAXED);
     Gabion__RestoreBlocksReply reply;
 
-    if (n < RESTORE_REQUESTS_MAX) {
-        hand_over(service, request, service->restores, run_restore);
+    if (n < RESTORE_REQUESTS_MAX &&
+        request_job_submit(service->restores, request, run_restore, service)) {
         return;
     }
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
-    gabion__restore_blocks_reply__init(&reply);
-    reply.error = EBUSY;
-    rpc_reply(request, &reply.base, NULL, 0, 0);
+    if (n >= RESTORE_REQUESTS_MAX) {
+        gabion__restore_blocks_reply__init(&reply);
+        reply.error = EBUSY;
+        rpc_reply(request, &reply.base, NULL, 0, 0);
+    }
 }
 
-/* --------------------------------------------------------------------- life */
+/* ---------------------------------------------------------------- lifecycle */
 
 static int make_objio(struct restore_service *service)
 {
@@ -402,7 +374,7 @@ int restore_service_new(const struct restore_options *options,
     service->options = *options;
     service->options.map = cluster_map_ref(options->map);
     (void)pthread_mutex_init(&service->lock, NULL);
-    (void)pthread_cond_init(&service->stopped, NULL);
+    clock_cond_init(&service->stopped);
     service->methods[CHECK] =
         (struct rpc_method){ "/gabion.Block/CheckObjects",
                              &gabion__check_objects_request__descriptor,
@@ -413,10 +385,10 @@ int restore_service_new(const struct restore_options *options,
                              on_restore, service };
     rc = make_objio(service);
     if (rc == 0) {
-        rc = work_queue_new(1, &service->checks);
+        rc = thread_pool_new("repair-check", 1, &service->checks);
     }
     if (rc == 0) {
-        rc = work_queue_new(RESTORE_THREADS, &service->restores);
+        rc = thread_pool_new("repair", RESTORE_THREADS, &service->restores);
     }
     if (rc != 0) {
         restore_service_free(service);
@@ -457,8 +429,8 @@ void restore_service_free(struct restore_service *service)
     if (service == NULL) {
         return;
     }
-    work_queue_free(service->checks);
-    work_queue_free(service->restores);
+    thread_pool_free(service->checks);
+    thread_pool_free(service->restores);
     objio_free(service->objio);
     block_client_free(service->client);
     (void)pthread_cond_destroy(&service->stopped);

@@ -243,14 +243,14 @@ START_TEST(damage_that_a_reader_tells_of_is_remembered_if_it_is_so)
     size_t n;
 
     ck_assert_int_eq(fixture_put(store, &key, 0, 50000), 0);
-    ck_assert_int_eq(block_store_suspect(store, &key), 0);
-    ck_assert_int_eq(block_store_suspect(store, &none), -ENOENT);
+    ck_assert_int_eq(block_store_verify(store, &key), 0);
+    ck_assert_int_eq(block_store_verify(store, &none), -ENOENT);
     ck_assert_int_eq(block_store_sync(store), 0);
     ck_assert_int_eq(block_store_walk(store, 0, true, 2, list, &n), 0);
     ck_assert_uint_eq(n, 0);
     block = info_of(store, &key);
     harm(&block);
-    ck_assert_int_eq(block_store_suspect(store, &key), -EBADMSG);
+    ck_assert_int_eq(block_store_verify(store, &key), -EBADMSG);
     ck_assert_int_eq(block_store_walk(store, 0, true, 2, list, &n), 0);
     ck_assert_uint_eq(n, 1);
     block_store_close(store);

@@ -332,7 +332,7 @@ END_TEST
 
 #define N_ROUNDS 150u
 
-struct worker {
+struct test_thread {
     struct block_store *store;
     pthread_t thread;
     uint64_t number;
@@ -343,7 +343,7 @@ struct worker {
  * some objects of its own. */
 static void *work(void *context)
 {
-    struct worker *worker = context;
+    struct test_thread *worker = context;
     struct block_store *store = worker->store;
     uint64_t n_blocks;
 
@@ -376,13 +376,13 @@ static void *work(void *context)
 
 START_TEST(threads_do_not_disturb_each_other)
 {
-    struct worker workers[N_THREADS];
+    struct test_thread workers[N_THREADS];
     struct block_store *store;
 
     fixture_options.segment_size = 2 << 20;
     store = fixture_open();
     for (uint64_t i = 0; i < N_THREADS; i++) {
-        workers[i] = (struct worker){ .store = store, .number = i };
+        workers[i] = (struct test_thread){ .store = store, .number = i };
         ck_assert_int_eq(
             pthread_create(&workers[i].thread, NULL, work, &workers[i]), 0);
     }
@@ -406,7 +406,7 @@ END_TEST
 
 static void *sync_once(void *context)
 {
-    struct worker *worker = context;
+    struct test_thread *worker = context;
 
     worker->rc = block_store_sync(worker->store);
     return NULL;
@@ -414,7 +414,7 @@ static void *sync_once(void *context)
 
 START_TEST(waiting_callers_share_one_sync)
 {
-    struct worker workers[16];
+    struct test_thread workers[16];
     struct fault_disk disk;
     struct block_store *store;
     struct block_key key = fixture_key(1, 0, 0);
@@ -427,7 +427,7 @@ START_TEST(waiting_callers_share_one_sync)
     n_before = disk.n_syncs;
     disk.sync_ms = 50;
     for (size_t i = 0; i < N(workers); i++) {
-        workers[i] = (struct worker){ .store = store };
+        workers[i] = (struct test_thread){ .store = store };
         ck_assert_int_eq(
             pthread_create(&workers[i].thread, NULL, sync_once, &workers[i]),
             0);
