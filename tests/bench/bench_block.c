@@ -221,8 +221,9 @@ static void call_all(struct bench *bench,
 
 static void bench_service(struct bench *bench)
 {
-    const struct block_service_options options = { bench->store, CLUSTER, 1,
-                                                   0 };
+    const struct block_service_options options = { .store = bench->store,
+                                                   .cluster = CLUSTER,
+                                                   .node = 1 };
     struct block_service *service = NULL;
     const struct rpc_method *methods;
     struct rpc_server *server = NULL;
