@@ -97,7 +97,7 @@ class CombinedTest:
         await self._on_mount(audit.prepare, self._root / name)
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
         await wait_clear(lambda: _idle_workloads(histories), RECOVERY_SECONDS)
-        await nemesis.run(plan)
+        await nemesis.run(plan, self._options.interval)
         self.faults.update(plan)
         self._log("recovery")
         await asyncio.gather(*(self._recover(client) for client in self._clients))
@@ -223,6 +223,8 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--without", action="append", default=[], choices=ROUND,
                         help="leave out this kind of fault")
+    parser.add_argument("--interval", type=float, default=3,
+                        help="the longest time between two faults, in seconds")
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND))
     return parser.parse_args()

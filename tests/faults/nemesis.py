@@ -62,22 +62,25 @@ class Nemesis:
         # Held while processes, disks or links change state, so that such steps do not interleave.
         self._hardware = asyncio.Lock()
 
-    async def run(self, plan: list[str]) -> None:
-        """Inject the faults in this order, as far as the limits allow, and wait for their end."""
+    async def run(self, plan: list[str], interval: float) -> None:
+        """Inject the faults in this order, as far as the limits allow, and wait for their end.
+
+        At most `interval` seconds pass before the next fault begins, unless a limit delays it.
+        """
         pending = list(plan)
         async with asyncio.TaskGroup() as faults:
             while pending:
-                await self._wait_for_load()
+                await self._wait_for_load(interval)
                 for kind in pending:
                     if targets := self._targets(kind):
                         pending.remove(kind)
                         faults.create_task(self._inject(kind, self._random.choice(targets)))
                         break
 
-    async def _wait_for_load(self) -> None:
+    async def _wait_for_load(self, interval: float) -> None:
         """Let the programs make progress, if they can: a fault during an outage tests little."""
         goal = self._count_ops() + OPS_PER_FAULT
-        deadline = time.monotonic() + self._random.uniform(0.5, 3)
+        deadline = time.monotonic() + self._random.uniform(0.5, interval)
         await self._sleep(0.1, 0.5)
         while self._count_ops() < goal and time.monotonic() < deadline:
             await asyncio.sleep(0.1)

@@ -16,6 +16,7 @@ from .sweep_cluster import SweepCluster
 
 # A cluster is replaced after so many cases, since every case adds files that all later ones read.
 CASES_PER_CLUSTER = 25
+SETUP_FAILURES_MAX = 3
 
 
 class Sweep:
@@ -25,6 +26,7 @@ class Sweep:
         self.passed: list[Case] = []
         self.skipped: list[Case] = []
         self.failures: list[str] = []
+        self.setup_failures: list[str] = []
         self._options = options
         self._pending: list[Case] | None = None
         self._n_cases = 0
@@ -37,7 +39,8 @@ class Sweep:
             cluster = SweepCluster(self._options.work / f"cluster{serial}", self._options.build,
                                    7700 + 10 * job, Random(f"{self._options.seed} {serial}"))
             try:
-                await cluster.start()
+                if not await self._start(cluster):
+                    continue
                 if self._pending is None:
                     self._pending = await self._plan(cluster)
                 for _ in range(CASES_PER_CLUSTER):
@@ -46,6 +49,18 @@ class Sweep:
             finally:
                 await cluster.stop()
             shutil.rmtree(cluster.directory)
+
+    async def _start(self, cluster: SweepCluster) -> bool:
+        """Start a cluster. A failure is reported, and ends the sweep only if it repeats."""
+        try:
+            await cluster.start()
+        except Failure as failure:
+            self._keep_logs(cluster.directory.name, cluster)
+            self.setup_failures.append(f"cannot start {cluster.directory.name}: {failure}")
+            if len(self.setup_failures) >= SETUP_FAILURES_MAX:
+                raise
+            return False
+        return True
 
     async def _plan(self, cluster: SweepCluster) -> list[Case]:
         await cluster.write_files((20000,))
@@ -70,7 +85,7 @@ class Sweep:
             is_applicable = await trial.run()
         except Failure as failure:
             self.failures.append(f"{case}: {trial.description}: {failure}")
-            self._keep_logs(case, cluster)
+            self._keep_logs(str(case), cluster)
             self._report("FAILED", start, self.failures[-1].splitlines()[0])
             return False
         if is_applicable:
@@ -86,8 +101,8 @@ class Sweep:
         print(f"{n_done}/{self._n_cases} {verdict} {time.monotonic() - start:.1f}s {text}",
               flush=True)
 
-    def _keep_logs(self, case: Case, cluster: SweepCluster) -> None:
-        directory = self._options.logs / str(case).replace("/", "_")
+    def _keep_logs(self, name: str, cluster: SweepCluster) -> None:
+        directory = self._options.logs / name.replace("/", "_")
         directory.mkdir(parents=True, exist_ok=True)
         for log in cluster.directory.glob("*/log"):
             shutil.copyfile(log, directory / f"{log.parent.name}.log")
@@ -122,6 +137,7 @@ async def main() -> int:
     except* Failure as failures:
         sweep.failures.extend(f"cannot continue: {failure}" for failure in failures.exceptions)
     finally:
+        sweep.failures += sweep.setup_failures
         for failure in sorted(sweep.failures):
             print(f"FAIL: {failure}")
         print(f"{len(sweep.passed)} cases passed, {len(sweep.failures)} failed, "

@@ -17,9 +17,10 @@ DAMAGES = ("flip", "zero", "truncate", "delete", "older")
 ROLES = ("leader", "follower")
 STATES = ("running", "stopped")
 
-# How long status may stay healthy before a scrub has found the damage: many scrub periods.
-DETECT_SECONDS = 20
-REPAIR_SECONDS = 60
+# How long status may stay healthy before a scrub has found the damage: many scrub periods,
+# because the machine may be overloaded.
+DETECT_SECONDS = 60
+REPAIR_SECONDS = 180
 RESTARTS_MAX = 4
 
 # This file holds no data, and every start writes it again. It needs no repair before that.

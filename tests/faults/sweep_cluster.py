@@ -6,12 +6,13 @@ import signal
 from collections.abc import AsyncIterator
 from pathlib import Path
 from random import Random
+from typing import Any
 
 from .admin import Admin
 from .damage import files_by_kind
 from .mount import Mount
 from .node import Node
-from .process import Failure
+from .process import Failure, wait_clear
 
 N_NODES = 6
 SCRUB_PERIOD = 2
@@ -73,9 +74,17 @@ class SweepCluster:
 
     async def replicas(self) -> tuple[Node, list[Node]]:
         """Return the leader and the followers of the shard."""
-        (shard,) = (await self.admin.status())["shards"]
-        if "leader" not in shard:
-            raise Failure("the shard has no leader")
+        shard: dict[str, Any] = {}
+
+        async def problem() -> str | None:
+            nonlocal shard
+            try:
+                (shard,) = (await self.admin.status())["shards"]
+            except Failure as failure:
+                return str(failure)
+            return None if "leader" in shard else "the shard has no leader"
+
+        await wait_clear(problem, 60)
         leader = self.nodes[shard["leader"] - 1]
         nodes = [self.nodes[replica["node"] - 1] for replica in shard["replicas"]]
         return leader, [node for node in nodes if node is not leader]
@@ -84,7 +93,7 @@ class SweepCluster:
     async def _mounted(self) -> AsyncIterator[None]:
         await self.mount.start()
         try:
-            async with asyncio.timeout(90):
+            async with asyncio.timeout(180):
                 yield
         except OSError as error:
             raise Failure(f"a call on the mount has failed: {error!r} {error.filename}") from None

@@ -2,12 +2,14 @@
 # Overlapping faults of every kind, under load from three mounts, lose and alter
 # nothing that is guaranteed. See docs/fault-testing.md.
 #
-#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--debug]
+#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--debug]
 #
-# The default is one fault of each kind.
+# Without arguments: one fault of each kind, in quick succession.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
+shift
+[ $# -gt 0 ] || set -- --interval 0.7
 N_NODES=7
 # The test itself runs on host 100, which is never cut off. The mounts run on 101 to 103.
 hosts="$(node_ids) 100 101 102 103"
@@ -30,4 +32,4 @@ done
 
 PYTHONPATH=$top/tests XDG_STATE_HOME=$work/state inside 100 "$top/tests/faults/private_mounts.sh" \
     python3 -B -m faults.combined --build "$build" --work "$work" --seed "$seed" \
-    --logs "$build/fault-logs/combined-$seed" --namespaces "$(network_of '')" "${@:2}"
+    --logs "$build/fault-logs/combined-$seed" --namespaces "$(network_of '')" "$@"

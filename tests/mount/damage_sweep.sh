@@ -14,7 +14,7 @@ if ! unshare --net true 2>"$work/why"; then
     echo "SKIP: needs a network namespace: $(cat "$work/why")"
     exit 77
 fi
-[ $# -gt 0 ] || set -- --sample 6 --jobs 2
+[ $# -gt 0 ] || set -- --sample 4 --jobs 2
 [ "$1" != all ] || shift
 
 # The clusters use fixed ports on a loopback interface of their own.

@@ -320,7 +320,10 @@ START_TEST(rot_is_found_reported_and_kept_until_it_is_mended)
     size_t n;
 
     for (uint32_t i = 0; i < 40; i++) {
-        keys[i] = put(i + 1, 0);
+        struct object_id object = fixture_key(i + 1, 0, 0).object;
+
+        /* The copy that is assigned to this node. */
+        keys[i] = put(i + 1, placement_nodes(map->placement, &object)[0] != 1);
         shards.verdicts[i + 1] = OBJECT_SETTLED;
     }
     harm(&keys[7]);
@@ -340,8 +343,8 @@ START_TEST(rot_is_found_reported_and_kept_until_it_is_mended)
                count(shards.n_damaged, 40) > 0);
     ck_assert_uint_eq(count(shards.n_damaged, 1), 0);
     end_inventory(inventory);
-    (void)put(8, 0);
-    (void)put(40, 0);
+    (void)put(8, keys[7].index);
+    (void)put(40, keys[39].index);
     scrubber_hurry(scrubber);
     WAIT_UNTIL(!state_of(scrubber).is_running);
     ck_assert_uint_eq(state_of(scrubber).n_found, 0);
