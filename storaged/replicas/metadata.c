@@ -190,6 +190,9 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
         rc = room_new(metadata);
     }
     if (rc == 0) {
+        rc = instance_poll_new(config->rpc, &metadata->instances);
+    }
+    if (rc == 0) {
         rc = thread_pool_new("apply", APPLIERS, &metadata->appliers);
     }
     if (rc == 0) {
@@ -261,6 +264,7 @@ void metadata_free(struct metadata *metadata)
     thread_pool_free(metadata->installers);
     thread_pool_free(metadata->keepers);
     thread_pool_free(metadata->appliers);
+    instance_poll_free(metadata->instances);
     meta_room_free(metadata->room);
     txn_runner_free(metadata->txns);
     copy_source_free(metadata->copies);

@@ -35,17 +35,19 @@ struct metadata {
     /* `map` is a reference to the initial map; the strings point to the owned
      * copies below */
     struct metadata_config config;
-    char *dir;                      /* owned */
-    char *address;                  /* owned; NULL: not given */
-    struct meta_router *router;     /* owned */
-    struct raft_peers *peers;       /* owned */
-    struct read_check *reads;       /* owned */
-    struct copy_source *copies;     /* owned */
-    struct txn_runner *txns;        /* owned */
-    struct meta_room *room;         /* owned */
-    struct thread_pool *appliers;   /* owned */
-    struct thread_pool *keepers;    /* owned */
-    struct thread_pool *installers; /* owned */
+    char *dir;                  /* owned */
+    char *address;              /* owned; NULL: not given */
+    struct meta_router *router; /* owned */
+    struct raft_peers *peers;   /* owned */
+    struct read_check *reads;   /* owned */
+    struct copy_source *copies; /* owned */
+    struct txn_runner *txns;    /* owned */
+    struct meta_room *room;     /* owned */
+
+    struct instance_poll *instances; /* owned: shared by the healers */
+    struct thread_pool *appliers;    /* owned */
+    struct thread_pool *keepers;     /* owned */
+    struct thread_pool *installers;  /* owned */
     /* owned; atomic: set once it accepts frames */
     struct raft_node *raft;
     struct leader_balance *balance; /* owned; when open */

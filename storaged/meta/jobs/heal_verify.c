@@ -5,11 +5,6 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "proto/block.pb-c.h"
-#include "storaged/meta/jobs/heal_nodes.h"
-
-#define POLL_PERIOD_MS  500
-#define POLL_TIMEOUT_MS 5000
 
 /* The state of one node of the map. */
 struct tracked {
@@ -27,12 +22,9 @@ struct verified {
 };
 
 struct heal_verify {
-    uint64_t cluster;
-    struct heal_nodes *nodes; /* owned */
-    struct tracked *tracked;  /* owned: in the order of `nodes` */
+    struct instance_poll *poll; /* borrowed */
+    struct tracked *tracked;    /* owned: one for each node of the map */
     size_t n_tracked;
-    int64_t next_poll_ms;
-    bool has_appeared;         /* see heal_verify_poll() */
     Gabion__MarkObjects news;  /* owns the array `verified` */
     pthread_mutex_t lock;      /* guards what follows */
     struct verified *verified; /* owned: as the log has published them last */
@@ -64,76 +56,36 @@ static struct tracked *find_tracked(struct heal_verify *verify, uint32_t node)
     return NULL;
 }
 
-/* ------------------------------------------------------------------ polling */
-
-/* heal_node.answered */
-static int take_reply(struct heal_node *node, const ProtobufCMessage *message)
-{
-    const Gabion__NodeStatsReply *reply = (const void *)message;
-    struct heal_verify *verify = node->context;
-    struct tracked *tracked = find_tracked(verify, node->id);
-
-    if (reply->error != 0 || reply->node != node->id) {
-        return -EIO;
-    }
-    if (tracked->instance != reply->instance) {
-        tracked->instance = reply->instance;
-        tracked->previous = reply->previous_instance;
-        tracked->since_ms = clock_mono_ms();
-        verify->has_appeared |=
-            reply->instance != get_verified(verify, node->id);
-    }
-    return 0;
-}
-
-bool heal_verify_poll(struct heal_verify *verify)
-{
-    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
-    int64_t now_ms = clock_mono_ms();
-    size_t n;
-    struct heal_node *nodes = heal_nodes_all(verify->nodes, &n);
-
-    if (now_ms < verify->next_poll_ms) {
-        return false;
-    }
-    verify->has_appeared = false;
-    request.cluster = verify->cluster;
-    request.instance_only = true;
-    for (size_t i = 0; i < n; i++) {
-        if (!nodes[i].is_calling) {
-            nodes[i].context = verify;
-            nodes[i].answered = take_reply;
-            heal_node_call(&nodes[i], "/gabion.Block/NodeStats", &request.base,
-                           &gabion__node_stats_reply__descriptor,
-                           POLL_TIMEOUT_MS);
-        }
-    }
-    do {
-        heal_nodes_wait(verify->nodes);
-    } while (heal_nodes_are_calling(verify->nodes) &&
-             clock_mono_ms() - now_ms < HEAL_BUSY_MS);
-    for (size_t i = 0; i < n; i++) {
-        if (nodes[i].retry_ms != 0) { /* its last call has failed */
-            verify->tracked[i].instance = 0;
-        }
-    }
-    verify->next_poll_ms = clock_mono_ms() + POLL_PERIOD_MS;
-    return verify->has_appeared;
-}
-
-void heal_verify_cancel(struct heal_verify *verify)
-{
-    heal_nodes_cancel(verify->nodes);
-}
-
-/* ------------------------------------------------------------------- passes */
-
 static bool is_unverified(struct heal_verify *verify,
                           const struct tracked *tracked)
 {
     return tracked->instance != 0 &&
            tracked->instance != get_verified(verify, tracked->node);
 }
+
+/* ------------------------------------------------------------------ polling */
+
+bool heal_verify_poll(struct heal_verify *verify)
+{
+    bool has_appeared = false;
+
+    instance_poll_refresh(verify->poll);
+    for (size_t i = 0; i < verify->n_tracked; i++) {
+        struct tracked *tracked = &verify->tracked[i];
+        struct polled_instance polled =
+            instance_poll_get(verify->poll, tracked->node);
+
+        if (tracked->instance != polled.current) {
+            tracked->instance = polled.current;
+            tracked->previous = polled.previous;
+            tracked->since_ms = clock_mono_ms();
+            has_appeared |= is_unverified(verify, tracked);
+        }
+    }
+    return has_appeared;
+}
+
+/* ------------------------------------------------------------------- passes */
 
 bool heal_verify_is_due(struct heal_verify *verify)
 {
@@ -250,8 +202,7 @@ int heal_verify_set_map(struct heal_verify *verify,
     int rc = -ENOMEM;
 
     if (tracked != NULL && pointers != NULL) {
-        heal_nodes_cancel(verify->nodes);
-        rc = heal_nodes_set_map(verify->nodes, map);
+        rc = instance_poll_set_map(verify->poll, map);
     }
     if (rc != 0) {
         free(pointers);
@@ -266,26 +217,17 @@ int heal_verify_set_map(struct heal_verify *verify,
     verify->tracked = tracked;
     verify->n_tracked = map->n_nodes;
     verify->news.verified = pointers;
-    verify->next_poll_ms = 0;
     return 0;
 }
 
-int heal_verify_new(struct rpc_client *rpc,
-                    uint64_t cluster,
-                    struct heal_verify **ret_verify)
+int heal_verify_new(struct instance_poll *poll, struct heal_verify **ret_verify)
 {
     struct heal_verify *verify = calloc(1, sizeof *verify);
-    int rc;
 
     if (verify == NULL) {
         return -ENOMEM;
     }
-    rc = heal_nodes_new(rpc, &verify->nodes);
-    if (rc != 0) {
-        free(verify);
-        return rc;
-    }
-    verify->cluster = cluster;
+    verify->poll = poll;
     gabion__mark_objects__init(&verify->news);
     (void)pthread_mutex_init(&verify->lock, NULL);
     *ret_verify = verify;
@@ -297,8 +239,6 @@ void heal_verify_free(struct heal_verify *verify)
     if (verify == NULL) {
         return;
     }
-    heal_nodes_cancel(verify->nodes);
-    heal_nodes_free(verify->nodes);
     free(verify->news.verified);
     free(verify->tracked);
     free(verify->verified);

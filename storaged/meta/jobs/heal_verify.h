@@ -22,31 +22,26 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/meta/jobs/instance_poll.h"
 
 #define HEAL_VERIFY_CLEAN_MS 1000
 
 struct heal_verify;
 
-/* Errors: -ENOMEM */
-MUST_CHECK int heal_verify_new(struct rpc_client *rpc,
-                               uint64_t cluster,
+/* `poll` is borrowed. Errors: -ENOMEM */
+MUST_CHECK int heal_verify_new(struct instance_poll *poll,
                                struct heal_verify **ret_verify);
 void heal_verify_free(struct heal_verify *verify); /* NULL is allowed */
 
-/* Switch to `map`. Errors: those of heal_nodes_set_map() */
+/* Switch to `map`. Errors: those of instance_poll_set_map() */
 MUST_CHECK int heal_verify_set_map(struct heal_verify *verify,
                                    const struct cluster_map *map);
 
-/* Query the nodes for their instances, at most twice a second. Waits only
- * briefly; a later call collects slow replies. Returns whether an unverified
- * instance has appeared. */
+/* Update the nodes' instances; see instance_poll_refresh(). Returns whether an
+ * unverified instance has appeared. */
 bool heal_verify_poll(struct heal_verify *verify);
-
-/* Stop the queries in progress. */
-void heal_verify_cancel(struct heal_verify *verify);
 
 /* Whether a reachable node is unverified. */
 bool heal_verify_is_due(struct heal_verify *verify);

@@ -598,7 +598,8 @@ static int64_t after_round(struct healer *healer,
         if (healer->begin_ms != 0) {
             tell_end(healer);
         }
-        return LOOK_MS;
+        /* All idle healers of the node wake together, and share one poll. */
+        return LOOK_MS - clock_mono_ms() % LOOK_MS;
     }
     healer->back_off_ms = any_settled ? 0 : 2 * healer->back_off_ms;
     if (healer->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
@@ -680,7 +681,6 @@ static int64_t healer_step(void *context)
     if (!healer->config.serves(healer->config.context)) {
         healer->begin_ms = 0;
         healer->n_up = 0;
-        heal_verify_cancel(healer->verify);
         return -1;
     }
     rc = heal(healer, &wait_ms);
@@ -715,7 +715,7 @@ int healer_new(const struct healer_config *config, struct healer **ret_healer)
     }
     rc = heal_nodes_new(config->rpc, &healer->nodes);
     if (rc == 0) {
-        rc = heal_verify_new(config->rpc, config->map->id, &healer->verify);
+        rc = heal_verify_new(config->instances, &healer->verify);
     }
     if (rc != 0) {
         healer_free(healer);
@@ -753,7 +753,6 @@ int healer_start(struct healer *healer)
 void healer_stop(struct healer *healer)
 {
     worker_stop(&healer->worker);
-    heal_verify_cancel(healer->verify);
 }
 
 void healer_wake(struct healer *healer)

@@ -26,15 +26,17 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"
 
 struct healer;
 
 struct healer_config {
-    struct shard *shard;     /* borrowed */
-    struct rpc_client *rpc;  /* borrowed */
-    struct cluster_map *map; /* reference-counted: initial map */
+    struct shard *shard;             /* borrowed */
+    struct rpc_client *rpc;          /* borrowed */
+    struct instance_poll *instances; /* borrowed */
+    struct cluster_map *map;         /* reference-counted: initial map */
     /* borrowed: provides the newest map; NULL: always use `map` */
     const struct cluster_view *view;
     int64_t (*real_ns)(void); /* timestamps the healer's ops */

@@ -5,6 +5,7 @@ storaged_sources += files(
   'heal_work.c',
   'healer.c',
   'inline_copy.c',
+  'instance_poll.c',
   'object_copier.c',
   'put_off.c',
   'reaper.c',

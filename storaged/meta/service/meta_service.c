@@ -440,6 +440,7 @@ static int keepers_new(struct meta_service *service,
                                       .context = service };
     struct healer_config healer = { .shard = service->shard,
                                     .rpc = config->rpc,
+                                    .instances = config->instances,
                                     .map = config->map,
                                     .view = config->view,
                                     .real_ns = real_ns,

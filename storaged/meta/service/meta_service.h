@@ -29,6 +29,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/cluster_map.h"
+#include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/shard/shard.h"
@@ -49,9 +50,10 @@ struct meta_service_config {
     int64_t expiry_ms; /* session timeout; 0: META_EXPIRY_MS */
     /* bytes kept free on the filesystem for ops that free space */
     uint64_t reserve;
-    struct txn_runner *txns;      /* borrowed: runs cross-shard ops */
-    struct rpc_client *rpc;       /* borrowed: to delete garbage on nodes */
-    struct cluster_map *map;      /* reference-counted */
+    struct txn_runner *txns;         /* borrowed: runs cross-shard ops */
+    struct rpc_client *rpc;          /* borrowed: to delete garbage on nodes */
+    struct instance_poll *instances; /* borrowed: for the healer */
+    struct cluster_map *map;         /* reference-counted */
     struct object_copier *copier; /* borrowed: for the rewriter; may be NULL */
     struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
     uint32_t node;                /* id of this node */

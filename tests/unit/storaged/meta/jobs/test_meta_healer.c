@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "storaged/meta/jobs/instance_poll.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
@@ -24,7 +25,8 @@ static struct healing {
     uint32_t source;   /* that it was told last */
     uint64_t instance; /* 0: it does not report one */
     uint64_t previous;
-    bool hides; /* it fails all checks */
+    unsigned n_polls; /* NodeStats requests */
+    bool hides;       /* it fails all checks */
 } healings[FIXTURE_NODES];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards healings */
@@ -104,12 +106,13 @@ static void restore_blocks(struct rpc_request *rpc, void *context)
 
 static void node_stats(struct rpc_request *rpc, void *context)
 {
-    const struct healing *healing = context;
+    struct healing *healing = context;
     Gabion__NodeStatsReply reply;
 
     gabion__node_stats_reply__init(&reply);
     (void)pthread_mutex_lock(&lock);
     reply.node = (uint32_t)(healing - healings) + 1;
+    healing->n_polls++;
     reply.instance = healing->instance;
     reply.previous_instance = healing->previous;
     (void)pthread_mutex_unlock(&lock);
@@ -384,6 +387,54 @@ START_TEST(a_rolled_back_node_stays_unverified_until_it_reports_its_blocks)
 }
 END_TEST
 
+/* Refresh until node 1 is reported with `instance`. */
+static void await_polled(struct instance_poll *poll, uint64_t instance)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    do {
+        ck_assert(look_again(deadline_ms));
+        ck_assert_int_eq(instance_poll_set_map(poll, fixture.map), 0);
+        instance_poll_refresh(poll);
+    } while (instance_poll_get(poll, 1).current != instance);
+}
+
+/* Restart node 1 as `instance`. Returns how often it was polled before. */
+static unsigned set_instance(uint64_t instance)
+{
+    unsigned n_polls;
+
+    (void)pthread_mutex_lock(&lock);
+    n_polls = healings[0].n_polls;
+    healings[0] = (struct healing){ .instance = instance };
+    (void)pthread_mutex_unlock(&lock);
+    return n_polls;
+}
+
+START_TEST(callers_share_one_poll_that_follows_the_node)
+{
+    struct instance_poll *poll;
+    int64_t begin_ms = clock_mono_ms();
+    unsigned n_polls;
+
+    fixture_stop();
+    (void)set_instance(11);
+    ck_assert_int_eq(instance_poll_new(fixture.client, &poll), 0);
+    for (unsigned shard = 0; shard < 16; shard++) {
+        await_polled(poll, 11);
+    }
+    n_polls = set_instance(12);
+    /* One more may be a late request of the fixture's own healer. */
+    ck_assert_int_le(n_polls, 2 + (clock_mono_ms() - begin_ms) /
+                                      INSTANCE_POLL_PERIOD_MS);
+    await_polled(poll, 12);
+    fake_stop(&fixture.fakes[0]);
+    await_polled(poll, 0);
+    instance_poll_free(poll);
+    fixture_start();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_healer");
@@ -404,6 +455,7 @@ int main(void)
     tcase_add_test(tcase, a_clean_restart_needs_no_complete_pass);
     tcase_add_test(
         tcase, a_rolled_back_node_stays_unverified_until_it_reports_its_blocks);
+    tcase_add_test(tcase, callers_share_one_poll_that_follows_the_node);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,39 @@
+/* Queries all nodes for the instance numbers of their block stores (see
+ * heal_verify.h). The healers of a node share one instance_poll, so the number
+ * of RPCs does not depend on the number of shards. Thread-safe. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/rpc/rpc_client.h"
+#include "proto/cluster_map.h"
+
+/* Minimum time between two rounds of queries. */
+#define INSTANCE_POLL_PERIOD_MS 500
+
+struct instance_poll;
+
+/* What a node has reported. */
+struct polled_instance {
+    uint64_t current;  /* 0: the node is unknown or unreachable */
+    uint64_t previous; /* NodeStatsReply.previous_instance */
+};
+
+/* `rpc` is borrowed. Errors: -ENOMEM */
+MUST_CHECK int instance_poll_new(struct rpc_client *rpc,
+                                 struct instance_poll **ret_poll);
+void instance_poll_free(struct instance_poll *poll); /* NULL is allowed */
+
+/* Switch to `map` (borrowed) if it is newer than the last one. Errors: those of
+ * heal_nodes_set_map() */
+MUST_CHECK int instance_poll_set_map(struct instance_poll *poll,
+                                     const struct cluster_map *map);
+
+/* Query the nodes, unless that was done within INSTANCE_POLL_PERIOD_MS for the
+ * same map. Waits only briefly; a later call collects slow replies. */
+void instance_poll_refresh(struct instance_poll *poll);
+
+/* The result of the last query to `node` that has completed. */
+struct polled_instance instance_poll_get(struct instance_poll *poll,
+                                         uint32_t node);
