@@ -12,9 +12,7 @@
 #define BUSY_MS 20   /* after a step */
 #define WAIT_MS 200  /* when a step is not possible now */
 
-/* A member that lags by more entries does not keep up. A standby is sent the
- * log like the others; raft_group_catch_up() would add nothing but a wait for
- * the next entry, which may take long. */
+/* A member that lags by more entries does not keep up. */
 #define LAG_MAX 256u
 
 struct reconciler {

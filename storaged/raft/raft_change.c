@@ -182,62 +182,7 @@ int raft_group_remove_member(struct raft_group *group,
     return group_leave(group, rc);
 }
 
-/* ------------------------------------------------------ catching up, transfer
- */
-
-static int catch_up(struct raft_group *group, uint64_t replica)
-{
-    struct raft_event event = { .type = RAFT_CATCH_UP };
-    const struct raft_member *member;
-    struct raft_members members;
-
-    if (group->raft.state != RAFT_LEADER) {
-        return -EAGAIN;
-    }
-    group_members(group, &members);
-    member = raft_members_find(&members, replica);
-    if (member == NULL) {
-        return -ENOENT;
-    }
-    if (member->role == MEMBER_VOTER) {
-        return -EINVAL;
-    }
-    if (group->raft.leader_state.promotee_id != 0 ||
-        group->raft.configuration_uncommitted_index != 0) {
-        return -EBUSY;
-    }
-    event.catch_up.server_id = replica;
-    return group_step(group, &event, false);
-}
-
-int raft_group_catch_up(struct raft_group *group,
-                        uint64_t now_ms,
-                        uint64_t replica)
-{
-    int rc = group_enter(group, now_ms);
-
-    return rc != 0 ? rc : group_leave(group, catch_up(group, replica));
-}
-
-enum catch_up raft_group_catch_up_state(const struct raft_group *group,
-                                        uint64_t replica)
-{
-    int state = RAFT_CATCH_UP_NONE;
-
-    if (raft_catch_up(&group->raft, replica, &state) != 0) {
-        return CATCH_UP_NONE;
-    }
-    switch (state) {
-    case RAFT_CATCH_UP_RUNNING:
-        return CATCH_UP_RUNNING;
-    case RAFT_CATCH_UP_ABORTED:
-        return CATCH_UP_ABORTED;
-    case RAFT_CATCH_UP_FINISHED:
-        return CATCH_UP_FINISHED;
-    default:
-        return CATCH_UP_NONE;
-    }
-}
+/* ----------------------------------------------------------------- transfer */
 
 int raft_group_transfer(struct raft_group *group,
                         uint64_t now_ms,
@@ -272,49 +217,4 @@ int raft_group_read_begin(const struct raft_group *group,
     ret_read->term = raft_current_term(&group->raft);
     ret_read->index = commit > group->floor ? commit : group->floor;
     return 0;
-}
-
-/* Whether the member, not this one, has answered. */
-static bool has_answered(uint64_t replica,
-                         const struct raft_answer answers[],
-                         size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (answers[i].replica == replica) {
-            return true;
-        }
-    }
-    return false;
-}
-
-int raft_group_read_check(const struct raft_group *group,
-                          const struct raft_read *read,
-                          const struct raft_answer answers[],
-                          size_t n)
-{
-    const struct raft_configuration *conf = &group->raft.configuration;
-    size_t n_voters = 0;
-    size_t n_answers = 0;
-
-    if (!raft_group_is_leader(group) ||
-        raft_current_term(&group->raft) != read->term) {
-        return -EAGAIN;
-    }
-    for (size_t i = 0; i < n; i++) {
-        if (answers[i].term > read->term) {
-            return -EAGAIN;
-        }
-    }
-    for (unsigned i = 0; i < conf->n; i++) {
-        uint64_t id = conf->servers[i].id;
-
-        if (conf->servers[i].role != RAFT_VOTER) {
-            continue;
-        }
-        n_voters++;
-        if (id == group->replica || has_answered(id, answers, n)) {
-            n_answers++;
-        }
-    }
-    return n_answers > n_voters / 2 ? 0 : -EINPROGRESS;
 }

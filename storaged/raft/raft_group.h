@@ -213,8 +213,8 @@ bool raft_group_is_rolled_back(const struct raft_group *group);
  * 1. Call raft_group_read_begin() after the read has arrived.
  * 2. Then request the terms of the other voters. One request can cover all
  *    waiting reads of all groups.
- * 3. When raft_group_read_check() returns 0, wait until the state machine has
- *    applied `index`, then read.
+ * 3. When a quorum has replied with no higher term (read_check.h), wait until
+ *    the state machine has applied `index`, then read.
  *
  * This is safe because no voter's term was above `term` when it replied. So no
  * leader of a higher term was elected before step 1, and every change
@@ -224,29 +224,16 @@ struct raft_read {
     uint64_t index;
 };
 
-struct raft_answer {
-    uint64_t replica;
-    uint64_t term;
-};
-
 /* Refusals: -EAGAIN not the leader. */
 MUST_CHECK int raft_group_read_begin(const struct raft_group *group,
                                      struct raft_read *ret_read);
-
-/* Check whether the replies so far, at most one per replica, confirm the read.
- * Refusals: -EINPROGRESS not yet; -EAGAIN they never will, because this replica
- * is not the leader or has not been the leader throughout. */
-MUST_CHECK int raft_group_read_check(const struct raft_group *group,
-                                     const struct raft_read *read,
-                                     const struct raft_answer answers[],
-                                     size_t n);
 
 /* ------------------------------------------------------ changing the members
  */
 
 /* Membership changes are log entries and affect one member at a time. To add a
- * replica, set it as a spare or standby with an id that was never used, call
- * raft_group_catch_up(), wait for CATCH_UP_FINISHED, and set it as a voter. To
+ * replica, set it as a standby with an id that was never used, wait until
+ * raft_group_get_match() shows that it has caught up, and set it as a voter. To
  * remove one, call raft_group_remove_member().
  *
  * A voter cannot be demoted to standby, and a leader must transfer leadership
@@ -256,7 +243,7 @@ MUST_CHECK int raft_group_read_check(const struct raft_group *group,
  *
  * `*ret_index` and `*ret_term` identify the entry.
  * Refusals: -EAGAIN not the leader; -EBUSY another change or the first entry of
- * the leader's term is not yet committed, or a catch-up is running; -EEXIST
+ * the leader's term is not yet committed; -EEXIST
  * nothing would change; -ENOENT no such member; -EINVAL the id is 0, there are
  * too many members, or the change affects a member's node, a voter's role or
  * this replica itself; -ENOMEM */
@@ -270,22 +257,6 @@ MUST_CHECK int raft_group_remove_member(struct raft_group *group,
                                         uint64_t replica,
                                         uint64_t *ret_index,
                                         uint64_t *ret_term);
-
-enum catch_up {
-    CATCH_UP_NONE,
-    CATCH_UP_RUNNING,
-    CATCH_UP_ABORTED,
-    CATCH_UP_FINISHED,
-};
-
-/* Bring a spare or standby up to date, for as long as this leader leads.
- * Refusals: -EAGAIN not the leader; -EBUSY a catch-up or a change of members is
- * running; -ENOENT no such member; -EINVAL it is a voter. */
-MUST_CHECK int raft_group_catch_up(struct raft_group *group,
-                                   uint64_t now_ms,
-                                   uint64_t replica);
-enum catch_up raft_group_catch_up_state(const struct raft_group *group,
-                                        uint64_t replica);
 
 /* Transfer leadership to the voter `replica`. With 0, choose a voter,
  * preferably one that has the whole log. Submissions are refused until the

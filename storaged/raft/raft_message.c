@@ -250,9 +250,12 @@ static size_t aligned(size_t size)
     return (size + 7) & ~(size_t)7;
 }
 
-int raft_message_entries(Gabion__RaftEntry *const *entries,
-                         size_t n,
-                         struct raft_entry **ret_entries)
+/* Convert entries to libraft's form: one array and one batch, allocated with
+ * raft_calloc() and raft_malloc(), with the data at offsets that are multiples
+ * of 8. `*ret_entries` is NULL when n is 0. Errors: -ENOMEM */
+static int raft_message_entries(Gabion__RaftEntry *const *entries,
+                                size_t n,
+                                struct raft_entry **ret_entries)
 {
     struct raft_entry *out;
     size_t size = 8; /* a batch is never empty: raft_step() may free it */

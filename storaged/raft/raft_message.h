@@ -67,13 +67,6 @@ MUST_CHECK int raft_message_decode(const Gabion__RaftMessage *message,
 void raft_incoming_close(struct raft_incoming *incoming);
 void raft_incoming_discard(struct raft_incoming *incoming);
 
-/* Convert entries to libraft's form: one array and one batch, allocated with
- * raft_calloc() and raft_malloc(), with the data at offsets that are multiples
- * of 8. `*ret_entries` is NULL when n is 0. Errors: -ENOMEM */
-MUST_CHECK int raft_message_entries(Gabion__RaftEntry *const *entries,
-                                    size_t n,
-                                    struct raft_entry **ret_entries);
-
 /* Convert members to libraft's form. The caller releases `*ret_conf` with
  * raft_configuration_close() unless raft_step() takes it over.
  * Errors: -ENOMEM */

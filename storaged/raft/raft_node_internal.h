@@ -269,11 +269,6 @@ void *node_raft_thread(void *arg);
 void node_queue_message(struct raft_node *node,
                         uint32_t peer,
                         Gabion__RaftMessage *message);
-/* Process the turn that the log thread has finished, and notify its replicas
- * and jobs. */
-void node_take_turn(struct raft_node *node);
-/* Stop all replicas and schedule the reopening of the log. */
-void node_log_failed(struct raft_node *node);
 /* Wake the threads that wait for finished jobs. */
 void node_tell_finished(struct raft_node *node);
 /* Finish the pending writes. The raft thread must have exited. */

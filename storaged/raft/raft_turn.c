@@ -206,7 +206,40 @@ static void finish_items(struct raft_node *node, const struct log_turn *turn)
     }
 }
 
-void node_take_turn(struct raft_node *node)
+/* Stop all replicas and schedule the reopening of the log. */
+static void node_log_failed(struct raft_node *node)
+{
+    struct log_turn gathered;
+    uint64_t n_dropped;
+
+    if (node->log_failed) {
+        return;
+    }
+    node->log_failed = true;
+    node->log_due_ms = node->now_ms + node->config.restart_ms;
+    if (node->log_due_ms < node->next_due_ms) {
+        node->next_due_ms = node->log_due_ms;
+    }
+    if (log_limit_pass(&node->log_complaints, COMPLAINT_PERIOD_MS,
+                       &n_dropped)) {
+        log_error("Raft log has failed, stopping all replicas until it is "
+                  "reopened file=%s",
+                  node->path);
+    }
+    for (size_t i = 0; i < node->n_replicas; i++) {
+        if (node->replicas[i]->state == REPLICA_RUNNING) {
+            replica_fail(node->replicas[i], NODE_LOG_HAS_FAILED);
+        }
+    }
+    gathered = node->gathering;
+    gathered.rc = -EIO;
+    finish_items(node, &gathered);
+    log_turn_clear(&node->gathering);
+}
+
+/* Process the turn that the log thread has finished, and notify its replicas
+ * and jobs. */
+static void node_take_turn(struct raft_node *node)
 {
     struct log_turn *turn = &node->writer.turn;
 
@@ -239,36 +272,6 @@ void node_finish_writing(struct raft_node *node)
         }
         writer_hand_over(node); /* the second time there is nothing left */
     }
-}
-
-void node_log_failed(struct raft_node *node)
-{
-    struct log_turn gathered;
-    uint64_t n_dropped;
-
-    if (node->log_failed) {
-        return;
-    }
-    node->log_failed = true;
-    node->log_due_ms = node->now_ms + node->config.restart_ms;
-    if (node->log_due_ms < node->next_due_ms) {
-        node->next_due_ms = node->log_due_ms;
-    }
-    if (log_limit_pass(&node->log_complaints, COMPLAINT_PERIOD_MS,
-                       &n_dropped)) {
-        log_error("Raft log has failed, and all replicas with it: it will be "
-                  "opened again file=%s",
-                  node->path);
-    }
-    for (size_t i = 0; i < node->n_replicas; i++) {
-        if (node->replicas[i]->state == REPLICA_RUNNING) {
-            replica_fail(node->replicas[i], NODE_LOG_HAS_FAILED);
-        }
-    }
-    gathered = node->gathering;
-    gathered.rc = -EIO;
-    finish_items(node, &gathered);
-    log_turn_clear(&node->gathering);
 }
 
 /* -------------------------------------------------------------------- timers

@@ -72,13 +72,6 @@ MUST_CHECK int apply_get_directory(struct apply *apply,
  * while some session may have it open. */
 MUST_CHECK int apply_release(struct apply *apply, struct meta_inode *inode);
 
-/* Free an inode with nlink 0 and all its data, deleting at most `*budget`
- * extents. If more remain, `*ret_done` is false and the inode still exists. */
-MUST_CHECK int apply_free_inode(struct apply *apply,
-                                struct meta_inode *inode,
-                                uint64_t *budget,
-                                bool *ret_done);
-
 /* ACLs that a new inode inherits from its parent. apply_inherit_acl() computes
  * them and sets the permissions in `inode->mode` and `inode->n_xattrs`.
  * apply_write_acl() stores them once the inode exists. */

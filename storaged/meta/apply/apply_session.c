@@ -243,10 +243,12 @@ int apply_leap(struct apply *apply, const Gabion__Leap *op)
     return meta_leap(apply->db, op->by, op->seed);
 }
 
-int apply_free_inode(struct apply *apply,
-                     struct meta_inode *inode,
-                     uint64_t *budget,
-                     bool *ret_done)
+/* Free an inode with nlink 0 and all its data, deleting at most `*budget`
+ * extents. If more remain, `*ret_done` is false and the inode still exists. */
+static int apply_free_inode(struct apply *apply,
+                            struct meta_inode *inode,
+                            uint64_t *budget,
+                            bool *ret_done)
 {
     struct meta_db *db = apply->db;
     uint64_t bytes = 0;

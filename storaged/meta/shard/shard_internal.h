@@ -93,9 +93,6 @@ struct shard {
 
 /* ---- shard_request.c ---- */
 
-/* Complete a list of requests linked by `next`. Call with no locks held. */
-void shard_end_requests(struct shard_request *request, int rc);
-
 /* Pack queued requests into entries, up to the in-flight limit, and submit
  * them. Call with no locks held. */
 void shard_propose(struct shard *shard);

@@ -20,7 +20,8 @@ static void end_one(struct shard_request *request, int rc)
     request->done(request);
 }
 
-void shard_end_requests(struct shard_request *request, int rc)
+/* Complete a list of requests linked by `next`. Call with no locks held. */
+static void shard_end_requests(struct shard_request *request, int rc)
 {
     while (request != NULL) {
         struct shard_request *next = request->next;

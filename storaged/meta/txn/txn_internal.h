@@ -90,11 +90,6 @@ struct txn_coordinator {
 
 /* txn_run.c */
 
-/* Send a request and store its tag in `*tag`. */
-void txn_call(struct txn_coordinator *c,
-              uint64_t *tag,
-              uint32_t shard,
-              Gabion__TxnRequest *request);
 void txn_call_op(struct txn_coordinator *c,
                  uint64_t *tag,
                  uint32_t shard,

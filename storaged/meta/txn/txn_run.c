@@ -15,10 +15,11 @@
 
 /* ------------------------------------------------------------------ calls */
 
-void txn_call(struct txn_coordinator *c,
-              uint64_t *tag,
-              uint32_t shard,
-              Gabion__TxnRequest *request)
+/* Send a request and store its tag in `*tag`. */
+static void txn_call(struct txn_coordinator *c,
+                     uint64_t *tag,
+                     uint32_t shard,
+                     Gabion__TxnRequest *request)
 {
     *tag = ++c->last_tag;
     request->shard = shard;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/raft/raft_group_internal.h"
 #include "tests/sim/raft/raft_sim_world.h"
 
 static struct sim_node *random_node(struct sim_world *world)
@@ -136,8 +137,8 @@ static void try_read(struct sim_world *world, struct sim_read *read)
         return;
     }
     if ((world->options.plants & SIM_PLANT_NO_TERM_CHECK) == 0) {
-        rc = raft_group_read_check(node->group, &read->read, read->answers,
-                                   read->n_answers);
+        rc = raft_read_quorum(node->group, &read->read, read->answers,
+                              read->n_answers);
     }
     if (rc == -EINPROGRESS) {
         return;
@@ -312,12 +313,43 @@ static void add_member(struct sim_node *leader)
              sim_one_in(world, 3) ? MEMBER_SPARE : MEMBER_STANDBY);
 }
 
+/* Have libraft replicate to a spare or standby until it is up to date. This
+ * lets spares with a current log be promoted, too. */
+static int catch_up(struct raft_group *group, uint64_t now_ms, uint64_t replica)
+{
+    struct raft_event event = { .type = RAFT_CATCH_UP };
+    int rc = group_enter(group, now_ms);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (group->raft.state != RAFT_LEADER) {
+        return group_leave(group, -EAGAIN);
+    }
+    if (group->raft.leader_state.promotee_id != 0 ||
+        group->raft.configuration_uncommitted_index != 0) {
+        return group_leave(group, -EBUSY);
+    }
+    event.catch_up.server_id = replica;
+    return group_leave(group, group_step(group, &event, false));
+}
+
+/* One of libraft's RAFT_CATCH_UP_* states. */
+static int catch_up_state(const struct raft_group *group, uint64_t replica)
+{
+    int state;
+
+    return raft_catch_up(&group->raft, replica, &state) == 0
+               ? state
+               : RAFT_CATCH_UP_NONE;
+}
+
 static void change_member(struct sim_node *leader,
                           const struct raft_member *member,
                           size_t n_voters)
 {
     struct sim_world *world = leader->world;
-    enum catch_up state = raft_group_catch_up_state(leader->group, member->id);
+    int state = catch_up_state(leader->group, member->id);
     uint64_t index;
     uint64_t term;
     int rc = 0;
@@ -328,15 +360,14 @@ static void change_member(struct sim_node *leader,
         }
         rc = raft_group_remove_member(leader->group, sim_node_now(leader),
                                       member->id, &index, &term);
-    } else if (state == CATCH_UP_FINISHED ||
+    } else if (state == RAFT_CATCH_UP_FINISHED ||
                (member->role == MEMBER_STANDBY && sim_one_in(world, 3))) {
         if (n_voters < 5) {
             set_role(leader, *member, MEMBER_VOTER);
             return;
         }
-    } else if (state != CATCH_UP_RUNNING && sim_one_in(world, 2)) {
-        rc = raft_group_catch_up(leader->group, sim_node_now(leader),
-                                 member->id);
+    } else if (state != RAFT_CATCH_UP_RUNNING && sim_one_in(world, 2)) {
+        rc = catch_up(leader->group, sim_node_now(leader), member->id);
     } else if (sim_one_in(world, 3)) {
         rc = raft_group_remove_member(leader->group, sim_node_now(leader),
                                       member->id, &index, &term);

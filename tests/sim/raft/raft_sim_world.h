@@ -8,6 +8,7 @@
 #include "storaged/raft/raft_log.h"
 #include "storaged/raft/raft_members.h"
 #include "storaged/raft/raft_message.h"
+#include "tests/sim/raft/raft_read_quorum.h"
 #include "tests/sim/raft/raft_sim.h"
 
 #define SIM_NODES   8u /* numbered 1..SIM_NODES */

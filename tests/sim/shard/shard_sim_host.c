@@ -141,8 +141,8 @@ static void try_check(struct sim_node *node, struct sim_check *check)
     int rc = 0;
 
     if ((node->world->options.plants & SIM_PLANT_NO_TERM_CHECK) == 0) {
-        rc = raft_group_read_check(replica->group, &check->read, check->answers,
-                                   check->n_answers);
+        rc = raft_read_quorum(replica->group, &check->read, check->answers,
+                              check->n_answers);
     }
     if (rc != -EINPROGRESS) {
         end_check(check, rc == 0 ? 0 : -EREMCHG);

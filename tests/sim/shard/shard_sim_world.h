@@ -14,6 +14,7 @@
 #include "storaged/raft/raft_members.h"
 #include "storaged/raft/raft_message.h"
 #include "tests/lib/meta_model.h"
+#include "tests/sim/raft/raft_read_quorum.h"
 #include "tests/sim/shard/shard_sim.h"
 
 #define SIM_NODES      5u /* numbered 1..SIM_NODES */

@@ -142,21 +142,21 @@ static const struct {
     unsigned coordinator_plants;
     uint64_t first;
 } plants[] = {
-    { "a log that lies about syncs", SIM_PLANT_LYING_SYNC, 0, 5 },
+    { "a log that lies about syncs", SIM_PLANT_LYING_SYNC, 0, 6 },
     { "an answer before the commit", SIM_PLANT_EARLY_ANSWER, 0, 1 },
     { "results that are not looked up", SIM_PLANT_NO_DEDUP, 0, 1 },
     { "a read without a term check", SIM_PLANT_NO_TERM_CHECK, 0, 3 },
     { "a read that does not wait for applying", SIM_PLANT_NO_APPLIED_WAIT, 0,
       1 },
-    { "a database that lies about syncs", SIM_PLANT_LYING_DB_SYNC, 0, 1 },
-    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 12 },
+    { "a database that lies about syncs", SIM_PLANT_LYING_DB_SYNC, 0, 5 },
+    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 58 },
     { "parts that are prepared after their end", SIM_PLANT_NO_TOMBSTONE, 0, 2 },
     { "a transaction without its commit", SIM_PLANT_NO_COMMIT, 0, 2 },
     { "locks that a new leader forgets", SIM_PLANT_LOST_LOCKS, 0, 8 },
     { "a transaction answered before its commit", 0, TXN_PLANT_EARLY_ANSWER,
       2 },
     { "directories moved without the lock", 0, TXN_PLANT_NO_MOVES_LOCK, 2 },
-    { "directories moved without a walk", 0, TXN_PLANT_NO_WALK, 2 },
+    { "directories moved without a walk", 0, TXN_PLANT_NO_WALK, 8 },
 };
 
 START_TEST(planted_bug_is_caught)

@@ -194,8 +194,6 @@ START_TEST(impossible_changes_are_refused)
                      -EINVAL);
     ck_assert_int_eq(raft_group_remove_member(group, now, 99, &index, &term),
                      -ENOENT);
-    ck_assert_int_eq(raft_group_catch_up(group, now, 12), -EINVAL);
-    ck_assert_int_eq(raft_group_catch_up(group, now, 99), -ENOENT);
     ck_assert_int_eq(raft_group_transfer(group, now, 99), -ENOENT);
     ck_assert_int_eq(raft_group_transfer(group, now, SELF), -ENOENT);
 }
@@ -209,11 +207,7 @@ START_TEST(member_is_added_caught_up_and_promoted)
     ck_assert_int_eq(set_role(14, MEMBER_STANDBY), 0);
     persist();
     acknowledge(12, status().last);
-    ck_assert_int_eq(raft_group_catch_up(group, now, 14), 0);
-    ck_assert_int_eq(raft_group_catch_up_state(group, 14), CATCH_UP_RUNNING);
-    ck_assert_int_eq(set_role(14, MEMBER_VOTER), -EBUSY);
     acknowledge(14, status().last);
-    ck_assert_int_eq(raft_group_catch_up_state(group, 14), CATCH_UP_FINISHED);
     ck_assert_int_eq(set_role(14, MEMBER_VOTER), 0);
     members = status().members;
     ck_assert_uint_eq(raft_members_voters(&members), 4);

@@ -9,6 +9,7 @@
 #include "tests/lib/group_world.h"
 #include "tests/run_suite.h"
 #include "tests/sim/raft/raft_plants.h"
+#include "tests/sim/raft/raft_read_quorum.h"
 
 static void offer_snapshot(uint64_t from, uint64_t term, uint64_t index)
 {
@@ -503,18 +504,16 @@ START_TEST(read_is_confirmed_by_a_majority_in_the_term)
     elect();
     ck_assert_int_eq(raft_group_read_begin(group, &read), 0);
     ck_assert_uint_ge(read.index, 1);
-    ck_assert_int_eq(raft_group_read_check(group, &read, answers, 0),
-                     -EINPROGRESS);
+    ck_assert_int_eq(raft_read_quorum(group, &read, answers, 0), -EINPROGRESS);
     answers[0] = (struct raft_answer){ 99, read.term }; /* no voter */
-    ck_assert_int_eq(raft_group_read_check(group, &read, answers, 1),
-                     -EINPROGRESS);
+    ck_assert_int_eq(raft_read_quorum(group, &read, answers, 1), -EINPROGRESS);
     answers[1] = (struct raft_answer){ 13, read.term };
-    ck_assert_int_eq(raft_group_read_check(group, &read, answers, 2), 0);
+    ck_assert_int_eq(raft_read_quorum(group, &read, answers, 2), 0);
     answers[0] = (struct raft_answer){ 12, read.term + 1 };
-    ck_assert_int_eq(raft_group_read_check(group, &read, answers, 2), -EAGAIN);
+    ck_assert_int_eq(raft_read_quorum(group, &read, answers, 2), -EAGAIN);
     answers[0].term = read.term;
     append(12, (struct append){ read.term + 1, 1, 1, 1 }, "n");
-    ck_assert_int_eq(raft_group_read_check(group, &read, answers, 2), -EAGAIN);
+    ck_assert_int_eq(raft_read_quorum(group, &read, answers, 2), -EAGAIN);
 }
 END_TEST
 

@@ -494,19 +494,16 @@ static int set_member(struct raft_group *group, uint64_t now_ms, void *context)
     return raft_group_set_member(group, now_ms, context, &index, &term);
 }
 
-static int catch_up(struct raft_group *group, uint64_t now_ms, void *context)
-{
-    return raft_group_catch_up(group, now_ms,
-                               ((struct raft_member *)context)->id);
-}
-
 static int caught_up(struct raft_group *group, uint64_t now_ms, void *context)
 {
+    const struct raft_member *member = context;
+    struct raft_group_status status;
+    uint64_t match;
+    int rc = raft_group_get_match(group, member->id, &match);
+
     (void)now_ms;
-    return raft_group_catch_up_state(
-               group, ((struct raft_member *)context)->id) == CATCH_UP_FINISHED
-               ? 0
-               : -EBUSY;
+    raft_group_get_status(group, &status);
+    return rc == 0 && match >= status.commit ? 0 : -EBUSY;
 }
 
 static int take_snapshot(struct raft_group *group,
@@ -554,7 +551,6 @@ START_TEST(members_change_through_calls)
     fake_commit(&world, 1, 1);
     join_group(4);
     call_leader(set_member, &member);
-    call_leader(catch_up, &member);
     call_leader(caught_up, &member);
     member.role = MEMBER_VOTER;
     call_leader(set_member, &member);
@@ -636,7 +632,6 @@ START_TEST(a_late_replica_installs_a_copy)
     }
     join_group(4);
     call_leader(set_member, &member);
-    call_leader(catch_up, &member);
     fake_wait(&world, wants_install, 4, 0, "to install");
     install(4);
     fake_commit(&world, 1, 11);
