@@ -365,7 +365,7 @@ static int finish_install(struct raft_group *group)
     int rc = raft_message_members(&install->members, &metadata->configuration);
 
     if (rc != 0) {
-        return group_fail(group, rc, "no memory for a snapshot");
+        return group_fail(group, rc, "out of memory for a snapshot");
     }
     metadata->index = install->index;
     metadata->term = install->term;

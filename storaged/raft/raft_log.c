@@ -131,8 +131,9 @@ static int check_store(struct raft_log *log,
     }
     if (rc == 0 && format > LOG_FORMAT) {
         errmsg_set(msg,
-                   "%s has format %" PRId64 ", this program knows %d: "
-                   "use the version of Gabion that made it, or a newer one",
+                   "%s has format %" PRId64
+                   ", but this program supports format %d: use the version of "
+                   "Gabion that wrote it, or a newer one",
                    path, format, LOG_FORMAT);
         return -EINVAL;
     }

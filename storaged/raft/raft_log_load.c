@@ -106,7 +106,7 @@ static int load_snapshot(struct raft_log *log,
         raft_members_decode(sqlite3_column_blob(statement, 4),
                             (size_t)sqlite3_column_bytes(statement, 4),
                             &snapshot->members) != 0) {
-        errmsg_set(msg, "the snapshot's record is damaged");
+        errmsg_set(msg, "the snapshot record is damaged");
         rc = -EBADMSG;
     }
     (void)sqlite3_reset(statement);

@@ -499,8 +499,8 @@ static int check_frame(const Gabion__RaftFrame *frame,
 {
     if (frame->cluster != cluster) {
         errmsg_set(msg,
-                   "the frame is of cluster %016" PRIx64
-                   ", not of cluster %016" PRIx64,
+                   "the frame belongs to cluster %016" PRIx64
+                   ", not to cluster %016" PRIx64,
                    frame->cluster, cluster);
         return -ESTALE;
     }
@@ -568,21 +568,21 @@ static int check_opening(const struct raft_opening *opening,
 {
     if (opening->cluster != cluster) {
         errmsg_set(msg,
-                   "the stream is of cluster %016" PRIx64
-                   ", not of cluster %016" PRIx64,
+                   "the stream belongs to cluster %016" PRIx64
+                   ", not to cluster %016" PRIx64,
                    opening->cluster, cluster);
         return -ESTALE;
     }
     if (opening->to_node != node) {
         errmsg_set(msg,
-                   "node %" PRIu32 " means node %" PRIu32
-                   ", this is node %" PRIu32,
+                   "node %" PRIu32 " tried to reach node %" PRIu32
+                   ", but this is node %" PRIu32,
                    opening->from_node, opening->to_node, node);
         return -ESTALE;
     }
     if (opening->from_node == 0 || opening->from_node > UINT16_MAX ||
         opening->from_node == node) {
-        errmsg_set(msg, "the stream is said to be of node %" PRIu32,
+        errmsg_set(msg, "the stream has the invalid sender id %" PRIu32,
                    opening->from_node);
         return -EINVAL;
     }
@@ -602,7 +602,7 @@ int raft_opening_unpack(const void *bytes,
     int rc;
 
     if (message == NULL) {
-        errmsg_set(msg, "not the opening of a stream");
+        errmsg_set(msg, "invalid stream opening");
         return -EBADMSG;
     }
     opening = (struct raft_opening){ message->cluster, message->from_node,

@@ -42,7 +42,7 @@ static int check_request_vote(const Gabion__RaftRequestVote *body,
     return check(
         is_version(body->version) && is_term(body->term) &&
             is_position(body->last_log_index, body->last_log_term, body->term),
-        msg, "bad request for a vote");
+        msg, "invalid RequestVote");
 }
 
 static int check_vote_result(const Gabion__RaftRequestVoteResult *body,
@@ -51,7 +51,7 @@ static int check_vote_result(const Gabion__RaftRequestVoteResult *body,
     return check(is_version(body->version) && is_term(body->term) &&
                      body->features <= UINT16_MAX &&
                      body->capacity <= UINT16_MAX,
-                 msg, "bad vote");
+                 msg, "invalid RequestVote result");
 }
 
 static bool is_entry(const Gabion__RaftEntry *entry,
@@ -84,7 +84,7 @@ static int check_append_entries(const Gabion__RaftAppendEntries *body,
     if (!is_version(body->version) || !is_term(body->term) ||
         !is_number(body->leader_commit) ||
         !is_position(body->prev_log_index, body->prev_log_term, body->term)) {
-        return check(false, msg, "bad head of entries");
+        return check(false, msg, "invalid AppendEntries header");
     }
     if (body->n_entry > RAFT_MESSAGE_ENTRIES_MAX ||
         body->n_entry > RAFT_NUMBER_MAX - body->prev_log_index) {
@@ -92,11 +92,11 @@ static int check_append_entries(const Gabion__RaftAppendEntries *body,
     }
     if (body->prev_log_index == 0 && body->n_entry > 0 &&
         body->entry[0]->kind != ENTRY_CHANGE) {
-        return check(false, msg, "the first entry names no members");
+        return check(false, msg, "the first entry is not a membership");
     }
     for (size_t i = 0; i < body->n_entry; i++) {
         if (!is_entry(body->entry[i], term, body->term)) {
-            return check(false, msg, "bad entry");
+            return check(false, msg, "invalid entry");
         }
         term = body->entry[i]->term;
     }
@@ -110,7 +110,7 @@ static int check_entries_result(const Gabion__RaftAppendEntriesResult *body,
         is_version(body->version) && is_term(body->term) &&
             is_number(body->rejected) && is_number(body->last_log_index) &&
             body->features <= UINT16_MAX && body->capacity <= UINT16_MAX,
-        msg, "bad answer to entries");
+        msg, "invalid AppendEntries result");
 }
 
 static int check_install_snapshot(const Gabion__RaftInstallSnapshot *body,
@@ -126,7 +126,7 @@ static int check_install_snapshot(const Gabion__RaftInstallSnapshot *body,
             body->members_index <= body->last_index &&
             raft_members_decode(body->members.data, body->members.len,
                                 &members) == 0,
-        msg, "bad snapshot");
+        msg, "invalid InstallSnapshot");
 }
 
 static int check_timeout_now(const Gabion__RaftTimeoutNow *body,
@@ -135,7 +135,7 @@ static int check_timeout_now(const Gabion__RaftTimeoutNow *body,
     return check(
         is_version(body->version) && is_term(body->term) &&
             is_position(body->last_log_index, body->last_log_term, body->term),
-        msg, "bad transfer of leadership");
+        msg, "invalid TimeoutNow");
 }
 
 int raft_message_validate(const Gabion__RaftMessage *message,
@@ -143,7 +143,7 @@ int raft_message_validate(const Gabion__RaftMessage *message,
 {
     if (message->from == 0 || message->to == 0 ||
         message->from == message->to) {
-        return check(false, msg, "bad replica ids");
+        return check(false, msg, "invalid replica ids");
     }
     switch (message->body_case) {
     case GABION__RAFT_MESSAGE__BODY_REQUEST_VOTE:
@@ -159,6 +159,6 @@ int raft_message_validate(const Gabion__RaftMessage *message,
     case GABION__RAFT_MESSAGE__BODY_TIMEOUT_NOW:
         return check_timeout_now(message->timeout_now, msg);
     default:
-        return check(false, msg, "of an unknown kind");
+        return check(false, msg, "unknown type");
     }
 }

@@ -372,7 +372,9 @@ static int check_senders(const Gabion__RaftFrame *frame,
 {
     for (size_t i = 0; i < frame->n_message; i++) {
         if (frame->message[i]->from_node != node) {
-            errmsg_set(msg, "node %" PRIu32 " sends a message of node %" PRIu32,
+            errmsg_set(msg,
+                       "node %" PRIu32
+                       " sent a message that claims to be from node %" PRIu32,
                        node, frame->message[i]->from_node);
             return -EINVAL;
         }

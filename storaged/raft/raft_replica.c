@@ -342,7 +342,7 @@ static void complain(struct node_replica *replica, const char *why)
     if (log_limit_pass(&replica->complaints, COMPLAINT_PERIOD_MS, &n_dropped) ||
         is_new) {
         errmsg_set(&replica->complaint, "%s", why);
-        log_error("Raft replica is out of service and will be started again"
+        log_error("Raft replica is out of service and will be restarted"
                   " group=%" PRIu32 " error=\"%s\"",
                   replica->group, why);
     }

@@ -334,8 +334,7 @@ static bool run_restarted(struct raft_node *node, struct node_job *job)
     }
     raft_saved_close(&replica->saved);
     if (job->rc == 0) {
-        log_info("Raft replica has been started again group=%" PRIu32,
-                 replica->group);
+        log_info("Raft replica restarted group=%" PRIu32, replica->group);
     } else if (is_started) {
         replica_fail(replica, replica->why.text);
     } else if (job->rc == -EUCLEAN) {
@@ -366,7 +365,7 @@ static bool run_reopened(struct raft_node *node, struct node_job *job)
         }
         return false;
     }
-    log_info("Raft log has been opened again file=%s", node->path);
+    log_info("Raft log reopened file=%s", node->path);
     node->log_failed = false;
     for (size_t i = 0; i < node->n_replicas; i++) {
         if (node->replicas[i]->state == REPLICA_FAILED) {
@@ -399,7 +398,7 @@ static int open_again(struct raft_node *node)
     (void)pthread_mutex_unlock(&node->log_lock);
     if (rc != 0 && log_limit_pass(&node->open_complaints, COMPLAINT_PERIOD_MS,
                                   &n_dropped)) {
-        log_error("Raft log cannot be opened again error=\"%s\"", msg.text);
+        log_error("cannot reopen the Raft log error=\"%s\"", msg.text);
     }
     return rc;
 }

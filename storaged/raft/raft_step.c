@@ -121,7 +121,7 @@ static int send_whole(struct raft_group *group,
     rc = hold(group, node, out);
     if (rc != 0) {
         gabion__raft_message__free_unpacked(out, NULL);
-        return group_fail(group, rc, "cannot hold back a message");
+        return group_fail(group, rc, "cannot queue a message");
     }
     return 0;
 }
@@ -216,7 +216,7 @@ static int take_entries(struct raft_group *group,
         }
         if (entry.data == NULL || entry_list_append(&group->log, &entry) != 0) {
             buf_unref(entry.data);
-            return group_fail(group, -ENOMEM, "no memory for entries");
+            return group_fail(group, -ENOMEM, "out of memory for entries");
         }
     }
     return 0;
@@ -272,7 +272,7 @@ static int start_install(struct raft_group *group, struct raft_update *update)
     raft_configuration_close(&metadata->configuration);
     raft_free(update->snapshot.chunk.base);
     if (code != 0) {
-        return group_fail(group, -ENOMEM, "no memory for a snapshot");
+        return group_fail(group, -ENOMEM, "out of memory for a snapshot");
     }
     install->index = metadata->index;
     install->term = metadata->term;
@@ -280,7 +280,7 @@ static int start_install(struct raft_group *group, struct raft_update *update)
     rc = raft_members_decode(encoded.base, encoded.len, &install->members);
     raft_free(encoded.base);
     if (rc != 0) {
-        return group_fail(group, rc, "a snapshot's members are not valid");
+        return group_fail(group, rc, "a snapshot has an invalid membership");
     }
     entry_list_restart(&group->log, install->index + 1);
     group->installing = true;
@@ -363,7 +363,8 @@ static int handle_update(struct raft_group *group, struct raft_update *update)
     }
     if (rc == 0 && raft_last_index(&group->raft) !=
                        entry_list_last(&group->log)) { /* G10 */
-        rc = group_fail(group, -EBADMSG, "the log has not the right end");
+        rc = group_fail(group, -EBADMSG,
+                        "the last log index differs from libraft's");
     }
     for (unsigned i = 0; rc == 0 && i < update->messages.n &&
                          (update->flags & (RAFT_UPDATE_MESSAGES)) != 0;
@@ -438,7 +439,7 @@ int group_settle(struct raft_group *group, uint64_t index)
         rc = raft_message_members(&members, &event.configuration.conf);
     }
     if (rc != 0) {
-        return group_fail(group, rc, "cannot settle a change of members");
+        return group_fail(group, rc, "cannot commit a membership change");
     }
     event.configuration.index = index;
     return step_once(group, &event, false);
@@ -496,7 +497,7 @@ static int append_noop(struct raft_group *group)
 
     group->wants_noop = false;
     if (data == NULL) {
-        return group_fail(group, -ENOMEM, "no memory for a no-op");
+        return group_fail(group, -ENOMEM, "out of memory for a no-op");
     }
     memset(data->data, 0, data->size);
     rc = group_append(group, ENTRY_NOOP, data);

@@ -20,14 +20,14 @@ static int check_entry(const struct log_entry *entry,
     }
     if (entry->kind != ENTRY_OPS && entry->kind != ENTRY_NOOP &&
         entry->kind != ENTRY_CHANGE) {
-        errmsg_set(msg, "entry %" PRIu64 " is of unknown kind %d", entry->index,
+        errmsg_set(msg, "entry %" PRIu64 " has unknown type %d", entry->index,
                    (int)entry->kind);
         return -EBADMSG;
     }
     if (entry->kind == ENTRY_CHANGE &&
         raft_members_decode(entry->data->data, entry->data->size, &members) !=
             0) {
-        errmsg_set(msg, "entry %" PRIu64 " names no valid members",
+        errmsg_set(msg, "entry %" PRIu64 " has an invalid membership",
                    entry->index);
         return -EBADMSG;
     }
@@ -53,7 +53,7 @@ static int check_snapshot(const struct raft_saved *saved, struct errmsg *msg)
     if (snapshot->term == 0 || snapshot->term > saved->term ||
         snapshot->members_index == 0 ||
         snapshot->members_index > snapshot->index) {
-        errmsg_set(msg, "snapshot %" PRIu64 " contradicts itself",
+        errmsg_set(msg, "snapshot %" PRIu64 " is inconsistent",
                    snapshot->index);
         return -EBADMSG;
     }
@@ -67,7 +67,7 @@ static int check_snapshot(const struct raft_saved *saved, struct errmsg *msg)
         (first > snapshot->index && saved->entries[0].term < snapshot->term)) {
         errmsg_set(msg,
                    "the log %" PRIu64 "..%" PRIu64
-                   " does not go with snapshot %" PRIu64,
+                   " does not match snapshot %" PRIu64,
                    first, first + saved->n_entries - 1, snapshot->index);
         return -EBADMSG;
     }
@@ -87,8 +87,7 @@ int raft_saved_check(const struct raft_saved *saved, struct errmsg *msg)
         int rc;
 
         if (entry->index == 0 || entry->index != saved->entries[0].index + i) {
-            errmsg_set(msg,
-                       "entry %" PRIu64 " stands where %" PRIu64 " belongs",
+            errmsg_set(msg, "entry %" PRIu64 " found instead of entry %" PRIu64,
                        entry->index, saved->entries[0].index + i);
             return -EBADMSG;
         }
@@ -99,13 +98,14 @@ int raft_saved_check(const struct raft_saved *saved, struct errmsg *msg)
         term = entry->term;
     }
     if (term > saved->term) {
-        errmsg_set(
-            msg, "entries are of term %" PRIu64 ", the replica is in %" PRIu64,
-            term, saved->term);
+        errmsg_set(msg,
+                   "the log has entries of term %" PRIu64
+                   ", but the current term is %" PRIu64,
+                   term, saved->term);
         return -EBADMSG;
     }
     if (saved->term == 0 && saved->vote != 0) {
-        errmsg_set(msg, "there is a vote in no term");
+        errmsg_set(msg, "a vote is recorded without a term");
         return -EBADMSG;
     }
     return check_snapshot(saved, msg);

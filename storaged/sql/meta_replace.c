@@ -159,8 +159,7 @@ int meta_replace(const char *path,
         rc = replace.dir_fd >= 0 ? run(&replace) : -EIO;
     }
     if (rc != 0) {
-        errmsg_set(msg, "cannot put %s in the place of %s: %s", copy, path,
-                   err_text(rc));
+        errmsg_set(msg, "cannot rename %s to %s: %s", copy, path, err_text(rc));
     }
     if (replace.dir_fd >= 0) {
         (void)close(replace.dir_fd);

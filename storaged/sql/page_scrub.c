@@ -36,7 +36,7 @@ static int classify_read_error(struct page_file *file)
     rc = page_seal_write(file->seal_fd, &file->seal);
     (void)pthread_mutex_unlock(&file->lock);
     return rc == 0 && fdatasync(file->seal_fd) == 0
-               ? page_file_damage(file, "a part of it cannot be read")
+               ? page_file_damage(file, "part of it cannot be read")
                : -EIO;
 }
 

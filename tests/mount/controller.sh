@@ -104,7 +104,7 @@ strike() {
 
 # How often a leader has begun to have blocks moved.
 count_moves() {
-    cat "$work"/cluster/node*/log | grep -c "blocks are astray" || true
+    cat "$work"/cluster/node*/log | grep -c "repairing missing or misplaced blocks" || true
 }
 
 has_moves_beyond() {
@@ -117,7 +117,7 @@ mover() {
         leader_of 1
         return
     fi
-    grep -H "blocks are astray" "$work"/cluster/node*/log |
+    grep -H "repairing missing or misplaced blocks" "$work"/cluster/node*/log |
         sed 's/.*node\([0-9]*\).log:\([^ ]*\).*/\2 \1/' | sort | tail -1 | cut -d' ' -f2
 }
 

@@ -111,7 +111,7 @@ try() {
     sleep "$(sized 1 2)"
     loads_go_on
     "not_$1"
-    wait_until 60 says 'started again|opened again' || fail "$what: the node does not come back"
+    wait_until 60 says 'replica restarted|log reopened' || fail "$what: the node does not come back"
     python3 "$here/replicas.py" caught-up "$work/cluster" 60 || fail "$what: it does not catch up"
     kill -0 "$pid" || fail "$what: the node has ended"
     loads_go_on

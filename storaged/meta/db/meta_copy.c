@@ -211,7 +211,7 @@ static int copy_pages(struct meta_copy *copy)
         return 0;
     }
     if (code != SQLITE_DONE) {
-        log_warn("copy of a metadata database failed file=%s code=%d",
+        log_warn("cannot copy the metadata database file=%s code=%d",
                  copy->file, code);
         return meta_sql_errno(code);
     }

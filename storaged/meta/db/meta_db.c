@@ -267,7 +267,10 @@ static int open_syncer(struct meta_db *db, struct errmsg *msg)
             db->syncer.handle, "main", SQLITE_FCNTL_JOURNAL_POINTER, &db->wal));
     }
     if (rc == 0 && (db->wal == NULL || db->wal->pMethods == NULL)) {
-        errmsg_set(msg, "%s: no write-ahead log on this filesystem", db->path);
+        errmsg_set(msg,
+                   "%s: the filesystem does not support SQLite's write-ahead "
+                   "log; use a local filesystem",
+                   db->path);
         return -EIO;
     }
     return rc;
@@ -285,7 +288,10 @@ static int find_database(const char *path, struct errmsg *msg)
         if (st.st_size > 0) {
             return 0;
         }
-        errmsg_set(msg, "the metadata database %s is empty: truncated?", path);
+        errmsg_set(
+            msg,
+            "the metadata database %s is empty; it may have been truncated",
+            path);
         return -EBADMSG;
     }
     if (errno != ENOENT) {
@@ -300,7 +306,9 @@ static int find_database(const char *path, struct errmsg *msg)
     found = stat(wal, &st);
     sqlite3_free(wal);
     if (found == 0) {
-        errmsg_set(msg, "the metadata database %s is missing, its log is there",
+        errmsg_set(msg,
+                   "the metadata database %s is missing, but its write-ahead "
+                   "log exists",
                    path);
         return -EBADMSG;
     }
@@ -326,7 +334,7 @@ int meta_db_create_first(const char *path,
     int rc = find_database(path, msg);
 
     if (rc == 0) {
-        errmsg_set(msg, "the metadata database %s is there already", path);
+        errmsg_set(msg, "the metadata database %s already exists", path);
         return -EEXIST;
     }
     return rc != -ENOENT
@@ -511,7 +519,8 @@ int meta_db_sync(struct meta_db *db)
     code = db->wal->pMethods->xSync(db->wal, SQLITE_SYNC_NORMAL);
     (void)pthread_mutex_unlock(&db->sync_lock);
     if (code != SQLITE_OK) {
-        log_error("metadata log not synced file=%s code=%d", db->path, code);
+        log_error("cannot sync the metadata write-ahead log file=%s code=%d",
+                  db->path, code);
     }
     return meta_sql_errno(code);
 }

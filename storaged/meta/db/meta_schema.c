@@ -399,7 +399,8 @@ static bool is_known_format(int64_t format)
 static int refuse_format(const char *path, int64_t format, struct errmsg *msg)
 {
     errmsg_set(msg,
-               "%s has format %" PRId64 ", this program reads %d to %d: "
+               "%s has format %" PRId64
+               ", but this program supports formats %d to %d: "
                "use the version of Gabion that wrote it",
                path, format, META_FORMAT_BASE, META_FORMAT_MAX);
     return -EINVAL;

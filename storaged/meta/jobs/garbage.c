@@ -139,9 +139,10 @@ static void target_failed(struct target *target, int rc)
     target->back_off_ms *= 2;
     if (target->back_off_ms < GARBAGE_BACK_OFF_MIN_MS) {
         target->back_off_ms = GARBAGE_BACK_OFF_MIN_MS;
-        log_warn("node does not delete garbage, trying on address=%s "
-                 "error=\"%s\"",
-                 rpc_peer_address(target->peer), err_text(rc));
+        log_warn(
+            "cannot delete garbage objects on a node, will retry address=%s "
+            "error=\"%s\"",
+            rpc_peer_address(target->peer), err_text(rc));
     }
     if (target->back_off_ms > GARBAGE_BACK_OFF_MAX_MS) {
         target->back_off_ms = GARBAGE_BACK_OFF_MAX_MS;
@@ -538,7 +539,8 @@ static int64_t garbage_step(void *context)
     rc = pass(garbage);
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("garbage not collected error=\"%s\"", err_text(rc));
+        log_warn("garbage collection failed, will retry error=\"%s\"",
+                 err_text(rc));
     }
     if (rc < 0) {
         return GARBAGE_BACK_OFF_MAX_MS;

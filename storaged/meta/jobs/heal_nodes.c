@@ -118,7 +118,7 @@ static void leave_alone(struct heal_node *node, int rc)
     node->back_off_ms *= 2;
     if (node->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
         node->back_off_ms = HEAL_BACK_OFF_MIN_MS;
-        log_debug("node does not help to heal, trying on address=%s error=%s",
+        log_debug("repair request failed, will retry address=%s error=%s",
                   rpc_peer_address(node->peer), err_text(rc));
     }
     if (node->back_off_ms > HEAL_BACK_OFF_MAX_MS) {

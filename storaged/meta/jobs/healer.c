@@ -397,8 +397,8 @@ static int run_pass(struct healer *healer, struct pass *pass)
     }
     set_passing(healer, false);
     if (rc == 0 && (pass->number != 0 || pass->n_astray > 0)) {
-        log_info("looked for blocks shard=%" PRIu32 " objects=%" PRIu64
-                 " astray=%" PRIu64 " layout=%s ms=%" PRId64,
+        log_info("block scan finished shard=%" PRIu32 " objects=%" PRIu64
+                 " marked=%" PRIu64 " layout=%s ms=%" PRId64,
                  shard_number(healer->config.shard), pass->n_objects,
                  pass->n_astray, pass->number != 0 ? "new" : "old",
                  clock_mono_ms() - begin_ms);
@@ -526,7 +526,7 @@ static void tell_begin(struct healer *healer)
     healer->begin_bytes = healer->n_bytes;
     healer->begin_settled = healer->n_settled;
     speed_begin(&healer->speed);
-    log_info("blocks are astray, bringing them home shard=%" PRIu32,
+    log_info("repairing missing or misplaced blocks shard=%" PRIu32,
              shard_number(healer->config.shard));
 }
 
@@ -559,7 +559,7 @@ static int heal_portion(struct healer *healer,
 
 static void tell_end(struct healer *healer)
 {
-    log_info("all blocks are at home shard=%" PRIu32 " objects=%" PRIu64
+    log_info("block repair finished shard=%" PRIu32 " objects=%" PRIu64
              " bytes=%" PRIu64 " ms=%" PRId64,
              shard_number(healer->config.shard),
              healer->n_settled - healer->begin_settled,
@@ -689,7 +689,8 @@ static int64_t healer_step(void *context)
     }
     if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("cannot heal objects, trying on error=\"%s\"", err_text(rc));
+        log_warn("cannot repair objects, will retry error=\"%s\"",
+                 err_text(rc));
     }
     return wait_ms;
 }

@@ -64,7 +64,7 @@ static void pardon_if_late(struct reaper *reaper)
     int64_t late_ms = sessions_attend(reaper->config.sessions, LATE_MS);
 
     if (late_ms > 0) {
-        log_warn("did not run for a while, sessions are given more time "
+        log_warn("process was stalled, extending session timeouts "
                  "milliseconds=%" PRId64,
                  late_ms);
     }
@@ -230,7 +230,8 @@ static int64_t reaper_step(void *context)
     }
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
         log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("orphans not reaped error=\"%s\"", err_text(rc));
+        log_warn("cannot delete unlinked inodes, will retry error=\"%s\"",
+                 err_text(rc));
     }
     wait_ms = sessions_next_expiry_ms(reaper->config.sessions);
     if (more || wait_ms > REAPER_PERIOD_MS) {

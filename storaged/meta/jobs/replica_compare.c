@@ -139,7 +139,8 @@ static void compute(struct replica_compare *compare,
     if (rc == -EBADMSG) {
         shard_report_damage(compare->config.shard, "its tables are malformed");
     } else if (rc != 0 && rc != -ECANCELED) {
-        log_warn("metadata replica not compared shard=%" PRIu32 " error=\"%s\"",
+        log_warn("cannot compare the metadata replica shard=%" PRIu32
+                 " error=\"%s\"",
                  shard_number(compare->config.shard), err_text(rc));
     }
 }
@@ -258,7 +259,8 @@ static void submit(struct replica_compare *compare, uint64_t comparison)
     op.take_digest = &body;
     rc = shard_run(compare->config.shard, &op, &error);
     if (rc != 0) {
-        log_debug("comparison not begun error=\"%s\"", err_text(rc));
+        log_debug("cannot start a replica comparison error=\"%s\"",
+                  err_text(rc));
     }
     (void)pthread_mutex_lock(&compare->lock);
     compare->wanted = 0;

@@ -219,7 +219,7 @@ static int move(struct rewriter *rewriter, bool makes_room)
     rc = commit(rewriter, &info, rewriter->plan);
     if (rc == 0) {
         speed_count(&rewriter->speed, info.size, 1);
-        log_debug("bytes of files moved shard=%" PRIu32 " pieces=%zu"
+        log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
                   " bytes=%" PRIu64,
                   shard_number(rewriter->config.shard), rewriter->plan->n,
                   info.size);
@@ -511,7 +511,7 @@ static int64_t rewriter_step(void *context)
     rewriter->plan = NULL;
     if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED && rc != -ESTALE &&
         log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("cannot rewrite objects, trying on error=\"%s\"",
+        log_warn("cannot rewrite objects, will retry error=\"%s\"",
                  err_text(rc));
     }
     return rc != 0 ? BACK_OFF_MS : LOOK_MS;

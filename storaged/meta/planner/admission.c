@@ -42,8 +42,8 @@ void admission_change_client(struct planner *planner, struct rpc_request *rpc)
         planner_answer(rpc, PLANNER_CHANGE_CLIENT, rc, &msg);
         return;
     }
-    log_info("a client has been %s client=%s",
-             edit.request->limits != NULL ? "given other limits"
+    log_info("client %s client=%s",
+             edit.request->limits != NULL ? "limits changed"
              : edit.request->id != 0      ? "added"
                                           : "removed",
              edit.request->name);

@@ -173,10 +173,9 @@ static int check_spread(const struct planner *planner,
         return 0;
     }
     errmsg_set(msg,
-               "of %zu nodes only %zu have key %" PRIu32
-               ": copy the file with the keys from node %" PRIu32
-               " to all of them",
-               n_nodes, n_have, key->number, planner->config.node);
+               "only %zu of %zu nodes have encryption key %" PRIu32
+               ": copy the key file from node %" PRIu32 " to all nodes",
+               n_have, n_nodes, key->number, planner->config.node);
     return -ENOKEY;
 }
 
@@ -221,7 +220,7 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
         planner_answer(rpc, PLANNER_ADMIT_POLICY, rc, &msg);
         return;
     }
-    log_info("a policy has its places k=%" PRIu32 " m=%" PRIu32 " key=%" PRIu32,
+    log_info("storage policy enabled k=%" PRIu32 " m=%" PRIu32 " key=%" PRIu32,
              policy_k(request->policy), policy_m(request->policy), reply.key);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
@@ -309,7 +308,7 @@ static void settle(struct planner *planner, const struct cluster_map *map)
     if (rc == 0) {
         planner->settled_version = map->version;
     } else {
-        log_warn("data not placed anew, trying again error=\"%s\"",
+        log_warn("cannot update the data placement, will retry error=\"%s\"",
                  msg.text[0] != '\0' ? msg.text : err_text(rc));
     }
 }
@@ -396,7 +395,7 @@ void planner_serve(struct planner *planner,
 
     if (planner == NULL) {
         meta_reply_error(rpc, reply_types[method], EINVAL,
-                         "shard 0 keeps the cluster map");
+                         "cluster map requests must be sent to shard 0");
         return;
     }
     if (!planner->config.serves(planner->config.context)) {

@@ -78,8 +78,8 @@ static int edit_announce(struct planner *planner,
             node->incarnation != request->incarnation &&
             is_alive(planner, map->id, node)) {
             errmsg_set(msg,
-                       "another process is node %" PRIu32
-                       ": give one of them another id",
+                       "another running process already uses node id %" PRIu32
+                       ": stop it, or give this node a different id",
                        request->node);
             return -EBUSY;
         }
@@ -101,12 +101,12 @@ void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)
     if (rc == -ENOENT) {
         errmsg_set(&msg,
                    "the cluster has no node %" PRIu32
-                   ": add it by 'gabion node add'",
+                   ": add it with 'gabion node add'",
                    request->node);
     }
     if (rc == 0) {
-        log_info("a node has announced itself node=%" PRIu32
-                 " incarnation=%016" PRIx64 " address=%s",
+        log_info("node registered node=%" PRIu32 " incarnation=%016" PRIx64
+                 " address=%s",
                  request->node, request->incarnation, request->address);
     }
     planner_answer(rpc, PLANNER_ANNOUNCE, rc, &msg);
@@ -133,9 +133,10 @@ static int edit_add_node(struct planner *planner,
 
     (void)planner;
     if (rc == -EEXIST) {
-        errmsg_set(msg, "there is a node at %s already", request->address);
+        errmsg_set(msg, "a node with address %s already exists",
+                   request->address);
     } else if (rc == -ENOSPC) {
-        errmsg_set(msg, "there are too many nodes");
+        errmsg_set(msg, "the cluster already has the maximum number of nodes");
     }
     return rc;
 }
@@ -155,7 +156,7 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
         planner_answer(rpc, PLANNER_ADD_NODE, rc, &msg);
         return;
     }
-    log_info("a node has been added node=%" PRIu32 " address=%s", node,
+    log_info("node added node=%" PRIu32 " address=%s", node,
              addition.request->address);
     gabion__add_node_reply__init(&reply);
     reply.node = node;
@@ -188,7 +189,9 @@ int planner_nodes_give_up(struct planner *planner,
     int rc = planner_change(planner, edit_dead, &node, msg);
 
     if (rc == 0) {
-        log_warn("node declared dead, what it had moves node=%" PRIu32, node);
+        log_warn("node declared dead, rebuilding its data on other nodes "
+                 "node=%" PRIu32,
+                 node);
     }
     return rc;
 }
@@ -210,7 +213,7 @@ void planner_nodes_declare_dead(struct planner *planner,
     int rc = -EBUSY;
 
     if (planner_nodes_is_up(planner, request->node)) {
-        errmsg_set(&msg, "node %" PRIu32 " answers: stop it first",
+        errmsg_set(&msg, "node %" PRIu32 " is still up: stop it first",
                    request->node);
     } else {
         rc = planner_nodes_give_up(planner, request->node, &msg);
@@ -240,15 +243,17 @@ static int check_empty(struct planner *planner,
             return 0;
         }
         errmsg_set(msg,
-                   "what node %" PRIu32 " had is not all on others yet: wait",
+                   "the data of node %" PRIu32
+                   " is still being rebuilt on other nodes: wait until 'gabion "
+                   "status' shows that repair has finished",
                    id);
         return -EBUSY;
     }
     rc = node_holdings_ask(planner->config.rpc, map, node, &holdings);
     if (rc != 0) {
         errmsg_set(msg,
-                   "node %" PRIu32 " does not say what it has (%s): if it is "
-                   "lost, give it up by 'gabion node dead'",
+                   "node %" PRIu32 " is unreachable (%s): if it is permanently "
+                   "lost, run 'gabion node dead' first",
                    id, err_text(rc));
         return rc;
     }
@@ -257,15 +262,18 @@ static int check_empty(struct planner *planner,
          !node_holdings_all_is_home(planner->config.rpc, map))) {
         errmsg_set(msg,
                    "node %" PRIu32 " still has %" PRIu64 " blocks and %" PRIu32
-                   " replicas of the metadata: drain it, and wait",
+                   " metadata replicas: drain it with 'gabion node drain' and "
+                   "wait until "
+                   "it is empty",
                    id, holdings.n_blocks, holdings.n_replicas);
         return -EBUSY;
     }
     if (holdings.n_replicas > 0) {
-        errmsg_set(msg,
-                   "node %" PRIu32 " is still giving up its replicas of the "
-                   "metadata: try again",
-                   id);
+        errmsg_set(
+            msg,
+            "node %" PRIu32
+            " is still removing its metadata replicas: retry in a few seconds",
+            id);
         return -EAGAIN;
     }
     return 0;
@@ -302,10 +310,10 @@ static int change_node(struct planner *planner,
 void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
 {
     static const char *const words[] = {
-        [GABION__NODE_CHANGE__NODE_DRAIN] = "is drained",
-        [GABION__NODE_CHANGE__NODE_UNDRAIN] = "is not drained any more",
-        [GABION__NODE_CHANGE__NODE_WEIGHT] = "has another weight",
-        [GABION__NODE_CHANGE__NODE_REMOVE] = "has been removed",
+        [GABION__NODE_CHANGE__NODE_DRAIN] = "drain started",
+        [GABION__NODE_CHANGE__NODE_UNDRAIN] = "drain cancelled",
+        [GABION__NODE_CHANGE__NODE_WEIGHT] = "weight changed",
+        [GABION__NODE_CHANGE__NODE_REMOVE] = "removed",
     };
     const Gabion__ChangeNodeRequest *request =
         (const Gabion__ChangeNodeRequest *)rpc_request_message(rpc);
@@ -315,7 +323,7 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
     if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_SPREAD) {
         log_info("blocks and replicas are assigned by failure domain");
     } else if (rc == 0) {
-        log_info("a node %s node=%" PRIu32, words[request->change],
+        log_info("node %s node=%" PRIu32, words[request->change],
                  request->node);
     }
     planner_answer(rpc, PLANNER_CHANGE_NODE, rc, &msg);
@@ -345,7 +353,7 @@ void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc)
     int rc = planner_change(planner, edit_reclaim, request, &msg);
 
     if (rc == 0) {
-        log_warn("a shard was recovered by hand: its other replicas are void "
+        log_warn("shard recovered manually, discarding its other replicas "
                  "shard=%" PRIu32 " node=%" PRIu32,
                  request->group, request->node);
     }

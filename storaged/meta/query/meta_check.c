@@ -33,20 +33,18 @@ static const char *const rules[] = {
     " WHERE integrity_check <> 'ok'",
 
     /* Names lead to inodes and lie in directories. */
-    "SELECT printf('directory %d: a name leads to inode %d, which is not"
-    " there', d.parent, d.ino)"
+    "SELECT printf('directory %d: an entry refers to missing inode %d', d.parent, d.ino)"
     " FROM dentry d"
     " LEFT JOIN inode i ON i.ino = d.ino"
     " WHERE i.ino IS NULL AND " IS_OWN("d.ino"),
-    "SELECT printf('directory %d: a name says type %o of inode %d with mode"
-    " %o', d.parent, d.type, d.ino, i.mode)"
+    "SELECT printf('directory %d: an entry has type %o, but inode %d has mode %o', d.parent, d.type, d.ino, i.mode)"
     " FROM dentry d JOIN inode i ON i.ino = d.ino"
     " WHERE d.type <> i.mode & 61440",
-    "SELECT printf('inode %d: has names in it but is no directory', d.parent)"
+    "SELECT printf('inode %d: has entries but is not a directory', d.parent)"
     " FROM (SELECT DISTINCT parent FROM dentry) d"
     " LEFT JOIN inode i ON i.ino = d.parent"
     " WHERE i.ino IS NULL OR NOT " META_IS_DIRECTORY("i.mode"),
-    "SELECT printf('directory %d: cookie %d given out twice or ahead of %d',"
+    "SELECT printf('directory %d: cookie %d is not below the next cookie %d',"
     " d.parent, d.cookie, i.next_cookie)"
     " FROM dentry d JOIN inode i ON i.ino = d.parent"
     " WHERE d.cookie >= i.next_cookie",
@@ -108,8 +106,7 @@ static const char *const rules[] = {
     " ino, offset, length(data), length)"
     " FROM extent"
     " WHERE data IS NOT NULL AND length(data) <> length",
-    "SELECT printf('inode %d: the extent at %d is behind the end of object"
-    " %x/%x, or that is not there', e.ino, e.offset, e.session, e.serial)"
+    "SELECT printf('inode %d: the extent at %d is beyond the end of object %x/%x, or the object is missing', e.ino, e.offset, e.session, e.serial)"
     " FROM extent e"
     " LEFT JOIN object o ON o.session = e.session AND o.serial = e.serial"
     " WHERE e.data IS NULL AND (o.size IS NULL OR e.object_offset + e.length >"
@@ -123,12 +120,12 @@ static const char *const rules[] = {
     " WHERE o.live <> coalesce(e.bytes, 0)",
 
     /* Where blocks are. */
-    "SELECT printf('object %x/%x: to be repaired, but not there', r.session,"
+    "SELECT printf('object %x/%x: queued for repair, but does not exist', r.session,"
     " r.serial)"
     " FROM repair r"
     " LEFT JOIN object o ON o.session = r.session AND o.serial = r.serial"
     " WHERE o.size IS NULL",
-    "SELECT printf('object %x/%x: blocks %x are missing, not to be repaired',"
+    "SELECT printf('object %x/%x: blocks %x are missing, but it is not queued for repair',"
     " o.session, o.serial, o.missing)"
     " FROM object o"
     " LEFT JOIN repair r ON o.session = r.session AND o.serial = r.serial"
@@ -145,25 +142,25 @@ static const char *const rules[] = {
     " LEFT JOIN orphan o ON o.number = i.orphan AND o.ino = i.ino"
     " WHERE (i.nlink = 0) <> (o.number IS NOT NULL) OR (i.orphan <> 0) <>"
     " (o.number IS NOT NULL)",
-    "SELECT printf('orphan %d: inode %d is none', o.number, o.ino)"
+    "SELECT printf('orphan %d: inode %d is missing or not an orphan', o.number, o.ino)"
     " FROM orphan o"
     " LEFT JOIN inode i ON i.ino = o.ino"
     " WHERE i.orphan IS NOT o.number",
-    "SELECT printf('inode %d: n_xattrs %d, but %d', i.ino, i.n_xattrs,"
+    "SELECT printf('inode %d: n_xattrs %d, counted %d', i.ino, i.n_xattrs,"
     " coalesce(x.n, 0))"
     " FROM inode i"
     " LEFT JOIN (SELECT ino, count(*) AS n FROM xattr GROUP BY ino) x ON x.ino"
     " = i.ino"
     " WHERE i.n_xattrs <> coalesce(x.n, 0)",
-    "SELECT printf('inode %d: has extended attributes, but is not there', ino)"
+    "SELECT printf('inode %d: has extended attributes, but does not exist', ino)"
     " FROM (SELECT DISTINCT ino FROM xattr)"
     " WHERE ino NOT IN (SELECT ino FROM inode)",
-    "SELECT printf('inode %d: mode %o and a target do not go together',"
+    "SELECT printf('inode %d: mode %o is inconsistent with its symlink target',"
     " coalesce(i.ino, s.ino), i.mode)"
     " FROM inode i FULL JOIN symlink s ON s.ino = i.ino"
     " WHERE i.ino IS NULL OR " META_IS_SYMLINK("i.mode") " <> (s.ino IS NOT"
     " NULL)",
-    "SELECT printf('inode %d: policy %x is none', ino, policy)"
+    "SELECT printf('inode %d: policy %x is invalid', ino, policy)"
     " FROM inode"
     " WHERE policy <> 0 AND ((policy >> 8 & 255) NOT BETWEEN 1 AND 16 OR policy"
     " & 255 > 8 OR policy >> 17 <> 0)",
@@ -176,7 +173,7 @@ static const char *const rules[] = {
     " session)"
     " FROM file_lock"
     " WHERE session NOT IN (SELECT id FROM session)",
-    "SELECT printf('inode %d: locks from %d and from %d contradict each other',"
+    "SELECT printf('inode %d: locks from %d and from %d conflict',"
     " a.ino, a.first, b.first)"
     " FROM file_lock a JOIN file_lock b ON a.ino = b.ino AND a.kind = b.kind"
     " AND (a.session, a.owner, a.first) < (b.session, b.owner, b.first)"
@@ -215,7 +212,7 @@ static const char *const rules[] = {
     " WHERE next_txn <= (SELECT max(number) FROM txn)",
 
     /* Counters. */
-    "SELECT printf('counters: inodes %d, but %d; objects %d, but %d',"
+    "SELECT printf('counters: inodes %d, counted %d; objects %d, counted %d',"
     " n_inodes, i, n_objects, o)"
     " FROM (SELECT n_inodes, n_objects, (SELECT count(*) FROM inode) AS i,"
     " (SELECT count(*) FROM object) AS o FROM counter)"

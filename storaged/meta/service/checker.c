@@ -45,11 +45,11 @@ static bool is_stopping(void *context)
 static void tell(const struct meta_findings *findings)
 {
     for (size_t i = 0; i < findings->n_texts; i++) {
-        log_error("metadata contradicts itself finding=\"%s\"",
+        log_error("metadata is inconsistent finding=\"%s\"",
                   findings->texts[i]);
     }
     if (findings->n > findings->n_texts) {
-        log_error("metadata contradicts itself more=%" PRIu64,
+        log_error("metadata is inconsistent more=%" PRIu64,
                   findings->n - findings->n_texts);
     }
 }
@@ -158,7 +158,8 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
         begin_locked(checker);
     }
     if (request->check != 0 && request->check != checker->check) {
-        meta_reply_error(rpc, type, ESTALE, "there is no such check");
+        meta_reply_error(rpc, type, ESTALE,
+                         "unknown check id; start the check again");
     } else if (!checker->is_running && checker->rc != 0) {
         meta_reply_error(rpc, type, -checker->rc, NULL);
     } else {
@@ -237,7 +238,9 @@ static void list_locked(struct checker *checker, struct rpc_request *rpc)
     }
     if (rc != 0) {
         meta_reply_error(rpc, &gabion__list_crossings_reply__descriptor, -rc,
-                         rc == -ESTALE ? "there is no such list" : NULL);
+                         rc == -ESTALE
+                             ? "unknown listing id; start the listing again"
+                             : NULL);
     }
 }
 

@@ -55,7 +55,8 @@ static void end(struct judging *judging, int rc, const char *detail)
                               shard_leader_node(judging->shard));
     } else {
         if (rc != -EINVAL && log_limit_pass(&limit, 60000, &dropped)) {
-            log_error("objects not judged error=\"%s\"", err_text(rc));
+            log_error("cannot look up the status of objects error=\"%s\"",
+                      err_text(rc));
         }
         meta_reply_error(judging->rpc, type, -rc, detail);
     }

@@ -70,7 +70,7 @@ static void ring(struct txn_later *later)
     struct alarm *alarm = CONTAINER_OF(later, struct alarm, later);
 
     if (end(alarm->pause, alarm->id)) {
-        log_warn("a pause has ended by itself shard=%u",
+        log_warn("backup pause timed out, shard resumed shard=%u",
                  shard_number(alarm->pause->shard));
     }
     free(alarm);
@@ -154,7 +154,7 @@ void meta_pause_serve(struct meta_pause *pause, struct rpc_request *rpc)
     }
     if (rc != 0) {
         meta_reply_error(rpc, &gabion__pause_reply__descriptor, -rc,
-                         rc == -EBUSY ? "another backup is being taken" : NULL);
+                         rc == -EBUSY ? "another backup is in progress" : NULL);
         return;
     }
     question->pause = pause;

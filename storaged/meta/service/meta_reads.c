@@ -364,7 +364,7 @@ static void reply_failure(const struct meta_method *method,
                   err_text(rc));
     }
     meta_reply_error(rpc, method->reply_type, -rc,
-                     rc == -EINVAL ? "a field is out of its range" : NULL);
+                     rc == -EINVAL ? "a request field is out of range" : NULL);
 }
 
 /* Consumes request and reply. `moment`: as in share_rules_read() */

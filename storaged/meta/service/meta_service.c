@@ -396,7 +396,7 @@ static void begin_step(struct pool_task *task)
     recall_lead(service->recall, true);
     meta_submit_lead(service->submit, true);
     __atomic_store_n(&service->serves, leads, __ATOMIC_RELEASE);
-    log_info("leads metadata shard=%" PRIu32 " term=%" PRIu64,
+    log_info("this node now leads metadata shard=%" PRIu32 " term=%" PRIu64,
              shard_number(service->shard), leads);
     reaper_wake(service->reaper);
     garbage_wake(service->garbage);
@@ -698,7 +698,7 @@ static const struct {
 
 #define OWN_METHODS (sizeof own_methods / sizeof own_methods[0])
 _Static_assert(OWN_METHODS + META_READS_METHODS == META_SERVICE_METHODS,
-               "every method has a place");
+               "META_SERVICE_METHODS counts all methods");
 
 const struct meta_method *meta_service_method(size_t place)
 {

@@ -67,15 +67,16 @@ static int check_ops(const Gabion__SubmitRequest *request,
         if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
             session = 0;
             if (request->n_op > 1) {
-                errmsg_set(msg, "OpenSession does not come alone");
+                errmsg_set(msg,
+                           "OpenSession must be the only op in its request");
                 return -EINVAL;
             }
         } else if (op->session == 0 || op->session != session) {
-            errmsg_set(msg, "the ops are not of one session");
+            errmsg_set(msg, "the ops of a request must belong to one session");
             return -EINVAL;
         }
         if (!is_of_mounts(op)) {
-            errmsg_set(msg, "an op that only the shard itself may make");
+            errmsg_set(msg, "clients may not submit this internal op");
             return -EINVAL;
         }
     }
@@ -128,7 +129,8 @@ static int take_room(struct meta_submit *submit,
     }
     rc = bytes > 0 ? space_take(config->space, bytes, false) : 0;
     if (rc < 0 && log_limit_pass(&limit, 60000, &dropped)) {
-        log_warn("no room for more metadata error=\"%s\"", err_text(rc));
+        log_warn("not enough disk space for metadata error=\"%s\"",
+                 err_text(rc));
     }
     if (rc == -ENOSPC && config->resign != NULL &&
         config->resign(config->resign_context, shard_number(config->shard),
@@ -418,7 +420,7 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
     }
     if (!is_foreign_op(request)) {
         meta_reply_error(rpc, type, EINVAL,
-                         "an op that only the shard itself may make");
+                         "clients may not submit this internal op");
         return;
     }
     foreign = calloc(1, sizeof *foreign);

@@ -42,7 +42,8 @@ static void refuse(struct rpc_request *rpc,
                    int rc)
 {
     if (rc == -ESTALE) {
-        meta_reply_error(rpc, type, ESTALE, "the session has no shares here");
+        meta_reply_error(rpc, type, ESTALE,
+                         "the session is unknown to this shard's leader");
     } else { /* the request comes again */
         meta_reply_not_leader(rpc, type, 0);
     }

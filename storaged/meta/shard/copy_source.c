@@ -178,7 +178,7 @@ static void answer_chunk(struct source_group *group,
 
     if (request->offset % META_COPY_CHUNK != 0 ||
         request->offset >= state->size) {
-        refuse(rpc, EINVAL, "no such piece of the copy");
+        refuse(rpc, EINVAL, "invalid offset in the database copy");
         return;
     }
     buf = buf_new(META_COPY_CHUNK);
@@ -197,7 +197,7 @@ static void answer_chunk(struct source_group *group,
         log_warn("copy of metadata is damaged shard=%u error=\"%s\"",
                  group->group, err_text(rc));
         drop_copy(group);
-        refuse(rpc, ENOENT, "the copy was damaged");
+        refuse(rpc, ENOENT, "the database copy is damaged");
     } else {
         rpc_reply(rpc, &reply.base, buf, 0, size);
     }
@@ -259,7 +259,7 @@ static void answer(struct copy_source *source,
     int rc;
 
     if (group == NULL) {
-        refuse(rpc, ENOENT, "this node has no such shard");
+        refuse(rpc, ENOENT, "this node has no replica of the shard");
         return;
     }
     rc = find_copy(source, group, request, &state);

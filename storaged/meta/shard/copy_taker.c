@@ -171,7 +171,7 @@ static int begin_copy(struct take *take,
     int rc;
 
     if (reply->copy == 0 || reply->size == 0 || reply->size > INT64_MAX) {
-        return fail(take, -EPROTO, "it makes no sense");
+        return fail(take, -EPROTO, "invalid reply");
     }
     if (reply->applied < take->fetch->applied_min) {
         return fail(take, -EREMCHG, "its copy is too old");
@@ -204,11 +204,11 @@ static int take_piece(struct take *take, const struct rpc_call *call)
     if (reply->copy != take->copy || reply->size != take->size ||
         reply->applied != take->applied || reply->total != take->total ||
         size != (left < META_COPY_CHUNK ? left : META_COPY_CHUNK)) {
-        return fail(take, -EPROTO, "its pieces do not fit together");
+        return fail(take, -EPROTO, "inconsistent chunks");
     }
     rpc_call_copy_payload(call, take->data);
     if (checksum_crc32c(take->data, size) != reply->checksum) {
-        return fail(take, -EBADMSG, "a piece was damaged on its way");
+        return fail(take, -EBADMSG, "checksum mismatch in a chunk");
     }
     rc = remember_checksum(take, reply->checksum);
     if (rc == 0) {
@@ -241,7 +241,7 @@ static int pause_or_fail(struct take *take, int rc, const char *what)
         return fail(take, rc, what);
     }
     (void)nanosleep(&pause, NULL);
-    return is_cancelled(take) ? fail(take, -ECANCELED, "given up") : 0;
+    return is_cancelled(take) ? fail(take, -ECANCELED, "cancelled") : 0;
 }
 
 static int try_again(struct take *take, int rc)
@@ -261,16 +261,18 @@ static int handle_refusal(struct take *take,
             take->made = reply->made;
             move(take);
         }
-        return pause_or_fail(take, -ETIMEDOUT, "its copy does not get ready");
+        return pause_or_fail(take, -ETIMEDOUT,
+                             "its copy is making no progress");
     case ECANCELED: /* it is being stopped */
-        return pause_or_fail(take, -EHOSTUNREACH, "it is being stopped");
+        return pause_or_fail(take, -EHOSTUNREACH, "it is shutting down");
     case EBUSY:
         return pause_or_fail(take, -ETIMEDOUT, "it is busy");
     case ENOENT:
         if (take->copy == 0) {
             break;
         }
-        rc = try_again(take, fail(take, rc, "its copies go away"));
+        rc = try_again(
+            take, fail(take, rc, "it discarded its copy during the transfer"));
         return rc != 0 ? rc : begin_over(take);
     default:
         break;
@@ -294,9 +296,9 @@ static int fetch_piece(struct take *take)
     int rc = ask(take, &call);
 
     if (is_worth_waiting(take, rc)) {
-        rc = pause_or_fail(take, rc, "no answer");
+        rc = pause_or_fail(take, rc, "no reply");
     } else if (rc != 0) {
-        rc = fail(take, rc, "no answer");
+        rc = fail(take, rc, "no reply");
     } else if (((Gabion__FetchDatabaseReply *)call.reply)->error != 0) {
         rc = handle_refusal(take, (Gabion__FetchDatabaseReply *)call.reply);
     } else {
@@ -328,7 +330,7 @@ static int fetch_all(struct take *take)
     if (rc == 0 && meta_copy_total(take->checksums,
                                    (size_t)((take->size - 1) / META_COPY_CHUNK +
                                             1)) != take->total) {
-        return fail(take, -EBADMSG, "the whole does not have its checksum");
+        return fail(take, -EBADMSG, "checksum mismatch in the complete copy");
     }
     return rc;
 }
@@ -417,9 +419,9 @@ static int try_peers(struct take *take)
         if (is_final(take, rc)) {
             return rc;
         }
-        log_warn("no copy of metadata shard=%u node=%s error=\"%s\"",
-                 take->fetch->id.shard, rpc_peer_address(take->peer),
-                 err_text(rc));
+        log_warn(
+            "cannot fetch a metadata replica shard=%u node=%s error=\"%s\"",
+            take->fetch->id.shard, rpc_peer_address(take->peer), err_text(rc));
     }
     return rc;
 }

@@ -110,7 +110,7 @@ void meta_reply_not_leader(struct rpc_request *request,
                            const ProtobufCMessageDescriptor *reply_type,
                            uint32_t leader)
 {
-    char detail[] = "this replica does not lead the shard";
+    char detail[] = "this replica is not the shard's leader";
 
     reply_head(request, reply_type, EREMCHG, detail, leader);
 }

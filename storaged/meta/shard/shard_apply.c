@@ -291,9 +291,10 @@ static bool apply_portion(struct shard *shard, struct meta_db *db)
         }
     }
     if (rc != 0) {
-        errmsg_set(&why, "the database cannot be applied to: %s",
+        errmsg_set(&why, "cannot apply a log entry to the database: %s",
                    rc == -EPROTONOSUPPORT
-                       ? "the change is of a newer Gabion, upgrade this node"
+                       ? "the entry was written by a newer version of Gabion; "
+                         "upgrade this node"
                        : err_text(rc));
         shard_fail(shard, why.text);
     }

@@ -207,7 +207,7 @@ void shard_keep(struct pool_task *task)
     rc = keep(shard, db, &durable);
     shard_let_go(shard);
     if (rc != 0) {
-        errmsg_set(&why, "the database cannot be synced: %s", err_text(rc));
+        errmsg_set(&why, "cannot sync the database: %s", err_text(rc));
         raft_node_fail(shard->config.host->raft, shard->config.id.shard,
                        why.text);
     } else if (durable > 0) {
@@ -340,7 +340,8 @@ void shard_install(struct pool_task *task)
     }
     if (rc != 0 && rc != -ECANCELED) { /* the next life asks again */
         if (why.text[0] == '\0') {
-            errmsg_set(&why, "no copy of the database: %s", err_text(rc));
+            errmsg_set(&why, "cannot fetch a copy of the database: %s",
+                       err_text(rc));
         }
         raft_node_fail(shard->config.host->raft, shard->config.id.shard,
                        why.text);

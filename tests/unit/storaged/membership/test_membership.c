@@ -355,7 +355,7 @@ START_TEST(a_key_is_used_once_most_nodes_have_it)
     node_world_settle(&world);
     /* Until it is the leader that alone has the key. */
     for (uint32_t node = 1;
-         strstr(detail.text, "of 3 nodes only 1 have") == NULL;
+         strstr(detail.text, "only 1 of 3 nodes have") == NULL;
          node = node % 3 + 1) {
         give_key(node);
         ck_assert_int_eq(admit_policy(policy, &detail), ENOKEY);

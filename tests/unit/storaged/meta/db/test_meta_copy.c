@@ -404,7 +404,7 @@ static const struct {
     uint64_t reserve;
     int rc;
 } refusals[] = {
-    { "no such shard", FIXTURE_CLUSTER, { 5, 0, 63 }, 0, -ENOENT },
+    { "no replica of the shard", FIXTURE_CLUSTER, { 5, 0, 63 }, 0, -ENOENT },
     { "another cluster", 7, { 0, 0, 63 }, 0, -ESTALE },
     { "another shard's database", FIXTURE_CLUSTER, { 3, 0, 63 }, 0, -ESTALE },
     { "other slots", FIXTURE_CLUSTER, { 0, 0, 64 }, 0, -ESTALE },

@@ -475,7 +475,7 @@ START_TEST(the_database_is_checked_on_request)
     reply = check_shard();
     ck_assert_uint_eq(reply->check, check + 1);
     ck_assert_uint_eq(reply->n_findings, 1);
-    ck_assert_ptr_nonnull(strstr(reply->finding[0], "n_xattrs 5, but 0"));
+    ck_assert_ptr_nonnull(strstr(reply->finding[0], "n_xattrs 5, counted 0"));
     free_reply(reply);
 }
 END_TEST
