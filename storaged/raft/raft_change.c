@@ -1,4 +1,5 @@
-/* Members, transfers, reads. */
+/* Membership changes, leadership transfers and the start of linearizable
+ * reads. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Reading a group back, trusting nothing. */
+/* Loads a group's state from the log, and verifies all of it. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

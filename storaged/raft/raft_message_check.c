@@ -1,4 +1,4 @@
-/* The form of what peers say. */
+/* Validation of Raft messages from peers. */
 #include <errno.h>
 
 #include "storaged/raft/raft_message.h"

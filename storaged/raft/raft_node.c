@@ -1,4 +1,4 @@
-/* Life of a node, and what other threads call. */
+/* The life cycle of a raft_node, and the functions that other threads call. */
 #include "storaged/raft/raft_node.h"
 
 #include <assert.h>

@@ -1,7 +1,7 @@
-/* A stream's number is the random number of the process that opens it, in the
- * high half, and a count. A stream is newer than another one of the same
- * process when its count is higher; the processes of a node are told apart, but
- * not ordered: the one that opens a stream last is the newest. */
+/* A stream's number has a random id of the sending process in its high half,
+ * and a counter in its low half. Of two streams from the same process, the one
+ * with the higher counter is newer. Process ids are not ordered: of a node's
+ * processes, the one that opened a stream last counts as the newest. */
 #include "storaged/raft/raft_peers.h"
 
 #include <assert.h>

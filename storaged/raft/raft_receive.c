@@ -1,4 +1,5 @@
-/* Messages from other replicas, and what must not reach libraft as it is. */
+/* Passes messages from other replicas to libraft, after filtering or splitting
+ * those that it would mishandle. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-/* One replica on the raft thread. What its group says during a step is queued,
- * and handed over when the view that others see has been published. */
+/* One replica on the raft thread. The callbacks of its group are queued during
+ * a step, and delivered after the new view has been published. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
-/* Adding replicas and taking them out, and the keeper: the thread that opens
- * the log, loads replicas and starts their state machines again. */
+/* Adding and removing replicas, and the restart thread, which reopens the log,
+ * reloads failed replicas and restarts their state machines. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,5 @@
-/* The only calls of raft_step(), and the duties that follow from each. */
+/* The only calls of raft_step(), and the handling of the updates that it
+ * returns. */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* The log thread, and the turns that are gathered for it. */
+/* The log thread, and the batches of writes that are collected for it. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>

@@ -1,32 +1,31 @@
-/* Why a read that is ready is linearizable.
+/* Why a confirmed read is linearizable.
  *
- * Let the read be submitted at t0, and let this replica's view, taken after t0,
- * say that it leads the group in term T, with `read_index` R and the voters V
- * besides itself. `ready` says 0 only after a majority of V and this replica,
- * each known by its replica id, has shown a term not above T: the others in
- * answers to questions that were sent after t0, this one in the view.
+ * Let the read be submitted at t0. Let this replica's view, taken after t0,
+ * show it as the leader in term T, with `read_index` R and the other voters V.
+ * `ready` reports 0 only after a majority of V and this replica, each
+ * identified by its replica id, has shown a term not above T: this replica in
+ * its view, the others in replies to requests sent after t0.
+ * - No leader of a term above T was elected before t0. Suppose the first one
+ *   was elected in T' > T. The majority that elected it shares a voter with
+ *   ours: its membership equals ours or differs by one change, because a leader
+ *   starts a change only when the previous one and an entry of its own term are
+ *   committed, and majorities of such memberships intersect. That voter's term
+ *   was at least T' before it sent its vote, before t0. Terms never decrease,
+ *   not even across restarts; a view shows a term before the vote is sent; and
+ *   a replica that has lost its disk returns with another id, which does not
+ *   count. So the voter cannot have shown T or less after t0, a contradiction.
+ * - Hence every change acknowledged before t0 was committed by this leader or
+ *   was in its log at its election, and is not above R (struct raft_view).
  *
- * 1. Nobody had been elected in a term above T before t0. Suppose somebody had,
- *    the first in T' > T. He had votes of a majority of the voters that he
- * knew, and shares at least one voter with our majority. (His members are ours
- * or differ by one change: a leader begins a change only when the one before,
- *    and an entry of its own term, are committed, so they are in his log; and
- *    two majorities of memberships one apart meet.) That voter's term was T' or
- *    more before its vote left it, before t0. Terms never fall, on disk
- *    neither; a view shows a term before the vote leaves; and a replica that
- * has lost its disk comes back under another id, which does not count. So it
- *    could not have shown T or less after t0: a contradiction.
- * 2. So all that anybody was told of before t0 was committed by this leader or
- *    is in its log by the election, and not above R: raft_node.h, raft_view.
+ * The argument depends on *sent after t0*. Each read gets a serial after its
+ * view was taken. A request records the last serial when it is built, and its
+ * reply does not count for later reads. Those wait for the next request: at
+ * most one is in flight per node, whatever the number of reads.
  *
- * All hinges on *sent after t0*. Each read has a serial, given after its view
- * was taken; a question remembers the last serial given when it was put
- * together; its answer counts for no read with a higher one. Those go with the
- * next question: there is one in flight per node, whatever the number of reads.
- *
- * Whom to ask matters for the cost alone: as many as are needed, the nodes next
- * to this one in a ring first so that leaders spread their questions, those
- * that were silent last; and all after READ_CHECK_FALLBACK_MS. */
+ * The choice of voters affects only the cost. Just enough are queried at first,
+ * preferring the nodes that follow this one in id order, which spreads the
+ * load, and avoiding unresponsive ones. All are queried after
+ * READ_CHECK_FALLBACK_MS. */
 #include "storaged/raft/read_check.h"
 
 #include <assert.h>
@@ -44,11 +43,11 @@
 
 #define METHOD "/gabion.Raft/TermCheck"
 
-/* A node that could not be asked is left alone for so long. */
+/* The delay before a failed query to a node is retried. */
 #define RETRY_MS 20
 
-/* One that failed or was silent is asked again after so long, beside others
- * that the reads rely on, to see whether it is well. */
+/* A node that failed or was slow is probed again after this time, in addition
+ * to the voters that the reads depend on. */
 #define PROBE_MS 1000
 
 /* The worker keeps its timer for this many rounds without reads, because that
@@ -60,14 +59,14 @@ struct node {
     struct read_check *check; /* borrowed */
     struct node *next;        /* owned */
     uint32_t id;
-    bool is_wanted;        /* some read has chosen it: ask when possible */
-    bool is_asked;         /* `call` is in flight */
-    bool is_slow;          /* its last question failed, or takes too long */
-    int64_t asked_ms;      /* clock_mono_ms(): when the last question left */
-    int64_t retry_ms;      /* not to be asked before */
-    uint64_t asked_serial; /* the last read that the question is for */
+    bool is_wanted;       /* a read has chosen it: query when possible */
+    bool is_in_flight;    /* `call` is in flight */
+    bool is_slow;         /* its last query failed or is overdue */
+    int64_t sent_ms;      /* when the last query was sent */
+    int64_t retry_ms;     /* earliest time of the next query */
+    uint64_t sent_serial; /* the last read that the query covers */
     struct rpc_call call;
-    uint32_t groups[TERM_CHECK_GROUPS_MAX]; /* asked for, ascending */
+    uint32_t groups[TERM_CHECK_GROUPS_MAX]; /* of the query, ascending */
     size_t n_groups;
 };
 
@@ -90,7 +89,7 @@ struct read_check {
 /* ------------------------------------------------------------------- results
  */
 
-/* Reads that are to be answered once the lock is released. */
+/* Reads to complete once the lock is released. */
 struct results {
     struct read_request *first;
     struct read_request **end;
@@ -102,11 +101,11 @@ static void results_init(struct results *results)
     results->end = &results->first;
 }
 
-/* Take the read at `place` in the list of those that wait. */
-static void settle_locked(struct read_check *check,
-                          struct read_request **place,
-                          int rc,
-                          struct results *results)
+/* Move the waiting read at `place` to `results`. */
+static void complete_locked(struct read_check *check,
+                            struct read_request **place,
+                            int rc,
+                            struct results *results)
 {
     struct read_request *request = *place;
 
@@ -180,7 +179,7 @@ static struct node *find_node_locked(struct read_check *check, uint32_t id)
     return node;
 }
 
-/* The lower, the better to ask. */
+/* Nodes with a lower rank are queried first. */
 static uint64_t rank(const struct read_check *check, const struct node *node)
 {
     const struct rpc_peer *peer =
@@ -192,7 +191,7 @@ static uint64_t rank(const struct read_check *check, const struct node *node)
     return trouble << 32 | (uint32_t)(node->id - check->config.node);
 }
 
-/* Choose the best of the voters that have neither been chosen nor heard. */
+/* Choose the best voter that has neither been chosen nor replied. */
 static bool choose_one_locked(struct read_check *check,
                               struct read_request *request)
 {
@@ -229,11 +228,11 @@ static void choose_locked(struct read_check *check,
                           size_t n)
 {
     uint16_t open = (uint16_t)(request->chosen & ~request->heard);
-    size_t n_hoped = request->n_confirmed + (size_t)__builtin_popcount(open);
+    size_t n_expected = request->n_confirmed + (size_t)__builtin_popcount(open);
 
     request->chosen_ms = clock_mono_ms();
-    while (n_hoped < n && choose_one_locked(check, request)) {
-        n_hoped++;
+    while (n_expected < n && choose_one_locked(check, request)) {
+        n_expected++;
     }
 }
 
@@ -298,7 +297,7 @@ static void collect_groups_locked(const struct read_check *check,
     }
 }
 
-static void on_answer(struct rpc_call *call);
+static void on_reply(struct rpc_call *call);
 
 static int send_locked(struct read_check *check, struct node *node)
 {
@@ -318,8 +317,8 @@ static int send_locked(struct read_check *check, struct node *node)
         .lane = RPC_CONTROL,
         .request = &request.base,
         .reply_type = &gabion__term_check_reply__descriptor,
-        .deadline_ms = node->asked_ms + check->config.timeout_ms,
-        .done = on_answer,
+        .deadline_ms = node->sent_ms + check->config.timeout_ms,
+        .done = on_reply,
         .context = node,
     };
     return rpc_call_post(check->queue, peer, &node->call);
@@ -331,18 +330,18 @@ static void note_failure(struct node *node)
     node->retry_ms = clock_mono_ms() + RETRY_MS;
 }
 
-/* Put together a question for all that wait, and send it. */
-static void ask_locked(struct read_check *check, struct node *node)
+/* Send one query for all waiting reads. */
+static void query_locked(struct read_check *check, struct node *node)
 {
     collect_groups_locked(check, node);
     node->is_wanted = false;
     if (node->n_groups == 0) {
         return;
     }
-    node->asked_ms = clock_mono_ms();
-    node->asked_serial = check->serial;
-    node->is_asked = send_locked(check, node) == 0;
-    if (!node->is_asked) {
+    node->sent_ms = clock_mono_ms();
+    node->sent_serial = check->serial;
+    node->is_in_flight = send_locked(check, node) == 0;
+    if (!node->is_in_flight) {
         note_failure(node);
         node->is_wanted = true;
     }
@@ -350,33 +349,33 @@ static void ask_locked(struct read_check *check, struct node *node)
 
 static bool is_due(const struct node *node, int64_t now_ms)
 {
-    return !node->is_asked && now_ms >= node->retry_ms &&
+    return !node->is_in_flight && now_ms >= node->retry_ms &&
            (node->is_wanted ||
             (node->is_slow && now_ms >= node->retry_ms + PROBE_MS));
 }
 
-/* Ask all that are wanted and can be asked. */
-static void ask_wanted_locked(struct read_check *check)
+/* Query all nodes that are due. */
+static void query_wanted_locked(struct read_check *check)
 {
     int64_t now_ms = clock_mono_ms();
 
     for (struct node *node = check->nodes; node != NULL && check->is_running;
          node = node->next) {
         if (is_due(node, now_ms)) {
-            ask_locked(check, node);
+            query_locked(check, node);
         }
     }
 }
 
 /* ------------------------------------------------------------------ answers */
 
-/* Take what the voter `i` says. Returns whether that settles the read, which
- * then ends with `*ret_rc`. */
-static bool count_answer(struct read_request *request,
-                         size_t i,
-                         uint64_t replica,
-                         uint64_t term,
-                         int *ret_rc)
+/* Count the reply of voter `i`. Returns whether that decides the read, whose
+ * result is then `*ret_rc`. */
+static bool count_reply(struct read_request *request,
+                        size_t i,
+                        uint64_t replica,
+                        uint64_t term,
+                        int *ret_rc)
 {
     const struct raft_view *view = &request->view;
     size_t n_left;
@@ -398,13 +397,13 @@ static bool count_answer(struct read_request *request,
     return request->n_confirmed + n_left < n_needed(view);
 }
 
-/* What an answer, or none (`reply` NULL), means for the read at `place`.
- * Returns whether it has been settled. */
-static bool take_answer_locked(struct read_check *check,
-                               struct node *node,
-                               const Gabion__TermCheckReply *reply,
-                               struct read_request **place,
-                               struct results *results)
+/* Apply a reply, or a failure (`reply` is NULL), to the read at `place`.
+ * Returns whether the read is complete. */
+static bool take_reply_locked(struct read_check *check,
+                              struct node *node,
+                              const Gabion__TermCheckReply *reply,
+                              struct read_request **place,
+                              struct results *results)
 {
     struct read_request *request = *place;
     size_t i = find_voter(request, node->id);
@@ -414,24 +413,24 @@ static bool take_answer_locked(struct read_check *check,
     if (i == request->view.n_voters) {
         return false;
     }
-    if (request->serial > node->asked_serial ||
+    if (request->serial > node->sent_serial ||
         !has_group(node, request->group, &group)) {
         node->is_wanted |= (request->chosen & bit(i)) != 0;
         return false;
     }
     if (reply == NULL) {
         request->chosen &= (uint16_t)~bit(i);
-    } else if (count_answer(request, i, reply->replica[group],
-                            reply->term[group], &rc)) {
-        settle_locked(check, place, rc, results);
+    } else if (count_reply(request, i, reply->replica[group],
+                           reply->term[group], &rc)) {
+        complete_locked(check, place, rc, results);
         return true;
     }
     choose_locked(check, request, n_needed(&request->view));
     return false;
 }
 
-/* The answer; NULL when it is of no use. */
-static const Gabion__TermCheckReply *judge_reply(const struct node *node)
+/* The node's reply, or NULL if the query failed or the reply is invalid. */
+static const Gabion__TermCheckReply *valid_reply(const struct node *node)
 {
     const Gabion__TermCheckReply *reply = (const void *)node->call.reply;
     struct errmsg msg = { "" };
@@ -449,49 +448,50 @@ static const Gabion__TermCheckReply *judge_reply(const struct node *node)
 }
 
 /* On the poller. */
-static void on_answer(struct rpc_call *call)
+static void on_reply(struct rpc_call *call)
 {
     struct node *node = call->context;
     struct read_check *check = node->check;
     struct read_request **place = &check->waiting;
-    const Gabion__TermCheckReply *reply = judge_reply(node);
+    const Gabion__TermCheckReply *reply = valid_reply(node);
     struct results results;
 
     results_init(&results);
     (void)pthread_mutex_lock(&check->lock);
-    node->is_asked = false;
+    node->is_in_flight = false;
     node->is_slow = false;
     if (reply == NULL) {
         note_failure(node);
     }
     while (*place != NULL) {
-        if (!take_answer_locked(check, node, reply, place, &results)) {
+        if (!take_reply_locked(check, node, reply, place, &results)) {
             place = &(*place)->next;
         }
     }
     rpc_call_clear(call);
-    ask_wanted_locked(check);
+    query_wanted_locked(check);
     (void)pthread_mutex_unlock(&check->lock);
     run_ready(check, &results);
 }
 
 /* ------------------------------------------------------------------- worker */
 
-/* Give up reads that are too old, and ask all voters for those that wait. */
-static void look_after_locked(struct read_check *check, struct results *results)
+/* Fail the reads that have timed out, and query all voters for slow ones. */
+static void check_timeouts_locked(struct read_check *check,
+                                  struct results *results)
 {
     struct read_request **place = &check->waiting;
     int64_t now_ms = clock_mono_ms();
 
     for (struct node *node = check->nodes; node != NULL; node = node->next) {
-        node->is_slow |= node->is_asked &&
-                         now_ms - node->asked_ms >= check->config.fallback_ms;
+        node->is_slow |= node->is_in_flight &&
+                         now_ms - node->sent_ms >= check->config.fallback_ms;
     }
     while (*place != NULL) {
         struct read_request *request = *place;
 
         if (now_ms - request->submitted_ms >= check->config.timeout_ms) {
-            settle_locked(check, place, -EREMCHG, results);
+            complete_locked(check, place, -EREMCHG, results);
             continue;
         }
         if (now_ms - request->chosen_ms >= check->config.fallback_ms) {
@@ -499,7 +499,7 @@ static void look_after_locked(struct read_check *check, struct results *results)
         }
         place = &request->next;
     }
-    ask_wanted_locked(check);
+    query_wanted_locked(check);
 }
 
 /* worker_step */
@@ -511,7 +511,7 @@ static int64_t watch_reads(void *context)
 
     results_init(&results);
     (void)pthread_mutex_lock(&check->lock);
-    look_after_locked(check, &results);
+    check_timeouts_locked(check, &results);
     check->n_idle = check->waiting == NULL ? check->n_idle + 1 : 0;
     sleeps = check->n_idle >= IDLE_ROUNDS;
     (void)pthread_mutex_unlock(&check->lock);
@@ -544,7 +544,7 @@ static bool try_wait(struct read_check *check, struct read_request *request)
     if (is_running) {
         append_locked(check, request);
         choose_locked(check, request, n_needed(&request->view));
-        ask_wanted_locked(check);
+        query_wanted_locked(check);
     }
     (void)pthread_mutex_unlock(&check->lock);
     return is_running;
@@ -688,7 +688,7 @@ void read_check_stop(struct read_check *check)
     was_running = check->is_running;
     check->is_running = false;
     while (check->waiting != NULL) {
-        settle_locked(check, &check->waiting, -EREMCHG, &results);
+        complete_locked(check, &check->waiting, -EREMCHG, &results);
     }
     (void)pthread_mutex_unlock(&check->lock);
     run_ready(check, &results);

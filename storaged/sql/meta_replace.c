@@ -1,18 +1,16 @@
-/* The write-ahead log must not outlive the main file that it belongs to: SQLite
- * would take its pages for those of the new one. Nor may it go before its
- * content is in the old main file: that may be what the Raft log has dropped
- * long ago, and until the new database is in its place the old one is all there
- * is. Hence the order:
+/* The write-ahead log must not outlive its main file, or SQLite would apply its
+ * pages to the new database. Nor may it be removed before its content is in the
+ * old main file: the Raft log may have dropped those entries, and the old
+ * database is the only copy until the new one is in place. Hence these steps:
  *
- *   0  a checkpoint brings everything to the old main file (durable), empties
- *      the log, and SQLite removes it with its index when it closes
- *   1  what is left of both is removed, and so is the seal
- *   2  the removal is made durable, before
- *   3  the new database takes the name of the old one, and
- *   4  that is made durable
+ *   0  checkpoint durably into the old main file; SQLite removes the empty
+ *      log and its index when it closes the database
+ *   1  remove what remains of both, and the seal
+ *   2  make the removal durable
+ *   3  rename the new database to the name of the old one
+ *   4  make the rename durable
  *
- * An old database that SQLite finds damaged has nothing to be kept: step 0 is
- * passed over. */
+ * Step 0 is skipped if SQLite finds the old database damaged. */
 #include "storaged/sql/meta_replace.h"
 
 #include <errno.h>

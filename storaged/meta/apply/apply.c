@@ -1,11 +1,12 @@
-/* Dispatch, and exactly once.
+/* Dispatches ops to their handlers, and applies each op exactly once.
  *
- * Results are kept by (session, sequence) until the session has acknowledged
- * them; up to its mark ops are refused, were they applied or given up. Those
- * above the mark that it has given up get a result, if they have none: come
- * they later, they find it. The mark is kept with each result. Acknowledged
- * results are deleted when it passes a multiple of ACK_STEP: what decides about
- * it is the mark alone, so that every replica does it at the same op. */
+ * Results are stored by (session, sequence) until the session acknowledges
+ * them. Ops at or below the session's acknowledged sequence are rejected,
+ * whether they were applied or abandoned. An abandoned op above it is given a
+ * result if it has none, so that a late copy of the op is not applied. The
+ * acknowledged sequence is stored with each result. Acknowledged results are
+ * deleted when it passes a multiple of ACK_STEP. That depends on nothing else,
+ * so every replica deletes them at the same op. */
 #include "storaged/meta/apply/apply.h"
 
 #include <assert.h>

@@ -1,8 +1,8 @@
-/* Bytes and attributes of files: setattr, commits of written objects,
- * fallocate(2), clones.
+/* File data and attributes: setattr, commits of written objects, fallocate(2)
+ * and clones.
  *
- * Extents end at or before the file's size; whatever shortens a file trims
- * them, so that growing it again shows zeros. */
+ * Extents end at or before the file's size. Every op that shortens a file trims
+ * them, so that extending it again shows zeros. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>

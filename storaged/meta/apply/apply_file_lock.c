@@ -1,12 +1,13 @@
-/* Locks that programs have on bytes of files.
+/* Byte-range locks of applications.
  *
- * A row for each run of bytes that an owner has locked in one way: what comes
- * on top cuts it, and runs of one type that touch become one, so that a program
- * which locks byte after byte has one row in the end.
+ * Each row is a range that one owner has locked with one type. A new lock
+ * splits the rows that it overlaps, and adjacent ranges of the same type are
+ * merged, so a program that locks byte after byte ends up with one row.
  *
- * Locks of a file that only one mount uses need no shard: the session *leases*
- * them (a row of its own kind), and tells which there are when another one
- * wants some. That one waits meanwhile, as for the lease of a directory. */
+ * If only one mount uses a file's locks, its session *leases* them (a row of a
+ * separate kind) and grants them locally. When another session requests a lock,
+ * the holder reports its locks to the shard. The request waits meanwhile, as it
+ * does for a directory lease. */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"

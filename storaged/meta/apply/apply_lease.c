@@ -1,13 +1,13 @@
-/* Exclusive leases of directories: who has one is the only one to read and
- * change the names in the directory and its attributes. Inodes born in it
- * meanwhile are thereby known to nobody else; those that were there before are
- * not covered.
+/* Exclusive leases on directories. Only the holder may read or change the
+ * directory's names and attributes. Inodes created in it during the lease are
+ * therefore unknown to other sessions. Inodes that existed before are not
+ * covered.
  *
- * A lease is part of the state: it outlives leaders, and ends when it is given
- * back, with the directory, or with the session. It is a column of the inode,
- * which every op on the directory reads anyway. Who meets one is refused as by
- * the lock of a transaction, and comes again; the leader meanwhile recalls it
- * (recall.h). */
+ * A lease is replicated state. It survives leader changes, and ends when it is
+ * released, when the directory is removed, or with the session. It is a column
+ * of the inode, which every op on the directory reads anyway. An op that
+ * conflicts with a lease is rejected and retried, as for a transaction's lock,
+ * while the leader recalls the lease (recall.h). */
 #include <errno.h>
 #include <sys/stat.h>
 

@@ -1,5 +1,5 @@
-/* The cluster map, which shard 0 keeps for all: it changes as everything else
- * that a shard keeps, one version after the other. */
+/* Changes to the cluster map, which shard 0 stores. Each one is a log entry
+ * that advances the map by one version. */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"

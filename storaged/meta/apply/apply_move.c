@@ -1,20 +1,19 @@
-/* Moving bytes of files to new objects, as the rewriter (rewriter.h) has copied
- * them: nobody sees a difference, but old objects become garbage.
+/* Points extents at the new objects that the rewriter (rewriter.h) has written.
+ * File contents do not change, but the old objects become garbage.
  *
- * Between the copying and this op anything may have happened to the files. What
- * makes that harmless is that objects do not change: where a file still refers
- * to the very bytes that were copied, the copy is as good; everywhere else the
- * file is left as it is. An object of which nothing has come to be used is
- * garbage from the beginning, and its blocks are collected as any other's.
+ * The files may have changed between the copy and this op. That is harmless
+ * because objects are immutable: an extent is moved only if it still refers to
+ * the bytes that were copied. A new object that ends up unused is garbage from
+ * the start, and is collected like any other.
  *
- * The object's number has been claimed in the log, which no two leaders can do,
- * whatever they believe. Who claims a number, and dies, leaves orphans, which
- * are refused one day (apply_refuse.c): numbers count up, as there. Who is so
- * slow that his object has been refused meanwhile is told ESTALE here, and
- * nothing has changed.
+ * The object's number was claimed in the log, so two leaders cannot use the
+ * same one. A leader that claims a number and crashes leaves orphan blocks,
+ * which are eventually refused (apply_refuse.c); claimed numbers increase, as
+ * that requires. If the object has been refused before this op, the op fails
+ * with ESTALE and changes nothing.
  *
- * Mounts that know the old layout find out by data_version when they open the
- * file, or by blocks that are gone, and ask for the new one. */
+ * Mounts that cache the old layout fetch the new one when data_version differs
+ * at open, or when blocks are missing. */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"

@@ -1,6 +1,6 @@
-/* Names: create, link, unlink, rename (POSIX.1-2017 mkdir(), link(), unlink(),
- * rmdir(), rename(); Linux renameat2(2)). Permissions and sticky bits are the
- * kernel's business (default_permissions). */
+/* Namespace ops: create, link, unlink, rename (POSIX.1-2017 mkdir(), link(),
+ * unlink(), rmdir(), rename(); Linux renameat2(2)). The kernel checks
+ * permissions and sticky bits (default_permissions). */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>

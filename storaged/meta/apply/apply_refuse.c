@@ -1,34 +1,32 @@
-/* Refusing objects, so that nodes may delete what nobody will ever claim.
+/* Refuses uncommitted objects, so that nodes can safely delete their blocks.
  *
- * A mount stores the blocks of an object first and commits it afterwards. When
- * it dies in between, or overwrites the bytes before they are committed, the
- * blocks are orphans. A node that holds blocks of an object for so long that no
- * mount in its right mind can still be about to commit it asks the shard
- * (JudgeObjects). "In its right mind" is no proof: a mount may have been
- * suspended for a week. So the shard refuses the object first, and only then
- * says that its blocks may go.
+ * A mount stores the blocks of an object first and commits it afterwards. If it
+ * crashes in between, or overwrites the data before the commit, the blocks are
+ * orphans. A node queries the shard (JudgeObjects) about blocks that are too
+ * old for a commit to be expected. Age alone proves nothing, since a mount may
+ * have been suspended for a week. So the shard first refuses the object, and
+ * only then allows its blocks to be deleted.
  *
- *   Claim: no object that is ever known to the shard loses a block to this.
+ * Claim: this never deletes a block of an object that the shard accepts.
  *
- *   Proof: a block is deleted as an orphan only after the shard has said
- *   "refused", and that it says of an object when a database, at a moment at
- *   which it had applied the log up to some entry i, had no row of the object
- *   and had refused it by an entry r <= i. Take any commit that names the
- *   object, at entry c of the same log: ids tell their shard, and no other one
- *   takes them.
- *     - c > r: the commit finds no row and the refusal, which is never taken
- *       back, and answers ESTALE; or that the object has been forgotten
- *       (meta_object.h). Nothing refers to the object.
- *     - c < r: the commit has made a row. As there is none at i, the row has
- *       gone since, which happens only to garbage, after its last extent; and
- *       from r on the case above holds.
- *   What a replica has not applied yet does not matter: a row that it does not
- *   see while it sees the refusal has been forgotten, or will never be.
+ * Proof: a block is deleted as an orphan only after the verdict "refused". That
+ * verdict means that a database, having applied the log up to entry i, had no
+ * row for the object and had refused it in an entry r <= i. Consider a commit
+ * that names the object, at entry c. It is in the same log, because an object
+ * id determines its shard.
+ * - c > r: the commit finds no row, and either the refusal, which is permanent,
+ *   and fails with ESTALE; or the record that the object was forgotten
+ *   (meta_object.h). No extent refers to the object.
+ * - c < r: the commit created a row. There is none at i, so it has been
+ *   deleted, which happens only to garbage. From r on, the first case applies.
  *
- * Sessions count their objects up, so what is remembered is one number for each
- * session that has left orphans: unknown objects up to it are refused. An
- * object with a lower number was begun earlier than the one that is asked
- * about, so it has been waiting for its commit for even longer. */
+ * Replication lag does not matter: if a replica sees the refusal but no row,
+ * the row has been deleted or will never exist.
+ *
+ * Sessions number their objects in ascending order, so the shard stores one
+ * number for each session that has left orphans, and refuses all unknown
+ * objects up to it. An object with a lower number was started earlier, so it
+ * has waited even longer for its commit. */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"

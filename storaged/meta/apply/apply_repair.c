@@ -1,16 +1,15 @@
-/* Where the blocks of objects are, as far as the shard knows.
+/* The shard's record of which objects need repair.
  *
- * An object whose blocks may not all be at their homes is *marked*: it has a
- * row in `repair`. Under counter.layout all others are at home, once the pass
- * over all objects that began with this layout has ended. Three things keep
- * that true while layouts change and nodes report damage:
- *
- *   - settling an object, or ending a pass, names the layout or the pass that
- * it was done for, and is refused when there is another by now
- *   - it names also the mark that the object had before anybody looked at its
- *     blocks: what was reported later is not forgotten
- *   - a new object is marked unless its writer says that each block is at home
- *     under this very layout */
+ * An object is *marked*, by a row in `repair`, if some of its blocks may be
+ * missing from their assigned nodes. All other objects are correctly placed for
+ * counter.layout, once the pass over all objects for that layout has ended.
+ * Three rules preserve this while layouts change and nodes report damage:
+ * - An op that unmarks an object or ends a pass names the layout or pass for
+ *   which the work was done. It is rejected if that is no longer current.
+ * - Unmarking also names the mark that the object had before its blocks were
+ *   checked, so damage that was reported later is not lost.
+ * - A new object is marked unless its writer reports that every block is on its
+ *   assigned node in the current layout. */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"

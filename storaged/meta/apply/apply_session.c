@@ -1,18 +1,20 @@
-/* Sessions, inode numbers, and what the keepers of the shard clear away.
+/* Sessions, inode number reservations, and the ops of the reaper and the
+ * garbage collector.
  *
- * A session has one number at all shards. Shard 0 gives it (OpenSession without
- * a number); at the others the mount attaches with it. A number that has been
- * closed must not come back by a request that was under way: its results and
- * its acked mark are gone, so that its ops could be applied twice. The highest
- * META_GONE_MAX closed numbers are remembered one by one; of those below the
- * mark `gone_below` only the open ones are known, and all others are refused.
- * A mount that attaches after META_GONE_MAX younger sessions have been closed
- * at this shard is refused, too: it needs a new session.
+ * A session has the same number in all shards. Shard 0 assigns it (OpenSession
+ * without a number), and the mount attaches to the other shards with it. A
+ * delayed request must not reopen a closed session: its results and
+ * acknowledged sequence are gone, so its ops could be applied twice. The
+ * highest META_GONE_MAX closed numbers are recorded individually. Below
+ * `gone_below`, all numbers that are not open are rejected. A mount is
+ * therefore also rejected, and needs a new session, if it attaches to a shard
+ * in which META_GONE_MAX newer sessions have been closed.
  *
- * Confined clients are not to be believed: at shards other than 0 they can name
- * any number that has their own below. So what each of them has closed is kept
- * apart, and the lowest that is left is a mark for that client alone. Batches
- * of version 1 kept it among the others. */
+ * Confined clients are untrusted: in shards other than 0 they can name any
+ * session number whose low bits are their client number. The closed sessions of
+ * each confined client are therefore recorded separately, and the lowest one
+ * recorded is a limit for that client alone. Batches of version 1 recorded them
+ * together with the others. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>

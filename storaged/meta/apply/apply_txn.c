@@ -1,30 +1,32 @@
-/* Transactions over several shards: what each shard writes down.
+/* The durable state of cross-shard transactions.
  *
- * Two-phase commit over replicated logs. Each step below is an entry of the log
- * of the shard named, so that nobody who takes part can die and leave the
- * others waiting: another replica goes on.
+ * This is two-phase commit over replicated logs. Each step is an entry in the
+ * log of the coordinator or participant, so a crash blocks no other shard:
+ * another replica continues.
  *
- *     coordinator: Begin ──► all parts prepared ──► Commit ──► all parts
- *                  (part 0)          │              (own parts) finished ─►
- * Forget └─ refusal ──► Abort ───► same participant: Prepare (locks, intent)
- * ─────► Finish (writes or not, unlock)
+ *   coordinator: Begin ─► all prepared ─► Commit ─► all finished ─► Forget
+ *                  └─ a part refuses ───► Abort ──────────┘
+ *   participant: Prepare (locks, intent) ─► Finish (write or discard, unlock)
  *
- * Commit is the point at which the client's op happens: its result is kept with
- * it. Until a part is finished its locks keep everybody from what it is about
- * to change (and readers, see meta_read.c), so that nobody sees half of it.
+ * The client's op takes effect at Commit, which stores its result. Until a part
+ * is finished, its locks block all ops and reads (meta_read.c) of what it will
+ * change, so a partial transaction is never visible.
  *
- * Messages may be lost, doubled, and come late. A Prepare after its Finish
- * would leave locks for ever: the tombstone of a finished part refuses it, and
- * when the coordinator has forgotten the transaction its mark does. A part that
- * nobody finishes asks the coordinator: one that has no record of the
- * transaction has not committed it, as it forgets only after all have finished.
+ * Messages may be lost, duplicated or delayed. A Prepare that arrived after its
+ * Finish would leave locks forever. The tombstone of the finished part rejects
+ * it or, once the coordinator has forgotten the transaction, the coordinator's
+ * mark does. A part that is never finished queries the coordinator. A
+ * coordinator without a record of the transaction has not committed it, because
+ * it forgets a transaction only after all parts have finished.
  *
- * Parts of the coordinator's own shard are carried out by the Commit itself;
- * but the part `last`, which locks directory moves, is finished when all the
- * others have been. They need no tombstones: the record itself refuses.
+ * Commit itself executes the parts in the coordinator's shard. The exception is
+ * the part `last`, which locks directory moves and is finished after all
+ * others. Local parts need no tombstones, because the transaction record
+ * rejects duplicates.
  *
- * Invariants, which meta_check looks at: an intent of this shard's own
- * transactions has its record; locks and intents belong together. */
+ * Invariants, which meta_check verifies: an intent of this shard's own
+ * transactions has a record; each lock has an intent, and each intent a
+ * lock. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

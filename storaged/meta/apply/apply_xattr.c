@@ -1,4 +1,4 @@
-/* Extended attributes, and ACLs as two of them. */
+/* Extended attributes, including the two that store ACLs. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,16 +1,15 @@
 /* Opening, transactions, syncing and checkpoints.
  *
- * Three connections share the database file. The *writer* appends commits to
- * the WAL, each by one write (wal_vfs.h). The *checkpointer* copies the WAL to
- * the main file. The *syncer* does nothing but hold the WAL open: SQLite keeps
- * one sqlite3_file per connection, the WAL's lives as long as the connection
- * does, and syncing through it touches nothing that another thread uses.
- * (Opening the WAL by open(2) instead and closing it would drop the process's
- * POSIX locks.)
+ * Three connections share the database file. The *writer* appends each commit
+ * to the WAL with one write (wal_vfs.h). The *checkpointer* copies the WAL to
+ * the main file. The *syncer* only keeps the WAL open. SQLite has one
+ * sqlite3_file per connection for the WAL, so syncing through the syncer's
+ * touches no state of another thread. (Opening the WAL with open(2) and closing
+ * it would drop the process's POSIX locks.)
  *
- * What a commit was before meta_db_sync() began is, when it returns, either in
- * the WAL, which has been synced, or in the main file: the checkpointer syncs
- * that before it lets the WAL be overwritten. */
+ * When meta_db_sync() returns, every earlier commit is either in the WAL, which
+ * has been synced, or in the main file, which the checkpointer syncs before it
+ * lets the WAL be overwritten. */
 #include "storaged/meta/db/meta_db.h"
 
 #include <assert.h>

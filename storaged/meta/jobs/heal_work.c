@@ -1,6 +1,6 @@
-/* Nodes are asked in parallel, each by one call at a time. What a call is about
- * follows from the objects alone, in their order, and only the answer of that
- * node changes it: so nothing need be kept beside the call. */
+/* Nodes are queried in parallel, with one RPC in flight per node. The objects
+ * in a request follow from the state and order of the batch, and only that
+ * node's reply changes this state. So no list has to be kept for each RPC. */
 #include "storaged/meta/jobs/heal_work.h"
 
 #include <errno.h>

@@ -13,47 +13,48 @@
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/speed.h"
 
-/* Between steps, at least. */
+/* Minimum time between steps. */
 #define PERIOD_MS 1000
 
-/* How often to look for nodes that have come back while objects wait. */
-#define LOOK_MS 2000
+/* How often to check for nodes that have returned or restarted. */
+#define POLL_MS 2000
 
-/* Passes under an old layout: after so long, and after a node's return. */
+/* With an unchanged layout: the time between passes, and from a node's return
+ * to the next pass. */
 #define PASS_PERIOD_MS       ((int64_t)24 * 3600 * 1000)
 #define PASS_AFTER_RETURN_MS 60000
 
 /* Between attempts to verify a node that does not report its blocks. */
 #define VERIFY_RETRY_MS 2000
 
-/* Objects that are repaired together have this many bytes, but for the last of
- * them: so that who looks sees progress, and new dangers wait for a moment. */
-#define PORTION_BYTES (512u << 20)
+/* A batch ends once it has this many bytes, so that progress is visible and
+ * newly endangered objects do not wait long. */
+#define BATCH_BYTES (512u << 20)
 
 struct healer {
     struct healer_config config;
     struct worker worker;
-    struct cluster_map *map;    /* counted: that `nodes` follows */
+    struct cluster_map *map;    /* counted: the map of `nodes` */
     struct heal_nodes *nodes;   /* owned */
     struct heal_work *work;     /* owned */
     struct heal_verify *verify; /* owned */
     int64_t next_verify_ms;     /* no pass for unverified nodes before then */
     uint64_t layout;            /* of `map` */
-    size_t n_up;                /* nodes that were, at the last look */
-    int64_t next_pass_ms;       /* under the layout that is settled */
-    int64_t next_round_ms;      /* after one that could not do all */
-    int64_t back_off_ms;        /* before it */
-    int64_t begin_ms;       /* of the rounds since there were marked objects;
-                               0: there are none */
-    uint64_t n_settled;     /* objects; only grows, like n_bytes */
-    uint64_t n_bytes;       /* restored */
-    uint64_t begin_settled; /* n_settled at begin_ms */
-    uint64_t begin_bytes;   /* n_bytes at begin_ms */
+    size_t n_up;                /* nodes that were up at the last check */
+    int64_t next_pass_ms;       /* if the layout does not change */
+    int64_t next_round_ms;      /* after an incomplete round */
+    int64_t back_off_ms;        /* the delay before that round */
+    int64_t begin_ms;        /* of the rounds since there were marked objects;
+                                0: there are none */
+    uint64_t n_repaired;     /* objects; only grows, like n_bytes */
+    uint64_t n_bytes;        /* restored */
+    uint64_t begin_repaired; /* n_repaired at begin_ms */
+    uint64_t begin_bytes;    /* n_bytes at begin_ms */
     struct speed speed;
-    pthread_mutex_t lock; /* guards what follows */
-    bool is_wanted;       /* a pass is to begin now */
-    bool is_passing;      /* one is under way */
-    uint64_t n_passes;    /* that have ended */
+    pthread_mutex_t lock;   /* guards what follows */
+    bool is_pass_requested; /* a pass is to begin now */
+    bool is_passing;        /* a pass is in progress */
+    uint64_t n_passes;      /* completed */
 };
 
 static bool is_stopping(void *context)
@@ -93,8 +94,8 @@ uint64_t healer_n_passes(struct healer *healer)
 
 /* ---------------------------------------------------------------------- ops */
 
-/* Errors: -ESTALE the shard works for another layout by now; those of
- * shard_run() */
+/* Errors: -ESTALE the shard's target layout has changed; those of shard_run()
+ */
 static int run_op(struct healer *healer, Gabion__Op__BodyCase which, void *body)
 {
     Gabion__Op op = GABION__OP__INIT;
@@ -117,7 +118,7 @@ static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
     return run_op(healer, GABION__OP__BODY_SET_LAYOUT, &body);
 }
 
-/* Objects of a portion, for an op. */
+/* A MarkObjects op and the storage for its objects. */
 struct marks {
     Gabion__MarkObjects body;
     Gabion__MarkedObject objects[HEAL_PORTION];
@@ -178,7 +179,7 @@ static int run_settled(struct healer *healer, struct settlements *settled)
 
 /* ---------------------------------------------------------------- the map */
 
-/* Whether there is a map by now under which blocks belong elsewhere. */
+/* Whether the newest map has a different layout. */
 static bool is_outdated(const struct healer *healer)
 {
     const struct cluster_view *view = healer->config.view;
@@ -218,8 +219,8 @@ static int follow_map(struct healer *healer)
     return 0;
 }
 
-/* Whether nodes have come back since the last look. */
-static bool look_for_returned(struct healer *healer)
+/* Whether more nodes are up than at the last check. */
+static bool have_nodes_returned(struct healer *healer)
 {
     const struct cluster_view *view = healer->config.view;
     size_t n_up = 0;
@@ -233,8 +234,8 @@ static bool look_for_returned(struct healer *healer)
     return any;
 }
 
-/* Try the node again that has returned. It is searched once more a little
- * later, for blocks that were stored before it left and committed after. */
+/* Retry a node that has returned. It is scanned once more a little later, for
+ * blocks that were stored before it left and committed afterwards. */
 static void note_return(struct healer *healer)
 {
     int64_t soon_ms = clock_mono_ms() + PASS_AFTER_RETURN_MS;
@@ -261,10 +262,11 @@ static bool poll_nodes(struct healer *healer)
 /* `has_ended`: as in heal_verify_news() */
 static int publish_verified(struct healer *healer, bool has_ended)
 {
-    Gabion__MarkObjects *news = heal_verify_news(healer->verify, has_ended);
+    Gabion__MarkObjects *update = heal_verify_news(healer->verify, has_ended);
 
-    return news != NULL ? run_op(healer, GABION__OP__BODY_MARK_OBJECTS, news)
-                        : 0;
+    return update != NULL
+               ? run_op(healer, GABION__OP__BODY_MARK_OBJECTS, update)
+               : 0;
 }
 
 void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
@@ -282,16 +284,16 @@ uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
 
 /* A pass over all objects. */
 struct pass {
-    uint64_t number;    /* 0: under the layout that is settled */
+    uint64_t number;    /* 0: the layout is unchanged */
     bool only_verifies; /* it ends when no unverified node needs it */
     struct object_id last;
     uint64_t n_objects;
-    uint64_t n_astray;
+    uint64_t n_marked;
 };
 
-/* Whether the pass marks the object. One whose homes are silent may have all
- * its blocks there: that matters only for a new layout. One that is marked
- * already is marked again if it has lost more. */
+/* Whether the pass marks the object. Blocks on unresponsive nodes count as
+ * present unless the layout is new. An object that is already marked is marked
+ * again if it has lost more blocks. */
 static bool is_to_be_marked(const struct pass *pass,
                             const struct heal_object *object)
 {
@@ -305,8 +307,9 @@ static bool is_to_be_marked(const struct pass *pass,
     return (object->home | known) != all;
 }
 
-/* The homes that have not replied for the object stay unverified. */
-static void skip_unsure(struct healer *healer, const struct heal_object *object)
+/* Assigned nodes that have not replied for the object stay unverified. */
+static void skip_unresponsive(struct healer *healer,
+                              const struct heal_object *object)
 {
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
         if ((object->unsure & 1u << i) != 0) {
@@ -315,10 +318,8 @@ static void skip_unsure(struct healer *healer, const struct heal_object *object)
     }
 }
 
-/* The next portion. `*ret_done`: there is none. */
-static int pass_portion(struct healer *healer,
-                        struct pass *pass,
-                        bool *ret_done)
+/* Scan the next batch. `*ret_done`: no objects were left. */
+static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
 {
     struct heal_work *work = healer->work;
     struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
@@ -340,14 +341,14 @@ static int pass_portion(struct healer *healer,
     }
     rc = heal_work_survey(work, false);
     for (size_t i = 0; i < work->n && rc == 0; i++) {
-        skip_unsure(healer, &work->objects[i]);
+        skip_unresponsive(healer, &work->objects[i]);
         if (is_to_be_marked(pass, &work->objects[i])) {
             add_mark(&marks, &work->objects[i]);
         }
     }
     pass->last = stored[work->n - 1].id;
     pass->n_objects += work->n;
-    pass->n_astray += marks.body.n_object;
+    pass->n_marked += marks.body.n_object;
     return rc != 0 ? rc : run_marks(healer, &marks);
 }
 
@@ -377,7 +378,7 @@ static void count_pass(struct healer *healer)
     (void)pthread_mutex_unlock(&healer->lock);
 }
 
-/* Go through all objects. Errors: -EAGAIN there is a newer layout */
+/* Scan all objects. Errors: -EAGAIN there is a newer layout */
 static int run_pass(struct healer *healer, struct pass *pass)
 {
     int64_t begin_ms = clock_mono_ms();
@@ -388,26 +389,26 @@ static int run_pass(struct healer *healer, struct pass *pass)
     heal_verify_begin(healer->verify);
     while (rc == 0 && !is_done &&
            (!pass->only_verifies || heal_verify_is_useful(healer->verify))) {
-        rc = is_outdated(healer) ? -EAGAIN
-                                 : pass_portion(healer, pass, &is_done);
+        rc = is_outdated(healer) ? -EAGAIN : scan_batch(healer, pass, &is_done);
         if (rc == 0) {
             (void)poll_nodes(healer);
             rc = publish_verified(healer, is_done);
         }
     }
     set_passing(healer, false);
-    if (rc == 0 && (pass->number != 0 || pass->n_astray > 0)) {
+    if (rc == 0 && (pass->number != 0 || pass->n_marked > 0)) {
         log_info("block scan finished shard=%" PRIu32 " objects=%" PRIu64
                  " marked=%" PRIu64 " layout=%s ms=%" PRId64,
                  shard_number(healer->config.shard), pass->n_objects,
-                 pass->n_astray, pass->number != 0 ? "new" : "old",
+                 pass->n_marked, pass->number != 0 ? "new" : "old",
                  clock_mono_ms() - begin_ms);
     }
     return rc;
 }
 
-/* Bring the marks to the layout of the map. */
-static int take_layout(struct healer *healer)
+/* Make the map's layout the shard's target, and mark the objects that must
+ * move. */
+static int switch_layout(struct healer *healer)
 {
     struct pass pass = { 0 };
     int rc = random_number(&pass.number);
@@ -421,8 +422,8 @@ static int take_layout(struct healer *healer)
     return rc != 0 ? rc : set_layout(healer, 0, pass.number);
 }
 
-/* A pass if one is due. */
-static int look_after_all(struct healer *healer)
+/* Run a pass if one is due. */
+static int run_due_pass(struct healer *healer)
 {
     struct pass pass = { 0 };
     struct meta_reader *reader;
@@ -435,7 +436,7 @@ static int look_after_all(struct healer *healer)
         shard_reader_give(healer->config.shard, reader);
     }
     if (rc == 0 && (layout != healer->layout || number != 0)) {
-        rc = take_layout(healer);
+        rc = switch_layout(healer);
     } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
         rc = run_pass(healer, &pass);
     } else if (rc == 0 && clock_mono_ms() >= healer->next_verify_ms &&
@@ -455,8 +456,9 @@ static int look_after_all(struct healer *healer)
 
 /* -------------------------------------------------------------------- round */
 
-/* Read marked objects into the portion; garbage is settled as it is. `*last` is
- * the last one, `*ret_n` how many they are. */
+/* Read the marked objects after `*last` into the batch, and advance `*last`.
+ * Garbage goes directly to `settled`. `*ret_n` is the number of objects read.
+ */
 static int read_marked(struct healer *healer,
                        struct meta_stored *last,
                        struct settlements *settled,
@@ -477,7 +479,7 @@ static int read_marked(struct healer *healer,
     shard_reader_give(healer->config.shard, reader);
     work->n = 0;
     *ret_n = 0;
-    for (size_t i = 0; i < n && rc == 0 && bytes < PORTION_BYTES; i++) {
+    for (size_t i = 0; i < n && rc == 0 && bytes < BATCH_BYTES; i++) {
         bytes += stored[i].size;
         if (stored[i].is_live) {
             work->objects[work->n++].stored = stored[i];
@@ -490,8 +492,8 @@ static int read_marked(struct healer *healer,
     return rc;
 }
 
-/* Whether the object is in more danger, or in less, than was known. Silent
- * homes say nothing. */
+/* Whether the object's margin differs from the recorded one. An improvement
+ * counts only if all assigned nodes have replied. */
 static bool has_other_margin(const struct heal_object *object)
 {
     int32_t margin = (int32_t)(object->stored.m - heal_object_lacking(object));
@@ -500,8 +502,8 @@ static bool has_other_margin(const struct heal_object *object)
            (margin > object->stored.margin && object->unsure == 0);
 }
 
-/* Settle what is complete of the portion; note how the others are. */
-static int note_portion(struct healer *healer, struct settlements *settled)
+/* Unmark the batch's complete objects, and update the margins of the others. */
+static int record_batch(struct healer *healer, struct settlements *settled)
 {
     const struct heal_work *work = healer->work;
     struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
@@ -520,26 +522,26 @@ static int note_portion(struct healer *healer, struct settlements *settled)
     return rc != 0 ? rc : run_marks(healer, &marks);
 }
 
-static void tell_begin(struct healer *healer)
+static void log_begin(struct healer *healer)
 {
     healer->begin_ms = clock_mono_ms();
     healer->begin_bytes = healer->n_bytes;
-    healer->begin_settled = healer->n_settled;
+    healer->begin_repaired = healer->n_repaired;
     speed_begin(&healer->speed);
     log_info("repairing missing or misplaced blocks shard=%" PRIu32,
              shard_number(healer->config.shard));
 }
 
-/* One portion of the marked objects. `*ret_n`: so many there were. */
-static int heal_portion(struct healer *healer,
-                        struct meta_stored *last,
-                        size_t *ret_n)
+/* Repair the next batch of marked objects; `*ret_n` is their number. */
+static int heal_batch(struct healer *healer,
+                      struct meta_stored *last,
+                      size_t *ret_n)
 {
     struct settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
     int rc = read_marked(healer, last, &settled, ret_n);
 
     if (rc == 0 && healer->work->n > 0 && healer->begin_ms == 0) {
-        tell_begin(healer);
+        log_begin(healer);
     }
     if (rc == 0 && healer->work->n > 0) {
         rc = heal_work_survey(healer->work, true);
@@ -548,60 +550,60 @@ static int heal_portion(struct healer *healer,
         rc = heal_work_restore(healer->work);
     }
     if (rc == 0) {
-        rc = note_portion(healer, &settled);
+        rc = record_batch(healer, &settled);
     }
     if (rc == 0) {
-        healer->n_settled += settled.body.n_object;
+        healer->n_repaired += settled.body.n_object;
         speed_count(&healer->speed, 0, settled.body.n_object);
     }
     return rc;
 }
 
-static void tell_end(struct healer *healer)
+static void log_end(struct healer *healer)
 {
     log_info("block repair finished shard=%" PRIu32 " objects=%" PRIu64
              " bytes=%" PRIu64 " ms=%" PRId64,
              shard_number(healer->config.shard),
-             healer->n_settled - healer->begin_settled,
+             healer->n_repaired - healer->begin_repaired,
              healer->n_bytes - healer->begin_bytes,
              clock_mono_ms() - healer->begin_ms);
     healer->begin_ms = 0;
 }
 
-/* Go through the marked objects once. `*ret_n_left`: so many are left. */
+/* Process each marked object once; `*ret_n_left` remain marked. */
 static int run_round(struct healer *healer, uint64_t *ret_n_left)
 {
     struct meta_stored last = { .mark = 0 };
-    uint64_t n_settled = healer->n_settled;
+    uint64_t n_repaired = healer->n_repaired;
     uint64_t n_seen = 0;
     size_t n = 0;
     int rc;
 
     do {
-        rc = heal_portion(healer, &last, &n);
+        rc = heal_batch(healer, &last, &n);
         n_seen += n;
         if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
             rc = -EAGAIN;
         }
     } while (rc == 0 && n > 0);
-    *ret_n_left = n_seen - (healer->n_settled - n_settled);
+    *ret_n_left = n_seen - (healer->n_repaired - n_repaired);
     return rc;
 }
 
-/* When to go on after a round, in milliseconds from now. */
+/* The delay after a round, in milliseconds. */
 static int64_t after_round(struct healer *healer,
                            uint64_t n_left,
-                           bool any_settled)
+                           bool any_repaired)
 {
     if (n_left == 0) {
         healer->back_off_ms = 0;
         if (healer->begin_ms != 0) {
-            tell_end(healer);
+            log_end(healer);
         }
         /* All idle healers of the node wake together, and share one poll. */
-        return LOOK_MS - clock_mono_ms() % LOOK_MS;
+        return POLL_MS - clock_mono_ms() % POLL_MS;
     }
-    healer->back_off_ms = any_settled ? 0 : 2 * healer->back_off_ms;
+    healer->back_off_ms = any_repaired ? 0 : 2 * healer->back_off_ms;
     if (healer->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
         healer->back_off_ms = HEAL_BACK_OFF_MIN_MS;
     }
@@ -609,7 +611,7 @@ static int64_t after_round(struct healer *healer,
         healer->back_off_ms = HEAL_BACK_OFF_MAX_MS;
     }
     healer->next_round_ms = clock_mono_ms() + healer->back_off_ms;
-    return healer->back_off_ms < LOOK_MS ? healer->back_off_ms : LOOK_MS;
+    return healer->back_off_ms < POLL_MS ? healer->back_off_ms : POLL_MS;
 }
 
 /* ------------------------------------------------------------------- steps */
@@ -619,45 +621,45 @@ uint64_t healer_look(struct healer *healer)
     uint64_t pass;
 
     (void)pthread_mutex_lock(&healer->lock);
-    healer->is_wanted = true;
+    healer->is_pass_requested = true;
     pass = healer->n_passes + (healer->is_passing ? 2 : 1);
     (void)pthread_mutex_unlock(&healer->lock);
     worker_wake(&healer->worker);
     return pass;
 }
 
-/* Whether somebody wants a pass now. */
-static bool take_wish(struct healer *healer)
+/* Whether a pass has been requested. Clears the request. */
+static bool take_pass_request(struct healer *healer)
 {
-    bool is_wanted;
+    bool is_pass_requested;
 
     (void)pthread_mutex_lock(&healer->lock);
-    is_wanted = healer->is_wanted;
-    healer->is_wanted = false;
+    is_pass_requested = healer->is_pass_requested;
+    healer->is_pass_requested = false;
     (void)pthread_mutex_unlock(&healer->lock);
-    return is_wanted;
+    return is_pass_requested;
 }
 
 static int heal(struct healer *healer, int64_t *ret_wait_ms)
 {
-    uint64_t n_settled = healer->n_settled;
+    uint64_t n_repaired = healer->n_repaired;
     uint64_t n_left = 0;
     int rc = follow_map(healer);
 
-    *ret_wait_ms = LOOK_MS;
-    if (rc == 0 && look_for_returned(healer)) {
+    *ret_wait_ms = POLL_MS;
+    if (rc == 0 && have_nodes_returned(healer)) {
         note_return(healer);
     }
     if (rc == 0) {
         (void)poll_nodes(healer);
     }
-    if (rc == 0 && take_wish(healer)) {
+    if (rc == 0 && take_pass_request(healer)) {
         heal_nodes_forgive(healer->nodes);
         healer->next_round_ms = 0;
         healer->next_pass_ms = 0;
     }
     if (rc == 0) {
-        rc = look_after_all(healer);
+        rc = run_due_pass(healer);
     }
     if (rc != 0 || clock_mono_ms() < healer->next_round_ms) {
         return rc;
@@ -665,7 +667,7 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     rc = run_round(healer, &n_left);
     if (rc == 0) {
         *ret_wait_ms =
-            after_round(healer, n_left, healer->n_settled != n_settled);
+            after_round(healer, n_left, healer->n_repaired != n_repaired);
     }
     return rc;
 }

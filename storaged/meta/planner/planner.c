@@ -18,9 +18,9 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-#define JOBS_MAX 256u /* requests that wait */
-#define TRIES    4u   /* when somebody else changes the map at the same time */
-#define LOOK_MS  1000 /* how often it looks who is silent */
+#define JOBS_MAX 256u /* queued requests */
+#define TRIES    4u   /* on concurrent map changes */
+#define POLL_MS  1000 /* between checks for unresponsive nodes */
 
 /* When a node was last seen. */
 struct seen {
@@ -28,7 +28,7 @@ struct seen {
     int64_t up_ms; /* clock_mono_ms() */
 };
 
-/* A request that waits. */
+/* A queued request. */
 struct job {
     enum planner_method method;
     struct rpc_request *rpc; /* owned */
@@ -60,9 +60,8 @@ int planner_read_map(struct planner *planner, struct cluster_map **ret_map)
     return rc;
 }
 
-/* Replace the map that is there by `map`, of the next version. Errors: -ESTALE
- * another one is there by now; -EINVAL it is not a good one; those of
- * shard_run() */
+/* Replace the current map with `map`, of the next version. Errors: -ESTALE the
+ * current map has changed; -EINVAL `map` is invalid; those of shard_run() */
 static int set_map(struct planner *planner,
                    const Gabion__ClusterMap *map,
                    struct errmsg *msg)
@@ -150,8 +149,8 @@ struct admission {
     uint32_t *key; /* borrowed: number of the key, if it needs one */
 };
 
-/* Files that are encrypted with the key must outlive a node, and be readable
- * while it is away: the majority has to have it. */
+/* Encrypted files must stay readable when a node is lost or unreachable, so a
+ * majority of the nodes must have the key. */
 static int check_spread(const struct planner *planner,
                         const Gabion__ClusterMap *map,
                         const Gabion__DataKey *key,
@@ -162,12 +161,12 @@ static int check_spread(const struct planner *planner,
 
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
-        bool is_there = !node->dead && planner_nodes_is_up(planner, node->id);
+        bool is_up = !node->dead && planner_nodes_is_up(planner, node->id);
 
         n_nodes += !node->dead;
         n_have += node->id == planner->config.node ||
-                  (is_there && key_client_confirm(planner->config.rpc,
-                                                  node->address, map->id, key));
+                  (is_up && key_client_confirm(planner->config.rpc,
+                                               node->address, map->id, key));
     }
     if (2 * n_have > n_nodes) {
         return 0;
@@ -240,8 +239,8 @@ static int64_t last_seen(const struct planner *planner,
     return now_ms;
 }
 
-/* Note who is up. Errors: -ENOMEM */
-static int look(struct planner *planner, const struct cluster_map *map)
+/* Record which nodes are up. Errors: -ENOMEM */
+static int record_seen(struct planner *planner, const struct cluster_map *map)
 {
     int64_t now_ms = clock_mono_ms();
     struct seen *seen = calloc(map->n_nodes, sizeof *seen);
@@ -263,10 +262,10 @@ static int look(struct planner *planner, const struct cluster_map *map)
     return 0;
 }
 
-/* Give up the nodes that have been silent for too long. One that was added and
- * never came is none. */
-static void give_up_silent(struct planner *planner,
-                           const struct cluster_map *map)
+/* Declare dead the nodes that have been unreachable for too long, except those
+ * that were added but never started. */
+static void declare_unresponsive_dead(struct planner *planner,
+                                      const struct cluster_map *map)
 {
     int64_t limit_ms = (int64_t)map->dead_after_s * 1000;
     int64_t now_ms = clock_mono_ms();
@@ -296,7 +295,8 @@ static int edit_places(struct planner *planner,
     return map_rearrange(map);
 }
 
-static void settle(struct planner *planner, const struct cluster_map *map)
+static void update_placement(struct planner *planner,
+                             const struct cluster_map *map)
 {
     struct errmsg msg = { "" };
     int rc;
@@ -313,8 +313,8 @@ static void settle(struct planner *planner, const struct cluster_map *map)
     }
 }
 
-/* What is to be done by itself. Answers when to look again. */
-static int64_t care(struct planner *planner)
+/* Make the automatic changes. Returns the delay until the next check. */
+static int64_t maintain(struct planner *planner)
 {
     const struct cluster_view *view = planner->config.view;
     struct cluster_map *map;
@@ -323,17 +323,17 @@ static int64_t care(struct planner *planner)
         return -1;
     }
     if (!planner->config.serves(planner->config.context)) {
-        planner->n_seen = 0; /* later everybody gets the whole time again */
-        return LOOK_MS;
+        planner->n_seen = 0; /* a new leader restarts all timeouts */
+        return POLL_MS;
     }
     map = view->map(view->context);
-    if (look(planner, map) == 0) {
-        give_up_silent(planner, map);
+    if (record_seen(planner, map) == 0) {
+        declare_unresponsive_dead(planner, map);
     }
-    settle(planner, map);
+    update_placement(planner, map);
     planner_feature_raise(planner, map);
     cluster_map_unref(map);
-    return LOOK_MS;
+    return POLL_MS;
 }
 
 /* -------------------------------------------------------------- the thread */
@@ -384,7 +384,7 @@ static int64_t plan(void *context)
         run_job(planner, job);
         free(job);
     }
-    return worker_is_stopping(&planner->worker) ? -1 : care(planner);
+    return worker_is_stopping(&planner->worker) ? -1 : maintain(planner);
 }
 
 void planner_serve(struct planner *planner,

@@ -13,10 +13,12 @@
 #define READ_DIR_MAX 4096u
 #define LAYOUT_MAX   8192u
 
-/* Inline bytes after which a layout reply ends: a message must stay small. */
+/* A layout reply ends after this many inline bytes, to limit the message size.
+ */
 #define LAYOUT_INLINE_MAX (1u << 20)
 
-/* Extents of a file whose layout comes along with another one's. */
+/* Maximum extents of a file whose layout is added to the reply for another
+ * file. */
 #define ALSO_EXTENTS_MAX 4u
 
 static bool is_logical(int rc)
@@ -62,8 +64,8 @@ static int set_bytes(ProtobufCBinaryData *target, sqlite3_stmt *row, int column)
 /* ---------------------------------------------------------------- attributes
  */
 
-/* The attributes for a session that has only looked up the name: of a directory
- * that another one has leased they are not known here. */
+/* Set the attributes of a lookup result. For a directory that another session
+ * has leased, only the number and type are current. */
 static int set_found(Gabion__Attr **attr,
                      const struct meta_inode *inode,
                      uint64_t session)
@@ -75,8 +77,8 @@ static int set_found(Gabion__Attr **attr,
                     meta_reader_is_leased(inode, session) ? &bare : inode);
 }
 
-/* The inode of a name other than "." and "..", if no lease of the directory may
- * be in the way. Errors: -ENOENT */
+/* The fast path: look up a local inode with one statement. Errors: -ENOENT the
+ * name was not found, or the directory is leased to another session */
 static int lookup_name(struct meta_reader *reader,
                        const Gabion__LookupRequest *request,
                        struct meta_inode *ret_inode)
@@ -91,7 +93,7 @@ static int lookup_name(struct meta_reader *reader,
     if (rc == 0) {
         lease = (uint64_t)sqlite3_column_int64(row, META_INODE_N_COLUMNS);
         if (lease != 0 && lease != request->session) {
-            rc = -ENOENT; /* maybe: look slowly */
+            rc = -ENOENT; /* take the slow path */
         }
         meta_inode_from_row(row, 0, ret_inode);
         (void)sqlite3_reset(row);
@@ -99,8 +101,8 @@ static int lookup_name(struct meta_reader *reader,
     return rc;
 }
 
-/* The same for a name that may lead to another shard: only number and type are
- * known here then. */
+/* Look up a name whose inode may be in another shard. In that case only its
+ * number and type are returned. */
 static int lookup_entry(struct meta_reader *reader,
                         const Gabion__LookupRequest *request,
                         struct meta_inode *ret_inode)
@@ -145,10 +147,11 @@ static bool is_name(const ProtobufCBinaryData *name, const char *text)
            memcmp(name->data, text, name->len) == 0;
 }
 
-/* A lookup that has not simply found the name. */
-static int lookup_slowly(struct meta_reader *reader,
-                         const void *request_ptr,
-                         void *reply_ptr)
+/* The slow path: missing names, "." and "..", remote inodes, leases and locks.
+ */
+static int lookup_in_transaction(struct meta_reader *reader,
+                                 const void *request_ptr,
+                                 void *reply_ptr)
 {
     const Gabion__LookupRequest *request = request_ptr;
     Gabion__AttrReply *reply = reply_ptr;
@@ -169,8 +172,8 @@ static int lookup_slowly(struct meta_reader *reader,
     return rc != 0 ? rc : set_found(&reply->attr, &inode, request->session);
 }
 
-/* What is about to change when the inode's attributes are: itself, or a name in
- * it. */
+/* Check for a lock on the inode or on a name in it; either may change its
+ * attributes. */
 static int check_inode(struct meta_reader *reader, uint64_t ino)
 {
     int rc = meta_reader_check(reader, READ_LOCK_INODE, ino, NULL);
@@ -213,8 +216,8 @@ int meta_read_lookup(struct meta_reader *reader,
     if (rc == 0 && meta_reader_is_free(reader, epoch)) {
         rc = set_found(&reply->attr, &inode, request->session);
     } else if (rc == 0 || rc == -ENOENT) {
-        rc = meta_reader_run(reader, lookup_slowly, check_lookup, request,
-                             reply);
+        rc = meta_reader_run(reader, lookup_in_transaction, check_lookup,
+                             request, reply);
     }
     rc = finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
@@ -477,7 +480,7 @@ static int list_xattrs(struct meta_reader *reader,
         }
     }
     (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? -EBADMSG : rc; /* fewer than the inode says */
+    return rc == -ENOENT ? -EBADMSG : rc; /* fewer than n_xattrs */
 }
 
 static int fill_xattr(struct meta_reader *reader,
@@ -719,8 +722,8 @@ static int read_layout(struct meta_reader *reader,
     return rc;
 }
 
-/* Add the layout of another file, if it is short and to be had. Returns its
- * size. */
+/* Add the layout of another file, if it is short and readable. Returns its size
+ * in bytes. */
 static size_t add_also(struct meta_reader *reader,
                        uint64_t ino,
                        Gabion__GetLayoutReply *reply)

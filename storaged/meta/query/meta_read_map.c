@@ -1,4 +1,4 @@
-/* The cluster map that shard 0 keeps. */
+/* Reads the cluster map from shard 0. */
 #include <errno.h>
 
 #include "proto/cluster_map.h"

@@ -1,4 +1,4 @@
-/* What the keepers of a shard, and status, read of it. */
+/* Reads for a shard's background jobs and for status. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* The reading connection and its statements. */
+/* A reader's SQLite connection and its statements. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -14,21 +14,21 @@
 #include "storaged/meta/session/share_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-/* How long a read waits for a transaction or a lease, and before it is tried
- * again: doubled each time up to the highest. */
+/* How long a read waits for a transaction or a lease, and the bounds of the
+ * exponential backoff between its attempts. */
 #define LOCK_WAIT_MS 2000
 #define PAUSE_MS_MIN 2
 #define PAUSE_MS_MAX 64
 
-/* One call: the read of a request in form. `*ret_reply` is heap-built.
- * Errors: -EINVAL bad form; those of meta_read.h */
+/* Validate a request and read its reply, which is allocated on the heap.
+ * Errors: -EINVAL invalid request; those of meta_read.h */
 typedef int read_fn(struct meta_reader *reader,
                     const ProtobufCMessage *request,
                     ProtobufCMessage **ret_reply);
 
 struct call {
     struct meta_method method;
-    read_fn *read; /* NULL: every replica answers, for itself, ShardStats */
+    read_fn *read; /* NULL: ShardStats, which every replica serves */
 };
 
 struct meta_reads {
@@ -244,7 +244,7 @@ static int find_names(struct meta_reader *reader,
     return rc;
 }
 
-/* Without memory there are none, as before anything is known of the group. */
+/* When out of memory the list stays empty, as for an unknown membership. */
 static void add_members(const struct raft_members *members,
                         Gabion__ShardStatsReply *reply)
 {
@@ -255,7 +255,7 @@ static void add_members(const struct raft_members *members,
     }
 }
 
-/* What is known of the group, to what the database says. */
+/* Add the state of the Raft group to the reply. */
 static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
 {
     struct raft_view view;
@@ -320,15 +320,15 @@ static const struct call calls[META_READS_METHODS] = {
       NULL },
 };
 
-/* A read that waits for the proof that this replica leads, or for the end of a
- * transaction or a lease. */
+/* A read that waits for the leadership check, or for a transaction or a lease
+ * to end. */
 struct pending {
     struct shard_read read;
     struct txn_later later;
     struct rpc_request *rpc;  /* owned */
     struct meta_reads *reads; /* borrowed */
     const struct call *call;  /* static */
-    int64_t give_up_ms;       /* waits for nothing after that */
+    int64_t deadline_ms;      /* no retry after this time */
     int64_t pause_ms;         /* before the next try */
 };
 
@@ -380,8 +380,8 @@ static void answer(const struct meta_reads *reads,
     protobuf_c_message_free_unpacked(reply, NULL);
 }
 
-/* After the lock that it has met: a new read, from the proof on. */
-static void try_again(struct txn_later *later)
+/* Retry a blocked read, starting with the leadership check. */
+static void retry(struct txn_later *later)
 {
     struct pending *pending = CONTAINER_OF(later, struct pending, later);
 
@@ -414,11 +414,11 @@ static void read_ready(struct shard_read *read, int rc)
     rc = run(reads, call, pending->rpc, &reply);
     if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
         protobuf_c_message_free_unpacked(reply, NULL);
-        if (clock_mono_ms() < pending->give_up_ms) {
+        if (clock_mono_ms() < pending->deadline_ms) {
             wait(pending);
             return;
         }
-        rc = -EREMCHG; /* it may be better elsewhere, or later */
+        rc = -EREMCHG; /* the client retries */
     } else if (rc == 0) {
         answer(reads, moment, pending->rpc, reply);
     }
@@ -498,10 +498,10 @@ void meta_reads_serve(struct meta_reads *reads,
     pending->rpc = rpc;
     pending->reads = reads;
     pending->call = call;
-    pending->give_up_ms = clock_mono_ms() + LOCK_WAIT_MS;
+    pending->deadline_ms = clock_mono_ms() + LOCK_WAIT_MS;
     pending->read.ready = read_ready;
     pending->pause_ms = PAUSE_MS_MIN;
-    pending->later.run = try_again;
+    pending->later.run = retry;
     pending->later.is_woken = true;
     shard_read(reads->shard, &pending->read);
 }

@@ -8,11 +8,11 @@
 #include "common/container.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-/* How often it is looked whether somebody's time is over. */
+/* How often held requests are checked for timeouts. */
 #define TICK_MS 125
 
-/* A request that waits: for its session's debts if it has a reply, else for a
- * recall. */
+/* A held request. With a reply it waits for its session's debts, otherwise for
+ * a recall. */
 struct held {
     struct held *next;
     struct share_service *service; /* borrowed */
@@ -20,9 +20,9 @@ struct held {
     uint64_t session;
     ProtobufCMessage *reply; /* owned, or NULL */
     uint64_t ticket;         /* with a reply: for shares_check() */
-    struct shard_read read;  /* without: shows that this replica leads */
+    struct shard_read read;  /* without: confirms the leadership */
     bool is_renewed;         /* then: by shares_renew() */
-    int64_t until_ms;        /* then: it is answered in any case */
+    int64_t until_ms;        /* then: when it times out */
 };
 
 struct share_service {
@@ -44,7 +44,7 @@ static void refuse(struct rpc_request *rpc,
     if (rc == -ESTALE) {
         meta_reply_error(rpc, type, ESTALE,
                          "the session is unknown to this shard's leader");
-    } else { /* the request comes again */
+    } else { /* the client retries */
         meta_reply_not_leader(rpc, type, 0);
     }
 }
@@ -97,8 +97,8 @@ static bool try_renewal(const struct held *held)
     return true;
 }
 
-/* Answers are only queued. */
-static void look_locked(struct share_service *service)
+/* Send the replies that are due. Sending does not block. */
+static void flush_locked(struct share_service *service)
 {
     struct held **link = &service->helds;
 
@@ -121,7 +121,7 @@ static void look_locked(struct share_service *service)
 void share_service_look(struct share_service *service)
 {
     (void)pthread_mutex_lock(&service->lock);
-    look_locked(service);
+    flush_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
 
@@ -132,13 +132,14 @@ static void tick(struct txn_later *later)
 
     (void)pthread_mutex_lock(&service->lock);
     service->is_ticking = false;
-    look_locked(service);
+    flush_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
 
 /* ----------------------------------------------------------------- holding */
 
-/* A session waits for recalls by one request: a second one ends the first. */
+/* A session has one RenewShares request waiting; a new one ends the previous
+ * one. */
 static void hold(struct held *held)
 {
     struct share_service *service = held->service;
@@ -151,7 +152,7 @@ static void hold(struct held *held)
     }
     held->next = service->helds;
     service->helds = held;
-    look_locked(service);
+    flush_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
 
@@ -178,8 +179,8 @@ void share_service_reply(struct share_service *service,
     hold(held);
 }
 
-/* A leader that has been replaced and does not know it must not renew: the next
- * one waits for one term only. */
+/* A deposed leader must not renew leases, because its successor waits for only
+ * one lease term. */
 static void renew_if_leading(struct shard_read *read, int rc)
 {
     struct held *held = CONTAINER_OF(read, struct held, read);

@@ -1,7 +1,7 @@
-/* A transaction recalls what it will change when it locks that, and its answer
- * waits for each part that is prepared. What is locked cannot be read: so
- * nothing is left to recall when it is carried out, which may be after the
- * answer. */
+/* A transaction recalls shared leases when it takes its locks, and the reply
+ * for each prepared part waits for those recalls. Locked items cannot be read,
+ * so nothing is left to recall when the part is executed, which may be after
+ * the reply to the client. */
 #include "storaged/meta/session/share_rules.h"
 
 /* Of an inode that its shard does not tell about there are only number and

@@ -10,24 +10,24 @@
 /* The size of shares.changed. */
 #define CHANGED_SLOTS 16384u
 
-/* Recalls are numbered from the leader's term of Raft on, shifted so. */
+/* A leader numbers its recalls from its Raft term, shifted left by this. */
 #define NUMBER_SHIFT 36
 
-/* As debt.session. */
-#define EVERYBODY 0u
+/* A value of debt.session. */
+#define ALL_SESSIONS 0u
 
-/* A session, and its recalls, which are numbered one after the other. */
+/* A session and its recalls, which are numbered consecutively. */
 struct holder {
     struct holder *next;
     uint64_t session;
     int64_t until_ms; /* end of its term */
     size_t n_shares;
     uint64_t last;  /* number of the latest recall */
-    uint64_t all;   /* of the latest one of all its shares */
-    uint64_t acked; /* up to which it has acknowledged them */
-    uint64_t due;   /* up to which it must have done so by `due_ms` */
+    uint64_t all;   /* number of the latest recall of all its shares */
+    uint64_t acked; /* recalls up to this number are acknowledged */
+    uint64_t due;   /* ... and must be up to this one by `due_ms` */
     int64_t due_ms;
-    uint64_t ended; /* shares granted before this recall are believed no more */
+    uint64_t ended; /* shares granted before this recall are released */
     uint64_t inos[SHARE_RECALLS_MAX]; /* of the latest recalls, by number */
 };
 
@@ -35,9 +35,9 @@ struct share {
     struct hash_link link;
     struct holder *holder; /* borrowed */
     uint64_t ino;
-    uint64_t granted;  /* holder->last when it last was */
+    uint64_t granted;  /* holder->last at the latest grant */
     uint64_t recalled; /* number of its latest recall; 0: none */
-    int64_t until_ms;  /* that one needs no acknowledgement any more */
+    int64_t until_ms;  /* when that recall times out */
 };
 
 /* A session waits for a holder to acknowledge a recall. */
@@ -48,10 +48,10 @@ struct debt {
     uint64_t session;      /* or EVERYBODY */
     struct holder *holder; /* borrowed */
     uint64_t number;       /* of the recall */
-    int64_t until_ms;      /* at the longest */
+    int64_t until_ms;      /* when it times out */
 };
 
-/* Of an inode, as long as who has made it may be in debt for it. */
+/* A change of an inode, kept while its session may be in debt for it. */
 struct change {
     struct hash_link link;
     STAILQ_ENTRY(change) by_age;
@@ -75,7 +75,7 @@ struct shares {
     uint64_t first_moment;            /* of this leader */
     uint64_t ticket;                  /* of the next debt */
     uint64_t first_ticket;            /* of this leader */
-    int64_t unknown_ms; /* until when there are debts that memory lacked for */
+    int64_t unknown_ms; /* until then, unrecorded debts may exist (ENOMEM) */
 };
 
 static uint64_t *changed_of(const struct shares *shares, uint64_t ino)
@@ -85,8 +85,8 @@ static uint64_t *changed_of(const struct shares *shares, uint64_t ino)
 
 /* ------------------------------------------------------------------- debts */
 
-/* Let an earlier debt stand for this one, if there is one that can. Only those
- * of this moment grow: else who waits might never be done. */
+/* Merge the debt into an existing one, if possible. Only debts of the current
+ * commit are extended; otherwise a waiting reply could starve. */
 static bool merge_locked(const struct shares *shares, const struct debt *debt)
 {
     for (struct debt *d = shares->debts; d != NULL; d = d->next) {
@@ -104,7 +104,7 @@ static bool merge_locked(const struct shares *shares, const struct debt *debt)
     return false;
 }
 
-static void owe_locked(struct shares *shares, struct debt debt)
+static void add_debt_locked(struct shares *shares, struct debt debt)
 {
     struct debt *added;
 
@@ -123,7 +123,7 @@ static void owe_locked(struct shares *shares, struct debt debt)
     shares->debts = added;
 }
 
-static void drop_paid_locked(struct shares *shares)
+static void drop_resolved_locked(struct shares *shares)
 {
     int64_t now_ms = shares->mono_ms();
     struct debt **link = &shares->debts;
@@ -148,8 +148,8 @@ static bool is_in_debt_locked(const struct shares *shares,
         bool is_alone =
             d->holder->session == session && shares->holders->next == NULL;
 
-        if (d->ticket < ticket &&
-            (d->session == session || (d->session == EVERYBODY && !is_alone))) {
+        if (d->ticket < ticket && (d->session == session ||
+                                   (d->session == ALL_SESSIONS && !is_alone))) {
             return true;
         }
     }
@@ -163,7 +163,7 @@ int shares_check(struct shares *shares, uint64_t session, uint64_t *ticket)
     (void)pthread_mutex_lock(&shares->lock);
     *ticket = *ticket != 0 ? *ticket : shares->ticket;
     if (shares->changed != NULL && *ticket >= shares->first_ticket) {
-        drop_paid_locked(shares);
+        drop_resolved_locked(shares);
         rc = is_in_debt_locked(shares, session, *ticket) ? -EAGAIN : 0;
     }
     (void)pthread_mutex_unlock(&shares->lock);
@@ -198,8 +198,8 @@ static struct holder *add_holder_locked(struct shares *shares, uint64_t session)
     return holder;
 }
 
-/* Whether its holder does not believe in it any more. */
-static bool is_given_back(const struct share *share)
+/* Whether the holder has stopped using the share. */
+static bool is_released(const struct share *share)
 {
     const struct holder *holder = share->holder;
 
@@ -213,14 +213,14 @@ static void free_if_released_locked(struct shares *shares,
 {
     struct share *share = HASH_ENTRY(link, struct share, link);
 
-    if (is_given_back(share)) {
+    if (is_released(share)) {
         hash_table_remove(&shares->by_ino, link);
         share->holder->n_shares--;
         free(share);
     }
 }
 
-/* The latest recall of all its shares has had its effect. */
+/* The latest recall of all of the holder's shares has taken effect. */
 static void end_all_locked(struct shares *shares, struct holder *holder)
 {
     holder->ended = holder->all;
@@ -250,7 +250,7 @@ static void acknowledge_locked(struct shares *shares,
             }
         }
     }
-    drop_paid_locked(shares);
+    drop_resolved_locked(shares);
 }
 
 static void recall_all(struct holder *holder)
@@ -375,8 +375,9 @@ static bool is_debt_for(const struct debt *debt, const struct change *change)
     return debt->session == change->session && debt->moment <= change->moment;
 }
 
-/* An op changes several inodes at once: who sees one of them changed takes on
- * all debts of who did it, also those to himself. */
+/* An op changes several inodes atomically. A session that reads one of them
+ * therefore inherits all debts of the session that changed it, including debts
+ * to itself. */
 static void see_locked(struct shares *shares, uint64_t session, uint64_t ino)
 {
     const struct change *change =
@@ -391,7 +392,7 @@ static void see_locked(struct shares *shares, uint64_t session, uint64_t ino)
             struct debt debt = *d;
 
             debt.session = session;
-            owe_locked(shares, debt);
+            add_debt_locked(shares, debt);
         }
     }
 }
@@ -456,10 +457,10 @@ static void change_locked(struct shares *shares,
             recall(s);
         }
         if (waits) {
-            owe_locked(shares, (struct debt){ .session = session,
-                                              .holder = s->holder,
-                                              .number = s->recalled,
-                                              .until_ms = s->until_ms });
+            add_debt_locked(shares, (struct debt){ .session = session,
+                                                   .holder = s->holder,
+                                                   .number = s->recalled,
+                                                   .until_ms = s->until_ms });
         }
     }
 }
@@ -480,7 +481,7 @@ void shares_commit(struct shares *shares)
 {
     (void)pthread_mutex_lock(&shares->lock);
     shares->moment++;
-    drop_paid_locked(shares);
+    drop_resolved_locked(shares);
     forget_changes_locked(shares);
     (void)pthread_mutex_unlock(&shares->lock);
 }
@@ -497,10 +498,11 @@ uint64_t shares_moment(struct shares *shares)
 
 /* ---------------------------------------------------------------- granting */
 
-/* A holder whose term is over hears of the recall before it gets another. */
-static void make_room_locked(struct shares *shares, struct holder *asker)
+/* Recall all shares of the largest holder. If its term has expired they are
+ * freed at once, because it learns of the recall before its next term. */
+static void make_room_locked(struct shares *shares, struct holder *requester)
 {
-    struct holder *largest = asker;
+    struct holder *largest = requester;
 
     for (struct holder *h = shares->holders; h != NULL; h = h->next) {
         largest = h->n_shares > largest->n_shares ? h : largest;
@@ -513,7 +515,7 @@ static void make_room_locked(struct shares *shares, struct holder *asker)
     }
 }
 
-/* NULL: there is no room for it. */
+/* Returns NULL if a limit is reached or memory is exhausted. */
 static struct share *add_share_locked(struct shares *shares,
                                       struct holder *holder,
                                       uint64_t ino)
@@ -615,10 +617,10 @@ static int inherit_locked(struct shares *shares, uint64_t session)
         return -ENOMEM;
     }
     recall_all(holder);
-    owe_locked(shares, (struct debt){ .session = EVERYBODY,
-                                      .holder = holder,
-                                      .number = holder->all,
-                                      .until_ms = holder->until_ms });
+    add_debt_locked(shares, (struct debt){ .session = ALL_SESSIONS,
+                                           .holder = holder,
+                                           .number = holder->all,
+                                           .until_ms = holder->until_ms });
     return 0;
 }
 

@@ -24,17 +24,17 @@
 
 #define IDLE_MS 60000
 
-/* Requests that wait; more are refused. */
+/* Maximum number of queued requests; more fail with EBUSY. */
 #define WAITING_MAX 256u
 
 /* A group whose database is here, and its copy. */
 struct source_group {
     uint32_t group;
     struct meta_db *db;     /* borrowed */
-    bool is_leaving;        /* guarded by the source's lock: to be let go of */
+    bool is_leaving;        /* under the source's lock: to be removed */
     uint64_t id;            /* of the copy; 0: there is none */
     struct meta_copy *copy; /* owned or NULL: the thread's */
-    int64_t asked_ms;       /* when it was last asked for; the thread's */
+    int64_t requested_ms;   /* of the last request; the thread's */
     int64_t began_ms;       /* when it was begun; the thread's */
     LIST_ENTRY(source_group) link;
 };
@@ -88,8 +88,8 @@ static int make_copy(struct copy_source *source,
     return rc;
 }
 
-/* Begin a copy in the place of the one there is, if any, which stays when there
- * cannot be one that has applied enough. Errors: those of meta_copy_begin() */
+/* Begin a new copy to replace the existing one, which is kept if the database
+ * has not applied `applied_min`. Errors: those of meta_copy_begin() */
 static int begin_copy(struct copy_source *source,
                       struct source_group *group,
                       uint64_t applied_min)
@@ -113,8 +113,8 @@ static int begin_copy(struct copy_source *source,
     return 0;
 }
 
-/* Work on the group's copy. One that fails goes: who asks next begins it anew.
- */
+/* Advance the group's copy. A failed copy is dropped; the next request begins a
+ * new one. */
 static void step_copy(struct source_group *group)
 {
     struct meta_copy_state state;
@@ -135,7 +135,7 @@ static void step_copy(struct source_group *group)
     }
 }
 
-static bool is_in_the_making(const struct source_group *group)
+static bool is_copying(const struct source_group *group)
 {
     struct meta_copy_state state;
 
@@ -151,7 +151,7 @@ static struct source_group *find_work(const struct copy_source *source)
 {
     struct source_group *group = LIST_FIRST(&source->groups);
 
-    while (group != NULL && !is_in_the_making(group)) {
+    while (group != NULL && !is_copying(group)) {
         group = LIST_NEXT(group, link);
     }
     return group;
@@ -219,8 +219,8 @@ static void answer_progress(const struct source_group *group,
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-/* The copy that the request is about, begun if need be. Errors: -ENOENT the one
- * it names is gone; others of meta_copy_begin() */
+/* Find or begin the copy for the request. Errors: -ENOENT the copy that it
+ * names no longer exists; those of meta_copy_begin() */
 static int find_copy(struct copy_source *source,
                      struct source_group *group,
                      const Gabion__FetchDatabaseRequest *request,
@@ -267,7 +267,7 @@ static void answer(struct copy_source *source,
         refuse(rpc, -rc, NULL);
         return;
     }
-    group->asked_ms = clock_mono_ms();
+    group->requested_ms = clock_mono_ms();
     if (state.is_ready) {
         answer_chunk(group, &state, rpc);
     } else {
@@ -297,7 +297,7 @@ static struct source_group *find_idle(const struct copy_source *source,
 
     *ret_delay_ms = WORKER_NO_TIMER;
     LIST_FOREACH (g, &source->groups, link) {
-        int64_t left_ms = g->asked_ms + source->idle_ms - now_ms;
+        int64_t left_ms = g->requested_ms + source->idle_ms - now_ms;
 
         if (g->copy == NULL) {
             continue;
@@ -350,10 +350,10 @@ static uint32_t group_of(const struct rpc_request *rpc)
     return request->group;
 }
 
-/* Do one thing, without the lock: what takes away goes first, then requests,
- * each of which takes a millisecond, then a step of a copy. Groups stay
- * meanwhile, as only this thread frees them. Returns whether there was
- * something to do. */
+/* Do one item of work, releasing the lock meanwhile. Removals come first, then
+ * requests, which take a millisecond each, then a step of a copy. Groups stay
+ * valid, because only this thread frees them. Returns whether there was work.
+ */
 static bool work_locked(struct copy_source *source, int64_t *ret_delay_ms)
 {
     struct source_group *leaving = find_leaving(source);
@@ -481,7 +481,8 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
 
 /* ------------------------------------------------------------------ life */
 
-/* What an earlier process has left. */
+/* Create the directory, or remove the copies that an earlier process left in
+ * it. */
 static int empty_directory(const char *path)
 {
     DIR *dir;

@@ -1,5 +1,5 @@
-/* The apply thread's part: committed entries go into the database, requests and
- * reads that waited for them end, and roles are told in their order. */
+/* The apply thread: applies committed entries to the database, completes the
+ * requests and reads that wait for them, and reports role changes in order. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* Requests on their way into the log, and back. */
+/* Batches requests into log entries, and completes them. */
 #include <assert.h>
 #include <errno.h>
 #include <semaphore.h>

@@ -1,4 +1,4 @@
-/* The database of a shard: who holds it, checkpoints and snapshots, and its
+/* A shard's database: reference counting, checkpoints, snapshots, and
  * replacement by a copy from another replica. */
 #include <assert.h>
 #include <errno.h>
@@ -139,14 +139,14 @@ static int take_snapshot(struct raft_group *group,
     return raft_group_snapshot(group, now_ms, *index);
 }
 
-/* The database is durable up to `index`: the log may forget that. The database
- * is not held, as the raft node may be waiting for that. */
+/* The database is durable up to `index`, so the log may be compacted. The
+ * database must not be held, because the Raft node may be waiting for it. */
 static void offer_snapshot(struct shard *shard, uint64_t index)
 {
     int rc = raft_node_call(shard->config.host->raft, shard->config.id.shard,
                             take_snapshot, &index);
 
-    if (rc == 0) { /* else another time */
+    if (rc == 0) { /* otherwise a later snapshot covers it */
         (void)pthread_mutex_lock(&shard->lock);
         shard->stats.snapshots++;
         (void)pthread_mutex_unlock(&shard->lock);
@@ -173,9 +173,11 @@ static bool take_snapshot_due(struct shard *shard)
     return is_due;
 }
 
-/* Checkpoint and sync as far as due. `*ret_durable`: up to there, 0 when a
- * snapshot is not due. */
-static int keep(struct shard *shard, struct meta_db *db, uint64_t *ret_durable)
+/* Checkpoint and sync, if due. `*ret_durable` is the durable index, or 0 if no
+ * snapshot is due. */
+static int checkpoint_and_sync(struct shard *shard,
+                               struct meta_db *db,
+                               uint64_t *ret_durable)
 {
     int rc = 0;
 
@@ -204,7 +206,7 @@ void shard_keep(struct pool_task *task)
     if (db == NULL) {
         return;
     }
-    rc = keep(shard, db, &durable);
+    rc = checkpoint_and_sync(shard, db, &durable);
     shard_let_go(shard);
     if (rc != 0) {
         errmsg_set(&why, "cannot sync the database: %s", err_text(rc));
@@ -217,18 +219,18 @@ void shard_keep(struct pool_task *task)
 
 /* --------------------------------------------------------------- installing */
 
-static int tell_installed(struct raft_group *group,
-                          uint64_t now_ms,
-                          void *context)
+static int report_installed(struct raft_group *group,
+                            uint64_t now_ms,
+                            void *context)
 {
     const uint64_t *applied = context;
 
     return raft_group_installed(group, now_ms, *applied);
 }
 
-/* Whether the database itself has applied what the copy is wanted for. It may
- * be ahead of the log that the node has kept, and of the copy as well: what it
- * has applied, or is about to, is not handed over again. */
+/* Whether the local database has already applied `index`. It may be ahead of
+ * both the node's log and the copy, and entries that it has applied or queued
+ * are not delivered again. */
 static bool has_applied(struct shard *shard, uint64_t index)
 {
     return shard_applied(shard) >= index;
@@ -239,7 +241,7 @@ static int make_durable(struct shard *shard)
     struct meta_db *db = shard_hold(shard);
     int rc;
 
-    if (db == NULL) { /* it starts again, and is asked again */
+    if (db == NULL) { /* the restarted replica requests it again */
         return -ECANCELED;
     }
     rc = meta_db_sync(db);
@@ -247,8 +249,8 @@ static int make_durable(struct shard *shard)
     return rc;
 }
 
-/* Put the copy in the place of the database, unless that has come as far
- * meanwhile, and open it. */
+/* Replace the database with the copy, unless it has caught up meanwhile, and
+ * reopen it. */
 static int replace(struct shard *shard,
                    uint64_t index,
                    const char *copy,
@@ -265,11 +267,11 @@ static int replace(struct shard *shard,
     if (rc == 0) {
         rc = shard_store_open(shard, msg);
     }
-    pool_task_post(&shard->apply_task); /* it has left off */
+    pool_task_post(&shard->apply_task); /* resume applying */
     return rc;
 }
 
-/* Fetch the copy that is wanted into the file `copy`, and put it in place. */
+/* Fetch a copy into the file `copy`, and install it. */
 static int fetch_and_replace(struct shard *shard,
                              uint64_t index,
                              uint32_t node,
@@ -284,7 +286,7 @@ static int fetch_and_replace(struct shard *shard,
     return rc != 0 ? rc : replace(shard, index, copy, why);
 }
 
-/* Have the database applied, durably, what is wanted. */
+/* Bring the database durably to at least `index`. */
 static int install(struct shard *shard,
                    uint64_t index,
                    uint32_t node,
@@ -311,9 +313,9 @@ static int install(struct shard *shard,
     (void)pthread_mutex_lock(&shard->lock);
     shard->stats.installs++;
     (void)pthread_mutex_unlock(&shard->lock);
-    rc = raft_node_call(config->host->raft, config->id.shard, tell_installed,
+    rc = raft_node_call(config->host->raft, config->id.shard, report_installed,
                         &applied);
-    return rc == -EINVAL ? rc : 0; /* else it has failed, and says so itself */
+    return rc == -EINVAL ? rc : 0; /* other errors fail the replica */
 }
 
 void shard_install(struct pool_task *task)
@@ -338,7 +340,7 @@ void shard_install(struct pool_task *task)
         rc = install(shard, index, node, copy, &why);
         free(copy);
     }
-    if (rc != 0 && rc != -ECANCELED) { /* the next life asks again */
+    if (rc != 0 && rc != -ECANCELED) { /* the restart requests it again */
         if (why.text[0] == '\0') {
             errmsg_set(&why, "cannot fetch a copy of the database: %s",
                        err_text(rc));

@@ -1,23 +1,24 @@
-/* The way of a client's op: tried, looked into, begun. */
+/* The states of a client op before its transaction: try it on one shard, read
+ * the names that it involves, plan, and begin. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "storaged/meta/txn/txn_internal.h"
 
-/* Before another attempt: doubled each time up to the highest. */
+/* Bounds of the exponential backoff between attempts. */
 #define WAIT_MS_MIN 2
 #define WAIT_MS_MAX 64
 
 /* ------------------------------------------------------------------ calls */
 
-static void try_alone(struct txn_coordinator *c, struct txn_carry *carry)
+static void try_locally(struct txn_coordinator *c, struct txn_carry *carry)
 {
     carry->state = CARRY_TRY;
     txn_call_op(c, &carry->tag, c->shard, carry->op);
 }
 
-/* Let part 0 be written down, or the error that the plan is. */
+/* Submit Begin, with part 0 or with the error that planning found. */
 static void begin(struct txn_coordinator *c, struct txn_carry *carry)
 {
     const Gabion__Op *op = carry->op;
@@ -49,7 +50,7 @@ static void begin(struct txn_coordinator *c, struct txn_carry *carry)
     txn_call_op(c, &carry->tag, c->shard, &begin);
 }
 
-static void look(struct txn_coordinator *c, struct txn_carry *carry)
+static void plan_op(struct txn_coordinator *c, struct txn_carry *carry)
 {
     Gabion__TxnPeek peek;
 
@@ -61,7 +62,7 @@ static void look(struct txn_coordinator *c, struct txn_carry *carry)
         break;
     case TXN_IS_SINGLE:
         carry->is_remote = false;
-        try_alone(c, carry);
+        try_locally(c, carry);
         break;
     case TXN_IS_PLANNED:
         begin(c, carry);
@@ -76,14 +77,13 @@ void carry_go(struct txn_coordinator *c,
     carry->due_ms = now_ms + TXN_RESEND_MS;
     if (carry->is_remote) {
         memset(&carry->facts, 0, sizeof carry->facts);
-        look(c, carry);
+        plan_op(c, carry);
     } else {
-        try_alone(c, carry);
+        try_locally(c, carry);
     }
 }
 
-/* Ops that have met each other must not go on meeting: the time differs from op
- * to op. */
+/* The delay has jitter, so that conflicting ops do not keep colliding. */
 void carry_wait(struct txn_coordinator *c,
                 struct txn_carry *carry,
                 int64_t now_ms)
@@ -154,7 +154,7 @@ static void peeked(struct txn_coordinator *c,
         sight->entry_type = seen->entry_type;
     }
     carry->due_ms = now_ms + TXN_RESEND_MS;
-    look(c, carry);
+    plan_op(c, carry);
 }
 
 static void begun(struct txn_coordinator *c,

@@ -1,4 +1,5 @@
-/* What comes in from the outside, and what the database tells. */
+/* The coordinator's public functions, and its periodic scan of the database for
+ * unfinished transactions. */
 #include "storaged/meta/txn/txn_coordinator.h"
 
 #include <errno.h>
@@ -92,15 +93,15 @@ static void note_intents(struct txn_coordinator *c,
     }
 }
 
-/* What a part's coordinator says about its transaction. One that knows nothing
- * of it has aborted it. */
+/* Handle the coordinator's reply about a prepared part. An unknown transaction
+ * has been aborted. */
 static void orphan_reply(struct txn_coordinator *c,
                          struct txn_orphan *orphan,
                          int rc,
                          const Gabion__TxnReply *reply)
 {
     Gabion__TxnFinish finish;
-    uint64_t tag; /* the next look shows whether it has worked */
+    uint64_t tag; /* the next scan shows whether it worked */
 
     orphan->tag = 0;
     if (rc != 0 || reply->error != 0 || reply->state == META_TXN_PREPARING) {
@@ -114,13 +115,13 @@ static void orphan_reply(struct txn_coordinator *c,
     txn_call_own(c, &tag, c->shard, GABION__OP__BODY_TXN_FINISH, &finish);
 }
 
-static void look_around(struct txn_coordinator *c, int64_t now_ms)
+static void scan_database(struct txn_coordinator *c, int64_t now_ms)
 {
     struct txn_records records;
 
     c->look_ms = now_ms + TXN_LOOK_MS;
     if (c->host->list(c->context, &records) != 0) {
-        return; /* the shard stops, and says why */
+        return; /* the shard fails and logs the reason */
     }
     for (size_t i = 0; i < records.n_txns; i++) {
         if (!is_known(c, &records.txns[i])) {
@@ -174,7 +175,7 @@ void txn_coordinator_free(struct txn_coordinator *c)
 void txn_coordinator_lead(struct txn_coordinator *c, int64_t now_ms)
 {
     c->is_leading = true;
-    look_around(c, now_ms);
+    scan_database(c, now_ms);
 }
 
 void txn_coordinator_lose(struct txn_coordinator *c)
@@ -226,7 +227,8 @@ int txn_coordinator_start(struct txn_coordinator *c,
     return 0;
 }
 
-/* Let what waits for the tag have the reply; nobody may. */
+/* Pass the reply to the op, transaction or part that waits for the tag, if any.
+ */
 static void dispatch(struct txn_coordinator *c,
                      int64_t now_ms,
                      uint64_t tag,
@@ -297,7 +299,7 @@ void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
         carry_tick(c, carry, now_ms);
     }
     if (now_ms >= c->look_ms) {
-        look_around(c, now_ms);
+        scan_database(c, now_ms);
     }
     txn_drop_gone(c);
 }

@@ -15,25 +15,24 @@
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "storaged/meta/txn/txn_serve.h"
 
-/* A leader that is silent for longer is taken for lost: the next replica is
- * asked. What it is asked does no harm when it comes twice. */
+/* After this timeout the next replica is tried. All requests are idempotent. */
 #define CALL_MS 1000
 
-/* How often a part looks whether its recalls are over. */
-#define RECALL_LOOK_MS 2
+/* How often a local part checks whether its recalls have completed. */
+#define RECALL_POLL_MS 2
 
 enum event_kind {
     EVENT_ADD,    /* a new shard */
     EVENT_START,  /* an op for its coordinator */
-    EVENT_REPLY,  /* the answer to a call of a coordinator */
-    EVENT_LEAD,   /* the replica leads, or does not */
-    EVENT_LATER,  /* something to be tried again */
+    EVENT_REPLY,  /* the reply to a coordinator's call */
+    EVENT_LEAD,   /* leadership was gained or lost */
+    EVENT_LATER,  /* a timer to schedule */
     EVENT_WAKE,   /* a lease has ended */
-    EVENT_REMOVE, /* the shard goes */
-    EVENT_GONE,   /* ... and nothing more of it comes */
+    EVENT_REMOVE, /* the shard is being removed */
+    EVENT_GONE,   /* the shard's last event */
 };
 
-/* What waits for the thread. Owned by the inbox. */
+/* An event in the runner's queue, which owns it. */
 struct event {
     enum event_kind kind;
     struct txn_shard *shard; /* borrowed */
@@ -55,9 +54,9 @@ struct txn_shard {
     struct txn_coordinator *coordinator; /* owned; the thread's, when it runs */
     void (*answer)(void *cookie, int rc, const Gabion__OpResult *result);
     LIST_ENTRY(txn_shard) link; /* in the runner's list */
-    size_t n_calls;             /* under lock: under way for the coordinator */
-    bool is_removed;            /* under lock: the thread has let go of it */
-    bool is_gone;               /* under lock: nothing refers to it any more */
+    size_t n_calls;  /* under lock: the coordinator's calls in flight */
+    bool is_removed; /* under lock: unlinked by the thread */
+    bool is_gone;    /* under lock: nothing refers to it any more */
 };
 
 struct txn_runner {
@@ -69,9 +68,9 @@ struct txn_runner {
     pthread_cond_t idle;         /* a call has ended, or a shard is removed */
     STAILQ_HEAD(, event) events; /* owned, in order */
     struct cluster_map *map;     /* counted: the newest */
-    uint32_t *leaders; /* owned, by shard: node believed to lead; 0: unknown */
+    uint32_t *leaders; /* owned, by shard: presumed leader; 0: unknown */
 
-    /* The thread's. */
+    /* Used by the worker only. */
     LIST_HEAD(, txn_shard) shards; /* borrowed */
     struct txn_later *laters;      /* borrowed, by due_ms */
 };
@@ -82,7 +81,7 @@ struct call {
     uint64_t tag;
     Gabion__TxnRequest *request; /* owned */
     unsigned attempts;           /* so far */
-    uint32_t node;               /* asked now */
+    uint32_t node;               /* the current target */
     struct rpc_call rpc;         /* to another node */
     struct txn_job job;          /* here */
     Gabion__TxnReply *reply;     /* owned: of the job */
@@ -96,7 +95,7 @@ static void push(struct txn_runner *runner, const struct event *event)
 {
     struct event *copy = malloc(sizeof *copy);
 
-    /* An event that is lost would leave somebody waiting for ever. */
+    /* A lost event would leave a request waiting forever. */
     assert(copy != NULL);
     *copy = *event;
     (void)pthread_mutex_lock(&runner->lock);
@@ -143,7 +142,7 @@ void txn_shard_later(struct txn_shard *shard,
 
 static void call_send(struct call *call);
 
-/* Give the coordinator its answer; consumes call and reply. */
+/* Pass the result to the coordinator. Consumes the call and the reply. */
 static void call_end(struct call *call, int rc, Gabion__TxnReply *reply)
 {
     struct txn_shard *shard = call->shard;
@@ -162,8 +161,8 @@ static void call_end(struct call *call, int rc, Gabion__TxnReply *reply)
     (void)pthread_mutex_unlock(&runner->lock);
 }
 
-/* Where the shard that is called is, by the newest map. */
-static struct cluster_shard place_of(const struct call *call)
+/* The replicas of the target shard, from the newest map. */
+static struct cluster_shard target_shard(const struct call *call)
 {
     struct txn_runner *runner = call->shard->runner;
     struct cluster_shard place;
@@ -185,12 +184,13 @@ static uint32_t next_replica(const struct cluster_shard *place, uint32_t node)
     return place->replicas[0];
 }
 
-/* Whoever was asked does not lead, or does not answer: ask `leader`, or the
- * next one. When all have been asked it is the coordinator's to wait. */
+/* The target is not the leader or is unreachable: try `leader`, or else the
+ * next replica. Returns false once all have been tried; the coordinator then
+ * retries later. */
 static bool call_retry(struct call *call, uint32_t leader)
 {
     struct txn_runner *runner = call->shard->runner;
-    const struct cluster_shard place = place_of(call);
+    const struct cluster_shard place = target_shard(call);
 
     call->node = leader != 0 && leader != call->node
                      ? leader
@@ -233,7 +233,7 @@ static void call_done(struct rpc_call *rpc)
     call_end(call, rc, reply);
 }
 
-/* The node is no part of the cluster any more: do not believe that it leads. */
+/* The node has left the cluster, so stop assuming that it is the leader. */
 static void forget_leader(const struct call *call)
 {
     struct txn_runner *runner = call->shard->runner;
@@ -272,8 +272,8 @@ static void call_send(struct call *call)
     }
 }
 
-/* Like the other parts, the coordinator's own is prepared only when no mount
- * believes any more in what it has locked. */
+/* Like a remote part, the coordinator's own counts as prepared only once the
+ * shared leases on what it has locked have been released. */
 static void end_when_recalled(struct txn_later *later)
 {
     struct call *call = CONTAINER_OF(later, struct call, later);
@@ -284,7 +284,7 @@ static void end_when_recalled(struct txn_later *later)
                  : 0;
 
     if (rc == -EAGAIN) {
-        txn_shard_later(call->shard, later, RECALL_LOOK_MS);
+        txn_shard_later(call->shard, later, RECALL_POLL_MS);
     } else {
         call->reply->error = rc != 0 ? -rc : call->reply->error;
         call_end(call, 0, call->reply);
@@ -338,7 +338,7 @@ static void host_call(void *context,
         return;
     }
     if (call->node == 0) {
-        call->node = place_of(call).replicas[0];
+        call->node = target_shard(call).replicas[0];
     }
     call_send(call);
 }
@@ -421,7 +421,7 @@ static void do_later(struct txn_runner *runner, struct txn_later *later)
     *place = later;
 }
 
-/* Run those of the shard; if `is_woken`, only those that can be woken. */
+/* Run the shard's timers now; with `is_woken`, only those that can be woken. */
 static void run_laters(struct txn_runner *runner,
                        const struct txn_shard *shard,
                        bool is_woken)
@@ -437,7 +437,7 @@ static void run_laters(struct txn_runner *runner,
     }
 }
 
-static void tell_idle(struct txn_runner *runner, bool *flag)
+static void set_and_signal(struct txn_runner *runner, bool *flag)
 {
     (void)pthread_mutex_lock(&runner->lock);
     *flag = true;
@@ -450,7 +450,7 @@ static void do_remove(struct txn_runner *runner, struct txn_shard *shard)
     txn_coordinator_lose(shard->coordinator);
     run_laters(runner, shard, false);
     LIST_REMOVE(shard, link);
-    tell_idle(runner, &shard->is_removed);
+    set_and_signal(runner, &shard->is_removed);
 }
 
 static void do_event(struct txn_runner *runner, const struct event *event)
@@ -483,12 +483,12 @@ static void do_event(struct txn_runner *runner, const struct event *event)
         do_remove(runner, event->shard);
         break;
     case EVENT_GONE:
-        tell_idle(runner, &event->shard->is_gone);
+        set_and_signal(runner, &event->shard->is_gone);
         break;
     }
 }
 
-/* Do what is due; when something will be next. */
+/* Run the timers that are due. Returns the time of the next one. */
 static int64_t do_timers(struct txn_runner *runner)
 {
     int64_t now_ms = clock_mono_ms();
@@ -649,7 +649,7 @@ void txn_runner_remove(struct txn_shard *shard)
         (void)pthread_cond_wait(&runner->idle, &runner->lock);
     }
     (void)pthread_mutex_unlock(&runner->lock);
-    /* Answers to its last calls may still be in the inbox. */
+    /* Replies to its last calls may still be queued. */
     push(runner, &(struct event){ .kind = EVENT_GONE, .shard = shard });
     (void)pthread_mutex_lock(&runner->lock);
     while (!shard->is_gone) {
