@@ -320,18 +320,18 @@ static int make_tables(struct client *client)
 
 static int find_root(struct client *client, struct errmsg *msg)
 {
-    struct confines confines;
-    int rc = confines_find(&client->config, client->map, &confines, msg);
-    char *path = rc == 0 ? strdup(confines.rest) : NULL;
+    struct restrictions restrictions;
+    int rc = confines_find(&client->config, client->map, &restrictions, msg);
+    char *path = rc == 0 ? strdup(restrictions.rest) : NULL;
     char *rest = path;
-    uint64_t ino = confines.ino;
+    uint64_t ino = restrictions.ino;
 
     if (path == NULL) {
         return rc != 0 ? rc : -ENOMEM;
     }
-    client->is_read_only = confines.is_read_only;
-    client->is_squashed = confines.is_squashed;
-    client->root_depth = confines.depth;
+    client->is_read_only = restrictions.is_read_only;
+    client->is_squashed = restrictions.is_squashed;
+    client->root_depth = restrictions.depth;
     while (rc == 0 && rest != NULL && *rest != '\0') {
         const char *name = strsep(&rest, "/");
         Gabion__Attr attr;

@@ -21,7 +21,7 @@
 /* --------------------------------------------------------------- the parent */
 
 /* Forward termination signals to the child until it has reported. */
-static void hand_on_signals(int report_fd, pid_t child)
+static void forward_signals(int report_fd, pid_t child)
 {
     struct signalfd_siginfo info;
     struct pollfd polled[2] = { { .fd = report_fd, .events = POLLIN },
@@ -46,7 +46,7 @@ static _Noreturn void wait_for_report(int fd, pid_t child)
     size_t length = 0;
     ssize_t n;
 
-    hand_on_signals(fd, child);
+    forward_signals(fd, child);
     do {
         n = read(fd, report + length, sizeof report - 1 - length);
         length += n > 0 ? (size_t)n : 0;

@@ -29,7 +29,7 @@ static void block_signals(void)
     (void)sigaction(SIGPIPE, &ignore, NULL);
 }
 
-static int complain(const struct errmsg *msg, int code)
+static int print_error(const struct errmsg *msg, int code)
 {
     (void)fprintf(stderr, "gabion-fusefs: %s\n", msg->text);
     return code;
@@ -45,7 +45,7 @@ static int run_in_background(const struct options *options,
 
     block_signals();
     if (daemon_start(&daemon, options->foreground, &msg) != 0) {
-        return complain(&msg, DAEMON_EXIT_MOUNT);
+        return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0) {
@@ -76,7 +76,7 @@ static int remount(const struct options *options)
         errmsg_set(&msg, "cannot run mount(8): %s", err_text(errno));
         free(flags);
     }
-    return complain(&msg, DAEMON_EXIT_MOUNT);
+    return print_error(&msg, DAEMON_EXIT_MOUNT);
 }
 
 static int run(const struct options *options)
@@ -98,7 +98,7 @@ static int run(const struct options *options)
     }
     if (mountpoint_check(options->mountpoint, options->nonempty, &mountpoint,
                          &msg) != 0) {
-        return complain(&msg, DAEMON_EXIT_MOUNT);
+        return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     if (!options->fake) {
         code = run_in_background(options, mountpoint);
@@ -119,7 +119,7 @@ int main(int argc, char **argv)
     if (options_parse(&options, argc, argv, &msg) == 0) {
         code = run(&options);
     } else {
-        code = complain(&msg, DAEMON_EXIT_USAGE);
+        code = print_error(&msg, DAEMON_EXIT_USAGE);
     }
     options_clear(&options);
     return code;

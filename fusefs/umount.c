@@ -31,8 +31,8 @@
 
 /* The arguments: DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. */
 struct arguments {
-    const char *dir; /* borrowed from argv */
-    bool is_hasty;   /* -l, -f, or -N (another mount namespace) */
+    const char *dir;  /* borrowed from argv */
+    bool skips_flush; /* -l, -f, or -N (another mount namespace) */
 };
 
 /* The process that serves the mount. */
@@ -52,7 +52,7 @@ static bool parse_arguments(int argc,
         if (letter == '?') {
             return false;
         }
-        ret_arguments->is_hasty |= strchr("flN", letter) != NULL;
+        ret_arguments->skips_flush |= strchr("flN", letter) != NULL;
     }
     ret_arguments->dir = argv[optind];
     return optind + 1 == argc;
@@ -62,13 +62,13 @@ static bool parse_arguments(int argc,
 
 /* Parse the reply to the flush request. Returns false if it is an error
  * message. */
-static bool find_server(const char *answer, struct server *ret_server)
+static bool find_server(const char *reply, struct server *ret_server)
 {
     unsigned long long namespace;
     struct stat own = { 0 };
     int pid;
 
-    if (sscanf(answer, SAVED_ANSWER, &pid, &namespace) != 2) { /* NOLINT */
+    if (sscanf(reply, SAVED_ANSWER, &pid, &namespace) != 2) { /* NOLINT */
         return false;
     }
     if (stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == namespace) {
@@ -82,22 +82,22 @@ static bool find_server(const char *answer, struct server *ret_server)
  * to umount(8). Returns whether to unmount. */
 static bool save(const char *dir, struct server *ret_server)
 {
-    char answer[sizeof(struct errmsg)];
+    char reply[sizeof(struct errmsg)];
     struct statx root;
-    ssize_t n = getxattr(dir, SAVED_XATTR, answer, sizeof answer - 1);
+    ssize_t n = getxattr(dir, SAVED_XATTR, reply, sizeof reply - 1);
 
     if (n < 0 || statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &root) != 0) {
         return true;
     }
-    answer[n] = '\0';
+    reply[n] = '\0';
     ret_server->mount_minor = root.stx_dev_minor;
-    if (find_server(answer, ret_server)) {
+    if (find_server(reply, ret_server)) {
         return true;
     }
     (void)fprintf(stderr,
                   "umount: %s: %s; it is still mounted ('umount -l' unmounts "
                   "it and may lose the unsaved changes)\n",
-                  dir, answer);
+                  dir, reply);
     return false;
 }
 
@@ -156,7 +156,7 @@ int main(int argc, char **argv)
                     stderr);
         return EXIT_USAGE;
     }
-    if (!arguments.is_hasty && !save(arguments.dir, &server)) {
+    if (!arguments.skips_flush && !save(arguments.dir, &server)) {
         return EXIT_UMOUNT;
     }
     code = unmount(argc, argv);

@@ -63,28 +63,28 @@ static unsigned count_names(const char *path)
 
 int confines_find(const struct client_config *settings,
                   const struct cluster_map *map,
-                  struct confines *ret_confines,
+                  struct restrictions *ret_restrictions,
                   struct errmsg *msg)
 {
     const struct cluster_mounter *client;
     const struct cluster_confines *own;
     int rc = find_own(settings->identity, map, &client, msg);
 
-    *ret_confines =
-        (struct confines){ .ino = ROOT_INO, .rest = settings->subdir };
+    *ret_restrictions =
+        (struct restrictions){ .ino = ROOT_INO, .rest = settings->subdir };
     if (rc != 0 || client == NULL || client->confines.number == 0) {
         return rc;
     }
     own = &client->confines;
-    ret_confines->is_read_only = own->is_read_only;
-    ret_confines->is_squashed = own->squash != GABION__SQUASH__SQUASH_NONE;
+    ret_restrictions->is_read_only = own->is_read_only;
+    ret_restrictions->is_squashed = own->squash != GABION__SQUASH__SQUASH_NONE;
     if (own->path[0] == '\0') {
         return 0;
     }
-    ret_confines->ino = own->root;
-    ret_confines->depth = count_names(own->path);
-    ret_confines->rest = strip(settings->subdir, own->path + 1);
-    if (ret_confines->rest == NULL) {
+    ret_restrictions->ino = own->root;
+    ret_restrictions->depth = count_names(own->path);
+    ret_restrictions->rest = strip(settings->subdir, own->path + 1);
+    if (ret_restrictions->rest == NULL) {
         errmsg_set(
             msg, "this client may mount %s and its subdirectories, but not /%s",
             own->path, settings->subdir);

@@ -11,7 +11,7 @@
 
 #include "client/cluster/client_config.h"
 
-struct confines {
+struct restrictions {
     uint64_t ino;      /* directory where path resolution starts */
     unsigned depth;    /* its depth in the filesystem */
     const char *rest;  /* borrowed from the settings: the remaining path */
@@ -23,7 +23,7 @@ struct confines {
  * the client may not mount the requested directory; those of identity_load() */
 MUST_CHECK int confines_find(const struct client_config *settings,
                              const struct cluster_map *map,
-                             struct confines *ret_confines,
+                             struct restrictions *ret_restrictions,
                              struct errmsg *msg);
 
 /* The per-second rate limits that the cluster sets for this client. */

@@ -5,7 +5,7 @@
 #include "common/log.h"
 
 /* Authenticate with `identity` from now on, taking over the reference. */
-static void take(struct own_identity *own, struct identity *identity)
+static void use_identity(struct own_identity *own, struct identity *identity)
 {
     bool is_first = own->identity == NULL;
 
@@ -20,14 +20,14 @@ static void take(struct own_identity *own, struct identity *identity)
 }
 
 /* Reload the file if it has changed. An invalid file is logged once. */
-static void look_at_file(struct own_identity *own)
+static void reload_file(struct own_identity *own)
 {
     struct identity *identity = NULL;
     struct errmsg msg = { "out of memory" };
     int rc = identity_load_changed(own->path, &own->stamp, &identity, &msg);
 
     if (rc == 0) {
-        take(own, identity);
+        use_identity(own, identity);
     } else if (rc != -EALREADY && rc != -ENOENT) {
         log_warn("cannot reload the identity file, keeping the current "
                  "identity error=\"%s\"",
@@ -46,7 +46,7 @@ static int keep(void *context,
     int rc = key_request_save(key, certificates, own->path, &msg);
 
     if (rc == 0) {
-        look_at_file(own);
+        reload_file(own);
         return 0;
     }
     log_warn("cannot save the renewed certificate, it will be lost at unmount "
@@ -54,7 +54,7 @@ static int keep(void *context,
              msg.text);
     rc = key_request_identify(key, certificates, &identity, &msg);
     if (rc == 0) {
-        take(own, identity);
+        use_identity(own, identity);
     }
     return rc;
 }
@@ -94,7 +94,7 @@ void own_identity_look(struct own_identity *own, const struct cluster_map *map)
     int rc = -EALREADY;
 
     if (own->path != NULL) {
-        look_at_file(own);
+        reload_file(own);
     }
     if (own->identity != NULL) {
         rc = renewal_step(&own->renewal, own->identity, map);

@@ -112,10 +112,10 @@ struct file_meta {
     /* The mount's session number. file_store_lose() is called before it
      * changes. Does not block. */
     uint64_t (*session)(struct file_meta *meta);
-    /* The current *moment*: the position of the latest deferred namespace
+    /* The current *op position*: the number of the latest deferred namespace
      * change (file_order.c). now(), reach() and last_change() do not block. */
     uint64_t (*now)(struct file_meta *meta);
-    /* The latest moment that a commit to the inode's shard may have if the
+    /* The latest position that a commit to the inode's shard may have if the
      * changes from `first` on are to be sent in the same message. */
     uint64_t (*reach)(struct file_meta *meta, uint64_t ino, uint64_t first);
     /* The latest change of the inode, up to `last`, that has not reached its

@@ -14,7 +14,7 @@
  * Writes to a file of at most FILE_INLINE_MAX bytes are buffered in memory and
  * committed as inline extents instead. These cover only the written bytes,
  * because another mount may write adjacent ones. Synced writes of a few pages
- * to any file are also stored inline, until they are *folded* (moved) into an
+ * to any file are also stored inline, until they are compacted into an
  * object (file_fold.c). */
 #pragma once
 

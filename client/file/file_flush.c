@@ -30,7 +30,7 @@ bool file_is_away(int rc)
 
 /* The errno for applications. If the shard has expired objects before their
  * commit, the data is lost. */
-static int to_tell(int rc)
+static int user_error(int rc)
 {
     return rc == -ESTALE ? -EIO : rc;
 }
@@ -84,7 +84,7 @@ static int flush_one(struct file *file, enum flush_how how)
 
 int file_flush_held(struct file *file, enum flush_how how)
 {
-    return to_tell(flush_one(file, how));
+    return user_error(flush_one(file, how));
 }
 
 /* Record the error for the file's next caller. */
@@ -92,7 +92,7 @@ static void note_error(struct file *file, int rc)
 {
     (void)pthread_mutex_lock(&file->lock);
     if (is_gone(rc)) {
-        file->lost_error = to_tell(rc);
+        file->lost_error = user_error(rc);
     } else if (rc != -EINTR) { /* which concerns only the killed caller */
         __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
     }
@@ -123,7 +123,7 @@ static int flush_batch(struct file_store *store,
         if (rc != 0 && note) {
             note_error(file, rc);
         }
-        first_rc = first_rc != 0 ? first_rc : to_tell(rc);
+        first_rc = first_rc != 0 ? first_rc : user_error(rc);
     }
     return first_rc;
 }
@@ -258,10 +258,10 @@ static void release_batch(struct flush_item *items, size_t n)
 
 /* The shard or the nodes are unreachable: skip the files that would time out as
  * well. */
-static void pass_over_alike(struct file_meta *meta,
-                            struct file **files,
-                            size_t n,
-                            uint32_t pool)
+static void skip_pool(struct file_meta *meta,
+                      struct file **files,
+                      size_t n,
+                      uint32_t pool)
 {
     for (size_t i = 0; i < n; i++) {
         if (files[i] != NULL && meta->pool(meta, files[i]->ino) == pool) {
@@ -291,7 +291,7 @@ int file_flush_many(struct file_store *store,
 
         release_batch(items, n_items);
         if (file_is_away(rc)) {
-            pass_over_alike(meta, files, n, pool);
+            skip_pool(meta, files, n, pool);
         }
         first_rc = first_rc != 0 ? first_rc : rc;
     }
@@ -303,7 +303,7 @@ int file_flush_many(struct file_store *store,
  */
 
 /* With the shard's own errors. No lock is held. */
-static int flush_in_turn(struct file *file, enum flush_how how)
+static int flush_in_order(struct file *file, enum flush_how how)
 {
     int rc = file_store_commit_older(file);
 
@@ -317,9 +317,9 @@ static int flush_in_turn(struct file *file, enum flush_how how)
 
 /* Flush, and report any error to the caller, including earlier background
  * errors. */
-static int flush_and_tell(struct file *file, enum flush_how how)
+static int flush_and_report(struct file *file, enum flush_how how)
 {
-    int rc = to_tell(flush_in_turn(file, how));
+    int rc = user_error(flush_in_order(file, how));
     int told;
 
     (void)pthread_mutex_lock(&file->lock);
@@ -334,17 +334,17 @@ static int flush_and_tell(struct file *file, enum flush_how how)
 
 int file_flush(struct file *file)
 {
-    return flush_and_tell(file, FLUSH_COMMIT);
+    return flush_and_report(file, FLUSH_COMMIT);
 }
 
 int file_show(struct file *file)
 {
-    int rc = flush_in_turn(file, FLUSH_COMMIT);
+    int rc = flush_in_order(file, FLUSH_COMMIT);
 
     if (is_gone(rc)) {
         note_error(file, rc);
     }
-    return to_tell(rc);
+    return user_error(rc);
 }
 
 int file_close(struct file *file)
@@ -367,12 +367,12 @@ int file_settle(struct file *file)
     struct file_set set;
 
     file_held(file, &set);
-    return set.valid != 0 ? to_tell(flush_in_turn(file, FLUSH_COMMIT)) : 0;
+    return set.valid != 0 ? user_error(flush_in_order(file, FLUSH_COMMIT)) : 0;
 }
 
 int file_fsync(struct file *file)
 {
-    int rc = flush_and_tell(file, FLUSH_INLINE);
+    int rc = flush_and_report(file, FLUSH_INLINE);
 
     if (rc != 0) {
         return rc;

@@ -3,8 +3,8 @@
  * Storing a few pages in their own object takes three round trips: put, sync
  * and commit. file_fsync() commits them inline instead, which takes one. Inline
  * data is costly for the shard and for the mounts, which keep layouts in
- * memory. So it is compacted (*folded*) into one object by the fsync that
- * reaches FOLD_SIZE, and after a close.
+ * memory. So it is compacted into one object by the fsync that
+ * reaches COMPACT_SIZE, and after a close.
  *
  * The object is durable before it is committed, and the shard accepts it only
  * if the file still has the version that was copied. After any crash or
@@ -20,39 +20,42 @@
 
 #include "client/file/file_impl.h"
 
-/* Inline bytes at which an open file is folded, and that one fold takes. */
-#define FOLD_SIZE     ((uint64_t)1 << 20)
-#define FOLD_SIZE_MAX (2 * FOLD_SIZE)
+/* Inline bytes at which an open file is compacted, and the limits of one
+ * compaction. */
+#define COMPACT_SIZE  ((uint64_t)1 << 20)
+#define FOLD_SIZE_MAX (2 * COMPACT_SIZE)
 
 /* Bounds a commit. */
-#define FOLD_EXTENTS_MAX 8192u
+#define COMPACT_EXTENTS_MAX 8192u
 
 /* After a failure, which leaves orphaned blocks. */
 #define RETRY_MS 10000
 
 /* A compaction in progress. */
-struct fold {
+struct compaction {
     struct log_object *object; /* counted, or NULL */
     uint64_t version;          /* of the file, that it is a copy of */
     uint64_t moment;           /* see struct file_commit */
     size_t n_extents;          /* in use */
-    struct extent extents[FOLD_EXTENTS_MAX];  /* where the copy belongs */
-    struct source *sources[FOLD_EXTENTS_MAX]; /* borrowed: each the object's */
+    struct extent extents[COMPACT_EXTENTS_MAX]; /* where the copy belongs */
+    struct source
+        *sources[COMPACT_EXTENTS_MAX]; /* borrowed: each the object's */
 };
 
 bool file_may_inline_locked(const struct file *file)
 {
     return file->attr_known && file->attr.size > 0 &&
-           file->inline_size < FOLD_SIZE;
+           file->inline_size < COMPACT_SIZE;
 }
 
 /* Append an inline extent to the object. */
-static int copy_extent(struct fold *fold, const struct map_extent *from)
+static int copy_extent(struct compaction *compaction,
+                       const struct map_extent *from)
 {
-    struct extent *next = &fold->extents[fold->n_extents];
-    struct extent *last = fold->n_extents > 0 ? next - 1 : NULL;
+    struct extent *next = &compaction->extents[compaction->n_extents];
+    struct extent *last = compaction->n_extents > 0 ? next - 1 : NULL;
     uint64_t object_offset;
-    int rc = log_object_append(fold->object,
+    int rc = log_object_append(compaction->object,
                                from->source->data + from->source_offset,
                                from->length, &object_offset);
 
@@ -65,93 +68,95 @@ static int copy_extent(struct fold *fold, const struct map_extent *from)
         *next = (struct extent){ .offset = from->offset,
                                  .length = from->length,
                                  .object_offset = object_offset };
-        fold->sources[fold->n_extents++] = log_object_source(fold->object);
+        compaction->sources[compaction->n_extents++] =
+            log_object_source(compaction->object);
     }
     return 0;
 }
 
-static bool has_room(const struct fold *fold)
+static bool has_room(const struct compaction *compaction)
 {
-    return fold->n_extents < FOLD_EXTENTS_MAX &&
-           log_object_size(fold->object) < FOLD_SIZE_MAX;
+    return compaction->n_extents < COMPACT_EXTENTS_MAX &&
+           log_object_size(compaction->object) < FOLD_SIZE_MAX;
 }
 
 /* Copy what the layout has inline to a new object. */
-static int copy_locked(struct file *file, struct fold *fold)
+static int copy_locked(struct file *file, struct compaction *compaction)
 {
     const struct log_env *env = file_store_env(file->store, file->policy);
     struct map_extent extent = { .length = 0 };
     int rc = env != NULL ? log_object_new(env, file->log.pool, NULL, NULL,
-                                          &fold->object)
+                                          &compaction->object)
                          : -ENOMEM;
 
-    fold->version = file->layout_version;
-    while (rc == 0 && has_room(fold) &&
+    compaction->version = file->layout_version;
+    while (rc == 0 && has_room(compaction) &&
            extent_map_find(&file->layout, map_extent_end(&extent), &extent)) {
         if (extent.source->data != NULL) {
-            rc = copy_extent(fold, &extent);
+            rc = copy_extent(compaction, &extent);
         }
     }
     return rc;
 }
 
 /* Errors: -ESTALE the file has changed */
-static int commit(struct file *file, struct fold *fold)
+static int commit(struct file *file, struct compaction *compaction)
 {
     struct file_meta *meta = file->store->config.meta;
     struct object_info info;
     const struct file_write write = {
         .ino = file->ino,
-        .extents = fold->extents,
-        .n_extents = fold->n_extents,
-        .basis = { .must_match = true, .data_version = fold->version },
+        .extents = compaction->extents,
+        .n_extents = compaction->n_extents,
+        .basis = { .must_match = true, .data_version = compaction->version },
     };
     const struct file_commit what = {
         .objects = &info,
         .n_objects = 1,
         .writes = &write,
         .n_writes = 1,
-        .moment = fold->moment,
+        .moment = compaction->moment,
     };
     struct file_attr attr;
     int rc;
 
-    (void)log_object_info(fold->object, &info);
+    (void)log_object_info(compaction->object, &info);
     rc = meta->commit(meta, &what, &attr);
     if (rc == 0) {
-        log_object_set_committed(fold->object);
-        file_committed(file, &write, fold->sources, &attr);
+        log_object_set_committed(compaction->object);
+        file_committed(file, &write, compaction->sources, &attr);
     }
     return rc;
 }
 
-/* Fold, if more is inline than a small file has; flush_lock is held. Errors:
- * -EAGAIN the layout is not known any more; as commit() */
-static int fold_held(struct file *file, struct fold *fold)
+/* Compact the file if it has more inline data than a small file; flush_lock is
+ * held. Errors: -EAGAIN the layout is not known any more; as commit() */
+static int compact_held(struct file *file, struct compaction *compaction)
 {
     int rc = -EAGAIN;
 
     (void)pthread_mutex_lock(&file->lock);
     if (file->layout_valid && file->layout_sure) {
         file->inline_size = extent_map_inline_size(&file->layout);
-        rc = file->inline_size > FILE_INLINE_MAX ? copy_locked(file, fold) : 0;
+        rc = file->inline_size > FILE_INLINE_MAX ? copy_locked(file, compaction)
+                                                 : 0;
     }
     (void)pthread_mutex_unlock(&file->lock);
-    if (rc != 0 || fold->object == NULL) {
+    if (rc != 0 || compaction->object == NULL) {
         return rc;
     }
-    rc = log_object_store(fold->object);
-    return rc != 0 ? rc : commit(file, fold);
+    rc = log_object_store(compaction->object);
+    return rc != 0 ? rc : commit(file, compaction);
 }
 
 /* Send local changes to the shard and load a current layout. Either may flush
  * the file, so no lock is held. */
-static int prepare(struct file *file, struct fold *fold)
+static int prepare(struct file *file, struct compaction *compaction)
 {
     struct file_meta *meta = file->store->config.meta;
     int rc;
 
-    fold->moment = meta->now(meta);
+    compaction->moment = meta->now(meta);
     rc = meta->settle(meta);
     if (rc != 0) {
         return rc;
@@ -167,20 +172,20 @@ static int prepare(struct file *file, struct fold *fold)
 
 static int run(struct file *file)
 {
-    struct fold *fold = calloc(1, sizeof *fold);
+    struct compaction *compaction = calloc(1, sizeof *compaction);
     int rc;
 
-    if (fold == NULL) {
+    if (compaction == NULL) {
         return -ENOMEM;
     }
-    rc = prepare(file, fold);
+    rc = prepare(file, compaction);
     if (rc == 0) {
         (void)pthread_mutex_lock(&file->flush_lock);
-        rc = fold_held(file, fold);
+        rc = compact_held(file, compaction);
         (void)pthread_mutex_unlock(&file->flush_lock);
     }
-    log_object_unref(fold->object);
-    free(fold);
+    log_object_unref(compaction->object);
+    free(compaction);
     return rc;
 }
 
@@ -191,7 +196,7 @@ static bool is_due(struct file *file, bool is_closed)
     (void)pthread_mutex_lock(&file->lock);
     due = file->is_synced_here && clock_mono_ms() >= file->fold_after_ms &&
           (is_closed ? file->inline_size > FILE_INLINE_MAX || !file->layout_sure
-                     : file->inline_size >= FOLD_SIZE);
+                     : file->inline_size >= COMPACT_SIZE);
     (void)pthread_mutex_unlock(&file->lock);
     return due && !file_store_lacks_nodes(file->store);
 }

@@ -41,7 +41,7 @@
 #define EXTENTS_MANY     8192u
 #define EXTENTS_TOO_MANY 32768u
 
-/* Later than any *moment*, which is a position in the sequence of deferred
+/* Later than any *op position*, which is an index into the sequence of deferred
  * namespace changes: see file_order.c. */
 #define MOMENT_NEVER UINT64_MAX
 
@@ -59,7 +59,7 @@ struct file {
     struct hash_link link;        /* guarded by the store's lock */
     TAILQ_ENTRY(file) dirty_link; /* guarded by the store's lock */
     int64_t dirty_since_ms; /* guarded by the store's lock; 0: flush soon */
-    uint64_t since; /* moment of the oldest pending data, or MOMENT_NEVER;
+    uint64_t since; /* position of the oldest pending data, or MOMENT_NEVER;
                        changed under both the store's and the file's lock */
 
     pthread_mutex_t flush_lock;   /* see above; guards the next two */
@@ -80,7 +80,7 @@ struct file {
     uint64_t inline_size;     /* upper bound of the layout's inline bytes */
     uint64_t active_since;    /* `since` of active alone */
     uint64_t removed_at;      /* see file_store_discard(); or MOMENT_NEVER */
-    int64_t fold_after_ms;    /* earliest next fold; clock_mono_ms() */
+    int64_t fold_after_ms;    /* earliest next compaction; clock_mono_ms() */
     uint64_t fetched_size;    /* file size when layout was fetched */
     uint64_t truncated_size;  /* largest size before a local truncation */
     uint64_t n_losses;        /* see file_check_losses() */
@@ -88,16 +88,17 @@ struct file {
     bool is_fenced;           /* see file_is_fenced() */
     bool has_failed;          /* the last flush failed */
     bool layout_valid;        /* layout is complete */
-    bool layout_sure;    /* layout was loaded, and no change inferred since */
-    bool is_synced_here; /* has small synced writes, which this mount folds */
-    bool attr_known;     /* attr is valid */
-    bool is_new;         /* newly created: see file_hold() */
-    bool is_closed;      /* file_close() was called */
-    bool is_left;        /* closed while dirty: counted in the store's n_left */
-    bool is_flushing;    /* `flushing` may be non-empty */
-    bool is_loading;     /* a thread is fetching the layout */
-    bool is_dirty;       /* in the store's list, which holds a reference */
-    int lost_error;      /* data was discarded; reported once; 0: none */
+    bool layout_sure; /* layout was loaded, and no change inferred since */
+    bool
+        is_synced_here; /* has small synced writes, which this mount compacts */
+    bool attr_known;    /* attr is valid */
+    bool is_new;        /* newly created: see file_hold() */
+    bool is_closed;     /* file_close() was called */
+    bool is_left;       /* closed while dirty: counted in the store's n_left */
+    bool is_flushing;   /* `flushing` may be non-empty */
+    bool is_loading;    /* a thread is fetching the layout */
+    bool is_dirty;      /* in the store's list, which holds a reference */
+    int lost_error;     /* data was discarded; reported once; 0: none */
     int put_error; /* atomic: data could not be stored yet; reported once; 0:
                       none */
     struct readahead readahead;
@@ -172,8 +173,8 @@ bool file_replaces_locked(const struct file *file, uint64_t offset);
  * by then. */
 void file_set_base_locked(struct file *file);
 
-/* Mark the pending data as *late*: it is committed only if no other mount
- * writes to the file first. */
+/* Make the pending data conditional (`is_late`): it is committed only if no
+ * other mount writes to the file first. */
 void file_set_late_locked(struct file *file);
 
 /* file_outcome.c ------------------------------------------------------------
@@ -271,8 +272,8 @@ void file_order_sort_locked(struct file **files, size_t n);
 
 struct flush_item;
 
-/* Choose the moment up to which deferred namespace changes are sent with the
- * commit of a batch. `n` > 0. `now` is the moment from before the batch took
+/* Choose the position up to which deferred namespace changes are sent with the
+ * commit of a batch. `n` > 0. `now` is the position from before the batch took
  * the files' pending data. */
 uint64_t file_order_moment(const struct flush_item *items,
                            size_t n,

@@ -1,11 +1,12 @@
 /* The order between pending data and deferred namespace changes.
  *
  * Deferred changes are numbered in sequence (file_meta.now()). A position in
- * that sequence is a *moment*, and `since` is the moment at which a file became
- * dirty. The mount may crash after any message, so this invariant holds:
+ * that sequence is an *op position*, and `since` is the position at which a
+ * file became dirty. The mount may crash after any message, so this invariant
+ * holds:
  *
  *   No change reaches a shard before that shard's data that was dirty at an
- *   earlier moment, except in the same message.
+ *   earlier position, except in the same message.
  *
  * 1. A commit carries changes only up to the `since` of the oldest file that
  *    it does not include (file_order_moment()).

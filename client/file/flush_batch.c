@@ -304,13 +304,13 @@ static int make_durable(struct flush_object *object)
  * committed. */
 static void sync_objects(struct flush *flush)
 {
-    int away_rc = 0; /* the other syncs would time out too */
+    int transient_rc = 0; /* the other syncs would time out too */
 
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
         struct flush_item *item =
             object->is_live ? &flush->items[object->item] : NULL;
-        int rc = away_rc;
+        int rc = transient_rc;
 
         if (item == NULL || !item->must_sync || item->rc != 0) {
             continue;
@@ -319,7 +319,7 @@ static void sync_objects(struct flush *flush)
             rc = object->is_packed ? log_object_sync(flush->pack)
                                    : make_durable(object);
         }
-        away_rc = file_is_away(rc) ? rc : 0;
+        transient_rc = file_is_away(rc) ? rc : 0;
         if (rc != 0 && object->is_packed) {
             fail_packed(flush, rc); /* the files still have their bytes */
         }
@@ -620,13 +620,13 @@ static void commit(struct flush *flush)
 
 /* Whether the data can never be committed: the file or its blocks are gone, or
  * the commit is stale. */
-static bool is_hopeless(int rc)
+static bool is_permanent(int rc)
 {
     return rc == -ENOENT || rc == -ESTALE;
 }
 
 /* The taken data has not been committed, and is not in doubt. */
-static void settle_failed_locked(const struct flush *flush,
+static void finish_failed_locked(const struct flush *flush,
                                  struct flush_item *item)
 {
     struct file *file = item->file;
@@ -635,7 +635,7 @@ static void settle_failed_locked(const struct flush *flush,
     if (file->flushing.is_fenced) {
         file_discarded_locked(file, size, "lock expired");
         file->lost_error = -EIO;
-    } else if (!is_hopeless(item->rc) || flush->n_items > 1) {
+    } else if (!is_permanent(item->rc) || flush->n_items > 1) {
         file_redirty_locked(file);
     } else if (item->rc == -ESTALE) {
         file_discarded_locked(file, size,
@@ -656,7 +656,7 @@ static void settle(struct flush *flush, struct flush_item *item)
         return;
     }
     if (item->rc != 0) {
-        settle_failed_locked(flush, item);
+        finish_failed_locked(flush, item);
     } else if (item->is_taken) {
         /* What could not be stored before is stored now. */
         __atomic_store_n(&file->put_error, 0, __ATOMIC_RELAXED);

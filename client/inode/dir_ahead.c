@@ -25,9 +25,9 @@
 #define CREDIT_MAX    16u
 #define CREDIT_EARNED 2u
 
-struct watched {
+struct cached {
     struct hash_link link;
-    TAILQ_ENTRY(watched) by_use;
+    TAILQ_ENTRY(cached) by_use;
     uint64_t ino;       /* of the directory */
     int64_t since_ms;   /* of the period */
     unsigned n_lookups; /* cache misses in the period */
@@ -41,11 +41,11 @@ struct watched {
 struct dir_ahead {
     struct inode_table *inodes; /* borrowed */
     size_t size_max;
-    pthread_mutex_t lock;         /* guards what follows */
-    size_t size;                  /* of all that is watched */
-    unsigned credit;              /* see CREDIT_MAX */
-    TAILQ_HEAD(, watched) by_use; /* owned, in LRU order */
-    struct hash_table by_ino;     /* the same, by inode */
+    pthread_mutex_t lock;        /* guards what follows */
+    size_t size;                 /* of all that is watched */
+    unsigned credit;             /* see CREDIT_MAX */
+    TAILQ_HEAD(, cached) by_use; /* owned, in LRU order */
+    struct hash_table by_ino;    /* the same, by inode */
 };
 
 /* ----------------------------------------------------------------- keeping */
@@ -56,193 +56,190 @@ static size_t size_of(const struct dir_page *page)
 }
 
 /* Drop the first `n` pages. */
-static void drop_pages_locked(struct dir_ahead *ahead,
-                              struct watched *watched,
+static void drop_pages_locked(struct dir_ahead *cache,
+                              struct cached *cached,
                               size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        ahead->size -= size_of(watched->pages[i]);
-        dir_page_unref(watched->pages[i]);
+        cache->size -= size_of(cached->pages[i]);
+        dir_page_unref(cached->pages[i]);
     }
-    watched->n_pages -= n;
-    memmove(watched->pages, watched->pages + n,
-            watched->n_pages * sizeof(struct dir_page *));
+    cached->n_pages -= n;
+    memmove(cached->pages, cached->pages + n,
+            cached->n_pages * sizeof(struct dir_page *));
 }
 
-static void shrink_locked(struct dir_ahead *ahead, size_t size)
+static void shrink_locked(struct dir_ahead *cache, size_t size)
 {
-    struct watched *next = TAILQ_FIRST(&ahead->by_use);
+    struct cached *next = TAILQ_FIRST(&cache->by_use);
 
-    while (ahead->size > size) {
-        struct watched *oldest = next;
+    while (cache->size > size) {
+        struct cached *oldest = next;
 
         next = TAILQ_NEXT(oldest, by_use);
-        drop_pages_locked(ahead, oldest, oldest->n_pages);
-        TAILQ_REMOVE(&ahead->by_use, oldest, by_use);
-        hash_table_remove(&ahead->by_ino, &oldest->link);
-        ahead->size -= sizeof *oldest;
+        drop_pages_locked(cache, oldest, oldest->n_pages);
+        TAILQ_REMOVE(&cache->by_use, oldest, by_use);
+        hash_table_remove(&cache->by_ino, &oldest->link);
+        cache->size -= sizeof *oldest;
         free(oldest);
     }
 }
 
 /* Find the directory and mark it as used; NULL if it is not cached. */
-static struct watched *find_locked(struct dir_ahead *ahead, uint64_t ino)
+static struct cached *find_locked(struct dir_ahead *cache, uint64_t ino)
 {
-    struct watched *watched = HASH_ENTRY(
-        hash_table_find(&ahead->by_ino, hash_u64(ino)), struct watched, link);
+    struct cached *cached = HASH_ENTRY(
+        hash_table_find(&cache->by_ino, hash_u64(ino)), struct cached, link);
 
-    if (watched != NULL) {
-        TAILQ_REMOVE(&ahead->by_use, watched, by_use);
-        TAILQ_INSERT_TAIL(&ahead->by_use, watched, by_use);
+    if (cached != NULL) {
+        TAILQ_REMOVE(&cache->by_use, cached, by_use);
+        TAILQ_INSERT_TAIL(&cache->by_use, cached, by_use);
     }
-    return watched;
+    return cached;
 }
 
 /* As find_locked(), but adds the directory. NULL when out of memory. */
-static struct watched *watch_locked(struct dir_ahead *ahead, uint64_t ino)
+static struct cached *find_or_add_locked(struct dir_ahead *cache, uint64_t ino)
 {
-    struct watched *watched = find_locked(ahead, ino);
+    struct cached *cached = find_locked(cache, ino);
 
-    if (watched != NULL) {
-        return watched;
+    if (cached != NULL) {
+        return cached;
     }
-    watched = calloc(1, sizeof *watched);
-    if (watched != NULL) {
-        watched->ino = ino;
-        ahead->size += sizeof *watched;
-        hash_table_insert(&ahead->by_ino, &watched->link, hash_u64(ino));
-        TAILQ_INSERT_TAIL(&ahead->by_use, watched, by_use);
+    cached = calloc(1, sizeof *cached);
+    if (cached != NULL) {
+        cached->ino = ino;
+        cache->size += sizeof *cached;
+        hash_table_insert(&cache->by_ino, &cached->link, hash_u64(ino));
+        TAILQ_INSERT_TAIL(&cache->by_use, cached, by_use);
     }
-    return watched;
+    return cached;
 }
 
-static bool goes_on_with(const struct watched *watched,
-                         const struct dir_page *page)
+static bool is_continued_by(const struct cached *cached,
+                            const struct dir_page *page)
 {
     const Gabion__ReadDirReply *last =
-        watched->n_pages > 0 ? watched->pages[watched->n_pages - 1]->reply
-                             : NULL;
+        cached->n_pages > 0 ? cached->pages[cached->n_pages - 1]->reply : NULL;
 
     return last != NULL && !last->end &&
            last->entry[last->n_entry - 1]->cookie == page->after;
 }
 
-static void put_locked(struct dir_ahead *ahead,
-                       struct watched *watched,
+static void put_locked(struct dir_ahead *cache,
+                       struct cached *cached,
                        struct dir_page *page)
 {
-    watched->is_large = page->after != 0 || !page->reply->end;
+    cached->is_large = page->after != 0 || !page->reply->end;
     if (!page->reply->is_shared) {
         return;
     }
-    if (!goes_on_with(watched, page)) {
-        drop_pages_locked(ahead, watched, watched->n_pages);
-    } else if (watched->n_pages == DIR_AHEAD_PAGES) {
-        drop_pages_locked(ahead, watched, 1);
+    if (!is_continued_by(cached, page)) {
+        drop_pages_locked(cache, cached, cached->n_pages);
+    } else if (cached->n_pages == DIR_AHEAD_PAGES) {
+        drop_pages_locked(cache, cached, 1);
     }
-    watched->pages[watched->n_pages++] = dir_page_ref(page);
-    ahead->size += size_of(page);
+    cached->pages[cached->n_pages++] = dir_page_ref(page);
+    cache->size += size_of(page);
 }
 
-void dir_ahead_put(struct dir_ahead *ahead,
+void dir_ahead_put(struct dir_ahead *cache,
                    uint64_t directory,
                    struct dir_page *page)
 {
-    struct watched *watched;
+    struct cached *cached;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = watch_locked(ahead, directory);
-    if (watched != NULL) {
-        put_locked(ahead, watched, page);
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_or_add_locked(cache, directory);
+    if (cached != NULL) {
+        put_locked(cache, cached, page);
     }
-    shrink_locked(ahead, ahead->size_max);
-    (void)pthread_mutex_unlock(&ahead->lock);
+    shrink_locked(cache, cache->size_max);
+    (void)pthread_mutex_unlock(&cache->lock);
 }
 
 /* --------------------------------------------------------------- answering */
 
-static bool is_true(const struct dir_ahead *ahead,
-                    const struct watched *watched,
-                    size_t index)
+static bool is_valid(const struct dir_ahead *cache,
+                     const struct cached *cached,
+                     size_t index)
 {
-    return inode_is_unchanged(ahead->inodes, watched->ino,
-                              watched->pages[index]->asked);
+    return inode_is_unchanged(cache->inodes, cached->ino,
+                              cached->pages[index]->asked);
 }
 
 /* Whether the pages are valid and contain all names of the directory. */
-static bool is_whole(const struct dir_ahead *ahead,
-                     const struct watched *watched)
+static bool is_whole(const struct dir_ahead *cache, const struct cached *cached)
 {
-    size_t n = watched->n_pages;
-    bool is = n > 0 && watched->pages[0]->after == 0 &&
-              watched->pages[n - 1]->reply->end;
+    size_t n = cached->n_pages;
+    bool is = n > 0 && cached->pages[0]->after == 0 &&
+              cached->pages[n - 1]->reply->end;
 
     for (size_t i = 0; i < n && is; i++) {
-        is = is_true(ahead, watched, i);
+        is = is_valid(cache, cached, i);
     }
     return is;
 }
 
 /* Take a reference to a page that serves a request. */
-static struct dir_page *use_locked(struct dir_ahead *ahead,
-                                   struct watched *watched,
+static struct dir_page *use_locked(struct dir_ahead *cache,
+                                   struct cached *cached,
                                    size_t index)
 {
-    if (watched->is_unpaid && ahead->credit < CREDIT_MAX) {
-        ahead->credit += CREDIT_EARNED;
+    if (cached->is_unpaid && cache->credit < CREDIT_MAX) {
+        cache->credit += CREDIT_EARNED;
     }
-    watched->is_unpaid = false;
-    return dir_page_ref(watched->pages[index]);
+    cached->is_unpaid = false;
+    return dir_page_ref(cached->pages[index]);
 }
 
-int dir_ahead_find(struct dir_ahead *ahead,
+int dir_ahead_find(struct dir_ahead *cache,
                    uint64_t parent,
                    const char *name,
                    uint64_t ino,
                    struct dir_page **ret_page)
 {
-    struct watched *watched;
+    struct cached *cached;
     int rc = -EREMOTE;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = find_locked(ahead, parent);
-    for (size_t i = 0; watched != NULL && i < watched->n_pages && rc != 0;
-         i++) {
-        const Gabion__DirEntry *entry = dir_page_find(watched->pages[i], name);
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, parent);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages && rc != 0; i++) {
+        const Gabion__DirEntry *entry = dir_page_find(cached->pages[i], name);
 
         if (entry != NULL &&
-            (ino != 0 ? entry->ino == ino : is_true(ahead, watched, i))) {
-            *ret_page = use_locked(ahead, watched, i);
+            (ino != 0 ? entry->ino == ino : is_valid(cache, cached, i))) {
+            *ret_page = use_locked(cache, cached, i);
             rc = 0;
         } else if (entry != NULL) {
-            watched = NULL;
+            cached = NULL;
         }
     }
-    if (rc != 0 && ino == 0 && watched != NULL && is_whole(ahead, watched)) {
+    if (rc != 0 && ino == 0 && cached != NULL && is_whole(cache, cached)) {
         rc = -ENOENT;
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_unlock(&cache->lock);
     return rc;
 }
 
-struct dir_page *dir_ahead_read(struct dir_ahead *ahead,
+struct dir_page *dir_ahead_read(struct dir_ahead *cache,
                                 uint64_t directory,
                                 uint64_t after)
 {
     struct dir_page *page = NULL;
-    struct watched *watched;
+    struct cached *cached;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = find_locked(ahead, directory);
-    for (size_t i = 0; watched != NULL && i < watched->n_pages; i++) {
-        if (watched->pages[i]->after == after && is_true(ahead, watched, i)) {
-            page = use_locked(ahead, watched, i);
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages; i++) {
+        if (cached->pages[i]->after == after && is_valid(cache, cached, i)) {
+            page = use_locked(cache, cached, i);
         }
     }
-    if (page == NULL && ahead->credit == 0) {
-        ahead->credit = 1; /* a prefetch would have helped */
+    if (page == NULL && cache->credit == 0) {
+        cache->credit = 1; /* a prefetch would have helped */
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_unlock(&cache->lock);
     return page;
 }
 
@@ -269,38 +266,38 @@ static size_t list_neighbours(const Gabion__ReadDirReply *reply,
     return n;
 }
 
-size_t dir_ahead_neighbours(struct dir_ahead *ahead,
+size_t dir_ahead_neighbours(struct dir_ahead *cache,
                             uint64_t directory,
                             uint64_t ino,
                             size_t max,
                             uint64_t *ret_inos)
 {
-    const struct watched *watched;
+    const struct cached *cached;
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = find_locked(ahead, directory);
-    for (size_t i = 0; watched != NULL && i < watched->n_pages && n == 0; i++) {
-        n = list_neighbours(watched->pages[i]->reply, ino, max, ret_inos);
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages && n == 0; i++) {
+        n = list_neighbours(cached->pages[i]->reply, ino, max, ret_inos);
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_unlock(&cache->lock);
     return n;
 }
 
-size_t dir_ahead_directories(struct dir_ahead *ahead,
+size_t dir_ahead_directories(struct dir_ahead *cache,
                              uint64_t directory,
                              uint64_t after,
                              size_t max,
                              uint64_t *ret_inos)
 {
-    const struct watched *watched;
+    const struct cached *cached;
     bool is_behind = after == 0;
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = find_locked(ahead, directory);
-    for (size_t i = 0; watched != NULL && i < watched->n_pages; i++) {
-        const Gabion__ReadDirReply *reply = watched->pages[i]->reply;
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages; i++) {
+        const Gabion__ReadDirReply *reply = cached->pages[i]->reply;
 
         for (size_t j = 0; j < reply->n_entry && n < max; j++) {
             if (is_behind && S_ISDIR(reply->entry[j]->mode)) {
@@ -309,46 +306,46 @@ size_t dir_ahead_directories(struct dir_ahead *ahead,
             is_behind = is_behind || reply->entry[j]->ino == after;
         }
     }
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_unlock(&cache->lock);
     return n;
 }
 
 /* ---------------------------------------------------------------- fetching */
 
-static bool is_wanted_locked(struct dir_ahead *ahead,
-                             struct watched *watched,
-                             enum dir_ahead_question question)
+static bool is_wanted_locked(struct dir_ahead *cache,
+                             struct cached *cached,
+                             enum dir_ahead_question request)
 {
     int64_t now_ms = clock_mono_ms();
 
-    if (now_ms - watched->since_ms > PERIOD_MS) {
-        watched->since_ms = now_ms;
-        watched->n_lookups = 0;
+    if (now_ms - cached->since_ms > PERIOD_MS) {
+        cached->since_ms = now_ms;
+        cached->n_lookups = 0;
     }
-    watched->n_lookups += question == DIR_AHEAD_NAME;
-    if (watched->is_large || now_ms < watched->rest_ms ||
-        (ahead->credit == 0 && watched->n_lookups < LOOKUPS_MIN)) {
+    cached->n_lookups += request == DIR_AHEAD_NAME;
+    if (cached->is_large || now_ms < cached->rest_ms ||
+        (cache->credit == 0 && cached->n_lookups < LOOKUPS_MIN)) {
         return false;
     }
-    ahead->credit -= watched->n_lookups < LOOKUPS_MIN ? 1 : 0;
-    watched->is_unpaid = true;
-    watched->rest_ms = now_ms + REST_MS;
-    watched->n_lookups = 0;
+    cache->credit -= cached->n_lookups < LOOKUPS_MIN ? 1 : 0;
+    cached->is_unpaid = true;
+    cached->rest_ms = now_ms + REST_MS;
+    cached->n_lookups = 0;
     return true;
 }
 
-bool dir_ahead_is_wanted(struct dir_ahead *ahead,
+bool dir_ahead_is_wanted(struct dir_ahead *cache,
                          uint64_t directory,
-                         enum dir_ahead_question question)
+                         enum dir_ahead_question request)
 {
-    struct watched *watched;
+    struct cached *cached;
     bool is_wanted;
 
-    (void)pthread_mutex_lock(&ahead->lock);
-    watched = watch_locked(ahead, directory);
-    is_wanted = watched != NULL && is_wanted_locked(ahead, watched, question);
-    shrink_locked(ahead, ahead->size_max);
-    (void)pthread_mutex_unlock(&ahead->lock);
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_or_add_locked(cache, directory);
+    is_wanted = cached != NULL && is_wanted_locked(cache, cached, request);
+    shrink_locked(cache, cache->size_max);
+    (void)pthread_mutex_unlock(&cache->lock);
     return is_wanted;
 }
 
@@ -358,26 +355,26 @@ int dir_ahead_new(struct inode_table *inodes,
                   size_t size_max,
                   struct dir_ahead **ret_ahead)
 {
-    struct dir_ahead *ahead = calloc(1, sizeof *ahead);
+    struct dir_ahead *cache = calloc(1, sizeof *cache);
 
-    if (ahead == NULL) {
+    if (cache == NULL) {
         return -ENOMEM;
     }
-    ahead->inodes = inodes;
-    ahead->size_max = size_max;
-    ahead->credit = CREDIT_MAX;
-    TAILQ_INIT(&ahead->by_use);
-    (void)pthread_mutex_init(&ahead->lock, NULL);
-    *ret_ahead = ahead;
+    cache->inodes = inodes;
+    cache->size_max = size_max;
+    cache->credit = CREDIT_MAX;
+    TAILQ_INIT(&cache->by_use);
+    (void)pthread_mutex_init(&cache->lock, NULL);
+    *ret_ahead = cache;
     return 0;
 }
 
-void dir_ahead_free(struct dir_ahead *ahead)
+void dir_ahead_free(struct dir_ahead *cache)
 {
-    if (ahead != NULL) {
-        shrink_locked(ahead, 0);
-        hash_table_close(&ahead->by_ino);
-        (void)pthread_mutex_destroy(&ahead->lock);
-        free(ahead);
+    if (cache != NULL) {
+        shrink_locked(cache, 0);
+        hash_table_close(&cache->by_ino);
+        (void)pthread_mutex_destroy(&cache->lock);
+        free(cache);
     }
 }

@@ -29,14 +29,14 @@ struct dir_ahead;
 MUST_CHECK int dir_ahead_new(struct inode_table *inodes,
                              size_t size_max,
                              struct dir_ahead **ret_ahead);
-void dir_ahead_free(struct dir_ahead *ahead); /* NULL is allowed */
+void dir_ahead_free(struct dir_ahead *cache); /* NULL is allowed */
 
 /* Get a reference to the page that contains the name. If `ino` is not 0, the
  * name is known to refer to that inode, and changes of the directory are
  * ignored. Use dir_page_has_attr() to check whether the entry's attributes are
  * still valid.
  * Errors: -ENOENT no such name; -EREMOTE not cached */
-MUST_CHECK int dir_ahead_find(struct dir_ahead *ahead,
+MUST_CHECK int dir_ahead_find(struct dir_ahead *cache,
                               uint64_t parent,
                               const char *name,
                               uint64_t ino,
@@ -44,13 +44,13 @@ MUST_CHECK int dir_ahead_find(struct dir_ahead *ahead,
 
 /* Get a reference to the page that starts after the cookie `after`, if its
  * names are still valid; otherwise return NULL. */
-struct dir_page *dir_ahead_read(struct dir_ahead *ahead,
+struct dir_page *dir_ahead_read(struct dir_ahead *cache,
                                 uint64_t directory,
                                 uint64_t after);
 
 /* List the non-empty regular files that were listed together with `ino`,
  * starting with those after it. Returns their number, at most `max`. */
-size_t dir_ahead_neighbours(struct dir_ahead *ahead,
+size_t dir_ahead_neighbours(struct dir_ahead *cache,
                             uint64_t directory,
                             uint64_t ino,
                             size_t max,
@@ -59,7 +59,7 @@ size_t dir_ahead_neighbours(struct dir_ahead *ahead,
 /* List the subdirectories in the cached pages, which may be stale. If `after`
  * is not 0, list only those after that inode. Returns their number, at most
  * `max`. */
-size_t dir_ahead_directories(struct dir_ahead *ahead,
+size_t dir_ahead_directories(struct dir_ahead *cache,
                              uint64_t directory,
                              uint64_t after,
                              size_t max,
@@ -73,11 +73,11 @@ enum dir_ahead_question {
 
 /* Whether to replace the request with a fetch of the directory's first
  * DIR_AHEAD_ENTRIES entries and their attributes. */
-bool dir_ahead_is_wanted(struct dir_ahead *ahead,
+bool dir_ahead_is_wanted(struct dir_ahead *cache,
                          uint64_t directory,
-                         enum dir_ahead_question question);
+                         enum dir_ahead_question request);
 
 /* Cache the page, taking a reference, if it came with a shared lease. */
-void dir_ahead_put(struct dir_ahead *ahead,
+void dir_ahead_put(struct dir_ahead *cache,
                    uint64_t directory,
                    struct dir_page *page);

@@ -95,7 +95,7 @@ struct inode {
     bool is_idle;          /* in the list of idle files */
     bool is_read_unsaved;  /* read_ns has not been taken by inode_save_read() */
     int64_t read_ns;       /* see inode_read() */
-    uint64_t doubtful_number; /* among doubtful orphans, from 1; 0: none */
+    uint64_t doubtful_number; /* among unconfirmed orphans, from 1; 0: none */
     bool is_unlinked_here;    /* this mount has removed its last name */
     bool is_released;         /* see inode_orphaned() */
     bool is_discardable;      /* see inode_discard_on_forget() */
@@ -122,7 +122,7 @@ struct inode_table {
     struct hash_table inodes; /* owned, by number */
     TAILQ_HEAD(, inode) idle; /* with an unused file, oldest first */
     size_t n_idle;
-    uint64_t n_doubtful; /* doubtful orphans so far: see inode_orphan.c */
+    uint64_t n_doubtful; /* unconfirmed orphans so far: see inode_orphan.c */
     inode_stamp clock;
     struct inode_trace traces[INODE_TRACES];
     struct inode_term terms[SHARDS_MAX]; /* by shard */

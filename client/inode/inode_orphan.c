@@ -7,8 +7,9 @@
  * asked to prune the inode, which has no effect on one that is in use.
  *
  * Pruning proves nothing for a directory, which the cached names below it keep
- * alive, and Linux before 6.18 does not support it. Such *doubtful* orphans are
- * held if they are small, and only the latest INODE_DOUBTFUL_MAX of them. */
+ * alive, and Linux before 6.18 does not support it. Such *unconfirmed* orphans
+ * are held if they are small, and only the latest INODE_DOUBTFUL_MAX of them.
+ */
 #include <sys/stat.h>
 
 #include "client/inode/inode_impl.h"
@@ -49,8 +50,8 @@ static bool prune(struct inode_table *table, uint64_t ino)
     return is_pruned;
 }
 
-/* The first call takes the place of the oldest doubtful orphan. */
-static bool hold_doubtful_locked(struct inode *inode)
+/* The first call for an inode displaces the oldest unconfirmed orphan. */
+static bool hold_unconfirmed_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
@@ -74,7 +75,7 @@ static bool must_hold_locked(struct inode *inode, bool is_pruned)
     }
     return inode->is_unlinked_here ||
            (is_pruned && !S_ISDIR(inode->attr.mode)) ||
-           hold_doubtful_locked(inode);
+           hold_unconfirmed_locked(inode);
 }
 
 bool inode_orphaned(struct inode_table *table, uint64_t ino)

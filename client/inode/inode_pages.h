@@ -5,7 +5,7 @@
  * this mount produced it. Size and mtime play no part.
  *
  * Invalidating a page waits for a READ or WRITE of it, and writes it back if it
- * is dirty. Those requests may wait for other mounts and for the lock keeper.
+ * is dirty. Those requests may wait for other mounts and for the lock retries.
  * So an invalidation runs in a thread of its own, with no lock held, and no
  * other thread of the mount waits for it: a request that needs current pages
  * leaves its reply to that thread (inode_pages_sync()).

@@ -17,19 +17,19 @@
 #define DRIFT_MS 30
 
 /* See share_keeper_doubt(). */
-#define DOUBT_MS 60000
+#define RECALL_ALL_MS 60000
 
 /* The shared leases from one shard. */
 struct watch {
-    struct share_keeper *keeper; /* borrowed */
+    struct share_keeper *renewer; /* borrowed */
     uint32_t shard;
     struct worker worker;
-    /* Guarded by the keeper's lock. */
+    /* Guarded by share_keeper.lock. */
     bool is_running;
-    uint64_t session;       /* that holds the leases; 0: none */
-    uint64_t acked;         /* RenewSharesRequest.acked */
-    int64_t until_ms;       /* end of the term; clock_boot_ms() */
-    int64_t doubt_until_ms; /* clock_mono_ms() */
+    uint64_t session;            /* that holds the leases; 0: none */
+    uint64_t acked;              /* RenewSharesRequest.acked */
+    int64_t until_ms;            /* end of the term; clock_boot_ms() */
+    int64_t recall_all_until_ms; /* clock_mono_ms() */
 };
 
 struct share_keeper {
@@ -43,19 +43,19 @@ struct share_keeper {
 static void begin_term_locked(struct watch *watch, int64_t sent_ms)
 {
     watch->until_ms = sent_ms + SHARE_TERM_MS - DRIFT_MS;
-    inode_table_renew(watch->keeper->inodes, watch->shard, watch->until_ms);
+    inode_table_renew(watch->renewer->inodes, watch->shard, watch->until_ms);
 }
 
-static void heed(const struct watch *watch,
-                 const Gabion__RenewSharesReply *reply,
-                 bool is_in_doubt)
+static void apply_recalls(const struct watch *watch,
+                          const Gabion__RenewSharesReply *reply,
+                          bool must_recall_all)
 {
-    struct inode_table *inodes = watch->keeper->inodes;
+    struct inode_table *inodes = watch->renewer->inodes;
 
     for (size_t i = 0; i < reply->n_ino; i++) {
         inode_recall(inodes, reply->ino[i]);
     }
-    if (reply->is_all || is_in_doubt) {
+    if (reply->is_all || must_recall_all) {
         inode_recall_all(inodes, watch->shard);
     }
     for (size_t i = 0; i < reply->n_ino; i++) {
@@ -66,9 +66,9 @@ static void heed(const struct watch *watch,
 /* The lock is dropped meanwhile. Errors: those of meta_client_renew_shares() */
 static int renew_locked(struct watch *watch)
 {
-    struct share_keeper *keeper = watch->keeper;
+    struct share_keeper *renewer = watch->renewer;
     Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
-    bool is_in_doubt = clock_mono_ms() < watch->doubt_until_ms;
+    bool must_recall_all = clock_mono_ms() < watch->recall_all_until_ms;
     int64_t sent_ms = clock_boot_ms();
     Gabion__RenewSharesReply *reply;
     int rc;
@@ -78,12 +78,12 @@ static int renew_locked(struct watch *watch)
     request.acked = watch->acked;
     request.wait_ms =
         watch->until_ms - sent_ms > SHARE_TERM_MS / 2 ? AWAIT_MS : 0;
-    (void)pthread_mutex_unlock(&keeper->lock);
-    rc = meta_client_renew_shares(keeper->meta, &request, &reply);
+    (void)pthread_mutex_unlock(&renewer->lock);
+    rc = meta_client_renew_shares(renewer->meta, &request, &reply);
     if (rc == 0) {
-        heed(watch, reply, is_in_doubt);
+        apply_recalls(watch, reply, must_recall_all);
     }
-    (void)pthread_mutex_lock(&keeper->lock);
+    (void)pthread_mutex_lock(&renewer->lock);
     if (rc != 0) {
         return rc;
     }
@@ -103,26 +103,26 @@ static int64_t renew(void *context)
     struct watch *watch = context;
     int64_t delay_ms = WORKER_NO_TIMER;
 
-    (void)pthread_mutex_lock(&watch->keeper->lock);
+    (void)pthread_mutex_lock(&watch->renewer->lock);
     if (watch->session != 0) {
         delay_ms = renew_locked(watch) == 0 ? 0 : RETRY_MS;
     }
-    (void)pthread_mutex_unlock(&watch->keeper->lock);
+    (void)pthread_mutex_unlock(&watch->renewer->lock);
     return delay_ms;
 }
 
-void share_keeper_attach(struct share_keeper *keeper,
+void share_keeper_attach(struct share_keeper *renewer,
                          uint32_t shard,
                          uint64_t session,
                          int64_t since_ms)
 {
-    struct watch *watch = &keeper->watches[shard];
+    struct watch *watch = &renewer->watches[shard];
 
-    (void)pthread_mutex_lock(&keeper->lock);
+    (void)pthread_mutex_lock(&renewer->lock);
     if (watch->until_ms != 0) { /* cached under an earlier session */
-        (void)pthread_mutex_unlock(&keeper->lock);
-        inode_recall_all(keeper->inodes, shard);
-        (void)pthread_mutex_lock(&keeper->lock);
+        (void)pthread_mutex_unlock(&renewer->lock);
+        inode_recall_all(renewer->inodes, shard);
+        (void)pthread_mutex_lock(&renewer->lock);
     }
     watch->session = session;
     watch->acked = 0;
@@ -132,59 +132,60 @@ void share_keeper_attach(struct share_keeper *keeper,
             worker_start(&watch->worker, "lease-renew", renew, watch, 0) == 0;
     }
     worker_wake(&watch->worker);
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
-void share_keeper_lose(struct share_keeper *keeper)
+void share_keeper_lose(struct share_keeper *renewer)
 {
-    (void)pthread_mutex_lock(&keeper->lock);
+    (void)pthread_mutex_lock(&renewer->lock);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
-        keeper->watches[i].session = 0;
-        inode_table_renew(keeper->inodes, i, 0);
+        renewer->watches[i].session = 0;
+        inode_table_renew(renewer->inodes, i, 0);
     }
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
-void share_keeper_doubt(struct share_keeper *keeper, uint32_t shard)
+void share_keeper_doubt(struct share_keeper *renewer, uint32_t shard)
 {
-    (void)pthread_mutex_lock(&keeper->lock);
-    keeper->watches[shard].doubt_until_ms = clock_mono_ms() + DOUBT_MS;
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_lock(&renewer->lock);
+    renewer->watches[shard].recall_all_until_ms =
+        clock_mono_ms() + RECALL_ALL_MS;
+    (void)pthread_mutex_unlock(&renewer->lock);
 }
 
 int share_keeper_new(struct meta_client *meta,
                      struct inode_table *inodes,
-                     struct share_keeper **ret_keeper)
+                     struct share_keeper **ret_renewer)
 {
-    struct share_keeper *keeper = calloc(1, sizeof *keeper);
+    struct share_keeper *renewer = calloc(1, sizeof *renewer);
 
-    if (keeper == NULL) {
+    if (renewer == NULL) {
         return -ENOMEM;
     }
-    keeper->meta = meta;
-    keeper->inodes = inodes;
-    (void)pthread_mutex_init(&keeper->lock, NULL);
+    renewer->meta = meta;
+    renewer->inodes = inodes;
+    (void)pthread_mutex_init(&renewer->lock, NULL);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
-        keeper->watches[i] = (struct watch){ .keeper = keeper, .shard = i };
+        renewer->watches[i] = (struct watch){ .renewer = renewer, .shard = i };
     }
     for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
         inode_table_set_shard(inodes, slot, meta_client_slot_shard(meta, slot));
     }
-    *ret_keeper = keeper;
+    *ret_renewer = renewer;
     return 0;
 }
 
-void share_keeper_free(struct share_keeper *keeper)
+void share_keeper_free(struct share_keeper *renewer)
 {
-    if (keeper == NULL) {
+    if (renewer == NULL) {
         return;
     }
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        worker_request_stop(&keeper->watches[i].worker);
+        worker_request_stop(&renewer->watches[i].worker);
     }
     for (size_t i = 0; i < SHARDS_MAX; i++) {
-        worker_stop(&keeper->watches[i].worker);
+        worker_stop(&renewer->watches[i].worker);
     }
-    (void)pthread_mutex_destroy(&keeper->lock);
-    free(keeper);
+    (void)pthread_mutex_destroy(&renewer->lock);
+    free(renewer);
 }

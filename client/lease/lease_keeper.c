@@ -23,8 +23,8 @@
 
 /* Maximum number of leases released together, and how long a lease must be idle
  * to be released without a recall. */
-#define GIVE_MAX 1024u
-#define IDLE_MS  1000
+#define RELEASE_MAX 1024u
+#define IDLE_MS     1000
 
 /* How long an acquisition waits for other lease operations on the same
  * shard. */
@@ -54,7 +54,7 @@ static pthread_mutex_t *exchange_of(struct leases *leases, uint64_t ino)
 }
 
 /* Release leases of one shard. */
-static int submit_give(struct leases *leases, uint64_t *inos, size_t n)
+static int submit_release(struct leases *leases, uint64_t *inos, size_t n)
 {
     Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -71,9 +71,9 @@ static int submit_give(struct leases *leases, uint64_t *inos, size_t n)
 }
 
 /* leases_config.recalled for each inode, until one fails. */
-static int tell_recalled(const struct leases *leases,
-                         const uint64_t *inos,
-                         size_t n)
+static int notify_recalled(const struct leases *leases,
+                           const uint64_t *inos,
+                           size_t n)
 {
     int rc = 0;
 
@@ -87,7 +87,7 @@ static int tell_recalled(const struct leases *leases,
 /* Release leases of one shard. The local state is dropped first, so that new
  * requests go to the shard. Local changes are flushed before other mounts get
  * access. */
-static int give_back(struct leases *leases, uint64_t *inos, size_t n)
+static int release(struct leases *leases, uint64_t *inos, size_t n)
 {
     int rc;
 
@@ -102,7 +102,7 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
         leases_forget_locked(leases, inos[i]);
     }
     own_dirs_unlock(leases->dirs);
-    rc = tell_recalled(leases, inos, n);
+    rc = notify_recalled(leases, inos, n);
     if (rc == 0) {
         rc = leases_show(leases,
                          meta_client_shard(leases->config.meta, inos[0]));
@@ -111,7 +111,7 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
         inode_await_names(leases->config.inodes, inos[i]);
     }
     if (rc == 0) {
-        rc = submit_give(leases, inos, n);
+        rc = submit_release(leases, inos, n);
     }
     (void)pthread_mutex_unlock(exchange_of(leases, inos[0]));
     return rc;
@@ -119,7 +119,7 @@ static int give_back(struct leases *leases, uint64_t *inos, size_t n)
 
 /* Add the shard's spare and idle directories to `inos`. A mount that accesses
  * one directory often accesses the others next. */
-static size_t add_idle(struct leases *leases, uint64_t inos[GIVE_MAX])
+static size_t add_idle(struct leases *leases, uint64_t inos[RELEASE_MAX])
 {
     const struct meta_client *meta = leases->config.meta;
     uint32_t shard = meta_client_shard(meta, inos[0]);
@@ -128,7 +128,7 @@ static size_t add_idle(struct leases *leases, uint64_t inos[GIVE_MAX])
     size_t n = 1 + lease_spares_list(leases, shard, INT64_MAX, inos + 1);
 
     own_dirs_lock(leases->dirs);
-    while (n < GIVE_MAX &&
+    while (n < RELEASE_MAX &&
            (ino = own_dirs_next_idle(leases->dirs, ino, before_ms)) != 0) {
         if (ino != inos[0] && meta_client_shard(meta, ino) == shard) {
             inos[n++] = ino;
@@ -151,11 +151,11 @@ void lease_keeper_avoid(struct leases *leases, uint64_t ino)
 
 static void recalled(struct leases *leases, uint64_t ino)
 {
-    uint64_t inos[GIVE_MAX] = { ino };
+    uint64_t inos[RELEASE_MAX] = { ino };
     int rc;
 
     lease_keeper_avoid(leases, ino);
-    rc = give_back(leases, inos, add_idle(leases, inos));
+    rc = release(leases, inos, add_idle(leases, inos));
     if (rc != 0) {
         log_warn("cannot release a recalled lease, retrying ino=%#llx error=%s",
                  (unsigned long long)ino, err_text(rc));
@@ -191,7 +191,7 @@ static int64_t await_recalls(void *context)
 static bool watch_shard(struct leases *leases, uint32_t shard)
 {
     struct lease_watch *entry = &leases->watches[shard];
-    bool hears;
+    bool is_watching;
 
     (void)pthread_mutex_lock(&leases->lock);
     if (!entry->is_running && !leases->is_stopping) {
@@ -200,9 +200,9 @@ static bool watch_shard(struct leases *leases, uint32_t shard)
         entry->is_running = worker_start(&entry->worker, "lease-recall",
                                          await_recalls, entry, 0) == 0;
     }
-    hears = entry->is_running && !leases->is_stopping;
+    is_watching = entry->is_running && !leases->is_stopping;
     (void)pthread_mutex_unlock(&leases->lock);
-    return hears;
+    return is_watching;
 }
 
 /* ------------------------------------------------------------------- taking
@@ -298,8 +298,8 @@ static int put_names_locked(const struct leases *leases,
 /* Whether the grant is still valid: no local change has touched the directory,
  * and the session is current. If the session is lost while own_dirs is locked,
  * leases_lost() drops the directory afterwards. */
-static bool is_still_so(const struct leases *leases,
-                        const struct lease_grant *grant)
+static bool is_grant_valid(const struct leases *leases,
+                           const struct lease_grant *grant)
 {
     return session_is_current(leases->config.session, grant->session) &&
            inode_is_untouched(leases->config.inodes, grant->attr.ino,
@@ -320,8 +320,8 @@ static int own_directory(const struct leases *leases,
         return rc;
     }
     own_dirs_lock(leases->dirs);
-    rc = is_still_so(leases, grant) ? put_names_locked(leases, ino, names)
-                                    : -EAGAIN;
+    rc = is_grant_valid(leases, grant) ? put_names_locked(leases, ino, names)
+                                       : -EAGAIN;
     if (rc == 0) {
         inode_own(inode, &grant->attr);
     } else {
@@ -398,7 +398,7 @@ static int get_grant(struct leases *leases,
     int rc;
 
     if (lease_spares_take(leases, ino, ret_grant) &&
-        is_still_so(leases, ret_grant)) {
+        is_grant_valid(leases, ret_grant)) {
         return 0;
     }
     rc = leases_settle_inode(leases, ino);
@@ -437,7 +437,7 @@ static int take_locked(struct leases *leases, uint64_t ino)
     }
     rc = take_names(leases, &grant);
     if (rc != 0) {
-        int give_rc = submit_give(leases, &ino, 1);
+        int give_rc = submit_release(leases, &ino, 1);
 
         (void)give_rc; /* on failure the shard recalls it later */
     }
@@ -477,7 +477,7 @@ static int take(struct leases *leases, uint64_t ino)
 }
 
 /* Whether a directory in which a name has been changed is worth a lease. */
-static bool is_worth_it(struct leases *leases, uint64_t directory)
+static bool should_lease(struct leases *leases, uint64_t directory)
 {
     struct lease_seen *seen = seen_of(leases, directory);
     int64_t now_ms = clock_mono_ms();
@@ -513,7 +513,7 @@ static bool take_or_avoid(struct leases *leases, uint64_t directory)
 void leases_note_change(struct leases *leases, uint64_t directory)
 {
     if (leases != NULL && directory != leases->config.root &&
-        is_worth_it(leases, directory)) {
+        should_lease(leases, directory)) {
         (void)take_or_avoid(leases, directory);
     }
 }
@@ -564,7 +564,7 @@ void leases_take_locks(struct leases *leases,
 {
     struct lease_grant grant;
 
-    if (!is_worth_it(leases, ino) ||
+    if (!should_lease(leases, ino) ||
         pthread_mutex_trylock(exchange_of(leases, ino)) != 0) {
         return;
     }
@@ -581,7 +581,7 @@ void leases_give_locks(struct leases *leases, uint64_t ino)
     int rc;
 
     (void)pthread_mutex_lock(exchange_of(leases, ino));
-    rc = submit_give(leases, &ino, 1);
+    rc = submit_release(leases, &ino, 1);
     (void)rc;
     (void)pthread_mutex_unlock(exchange_of(leases, ino));
 }
@@ -604,17 +604,17 @@ static void make_room(struct leases *leases)
         if (oldest == 0) {
             return;
         }
-        rc = give_back(leases, &oldest, 1);
+        rc = release(leases, &oldest, 1);
         (void)rc; /* on failure the shard recalls it later */
     }
 }
 
-static void give_old_spares(struct leases *leases)
+static void release_old_spares(struct leases *leases)
 {
     for (uint32_t i = 0; i < meta_client_n_shards(leases->config.meta); i++) {
         uint64_t inos[LEASE_SPARES];
         size_t n = lease_spares_list(leases, i, clock_mono_ms(), inos);
-        int rc = n > 0 ? give_back(leases, inos, n) : 0;
+        int rc = n > 0 ? release(leases, inos, n) : 0;
 
         (void)rc; /* on failure the shard recalls them later */
     }
@@ -626,7 +626,7 @@ static int64_t trim(void *context)
     struct leases *leases = context;
 
     make_room(leases);
-    give_old_spares(leases);
+    release_old_spares(leases);
     return TRIM_MS;
 }
 

@@ -33,7 +33,7 @@ int leases_show(struct leases *leases, uint32_t shard)
 
 /* Flush everything. If nodes or shards are unreachable, send only the namespace
  * changes, and only to the reachable shards. */
-static int settle_all(struct leases *leases)
+static int flush_all(struct leases *leases)
 {
     uint64_t last = session_last_deferred(leases->config.session);
     int rc = lease_writeback_settle(leases, UINT32_MAX);
@@ -47,7 +47,7 @@ static int settle_all(struct leases *leases)
 
 /* Whether there are deferred ops, or data that close(2) would have committed
  * without a lease. */
-static bool keeps_any(struct leases *leases)
+static bool has_unflushed(struct leases *leases)
 {
     return leases != NULL && (session_n_deferred(leases->config.session) > 0 ||
                               file_store_has_closed(leases->config.files));
@@ -55,7 +55,7 @@ static bool keeps_any(struct leases *leases)
 
 int leases_settle(struct leases *leases)
 {
-    return keeps_any(leases) ? settle_all(leases) : 0;
+    return has_unflushed(leases) ? flush_all(leases) : 0;
 }
 
 uint64_t leases_losses_told(struct leases *leases)
@@ -72,7 +72,7 @@ uint64_t leases_losses_told(struct leases *leases)
 
 int leases_sync(struct leases *leases, uint64_t *told)
 {
-    int rc = keeps_any(leases) ? leases_show(leases, UINT32_MAX) : 0;
+    int rc = has_unflushed(leases) ? leases_show(leases, UINT32_MAX) : 0;
     uint64_t n_lost;
 
     if (rc != 0 || leases == NULL) {

@@ -3,7 +3,7 @@
  * The file's shard grants and stores locks, unless this mount is the file's
  * only user and has leased its locks (own_locks.c). This module tracks held
  * locks, so that a close releases them, and waiting requests. A background
- * thread (the *keeper*) retries waiting requests, and releases that did not
+ * worker retries waiting requests, and releases that did not
  * reach the shard.
  *
  * Locks end with the session. A holder learns this from file_locks_check(), and
@@ -41,7 +41,7 @@ struct file_locks_config {
 MUST_CHECK int file_locks_new(const struct file_locks_config *config,
                               struct file_locks **ret_locks);
 
-/* Stop the keeper and end all waits; no new wait may begin. Afterwards only
+/* Stop the worker and end all waits; no new wait may begin. Afterwards only
  * direct calls use the session. */
 void file_locks_stop(struct file_locks *locks); /* NULL is allowed */
 void file_locks_free(struct file_locks *locks); /* NULL is allowed */
@@ -93,7 +93,7 @@ struct file_lock_wait {
     int64_t pause_ms;            /* private: backoff after that attempt */
     Gabion__LockFile lock;
     struct file_lock_holder *holder; /* borrowed */
-    /* Whether the request has been cancelled. The keeper calls this repeatedly,
+    /* Whether the request has been cancelled. The worker calls this repeatedly,
      * before it retries the lock. */
     bool (*is_given_up)(struct file_lock_wait *wait);
     /* The final callback, when the wait ends. `rc` is a result of
@@ -106,7 +106,7 @@ struct file_lock_wait {
 };
 
 /* Retry the lock in the background until it is granted. The caller owns `wait`,
- * which must stay valid until the keeper calls done(). */
+ * which must stay valid until the worker calls done(). */
 void file_locks_wait(struct file_locks *locks, struct file_lock_wait *wait);
 
 /* Whether the owner may hold locks at the file's shard: flock(2) locks if

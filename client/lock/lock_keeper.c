@@ -14,7 +14,7 @@
 #define PAUSE_MS_MAX 250
 
 /* Maximum length of a wait chain in deadlock detection, as in Linux. */
-#define CIRCLE_MAX 10u
+#define DEADLOCK_DEPTH_MAX 10u
 
 void lock_keeper_pause_locked(struct file_locks *locks)
 {
@@ -60,11 +60,11 @@ static const struct file_lock_wait *find_earlier(
 /* Whether `owner`, which blocks `wait`, is itself waiting for the owner of
  * `wait`, directly or through others. Only earlier waits count: their owners
  * are blocked, so they cannot have released their locks meanwhile. */
-static bool closes_circle(struct file_locks *locks,
-                          const struct file_lock_wait *wait,
-                          uint64_t owner)
+static bool is_deadlock(struct file_locks *locks,
+                        const struct file_lock_wait *wait,
+                        uint64_t owner)
 {
-    for (unsigned i = 0; i < CIRCLE_MAX && owner != 0; i++) {
+    for (unsigned i = 0; i < DEADLOCK_DEPTH_MAX && owner != 0; i++) {
         const struct file_lock_wait *other = find_earlier(locks, wait, owner);
         Gabion__LockFile found;
 
@@ -101,7 +101,7 @@ static bool try_for(struct file_locks *locks,
     *ret_rc = file_locks_find(locks, &wait->lock, &found);
     if (*ret_rc == 0 && found.type != FILE_LOCK_NONE) {
         *ret_rc = -EDEADLK;
-        return !wait->lock.whole && closes_circle(locks, wait, found.owner);
+        return !wait->lock.whole && is_deadlock(locks, wait, found.owner);
     }
     if (*ret_rc == 0) {
         *ret_rc = file_locks_set(locks, &wait->lock, wait->holder, ret_view);
@@ -159,7 +159,7 @@ static void serve_waits_locked(struct file_locks *locks)
 }
 
 /* Find a lock whose holder is closed and whose release is due for a retry. */
-static struct held *find_owed_locked(struct file_locks *locks)
+static struct held *find_unreleased_locked(struct file_locks *locks)
 {
     int64_t now_ms = clock_mono_ms();
 
@@ -177,12 +177,12 @@ static struct held *find_owed_locked(struct file_locks *locks)
     return NULL;
 }
 
-static void serve_owed_locked(struct file_locks *locks)
+static void retry_releases_locked(struct file_locks *locks)
 {
     struct held *held;
 
     while (!worker_is_stopping(&locks->retrier) &&
-           (held = find_owed_locked(locks)) != NULL) {
+           (held = find_unreleased_locked(locks)) != NULL) {
         uint64_t ino = held->ino;
 
         held_settle_locked(locks, held);
@@ -197,7 +197,7 @@ int64_t lock_keeper_step(void *context)
 
     (void)pthread_mutex_lock(&locks->lock);
     serve_waits_locked(locks);
-    serve_owed_locked(locks);
+    retry_releases_locked(locks);
     has_work = has_work_locked(locks);
     (void)pthread_mutex_unlock(&locks->lock);
     return has_work ? TICK_MS : WORKER_NO_TIMER;

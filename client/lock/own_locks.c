@@ -131,7 +131,8 @@ bool own_locks_take(struct file_locks *locks,
 
 /* Register all locks of the file at the shard, replacing any from an earlier
  * attempt. */
-static int tell_locked(struct file_locks *locks, const struct own_file *file)
+static int register_locked(struct file_locks *locks,
+                           const struct own_file *file)
 {
     int rc = held_give_file_locked(locks, file->ino);
 
@@ -158,7 +159,7 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
     file = find_locked(locks, ino);
     if (file != NULL && !file->is_changing) {
         file->is_changing = true;
-        rc = tell_locked(locks, file);
+        rc = register_locked(locks, file);
         file->is_changing = false;
         if (rc == 0) {
             remove_locked(locks, file);

@@ -47,7 +47,7 @@ ASSERT_REPLY_HEAD(Gabion__RenewSharesReply);
 ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);
 
 /* The retry state of a call. */
-struct trouble {
+struct retry_state {
     unsigned n_hints;    /* replies from non-leaders */
     unsigned n_failed;   /* attempts without a reply */
     int64_t pause_ms;    /* the next one */
@@ -84,7 +84,7 @@ static int decode_error(int32_t error)
 
 /* Whether the failure shows that the node is unresponsive. A timeout counts
  * only if the node had enough time to reply. */
-static bool is_silence(int rc, const struct shard_target *target)
+static bool is_unresponsive_error(int rc, const struct shard_target *target)
 {
     return rc == -EHOSTUNREACH ||
            (rc == -ETIMEDOUT &&
@@ -109,7 +109,7 @@ static int conclude(struct meta_caller *caller,
     *ret_at_once = false;
     if (rc != 0) {
         rpc_call_clear(rpc);
-        if (is_silence(rc, target)) {
+        if (is_unresponsive_error(rc, target)) {
             shard_routes_failed(caller->routes, target);
         }
         return rc;
@@ -205,7 +205,7 @@ static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
 }
 
 /* Whether the error is transient. */
-static bool is_passing(int rc)
+static bool is_transient(int rc)
 {
     return rc == -EREMCHG || rc == -EHOSTUNREACH || rc == -ETIMEDOUT ||
            rc == -EAGAIN;
@@ -217,38 +217,38 @@ static int last_error(int rc)
     return rc == -EREMCHG || rc == -EAGAIN ? -ETIMEDOUT : rc;
 }
 
-/* `give_up_ms`: INT64_MAX for a hard call. */
-static bool is_worth_a_retry(struct meta_caller *caller,
-                             const struct trouble *trouble,
-                             int rc,
-                             int64_t give_up_ms)
+/* `timeout_at_ms`: INT64_MAX for a hard call. */
+static bool should_retry(struct meta_caller *caller,
+                         const struct retry_state *retry_state,
+                         int rc,
+                         int64_t timeout_at_ms)
 {
-    if (!is_passing(rc) || clock_mono_ms() >= give_up_ms) {
+    if (!is_transient(rc) || clock_mono_ms() >= timeout_at_ms) {
         return false;
     }
     return !is_stopping(caller) ||
-           (rc == -EREMCHG && trouble->n_hints < HINTS_MAX);
+           (rc == -EREMCHG && retry_state->n_hints < HINTS_MAX);
 }
 
 /* How long to wait before the next attempt. */
-static int64_t next_pause(struct trouble *trouble,
+static int64_t next_pause(struct retry_state *retry_state,
                           const struct shard_target *target,
                           int rc,
                           bool at_once)
 {
-    int64_t pause_ms = trouble->pause_ms;
+    int64_t pause_ms = retry_state->pause_ms;
 
-    if (rc == -EREMCHG && trouble->n_hints++ == 0 && at_once) {
+    if (rc == -EREMCHG && retry_state->n_hints++ == 0 && at_once) {
         return 0;
     }
-    if (rc == -ETIMEDOUT && trouble->patience_ms < ATTEMPT_MS) {
-        trouble->patience_ms *= 2;
+    if (rc == -ETIMEDOUT && retry_state->patience_ms < ATTEMPT_MS) {
+        retry_state->patience_ms *= 2;
     }
     if (rc != -EREMCHG && rc != -EAGAIN &&
-        ++trouble->n_failed % target->n_replicas != 0) {
+        ++retry_state->n_failed % target->n_replicas != 0) {
         return 0;
     }
-    trouble->pause_ms =
+    retry_state->pause_ms =
         pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
     return pause_ms;
 }
@@ -257,30 +257,31 @@ int meta_call_run(struct meta_caller *caller,
                   struct meta_call *call,
                   ProtobufCMessage **ret_reply)
 {
-    struct trouble trouble = { .pause_ms = PAUSE_MIN_MS,
-                               .patience_ms = PATIENCE_MS };
-    int64_t give_up_ms = call->deadline_ms != 0 ? call->deadline_ms
-                         : caller->hard         ? INT64_MAX
-                                        : clock_mono_ms() + caller->timeout_ms;
+    struct retry_state retry_state = { .pause_ms = PAUSE_MIN_MS,
+                                       .patience_ms = PATIENCE_MS };
+    int64_t timeout_at_ms = call->deadline_ms != 0 ? call->deadline_ms
+                            : caller->hard
+                                ? INT64_MAX
+                                : clock_mono_ms() + caller->timeout_ms;
 
     for (;;) {
         int64_t deadline_ms = clock_mono_ms() + ATTEMPT_MS;
         struct outcome outcome;
         int rc;
 
-        rc = attempt(caller, call, trouble.patience_ms,
-                     deadline_ms < give_up_ms ? deadline_ms : give_up_ms,
+        rc = attempt(caller, call, retry_state.patience_ms,
+                     deadline_ms < timeout_at_ms ? deadline_ms : timeout_at_ms,
                      &outcome);
         if (rc == 0) {
             *ret_reply = outcome.reply;
         }
-        if (!is_worth_a_retry(caller, &trouble, rc, give_up_ms)) {
+        if (!should_retry(caller, &retry_state, rc, timeout_at_ms)) {
             return last_error(rc);
         }
         log_debug("retrying metadata call method=%s shard=%u node=%u error=%s",
                   call->method, call->shard, outcome.target.node, err_text(rc));
-        rc = pause_for(
-            caller, next_pause(&trouble, &outcome.target, rc, outcome.at_once));
+        rc = pause_for(caller, next_pause(&retry_state, &outcome.target, rc,
+                                          outcome.at_once));
         if (rc != 0) {
             return rc;
         }
@@ -344,7 +345,7 @@ static size_t conclude_round(struct meta_caller *caller,
         }
         shot->rc = conclude(caller, &shot->call, &shot->target, &shot->rpc,
                             &shot->reply, &at_once);
-        shot->is_done = !is_passing(shot->rc);
+        shot->is_done = !is_transient(shot->rc);
         n_left += !shot->is_done;
         *ret_at_once = *ret_at_once || at_once;
     }

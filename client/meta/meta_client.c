@@ -283,9 +283,9 @@ static bool is_dir_page_sane(const Gabion__ReadDirReply *reply,
 
 /* Drop the attributes of inodes in other shards, which are not
  * authoritative. */
-static void drop_hearsay(const struct meta_client *client,
-                         uint32_t shard,
-                         Gabion__ReadDirReply *reply)
+static void drop_foreign_attrs(const struct meta_client *client,
+                               uint32_t shard,
+                               Gabion__ReadDirReply *reply)
 {
     for (size_t i = 0; i < reply->n_entry; i++) {
         Gabion__DirEntry *entry = reply->entry[i];
@@ -322,7 +322,7 @@ int meta_client_read_dir(struct meta_client *client,
         protobuf_c_message_free_unpacked(message, NULL);
         return -EPROTO;
     }
-    drop_hearsay(client, request.shard, reply);
+    drop_foreign_attrs(client, request.shard, reply);
     *ret_reply = reply;
     return 0;
 }

@@ -3,7 +3,7 @@
  *
  * The shard keeps the result of every op above the `acked` mark, so that a
  * retried op is applied exactly once. The mark must therefore never pass an op
- * whose result is still awaited. Abandoned (*given up*) ops above the mark are
+ * whose result is still awaited. Abandoned ops above the mark are
  * listed: they may still be in flight, and must not be applied after later ops.
  * Not thread-safe: the owner must lock it. */
 #pragma once

@@ -491,7 +491,7 @@ int session_replace_if_lost(struct session *session,
 /* Whether deferred data must be flushed before this op. Callers that change
  * names, attributes or extents have flushed already, and may hold a lock that
  * flushing needs. */
-static bool is_unsettled(const Gabion__Op *op)
+static bool needs_flush(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_LOCK_FILE ||
            op->body_case == GABION__OP__BODY_TAKE_LEASE ||
@@ -512,7 +512,7 @@ int session_submit_along(struct session *session,
         .n_ops = n < SESSION_MESSAGE_OPS ? n : SESSION_MESSAGE_OPS,
         .deadline_ms = meta_client_give_up_ms(session->config.meta),
     };
-    int rc = session_flush_inode(session, ino, is_unsettled(ops),
+    int rc = session_flush_inode(session, ino, needs_flush(ops),
                                  submission.deadline_ms);
 
     for (size_t i = 1; i < submission.n_ops; i++) {
@@ -660,9 +660,9 @@ int session_open(const struct session_config *config,
     return 0;
 }
 
-static int say_goodbye(struct session *session,
-                       uint32_t index,
-                       int64_t deadline_ms)
+static int submit_close(struct session *session,
+                        uint32_t index,
+                        int64_t deadline_ms)
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -698,7 +698,7 @@ int session_close(struct session *session)
 
         if (session->shards[i].number == session->number) {
             rc = clock_mono_ms() < deadline_ms
-                     ? say_goodbye(session, (uint32_t)i, deadline_ms)
+                     ? submit_close(session, (uint32_t)i, deadline_ms)
                      : -ETIMEDOUT;
         }
         first_rc = first_rc != 0 ? first_rc : rc;

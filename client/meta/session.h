@@ -5,7 +5,7 @@
  * shard before the first call to it, including reads. Ops are numbered
  * separately for each shard, from 1, which is the attach op.
  *
- * A background thread (the *keeper*) sends heartbeats to the attached shards,
+ * A background worker sends heartbeats to the attached shards,
  * learns which inodes have lost their last name, reports which of them are open
  * here, and prefetches inode numbers. When any shard has expired the session, a
  * new one is opened for all shards. The mount continues, and keeps its unlinked
@@ -30,7 +30,7 @@ struct session_config {
                                  sets its attach callback */
     const char *host;         /* for display; copied */
     /* Whether an inode that has lost its last name is in use here. If not, it
-     * must not be opened again. Called frequently by the keeper. */
+     * must not be opened again. Called frequently by the worker. */
     bool (*is_open)(void *context, uint64_t ino);
     /* Whether the victim of a deferred unlink is still in use when the op is
      * sent. Must not call the session. May be NULL. */
@@ -73,14 +73,14 @@ struct session_config {
     const uint32_t *ops_max;
 };
 
-/* Register the mount and start the keeper.
+/* Register the mount and start the worker.
  * Errors: those of meta_client_submit(), -EAGAIN no thread; with the reason in
  * `msg` */
 MUST_CHECK int session_open(const struct session_config *config,
                             struct session **ret_session,
                             struct errmsg *msg);
 
-/* Close the session at the shards, stop the keeper and free the session. No
+/* Close the session at the shards, stop the worker and free the session. No
  * meta_client call may be in progress. Returns the first error from closing;
  * the shards then expire the session. NULL is allowed. */
 int session_close(struct session *session);

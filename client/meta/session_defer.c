@@ -68,9 +68,9 @@ static void end_sending_locked(struct session *session,
 
 /* Complete the first op of the queue, which has its reply or will never get
  * one. */
-static void settle_first(struct session *session,
-                         struct session_shard *shard,
-                         int rc)
+static void complete_first(struct session *session,
+                           struct session_shard *shard,
+                           int rc)
 {
     struct deferred *first = TAILQ_FIRST(&shard->queue);
 
@@ -292,8 +292,8 @@ static void take_reply(struct session *session,
             first->result->op = answer;
             is_taken = true;
         }
-        settle_first(session, shard,
-                     is_no_loss(first, answer) ? 0 : -answer->error);
+        complete_first(session, shard,
+                       is_no_loss(first, answer) ? 0 : -answer->error);
     }
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);
@@ -365,7 +365,7 @@ static int send_one(struct session *session,
     int rc = send_front(session, index, 1, deadline_ms, ret_done);
 
     if (is_refusal(rc)) {
-        settle_first(session, &session->shards[index], rc);
+        complete_first(session, &session->shards[index], rc);
         *ret_done = 1;
         rc = 0;
     }

@@ -29,10 +29,10 @@ struct session_shard {
     struct ino_range numbers;
     struct ino_range spare; /* used after `numbers` */
     bool is_refilling;      /* a thread is fetching a range */
-    bool wants_refill;      /* the keeper should fetch a range */
+    bool wants_refill;      /* the worker should fetch a range */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
-    int64_t next_beat_ms;   /* when the keeper next serves this shard */
+    int64_t next_beat_ms;   /* when the worker next serves this shard */
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */

@@ -44,7 +44,7 @@ static void forget_closed(const struct session *session,
 /* Process the inodes that have lost their last name. Those that are not open
  * here must not be opened again without the shard. Out of memory, the rest stay
  * unacknowledged, and the shard reports them again. */
-static void look_at_orphans(const struct session *session,
+static void process_orphans(const struct session *session,
                             struct session_shard *shard,
                             const Gabion__HeartbeatReply *reply)
 {
@@ -65,7 +65,9 @@ static void look_at_orphans(const struct session *session,
 
 /* -------------------------------------------------------------- heartbeats */
 
-static void log_silence(struct session_shard *shard, uint32_t index, int rc)
+static void log_reachability(struct session_shard *shard,
+                             uint32_t index,
+                             int rc)
 {
     bool is_silent = rc != 0 && rc != -ESTALE;
 
@@ -145,10 +147,10 @@ void session_beat(struct session *session,
         struct session_shard *shard = &session->shards[shards[i]];
 
         rcs[i] = beats[i].rc;
-        log_silence(shard, shards[i], rcs[i]);
+        log_reachability(shard, shards[i], rcs[i]);
         set_next_beat(session, shard, &beats[i], sent_ms);
         if (rcs[i] == 0) {
-            look_at_orphans(session, shard, beats[i].reply);
+            process_orphans(session, shard, beats[i].reply);
             gabion__heartbeat_reply__free_unpacked(beats[i].reply, NULL);
         }
     }
@@ -168,7 +170,7 @@ int64_t session_overdue_ms_locked(const struct session_shard *shard)
 /* ------------------------------------------------------------------ keeping */
 
 /* The work that is due. */
-struct chores {
+struct work {
     uint64_t number;            /* of the session */
     uint32_t beats[SHARDS_MAX]; /* shards that are due a heartbeat */
     size_t n_beats;
@@ -176,15 +178,15 @@ struct chores {
     uint32_t refill; /* a shard to fetch numbers from; n_shards: none */
 };
 
-static void find_chores_locked(struct session *session, struct chores *chores)
+static void find_work_locked(struct session *session, struct work *work)
 {
     int64_t now_ms = clock_mono_ms();
     uint32_t n = (uint32_t)session->n_shards;
 
-    chores->number = session->number;
-    chores->n_beats = 0;
-    chores->attach = n;
-    chores->refill = n;
+    work->number = session->number;
+    work->n_beats = 0;
+    work->attach = n;
+    work->refill = n;
     for (uint32_t i = 0; i < n; i++) {
         const struct session_shard *shard = &session->shards[i];
 
@@ -193,29 +195,29 @@ static void find_chores_locked(struct session *session, struct chores *chores)
         }
         if (shard->number == session->number && shard->wants_refill &&
             !shard->is_refilling) {
-            chores->refill = i;
+            work->refill = i;
         }
         if (shard->next_beat_ms > now_ms) {
             continue;
         }
         if (shard->number == session->number) {
-            chores->beats[chores->n_beats++] = i;
+            work->beats[work->n_beats++] = i;
         } else {
-            chores->attach = i;
+            work->attach = i;
         }
     }
 }
 
-static void beat(struct session *session, const struct chores *chores)
+static void beat(struct session *session, const struct work *work)
 {
     int rcs[SHARDS_MAX];
     bool is_lost = false;
 
-    session_beat(session, chores->number, chores->beats, chores->n_beats, rcs);
-    for (size_t i = 0; i < chores->n_beats; i++) {
+    session_beat(session, work->number, work->beats, work->n_beats, rcs);
+    for (size_t i = 0; i < work->n_beats; i++) {
         is_lost = is_lost || rcs[i] == -ESTALE;
     }
-    if (is_lost && session_renew(session, chores->number) != 0) {
+    if (is_lost && session_renew(session, work->number) != 0) {
         log_debug("cannot open a new session, retrying");
     }
 }
@@ -245,11 +247,10 @@ static void attach_again(struct session *session, uint32_t index)
     }
 }
 
-static bool has_chores(const struct session *session,
-                       const struct chores *chores)
+static bool has_work(const struct session *session, const struct work *work)
 {
-    return chores->n_beats > 0 || chores->attach < session->n_shards ||
-           chores->refill < session->n_shards;
+    return work->n_beats > 0 || work->attach < session->n_shards ||
+           work->refill < session->n_shards;
 }
 
 /* The time until the next heartbeat is due, at most BEAT_MS. */
@@ -268,29 +269,29 @@ static int64_t idle_ms_locked(const struct session *session)
     return until_ms > now_ms ? until_ms - now_ms : 0;
 }
 
-static void do_chores(struct session *session, const struct chores *chores)
+static void do_work(struct session *session, const struct work *work)
 {
-    if (chores->n_beats > 0) {
-        beat(session, chores);
+    if (work->n_beats > 0) {
+        beat(session, work);
     }
-    if (chores->attach < session->n_shards) {
-        attach_again(session, chores->attach);
+    if (work->attach < session->n_shards) {
+        attach_again(session, work->attach);
     }
-    if (chores->refill < session->n_shards) {
-        refill(session, chores->refill);
+    if (work->refill < session->n_shards) {
+        refill(session, work->refill);
     }
 }
 
 int64_t session_keeper_step(void *context)
 {
     struct session *session = context;
-    struct chores chores;
+    struct work work;
     int64_t delay_ms;
 
     (void)pthread_mutex_lock(&session->lock);
-    find_chores_locked(session, &chores);
-    delay_ms = has_chores(session, &chores) ? 0 : idle_ms_locked(session);
+    find_work_locked(session, &work);
+    delay_ms = has_work(session, &work) ? 0 : idle_ms_locked(session);
     (void)pthread_mutex_unlock(&session->lock);
-    do_chores(session, &chores);
+    do_work(session, &work);
     return delay_ms;
 }

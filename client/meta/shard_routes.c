@@ -10,7 +10,7 @@
 #include "proto/validate.h"
 
 /* How long a node that has failed is skipped as a leader. */
-#define SHUN_MS 1000
+#define SKIP_MS 1000
 
 /* A node that has replicas. */
 struct node {
@@ -160,7 +160,7 @@ void shard_routes_free(struct shard_routes *routes)
 }
 
 /* Carry the cached state over to the new table, where it still applies. */
-static void keep_beliefs(struct table *old, struct table *new, size_t n_shards)
+static void keep_leaders(struct table *old, struct table *new, size_t n_shards)
 {
     for (size_t i = 0; i < new->n_nodes; i++) {
         const struct node *node = find_node(old, new->nodes[i].id);
@@ -202,7 +202,7 @@ int shard_routes_set_map(struct shard_routes *routes,
     }
     (void)pthread_mutex_lock(&routes->lock);
     old = routes->table;
-    keep_beliefs(&old, &table, routes->n_shards);
+    keep_leaders(&old, &table, routes->n_shards);
     routes->table = table;
     (void)pthread_mutex_unlock(&routes->lock);
     clear_table(&old);
@@ -229,9 +229,9 @@ static struct node *replica(const struct table *table,
 }
 
 /* Whether the node has failed recently and not replied since. */
-static bool is_shunned(const struct node *node, int64_t now_ms)
+static bool has_just_failed(const struct node *node, int64_t now_ms)
 {
-    return node->is_failing && now_ms - node->failed_ms < SHUN_MS;
+    return node->is_failing && now_ms - node->failed_ms < SKIP_MS;
 }
 
 /* Index of the replica on that node; n_replicas if there is none. */
@@ -257,7 +257,7 @@ static size_t next_replica(const struct table *table,
     for (size_t i = 1; i < route->n_replicas; i++) {
         size_t at = (index + i) % route->n_replicas;
 
-        if (!is_shunned(replica(table, route, at), now_ms)) {
+        if (!has_just_failed(replica(table, route, at), now_ms)) {
             return at;
         }
     }
@@ -274,14 +274,14 @@ static void believe(struct route *route, size_t leader, enum reason reason)
 }
 
 /* Move on from a node that has failed recently, if another is available. */
-static void avoid_shunned(const struct table *table,
-                          struct route *route,
-                          int64_t now_ms)
+static void skip_failed(const struct table *table,
+                        struct route *route,
+                        int64_t now_ms)
 {
     size_t next = next_replica(table, route, route->leader, now_ms);
 
-    if (is_shunned(replica(table, route, route->leader), now_ms) &&
-        !is_shunned(replica(table, route, next), now_ms)) {
+    if (has_just_failed(replica(table, route, route->leader), now_ms) &&
+        !has_just_failed(replica(table, route, next), now_ms)) {
         believe(route, next, REASON_GUESS);
     }
 }
@@ -298,7 +298,7 @@ void shard_routes_pick(struct shard_routes *routes,
     assert(shard < routes->n_shards);
     (void)pthread_mutex_lock(&routes->lock);
     route = &table->routes[shard];
-    avoid_shunned(table, route, now_ms);
+    skip_failed(table, route, now_ms);
     node = replica(table, route, route->leader);
     *ret_target = (struct shard_target){ .shard = shard,
                                          .node = node->id,
@@ -355,7 +355,7 @@ static bool follow_locked(struct table *table,
         return route->reason != REASON_GUESS; /* somebody was quicker */
     }
     if (named < route->n_replicas && named != refused &&
-        !is_shunned(replica(table, route, named), now_ms)) {
+        !has_just_failed(replica(table, route, named), now_ms)) {
         believe(route, named, REASON_TOLD);
         return true;
     }
