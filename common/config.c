@@ -1,6 +1,5 @@
 #include "common/config.h"
 
-#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -425,26 +424,4 @@ int config_parse_bool(const char *text, bool *ret_value)
         }
     }
     return -EINVAL;
-}
-
-/* ------------------------------------------------------------ command line */
-
-const char *config_option_value(int argc,
-                                char *const *argv,
-                                int *i,
-                                const char *name)
-{
-    size_t length = strlen(name);
-
-    assert(argv[*i] != NULL);
-    if (strncmp(argv[*i], name, length) != 0) {
-        return NULL;
-    }
-    if (argv[*i][length] == '=') {
-        return argv[*i] + length + 1;
-    }
-    if (argv[*i][length] != '\0') {
-        return NULL;
-    }
-    return *i + 1 < argc ? argv[++*i] : "";
 }

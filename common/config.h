@@ -34,14 +34,6 @@ MUST_CHECK int config_read(const char *path,
                            void *target,
                            struct errmsg *msg);
 
-/* The value of option `name` at `argv[*i]` of a command line, given as "NAME
- * VALUE" or "NAME=VALUE"; NULL when it is another option. `*i` moves to its
- * last word. A missing value is "". */
-const char *config_option_value(int argc,
-                                char *const *argv,
-                                int *i,
-                                const char *name);
-
 /* Parse a size such as "256M", "1.5G", "4096" (powers of 1024, suffix K M G T,
  * optionally followed by "iB" or "B"). Errors: -EINVAL, -ERANGE. */
 MUST_CHECK int config_parse_size(const char *text, uint64_t *ret_bytes);

@@ -35,7 +35,7 @@ struct block_client {
     struct block_io io;         /* first: the vtable leads back here */
     struct rpc_client *rpc;     /* borrowed */
     uint64_t cluster;           /* its id */
-    bool is_keeper;             /* no program waits for what it does */
+    bool is_keeper;             /* no application waits for its transfers */
     pthread_key_t key;          /* the thread's block_queue */
     pthread_mutex_t lock;       /* guards what follows, and the queues' links */
     struct cluster_map *map;    /* counted */

@@ -21,7 +21,7 @@ MUST_CHECK int block_client_new(struct rpc_client *rpc,
 MUST_CHECK int block_client_set_map(struct block_client *client,
                                     struct cluster_map *map);
 
-/* Mark the client's transfers as a node's background work ("keeper"). No
+/* Mark the client's transfers as a node's background work. No
  * application waits for them, and other work does not yield to them. Call this
  * before the first transfer. */
 void block_client_set_keeper(struct block_client *client);

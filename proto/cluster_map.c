@@ -514,11 +514,6 @@ bool cluster_map_is_within(const struct cluster_map *map,
     return realm == top;
 }
 
-bool cluster_node_is_usable(const struct cluster_node *node)
-{
-    return node->incarnation != 0 && !node->is_dead && !node->is_draining;
-}
-
 uint32_t cluster_map_count_homes(const Gabion__ClusterMap *message)
 {
     return message->homes != 0 ? message->homes

@@ -79,8 +79,8 @@ struct cluster_map {
     uint64_t version;
     uint32_t feature_level;     /* common/feature.h */
     struct objio_policy policy; /* default policy of files */
-    /* The first n_homes nodes of a partition's list are its assigned nodes
-     * ("homes"). This is the block count of the widest policy in use. */
+    /* The first n_homes nodes of a partition's list are its assigned nodes.
+     * This is the block count of the widest policy in use. */
     uint32_t n_homes;
     struct cluster_node *nodes; /* owned, ascending ids */
     size_t n_nodes;
@@ -156,9 +156,6 @@ uint64_t cluster_shard_replica_on(const struct cluster_shard *shard,
 
 /* How many replicas of metadata shards the map gives to the node. */
 size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node);
-
-/* Whether a node may be given new blocks and replicas. */
-bool cluster_node_is_usable(const struct cluster_node *node);
 
 /* The client with this id, or NULL: it may have been added a moment ago.
  * Borrowed from the map. */

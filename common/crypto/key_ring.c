@@ -96,7 +96,7 @@ static bool look_up(struct key_ring *ring,
     return entry != NULL;
 }
 
-/* Two threads may add the same one: it does no harm. */
+/* Two threads may add the same key, which is harmless. */
 static int add(struct key_ring *ring,
                uint32_t realm,
                uint32_t number,
@@ -115,10 +115,10 @@ static int add(struct key_ring *ring,
     return 0;
 }
 
-int key_ring_get_realm(struct key_ring *ring,
-                       uint32_t realm,
-                       uint32_t number,
-                       struct cipher_key *ret_key)
+static int get_realm_key(struct key_ring *ring,
+                         uint32_t realm,
+                         uint32_t number,
+                         struct cipher_key *ret_key)
 {
     int rc;
 
@@ -137,8 +137,8 @@ int key_ring_get(struct key_ring *ring,
                  struct cipher_key *ret_key)
 {
     struct cipher_key realm;
-    int rc = key_ring_get_realm(ring, object_id_realm(id), object_id_key(id),
-                                &realm);
+    int rc =
+        get_realm_key(ring, object_id_realm(id), object_id_key(id), &realm);
 
     if (rc == 0) {
         rc = cipher_object_key(&realm, id, ret_key);

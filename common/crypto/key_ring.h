@@ -47,10 +47,3 @@ MUST_CHECK int key_ring_choose(struct key_ring *ring, struct object_id *id);
 MUST_CHECK int key_ring_get(struct key_ring *ring,
                             const struct object_id *id,
                             struct cipher_key *ret_key);
-
-/* Like key_ring_get(), but gets the key of `realm` for the cluster key
- * `number`. */
-MUST_CHECK int key_ring_get_realm(struct key_ring *ring,
-                                  uint32_t realm,
-                                  uint32_t number,
-                                  struct cipher_key *ret_key);

@@ -1,4 +1,4 @@
-/* Choosing the spare nodes that follow the assigned nodes ("homes") in the
+/* Choosing the spare nodes that follow the assigned nodes in the
  * lists of a placement; used to implement placement.h. Pure functions with
  * integer arithmetic only. */
 #pragma once

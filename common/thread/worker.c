@@ -96,18 +96,6 @@ bool worker_is_stopping(const struct worker *worker)
     return __atomic_load_n(&worker->is_stopping, __ATOMIC_ACQUIRE);
 }
 
-bool worker_sleep(struct worker *worker, int64_t ms)
-{
-    int64_t until_ms = deadline_after(ms > 0 ? ms : 0);
-
-    (void)pthread_mutex_lock(&worker->lock);
-    while (!worker->is_stopping &&
-           clock_cond_wait(&worker->changed, &worker->lock, until_ms)) {
-    }
-    (void)pthread_mutex_unlock(&worker->lock);
-    return !worker_is_stopping(worker);
-}
-
 bool worker_is_current(const struct worker *worker)
 {
     return pthread_equal(pthread_self(), worker->thread);

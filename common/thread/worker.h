@@ -46,8 +46,8 @@ MUST_CHECK int worker_start(struct worker *worker,
                             void *context,
                             int64_t pause_ms);
 
-/* Let no further step begin, and interrupt worker_sleep(), without waiting. Use
- * it before cancelling whatever a step blocks on, then call worker_stop(). */
+/* Let no further step begin, without waiting. Use it before cancelling whatever
+ * a step blocks on, then call worker_stop(). */
 void worker_request_stop(struct worker *worker);
 
 /* Stop the thread and wait for the running step to finish. Pending wake-ups are
@@ -61,10 +61,6 @@ void worker_wake(struct worker *worker);
 
 /* Whether a stop has been requested. Thread-safe. */
 bool worker_is_stopping(const struct worker *worker);
-
-/* Sleep for `ms` inside a step. Wake-ups do not end the sleep. Returns false,
- * early, if a stop is requested. */
-bool worker_sleep(struct worker *worker, int64_t ms);
 
 /* Whether the caller runs on the worker's thread. */
 bool worker_is_current(const struct worker *worker);

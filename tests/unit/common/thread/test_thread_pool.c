@@ -19,11 +19,11 @@ static struct thread_pool *pool;
 
 struct counted {
     struct pool_task task;
-    sem_t entered; /* posted by each run */
-    sem_t go;      /* awaited by each run, if `held` */
+    sem_t entered;     /* posted by each run */
+    sem_t go;          /* awaited by each run, if `held` */
+    unsigned n_runs;   /* atomic */
+    unsigned n_inside; /* atomic: runs at the moment */
     bool held;
-    unsigned n_runs;    /* atomic */
-    unsigned n_inside;  /* atomic: runs at the moment */
     bool has_met_other; /* atomic: two at once */
     unsigned posts;     /* of itself, still to come */
 };
@@ -205,7 +205,7 @@ END_TEST
 struct named_job {
     struct pool_job job;
     char name;
-    unsigned n_repeats; /* how often it submits itself again */
+    unsigned n_repeats; /* submits itself again so often, then records */
 };
 
 static char job_order[16];
@@ -217,10 +217,11 @@ static void record(struct pool_job *job)
 {
     struct named_job *named = CONTAINER_OF(job, struct named_job, job);
 
-    job_order[n_jobs_run++] = named->name;
     if (named->n_repeats > 0) {
         named->n_repeats--;
         thread_pool_submit(pool, job);
+    } else {
+        job_order[n_jobs_run++] = named->name;
     }
 }
 
@@ -287,13 +288,15 @@ END_TEST
 
 START_TEST(free_runs_the_jobs_that_jobs_submit)
 {
-    struct named_job job = { .job.run = record, .name = 'a', .n_repeats = 3 };
+    struct named_job job = { .job.run = record,
+                             .name = 'a',
+                             .n_repeats = 1000000 };
     struct pool_job blocker;
 
     block_threads(&blocker, 1);
     thread_pool_submit(pool, &job.job);
     drain(1);
-    ck_assert_str_eq(job_order, "aaaa");
+    ck_assert_str_eq(job_order, "a");
 }
 END_TEST
 
@@ -302,6 +305,7 @@ int main(void)
     Suite *suite = suite_create("thread_pool");
     TCase *tcase = tcase_create("thread_pool");
 
+    tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, a_task_waits_for_the_earliest_of_its_times);
     tcase_add_test(tcase, what_is_posted_while_it_waits_runs_once);

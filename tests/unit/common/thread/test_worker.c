@@ -7,15 +7,11 @@
 #include "common/thread/worker.h"
 #include "tests/run_suite.h"
 
-#define HOUR_MS 3600000
-
 struct probe {
     struct worker worker;
     sem_t entered;    /* posted by each step */
     sem_t go;         /* awaited by each step */
     int64_t delay_ms; /* returned by each step */
-    int64_t sleep_ms; /* slept by each step, if positive */
-    bool has_slept;   /* the result of worker_sleep() */
     bool was_current; /* the result of worker_is_current() */
     unsigned n_steps;
     char name[16];
@@ -35,10 +31,6 @@ static int64_t step(void *context)
     probe->was_current = worker_is_current(&probe->worker);
     (void)pthread_getname_np(pthread_self(), probe->name, sizeof probe->name);
     (void)sem_post(&probe->entered);
-    if (probe->sleep_ms > 0) {
-        probe->has_slept = worker_sleep(&probe->worker, probe->sleep_ms);
-        (void)sem_post(&probe->entered);
-    }
     wait_for(&probe->go);
     return probe->delay_ms;
 }
@@ -106,25 +98,6 @@ START_TEST(a_wake_up_overrides_the_timer_but_not_the_pause)
 }
 END_TEST
 
-START_TEST(only_a_stop_interrupts_a_sleep)
-{
-    struct probe brief = { .sleep_ms = 30 };
-    struct probe endless = { .sleep_ms = HOUR_MS, .has_slept = true };
-    int64_t before_ms = clock_mono_ms();
-
-    start(&brief, 0);
-    worker_wake(&brief.worker);
-    wait_for(&brief.entered);
-    ck_assert_int_ge(clock_mono_ms(), before_ms + 30);
-    stop(&brief);
-    ck_assert(brief.has_slept);
-
-    start(&endless, 0);
-    stop(&endless);
-    ck_assert(!endless.has_slept);
-}
-END_TEST
-
 START_TEST(a_worker_that_is_not_running_can_be_woken_and_stopped)
 {
     struct worker unused = { 0 };
@@ -153,7 +126,6 @@ int main(void)
     tcase_add_test(tcase, a_wake_up_during_a_step_causes_another_step);
     tcase_add_test(tcase, the_timer_causes_a_step_after_its_delay);
     tcase_add_test(tcase, a_wake_up_overrides_the_timer_but_not_the_pause);
-    tcase_add_test(tcase, only_a_stop_interrupts_a_sleep);
     tcase_add_test(tcase,
                    a_worker_that_is_not_running_can_be_woken_and_stopped);
     suite_add_tcase(suite, tcase);
