@@ -264,6 +264,7 @@ START_TEST(invalid_names_and_types_are_refused)
     FAILS(fs_create(&a, dir, "f", 0644, O_RDWR, &created), EEXIST);
     FAILS(fs_create(&b, dir, "f", 0644, O_RDWR, &created), EEXIST);
     FAILS(fs_open(&a, dir, O_RDONLY, &file), EISDIR);
+    FAILS(fs_open(&a, dir, O_WRONLY, &file), EISDIR);
     FAILS(fs_opendir(a.client, ino, &listing), ENOTDIR);
 }
 END_TEST
