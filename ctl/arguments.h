@@ -40,45 +40,49 @@ enum command {
     COMMAND_BACKUP,
 };
 
+/* Strings are borrowed from argv or the environment unless marked as owned, and
+ * are NULL if they were not given. */
 struct arguments {
     enum command command;
+    enum command about; /* help: the topic; COMMAND_HELP: all commands */
+
     /* Node addresses; the array and its strings are owned. For cluster create:
      * the new cluster's nodes. For node join: the nodes to contact. */
     char **seeds;
     size_t n_seeds;
-    bool json;             /* print JSON */
-    enum command about;    /* help: the topic; COMMAND_HELP: all commands */
-    bool verbose;          /* status: list all shards */
-    bool metadata;         /* fsck: check only the metadata */
-    bool quick;            /* fsck: check only that blocks exist */
-    bool allow_deletion;   /* scrub: end mass-deletion alarms */
-    bool now;              /* scrub, repair: start a pass now */
-    bool once;             /* top: print a single time */
-    char *address;         /* owned: node add */
-    uint32_t node;         /* other node commands; 0: not given */
-    bool cancel;           /* node drain: cancel the drain */
-    const char *identity;  /* borrowed: a file; NULL: none; see main.c */
-    const char *authority; /* borrowed: a file; identity, client add, node token
-                            */
-    const char *token;     /* borrowed: node join */
-    uint32_t valid_s;      /* node token */
-    const char *client;    /* borrowed, validated: client commands */
-    struct role role;      /* identity */
-    char *subtree;         /* owned: client add; like "/home/ann"; NULL: all */
-    bool read_only;        /* client add */
-    uint32_t squash;       /* client add: as in cluster.proto */
-    bool has_owner;        /* client add: uid and gid were given */
-    uint32_t uid, gid;
-    bool sets_ops, sets_bytes; /* client limit: ops, bytes were given */
-    uint32_t ops;
-    uint64_t bytes;
-    /* Borrowed. policy: the file or directory. backup, identity, client add,
-     * cluster create: the path to create. node join: the target directory. */
+    /* policy: the file or directory. backup, identity, client add, cluster
+     * create: the path to create. node join: the target directory. */
     const char *path;
-    const char *policy; /* policy: borrowed, validated; NULL: show it */
-    bool below;         /* policy: apply recursively */
-    uint32_t zone;      /* node add */
-    uint32_t weight;    /* node add, node weight */
+    const char *identity;  /* path of the identity file */
+    const char *authority; /* path of authority.pem */
+    const char *token;     /* node join */
+    const char *client;    /* client commands; validated */
+    const char *policy;    /* policy; validated; NULL: show it */
+    char *address;         /* owned: node add */
+    char *subtree;         /* owned: client add; like "/home/ann" */
+    struct role role;      /* identity */
+
+    uint64_t bytes;    /* client limit */
+    uint32_t ops;      /* client limit */
+    uint32_t squash;   /* client add: as in cluster.proto */
+    uint32_t uid, gid; /* client add */
+    uint32_t node;     /* node commands other than add and join */
+    uint32_t zone;     /* node add */
+    uint32_t weight;   /* node add, node weight */
+    uint32_t valid_s;  /* node token */
+
+    bool json;                 /* print JSON */
+    bool verbose;              /* status: list all shards */
+    bool metadata;             /* fsck: check only the metadata */
+    bool quick;                /* fsck: check only that blocks exist */
+    bool allow_deletion;       /* scrub: end mass-deletion alarms */
+    bool now;                  /* scrub, repair: start a pass now */
+    bool once;                 /* top: print a single time */
+    bool cancel;               /* node drain: cancel the drain */
+    bool below;                /* policy: apply recursively */
+    bool read_only;            /* client add */
+    bool has_owner;            /* client add: uid and gid were given */
+    bool sets_ops, sets_bytes; /* client limit: ops, bytes were given */
 };
 
 /* Parse the command line. `*ret_arguments` is always set, and the caller
