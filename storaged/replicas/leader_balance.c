@@ -247,7 +247,8 @@ static bool has_room(const struct rooms *rooms,
     return room != META_ROOM_UNKNOWN && room >= move->room;
 }
 
-/* How many of the nodes have room, and of how many it is not known. */
+/* Count the candidates that have enough space, and those whose space is
+ * unknown. */
 static size_t count_rooms(const struct rooms *rooms,
                           const struct move *move,
                           size_t *ret_n_unknown)
@@ -262,7 +263,8 @@ static size_t count_rooms(const struct rooms *rooms,
     return n;
 }
 
-/* Hand over to the first node that has room and keeps up, if there is one. */
+/* Transfer leadership to the first candidate that has space and is up to date.
+ */
 static void try_nodes(struct leader_balance *balance,
                       const struct move *move,
                       const struct rooms *rooms)
