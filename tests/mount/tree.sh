@@ -52,7 +52,8 @@ PY
 fingerprint "$src" >"$work/want"
 
 echo "rsync"
-rsync -aHAX --sparse "$src/" "$mnt/rsync/"
+# By default rsync does not set a time that is right to the second.
+rsync -aHAX --sparse --modify-window=-1 "$src/" "$mnt/rsync/"
 [ -z "$(rsync -aHAXn --itemize-changes "$src/" "$mnt/rsync/")" ] || fail "rsync finds differences"
 [ $(($(stat -c '%b*512' "$mnt/rsync/odd/sparse"))) -lt 1000000 ] || fail "the sparse file is not sparse"
 echo "cp"
