@@ -50,7 +50,7 @@ static void alive(void *context, int64_t until_ms)
 {
     struct client *client = context;
 
-    inode_table_trust(client->inodes, until_ms);
+    inode_table_extend_ownership(client->inodes, until_ms);
 }
 
 /* session_config.lost */
@@ -59,12 +59,12 @@ static void lost(void *context, uint64_t number)
     struct client *client = context;
 
     (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
-    session_mark_set(client->mark, number);
-    share_keeper_lose(client->renewer);
-    leases_lost(client->leases);
+    session_marker_set(client->mark, number);
+    lease_renewer_session_lost(client->renewer);
+    leases_session_lost(client->leases);
     if (client->locks != NULL) {
-        file_store_lose(client->files);
-        file_locks_lose(client->locks);
+        file_store_session_lost(client->files);
+        file_locks_session_lost(client->locks);
     }
 }
 
@@ -76,15 +76,15 @@ static void attached(void *context,
 {
     struct client *client = context;
 
-    share_keeper_attach(client->renewer, shard, number, since_ms);
+    lease_renewer_attach(client->renewer, shard, number, since_ms);
 }
 
 /* session_config.unanswered */
-static void unanswered(void *context, uint32_t shard)
+static void abandoned(void *context, uint32_t shard)
 {
     struct client *client = context;
 
-    share_keeper_doubt(client->renewer, shard);
+    lease_renewer_op_abandoned(client->renewer, shard);
 }
 
 /* session_config.is_fenced */
@@ -96,12 +96,12 @@ static bool is_fenced(void *context, const Gabion__Op *op)
 }
 
 /* session_config.settle */
-static int settle(void *context, uint64_t ino)
+static int flush_deferred(void *context, uint64_t ino)
 {
     struct client *client = context;
 
-    return ino != 0 ? leases_settle_inode(client->leases, ino)
-                    : leases_settle(client->leases);
+    return ino != 0 ? leases_flush_inode(client->leases, ino)
+                    : leases_flush(client->leases);
 }
 
 /* session_config.refused */
@@ -109,7 +109,7 @@ static void refused(void *context, const Gabion__Op *op, int rc)
 {
     struct client *client = context;
 
-    leases_refused(client->leases, op, rc);
+    leases_op_rejected(client->leases, op, rc);
 }
 
 /* session_config.arrived */
@@ -117,7 +117,7 @@ static void arrived(void *context, const uint64_t *inos, size_t n)
 {
     struct client *client = context;
 
-    inode_arrived(client->inodes, inos, n);
+    inode_deferred_done(client->inodes, inos, n);
 }
 
 static int find_cluster(struct client *client, struct errmsg *msg)
@@ -143,7 +143,7 @@ static void find_newest(void *context)
 {
     struct client *client = context;
 
-    map_watch_confirm(client->watch);
+    map_watch_sync(client->watch);
 }
 
 static int open_metadata(struct client *client)
@@ -159,7 +159,7 @@ static int open_metadata(struct client *client)
     int rc = meta_client_new(&config, &client->meta);
 
     if (rc == 0) {
-        rc = share_keeper_new(client->meta, client->inodes, &client->renewer);
+        rc = lease_renewer_new(client->meta, client->inodes, &client->renewer);
     }
     if (rc == 0) {
         rc = statfs_cache_new(client->rpc, client->map, client->meta,
@@ -209,10 +209,10 @@ static int open_data(struct client *client)
 
 static void apply_limits(struct client *client, const struct cluster_map *map)
 {
-    struct cluster_limits limits = confines_limits(&client->config, map);
+    struct cluster_limits limits = restrictions_limits(&client->config, map);
 
     __atomic_store_n(&client->ops_max, limits.ops, __ATOMIC_RELAXED);
-    objio_set_patient(client->objio, limits.ops != 0 || limits.bytes != 0);
+    objio_set_throttled(client->objio, limits.ops != 0 || limits.bytes != 0);
 }
 
 /* The shards come first, because they validate the map. The placement comes
@@ -246,11 +246,11 @@ static int register_mount(struct client *client, struct errmsg *msg)
         .is_referenced = is_referenced,
         .refused = refused,
         .arrived = arrived,
-        .settle = settle,
+        .flush_deferred = flush_deferred,
         .alive = alive,
         .lost = lost,
         .attached = attached,
-        .unanswered = unanswered,
+        .abandoned = abandoned,
         .is_fenced = is_fenced,
         .context = client,
         .ops_max = &client->ops_max,
@@ -264,8 +264,8 @@ static int register_mount(struct client *client, struct errmsg *msg)
  * this one crashes. */
 static void mark_session(struct client *client)
 {
-    int rc = session_mark_new(client->meta, client->map->id,
-                              session_number(client->session), &client->mark);
+    int rc = session_marker_new(client->meta, client->map->id,
+                                session_number(client->session), &client->mark);
 
     if (rc != 0) {
         log_info("cannot record the session: if this mount is killed, its "
@@ -308,11 +308,11 @@ static int make_tables(struct client *client)
                              cache_size / CACHE_PER_IDLE_FILE, &client->inodes);
     }
     if (rc == 0) {
-        rc = dir_ahead_new(client->inodes, cache_size / LISTINGS_PART,
+        rc = dir_cache_new(client->inodes, cache_size / LISTINGS_PART,
                            &client->listings);
     }
     if (rc == 0) {
-        rc = layout_ahead_new(client->inodes, client->listings,
+        rc = layout_cache_new(client->inodes, client->listings,
                               &client->layouts);
     }
     return rc;
@@ -321,7 +321,8 @@ static int make_tables(struct client *client)
 static int find_root(struct client *client, struct errmsg *msg)
 {
     struct restrictions restrictions;
-    int rc = confines_find(&client->config, client->map, &restrictions, msg);
+    int rc =
+        restrictions_find(&client->config, client->map, &restrictions, msg);
     char *path = rc == 0 ? strdup(restrictions.rest) : NULL;
     char *rest = path;
     uint64_t ino = restrictions.ino;
@@ -392,7 +393,7 @@ static int open_leases(struct client *client)
 static int open_read_times(struct client *client)
 {
     const struct client_config *settings = &client->config;
-    const struct read_times_config config = {
+    const struct atime_writer_config config = {
         .meta = client->meta,
         .session = client->session,
         .inodes = client->inodes,
@@ -402,7 +403,7 @@ static int open_read_times(struct client *client)
 
     return !settings->read_only && !client->is_read_only &&
                    settings->atime != ATIME_NONE
-               ? read_times_new(&config, &client->atimes)
+               ? atime_writer_new(&config, &client->atimes)
                : 0;
 }
 
@@ -521,7 +522,7 @@ static void describe_unsaved(size_t n_names,
 
 int fs_syncfs(struct client *client, struct errmsg *msg)
 {
-    uint64_t error_seq = leases_losses_told(client->leases);
+    uint64_t error_seq = leases_error_seq(client->leases);
     uint64_t n_bytes = 0;
     int names_rc = leases_sync(client->leases, &error_seq);
     size_t n_names = names_rc != 0 ? session_n_deferred(client->session) : 0;
@@ -566,14 +567,14 @@ int fs_disconnect(struct client *client)
         meta_client_stop_retrying(client->meta);
     }
     inode_pages_join(client->inodes);
-    read_times_free(client->atimes);
+    atime_writer_free(client->atimes);
     close_rc = session_close(client->session);
     if (close_rc != 0) {
         log_warn("cannot close the session; it will time out error=%s",
                  err_text(close_rc));
     }
-    share_keeper_free(client->renewer);
-    session_mark_free(client->mark, close_rc == 0);
+    lease_renewer_free(client->renewer);
+    session_marker_free(client->mark, close_rc == 0);
     if (rc != 0) {
         return rc;
     }
@@ -592,8 +593,8 @@ int fs_disconnect(struct client *client)
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
     name_hints_free(client->hints);
-    layout_ahead_free(client->layouts);
-    dir_ahead_free(client->listings);
+    layout_cache_free(client->layouts);
+    dir_cache_free(client->listings);
     free(client);
     return 0;
 }

@@ -40,28 +40,28 @@ struct client {
     struct meta_client *meta;
     struct map_watch *watch;
     struct session *session;
-    struct session_mark *mark; /* NULL: no directory is available for it */
+    struct session_marker *mark; /* NULL: no directory is available for it */
     struct block_client *blocks;
     struct objio *objio;
     struct file_meta_rpc file_meta;
     struct file_store *files;
     struct inode_table *inodes;
     struct name_hints *hints;
-    struct dir_ahead *listings;
-    struct layout_ahead *layouts;
-    struct share_keeper *renewer;
+    struct dir_cache *listings;
+    struct layout_cache *layouts;
+    struct lease_renewer *renewer;
     struct statfs_cache *statfs;
     struct mount_keys *keys;
     struct policies *policies;
     struct file_locks *locks;
     struct fs_appends *appends;
-    struct read_times *atimes; /* NULL: access times are not updated */
-    struct leases *leases;     /* NULL unless the `leases` option is on */
-    uint64_t root;             /* inode number of the mounted directory */
-    struct inode *root_inode;  /* counted: `root` is never looked up */
-    unsigned root_depth;       /* depth of `root` in the filesystem */
-    bool is_read_only;         /* the cluster grants read-only access */
-    bool is_squashed;          /* root squash: see proto/root_only.h */
+    struct atime_writer *atimes; /* NULL: access times are not updated */
+    struct leases *leases;       /* NULL unless the `leases` option is on */
+    uint64_t root;               /* inode number of the mounted directory */
+    struct inode *root_inode;    /* counted: `root` is never looked up */
+    unsigned root_depth;         /* depth of `root` in the filesystem */
+    bool is_read_only;           /* the cluster grants read-only access */
+    bool is_squashed;            /* root squash: see proto/root_only.h */
     uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
                          second; 0: unlimited */
     uint64_t n_lost;  /* atomic: number of sessions that have expired */

@@ -79,7 +79,7 @@ struct waiter {
     pthread_cond_t finished;
     bool is_finished;
     int rc;
-    struct file_lock_view *view; /* borrowed */
+    struct file_lock_grant *view; /* borrowed */
 };
 
 static bool is_wait_cancelled(struct file_lock_wait *wait)
@@ -90,7 +90,7 @@ static bool is_wait_cancelled(struct file_lock_wait *wait)
 
 static void wait_done(struct file_lock_wait *wait,
                       int rc,
-                      const struct file_lock_view *view)
+                      const struct file_lock_grant *view)
 {
     struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
 
@@ -107,11 +107,11 @@ static void wait_done(struct file_lock_wait *wait,
 
 static int wait_for_lock(const struct fs_caller *caller,
                          struct append_lock *lock,
-                         struct file_lock_view *ret_view)
+                         struct file_lock_grant *ret_view)
 {
     struct waiter waiter = { .wait = { .lock = lock->lock,
                                        .holder = &lock->holder,
-                                       .is_given_up = is_wait_cancelled,
+                                       .is_cancelled = is_wait_cancelled,
                                        .done = wait_done },
                              .caller = caller,
                              .mutex = PTHREAD_MUTEX_INITIALIZER,
@@ -131,7 +131,7 @@ static int wait_for_lock(const struct fs_caller *caller,
  * are committed first, because the commit also returns the attributes. */
 static int find_end(struct client *client,
                     const struct append_lock *lock,
-                    const struct file_lock_view *view)
+                    const struct file_lock_grant *view)
 {
     Gabion__Attr unused;
     int rc;
@@ -174,7 +174,7 @@ static int new_lock(struct inode *inode, struct append_lock **ret_lock)
 static int acquire(const struct fs_caller *caller, struct append_lock *lock)
 {
     struct client *client = caller->client;
-    struct file_lock_view view = { .attr.ino = 0 };
+    struct file_lock_grant view = { .attr.ino = 0 };
     int rc = file_locks_set(client->locks, &lock->lock, &lock->holder, &view);
 
     if (rc == -EBUSY) {
@@ -184,7 +184,8 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
 }
 
 /* Unless the lock is leased, the data is committed first, for the next holder.
- * `commit` is file_flush(), or file_show() if no caller gets the error. */
+ * `commit` is file_flush(), or file_flush_keep_errors() if no caller gets the
+ * error. */
 static int release(struct client *client,
                    struct append_lock *lock,
                    int (*commit)(struct file *file))
@@ -192,7 +193,7 @@ static int release(struct client *client,
     int rc;
 
     lock->lock.type = FILE_LOCK_NONE;
-    rc = file_locks_set_own(client->locks, &lock->lock, &lock->holder);
+    rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder);
     if (rc == -EREMOTE) {
         rc = commit(lock->file);
     }
@@ -233,13 +234,13 @@ static int ensure_lock(const struct fs_caller *caller,
         if (!is_lost(*lock)) {
             return rc;
         }
-        (void)release(client, *lock, file_show);
+        (void)release(client, *lock, file_flush_keep_errors);
         *lock = NULL;
     }
 }
 
 /* Only a lock that expires during the write fences the file. Earlier appends
- * are treated like any other pending data: see file_store_lose(). */
+ * are treated like any other pending data: see file_store_session_lost(). */
 static int write_under_lock(struct append_lock *lock,
                             const void *data,
                             size_t size)
@@ -329,7 +330,7 @@ static bool expire(struct fs_appends *appends, bool all)
     (void)pthread_mutex_unlock(&appends->mutex);
     for (lock = LIST_FIRST(&expired); lock != NULL; lock = next) {
         next = LIST_NEXT(lock, link);
-        (void)release(appends->client, lock, file_show);
+        (void)release(appends->client, lock, file_flush_keep_errors);
     }
     return has_more;
 }
@@ -360,7 +361,7 @@ void fs_append_release(const struct fs_file *handle)
         take_retained(handle->client->appends, handle->inode, handle);
 
     if (lock != NULL) {
-        (void)release(handle->client, lock, file_show);
+        (void)release(handle->client, lock, file_flush_keep_errors);
     }
 }
 
@@ -454,7 +455,7 @@ static int append(const struct fs_caller *caller,
     int release_rc;
     int rc;
 
-    if (lock == NULL && !io->may_continue && inode_is_own(handle->inode)) {
+    if (lock == NULL && !io->may_continue && inode_is_owned(handle->inode)) {
         return file_write(handle->file, 0, io->size, data, true);
     }
     rc = ensure_lock(caller, handle->inode, &lock);

@@ -44,7 +44,7 @@ bool fs_attr_cached(struct inode *inode, Gabion__Attr *ret_attr)
 {
     bool is_fresh = inode_attr(inode, ret_attr);
 
-    if (is_fresh && S_ISREG(ret_attr->mode) && !inode_is_own(inode)) {
+    if (is_fresh && S_ISREG(ret_attr->mode) && !inode_is_owned(inode)) {
         revalidate_data(inode, ret_attr, true);
     }
     return is_fresh;
@@ -56,10 +56,10 @@ void fs_attr_update(struct inode *inode,
                     Gabion__Attr *ret_attr)
 {
     /* The local state of an owned inode is newer than the shard's. */
-    if (inode_is_own(inode) && inode_attr(inode, ret_attr)) {
+    if (inode_is_owned(inode) && inode_attr(inode, ret_attr)) {
         return;
     }
-    revalidate_data(inode, attr, inode_attr_answer(inode, stamp, attr));
+    revalidate_data(inode, attr, inode_cache_attr(inode, stamp, attr));
     *ret_attr = *attr;
 }
 
@@ -69,7 +69,7 @@ int fs_attr_fetch(struct client *client,
 {
     Gabion__Attr attr;
     inode_stamp stamp;
-    int rc = leases_settle_inode(client->leases, inode_number(inode));
+    int rc = leases_flush_inode(client->leases, inode_number(inode));
 
     if (rc != 0) {
         return rc;
@@ -126,7 +126,7 @@ static void overlay_atime(struct inode *inode,
                           const Gabion__Attr *attr,
                           struct stat *stat)
 {
-    int64_t read_ns = inode_last_read(inode);
+    int64_t read_ns = inode_atime(inode);
 
     if (read_ns > attr->ctime_ns && read_ns > attr->atime_ns) {
         stat->st_atim = to_timespec(read_ns);
@@ -142,7 +142,7 @@ static void overlay_pending(struct file *file,
     struct file_set set;
 
     file_overlay_attr(file, &data);
-    file_held(file, &set);
+    file_deferred_attr(file, &set);
     stat->st_size = (off_t)data.size;
     stat->st_blocks = (blkcnt_t)((data.allocated + 511) / 512);
     stat->st_mtim = to_timespec(data.mtime_ns);
@@ -171,7 +171,7 @@ void fs_fill_attr(const struct client *client,
     struct file *file = S_ISREG(attr->mode) ? inode_file_pin(inode) : NULL;
     Gabion__Attr latest = *attr;
 
-    ret_attr->cache_ms = inode_tell_attr(inode, &latest);
+    ret_attr->cache_ms = inode_export_attr(inode, &latest);
     /* Data that was pending when `attr` was requested may have been committed
      * since. The reply to that commit has the current attributes. */
     inode_later_attr(inode, &latest);

@@ -99,7 +99,7 @@ struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
      * access time in their place. */
     if (file->has_valid_pages &&
         (file->flags & (O_ACCMODE | O_NOATIME)) == O_RDONLY &&
-        read_times_note(client->atimes, file->inode)) {
+        atime_writer_record(client->atimes, file->inode)) {
         fs_cache_invalidate_attr(client, inode_number(file->inode));
     }
     return (struct fs_cache_mode){ .bypass = file->bypasses_cache,

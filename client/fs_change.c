@@ -70,7 +70,7 @@ int fs_commit_deferred_attr(struct inode *inode)
     int rc = 0;
 
     if (file != NULL) {
-        rc = file_settle(file);
+        rc = file_commit_deferred_attr(file);
         inode_file_unpin(inode);
     }
     return rc;
@@ -85,7 +85,7 @@ int fs_submit_change(struct client *client,
     struct inode_change change;
     struct session_result result;
     const Gabion__Attr *attr;
-    int rc = leases_settle(client->leases);
+    int rc = leases_flush(client->leases);
 
     if (rc == 0) {
         rc = fs_commit_deferred_attr(inode);
@@ -157,8 +157,8 @@ static int remove_capability(struct client *client, struct inode *inode)
     }
     rc = fs_attr_get(client, inode, &attr);
     if (rc == 0) {
-        inode_xattr_answer(inode, inode_table_now(client->inodes), name, NULL,
-                           0);
+        inode_cache_xattr(inode, inode_table_now(client->inodes), name, NULL,
+                          0);
     }
     return rc;
 }

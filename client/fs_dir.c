@@ -69,7 +69,7 @@ static int open_dir(struct client *client,
     (void)pthread_mutex_init(&dir->lock, NULL);
     dir->client = client;
     dir->inode = inode;
-    dir->error_seq = leases_losses_told(client->leases);
+    dir->error_seq = leases_error_seq(client->leases);
     rc = fs_attr_get(client, inode, &attr);
     if (rc == 0 && !S_ISDIR(attr.mode)) {
         rc = -ENOTDIR;
@@ -105,9 +105,9 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
 {
     bool is_valid;
 
-    dir->is_cached = inode_may_list(dir->inode, &is_valid);
+    dir->is_cached = inode_may_cache_listing(dir->inode, &is_valid);
     if (is_valid) {
-        (void)read_times_note(dir->client->atimes, dir->inode);
+        (void)atime_writer_record(dir->client->atimes, dir->inode);
     }
     return (struct fs_cache_mode){ .bypass = !dir->is_cached,
                                    .is_valid = is_valid };
@@ -128,7 +128,7 @@ int fs_fetch_dir_page(struct client *client,
     Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
     Gabion__ReadDirReply *reply;
     inode_stamp stamp;
-    int rc = leases_settle_inode(client->leases, ino);
+    int rc = leases_flush_inode(client->leases, ino);
 
     if (rc != 0) {
         return rc;
@@ -136,14 +136,14 @@ int fs_fetch_dir_page(struct client *client,
     stamp = inode_table_now(client->inodes);
     query.ino = ino;
     query.after = after;
-    query.limit = after == 0 ? DIR_AHEAD_ENTRIES : PAGE_ENTRIES;
+    query.limit = after == 0 ? DIR_CACHE_PREFETCH_ENTRIES : PAGE_ENTRIES;
     query.plus = true;
     rc = meta_client_read_dir(client->meta, &query, &reply);
     if (rc == 0) {
         rc = dir_page_new(&query, reply, stamp, ret_page);
     }
     if (rc == 0) {
-        dir_ahead_put(client->listings, ino, *ret_page);
+        dir_cache_put(client->listings, ino, *ret_page);
     }
     return rc;
 }
@@ -152,14 +152,14 @@ static int load_page(struct fs_dir *dir, uint64_t after)
 {
     struct client *client = dir->client;
     uint64_t ino = inode_number(dir->inode);
-    struct dir_page *page = dir_ahead_read(client->listings, ino, after);
+    struct dir_page *page = dir_cache_read(client->listings, ino, after);
     int rc = page == NULL ? fs_fetch_dir_page(client, ino, after, &page) : 0;
 
     if (rc != 0) {
         return rc;
     }
     if (dir->page == NULL) {
-        dir->started = page->asked;
+        dir->started = page->request_stamp;
         dir->end = page->reply->next_cookie;
     }
     drop_page(dir);
@@ -255,7 +255,7 @@ static bool is_entry_valid(const struct fs_dir *dir,
     return dir->page->reply->is_shared &&
            dir_page_has_attr(dir->page, entry, inodes) &&
            inode_is_unchanged(inodes, inode_number(dir->inode),
-                              dir->page->asked);
+                              dir->page->request_stamp);
 }
 
 /* Add the entry with its attributes, which counts as a lookup. They are omitted
@@ -267,8 +267,8 @@ static bool add_with_attr(struct listing *listing,
 {
     struct client *client = listing->dir->client;
     uint64_t parent = inode_number(listing->dir->inode);
-    inode_stamp stamp = listing->dir->page->asked;
-    int64_t name_ms = inode_tell_name(inode, parent, stamp, true);
+    inode_stamp stamp = listing->dir->page->request_stamp;
+    int64_t name_ms = inode_export_name(inode, parent, stamp, true);
     struct fs_entry result;
     Gabion__Attr attr;
 
@@ -376,7 +376,7 @@ int fs_readdir(struct fs_dir *dir,
     }
     (void)pthread_mutex_unlock(&dir->lock);
     if (rc == 0 && offset == 0) {
-        (void)read_times_note(dir->client->atimes, dir->inode);
+        (void)atime_writer_record(dir->client->atimes, dir->inode);
     }
     return rc;
 }

@@ -18,7 +18,7 @@ int fs_log_failure(const struct fs_file *handle, const char *what, int rc)
     uint64_t dropped;
 
     if (rc != 0 &&
-        log_limit_pass(&handle->client->io_errors, LOG_PERIOD_MS, &dropped)) {
+        log_limit_allow(&handle->client->io_errors, LOG_PERIOD_MS, &dropped)) {
         log_error("cannot %s ino=%#llx error=%s more=%llu", what,
                   (unsigned long long)inode_number(handle->inode), err_text(rc),
                   (unsigned long long)dropped);
@@ -48,7 +48,7 @@ static int new_handle(struct client *client,
     handle->client = client;
     handle->inode = inode;
     handle->flags = flags;
-    handle->error_seq = leases_losses_told(client->leases);
+    handle->error_seq = leases_error_seq(client->leases);
     rc = inode_open(inode, true, &handle->file);
     if (rc != 0) {
         free(handle);
@@ -73,7 +73,8 @@ static int fetch_attr(const struct fs_file *handle,
 {
     bool has_fetched = false;
     uint64_t version = 0;
-    int rc = will_read ? file_look_up(handle->file, &has_fetched, &version) : 0;
+    int rc =
+        will_read ? file_load_layout(handle->file, &has_fetched, &version) : 0;
 
     if (rc == 0 && has_fetched) {
         rc = fs_attr_get(handle->client, handle->inode, ret_attr);
@@ -176,7 +177,8 @@ int fs_open(const struct fs_caller *caller,
 }
 
 /* Attribute changes of a file with set-ID bits or an ACL cannot be buffered
- * (file_hold()): its resulting mode depends on more than the mode that is set.
+ * (file_defer_attr()): its resulting mode depends on more than the mode that is
+ * set.
  */
 static void mark_created(struct file *file, const Gabion__Attr *attr)
 {
@@ -232,10 +234,10 @@ void fs_cache_cancel_open(struct fs_file *file)
 static int flush_on_close(const struct fs_file *handle, bool has_locks)
 {
     if (!fs_is_writable(handle)) {
-        return has_locks ? file_show(handle->file) : 0;
+        return has_locks ? file_flush_keep_errors(handle->file) : 0;
     }
-    return inode_is_own(handle->inode) ? file_close(handle->file)
-                                       : file_flush(handle->file);
+    return inode_is_owned(handle->inode) ? file_close(handle->file)
+                                         : file_flush(handle->file);
 }
 
 int fs_flush(struct fs_file *file, uint64_t lock_owner)
@@ -246,7 +248,7 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     int rc = fs_log_failure(file, "flush", flush_on_close(file, has_locks));
 
     /* Also after an error: the process may be exiting. */
-    file_locks_give(locks, ino, lock_owner);
+    file_locks_release_owner(locks, ino, lock_owner);
     return rc;
 }
 
@@ -285,7 +287,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     if (closed != NULL) {
         closed(context, rc);
     }
-    file_fold(file->file, true);
+    file_compact(file->file, true);
     free_handle(file);
     return rc;
 }

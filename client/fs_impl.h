@@ -110,7 +110,7 @@ void fs_change_end(struct file *file);
 MUST_CHECK int fs_change_begin_open(const struct fs_file *handle,
                                     bool is_writeback);
 
-/* Commit the attributes that file_hold() has buffered for the inode. Call
+/* Commit the attributes that file_defer_attr() has buffered for the inode. Call
  * before an op that changes the inode or gives it a name. */
 MUST_CHECK int fs_commit_deferred_attr(struct inode *inode);
 

@@ -49,7 +49,7 @@ int fs_cache_read(struct fs_file *file,
         rc = read_current(file, io, data, ret_length);
     }
     if (rc == 0 && !io->no_atime) {
-        (void)read_times_note(file->client->atimes, file->inode);
+        (void)atime_writer_record(file->client->atimes, file->inode);
     }
     return fs_log_failure(file, "read", rc);
 }

@@ -68,7 +68,7 @@ static void report_granted(const void *argument)
  * have held the lock in the meantime, revalidate the file first. */
 static void complete(struct inode *inode,
                      int rc,
-                     const struct file_lock_view *view,
+                     const struct file_lock_grant *view,
                      struct completion completion)
 {
     Gabion__Attr attr;
@@ -77,7 +77,7 @@ static void complete(struct inode *inode,
         completion.done(completion.context, rc);
         return;
     }
-    fs_attr_update(inode, view->asked, &view->attr, &attr);
+    fs_attr_update(inode, view->request_stamp, &view->attr, &attr);
     (void)inode_pages_check(inode, view->attr.data_version);
     inode_pages_sync(inode, report_granted, &completion, sizeof completion);
 }
@@ -110,7 +110,7 @@ static bool is_wait_cancelled(struct file_lock_wait *wait)
 
 static void wait_done(struct file_lock_wait *wait,
                       int rc,
-                      const struct file_lock_view *view)
+                      const struct file_lock_grant *view)
 {
     struct waiter *waiter = CONTAINER_OF(wait, struct waiter, wait);
 
@@ -134,7 +134,7 @@ static void start_wait(const struct fs_caller *caller,
     }
     waiter->wait.lock = *lock;
     waiter->wait.holder = &handle->locks;
-    waiter->wait.is_given_up = is_wait_cancelled;
+    waiter->wait.is_cancelled = is_wait_cancelled;
     waiter->wait.done = wait_done;
     waiter->caller = *caller;
     waiter->inode = handle->inode;
@@ -150,7 +150,7 @@ static void release_old_flock(struct fs_file *handle,
                               const Gabion__LockFile *lock)
 {
     Gabion__LockFile none = *lock;
-    struct file_lock_view unused;
+    struct file_lock_grant unused;
     int rc;
 
     none.type = FILE_LOCK_NONE;
@@ -174,11 +174,11 @@ void fs_setlk(const struct fs_caller *caller,
 {
     struct file_locks *locks = file->client->locks;
     const Gabion__LockFile wire = encode(file, lock);
-    struct file_lock_view view = { .attr.ino = 0 };
-    int rc = file_locks_set_own(locks, &wire, &file->locks);
+    struct file_lock_grant view = { .attr.ino = 0 };
+    int rc = file_locks_set_leased(locks, &wire, &file->locks);
 
     if (rc == -EREMOTE) {
-        rc = may_release(locks, &wire) ? file_show(file->file) : 0;
+        rc = may_release(locks, &wire) ? file_flush_keep_errors(file->file) : 0;
         if (rc == 0) {
             rc = file_locks_set(locks, &wire, &file->locks, &view);
         }

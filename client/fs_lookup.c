@@ -95,12 +95,13 @@ static int try_page(struct lookup *lookup,
         return lookup->inode == NULL && page->reply->end ? -ENOENT : 0;
     }
     if (lookup->inode == NULL) {
-        rc = set_inode(lookup, entry->ino, page->asked, page->reply->is_shared);
+        rc = set_inode(lookup, entry->ino, page->request_stamp,
+                       page->reply->is_shared);
     }
     lookup->is_directory = S_ISDIR(entry->mode);
     if (rc == 0 &&
         (is_new || dir_page_has_attr(page, entry, lookup->client->inodes))) {
-        set_attr(lookup, page->asked, entry->attr);
+        set_attr(lookup, page->request_stamp, entry->attr);
     }
     return rc;
 }
@@ -109,7 +110,7 @@ static int try_cached_pages(struct lookup *lookup)
 {
     uint64_t ino = lookup->inode != NULL ? inode_number(lookup->inode) : 0;
     struct dir_page *page;
-    int rc = dir_ahead_find(lookup->client->listings, lookup->parent,
+    int rc = dir_cache_find(lookup->client->listings, lookup->parent,
                             lookup->name, ino, &page);
 
     if (rc != 0) {
@@ -127,8 +128,8 @@ static int try_parent_listing(struct lookup *lookup)
     int rc;
 
     if (lookup->is_directory ||
-        !dir_ahead_is_wanted(client->listings, lookup->parent,
-                             DIR_AHEAD_NAME)) {
+        !dir_cache_should_prefetch(client->listings, lookup->parent,
+                                   DIR_CACHE_NAME)) {
         return 0;
     }
     rc = fs_fetch_dir_page(client, lookup->parent, 0, &page);
@@ -157,7 +158,7 @@ static int query_name(struct lookup *lookup)
         rc = set_inode(lookup, attr.ino, stamp, is_shared);
     }
     if (rc == 0 &&
-        !meta_client_is_hearsay(client->meta, lookup->parent, &attr)) {
+        !meta_client_attr_is_partial(client->meta, lookup->parent, &attr)) {
         set_attr(lookup, stamp, &attr);
     }
     return rc;
@@ -172,12 +173,13 @@ static int try_child_listing(struct lookup *lookup)
     int rc;
 
     if (!lookup->is_directory ||
-        !dir_ahead_is_wanted(lookup->client->listings, ino, DIR_AHEAD_ATTR)) {
+        !dir_cache_should_prefetch(lookup->client->listings, ino,
+                                   DIR_CACHE_ATTR)) {
         return 0;
     }
     rc = fs_fetch_dir_page(lookup->client, ino, 0, &page);
     if (rc == 0) {
-        set_attr(lookup, page->asked, page->reply->attr);
+        set_attr(lookup, page->request_stamp, page->reply->attr);
         dir_page_unref(page);
     }
     return rc;
@@ -246,8 +248,8 @@ static void finish(const struct lookup *lookup, struct fs_entry *ret_entry)
         inode_number(lookup->inode), lookup->stamp);
     inode_set_found_in(lookup->inode, lookup->parent);
     if (S_ISDIR(lookup->attr.mode)) {
-        name_ms = inode_tell_name(lookup->inode, lookup->parent, lookup->stamp,
-                                  lookup->is_shared);
+        name_ms = inode_export_name(lookup->inode, lookup->parent,
+                                    lookup->stamp, lookup->is_shared);
     }
     fs_grant_entry(client, lookup->inode, &lookup->attr, name_ms, ret_entry);
     inode_put(lookup->inode);
@@ -285,7 +287,7 @@ static int find_parent(struct client *client,
                        uint64_t *ret_parent)
 {
     Gabion__Attr attr;
-    int rc = leases_settle_inode(client->leases, ino);
+    int rc = leases_flush_inode(client->leases, ino);
 
     if (rc == 0) {
         rc = meta_client_lookup(client->meta, ino, "..", &attr);

@@ -55,7 +55,7 @@ void fs_invalidate_name(struct client *client,
                         uint64_t ino)
 {
     cache_name(client, parent, name, 0);
-    leases_doubt(client->leases, parent, ino);
+    leases_invalidate(client->leases, parent, ino);
 }
 
 void fs_invalidate_others(struct client *client,
@@ -111,7 +111,7 @@ static int submit_name(struct client *client,
     const Gabion__Attr *attr;
     int rc;
 
-    rc = leases_settle(client->leases);
+    rc = leases_flush(client->leases);
     if (rc != 0) {
         return rc;
     }
@@ -289,7 +289,7 @@ int fs_readlink(struct client *client,
     gabion__read_link_reply__free_unpacked(reply, NULL);
     inode = inode_find(client->inodes, ino);
     if (inode != NULL) {
-        (void)read_times_note(client->atimes, inode);
+        (void)atime_writer_record(client->atimes, inode);
         inode_put(inode);
     }
     return 0;
@@ -365,12 +365,12 @@ static int remove_locally(struct client *client,
     if (is_directory) {
         leases_note_rmdir(leases);
     }
-    if (rc == -EREMOTE && leases_take_ahead(leases, parent)) {
+    if (rc == -EREMOTE && leases_acquire_early(leases, parent)) {
         rc = leases_remove(leases, parent, name, is_directory);
     }
     if (rc == -EREMOTE && is_directory &&
         leases_find(leases, parent, name, &ino) == 0 &&
-        leases_take_ahead(leases, ino)) {
+        leases_acquire_early(leases, ino)) {
         rc = leases_remove(leases, parent, name, is_directory);
     }
     return rc;
@@ -398,7 +398,7 @@ static int remove_name(struct client *client,
     if (rc != -EREMOTE) {
         return rc;
     }
-    rc = leases_settle(client->leases);
+    rc = leases_flush(client->leases);
     if (rc != 0) {
         return rc;
     }

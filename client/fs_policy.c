@@ -60,7 +60,7 @@ static int set_policy(const struct fs_caller *caller,
         rc = policies_admit(client->policies, policy, &msg);
     }
     if (rc != 0) {
-        policies_refuse(client->policies, caller->pid, &msg);
+        policies_set_error(client->policies, caller->pid, &msg);
         return rc;
     }
     return submit(client, inode, policy);
@@ -102,7 +102,7 @@ int fs_get_policy_xattr(const struct fs_caller *caller,
     int rc;
 
     if (strcmp(name, REFUSAL_XATTR) == 0) {
-        return policies_reason(client->policies, caller->pid, ret_text);
+        return policies_take_error(client->policies, caller->pid, ret_text);
     }
     rc = inode_get(client->inodes, ino, &inode);
     if (rc == 0) {

@@ -122,7 +122,7 @@ static int flush_before(struct client *client,
     if (rc == 0 && flags == RENAME_EXCHANGE) {
         rc = leases_expose(client->leases, rename->target, rename->parent);
     }
-    return rc != 0 ? rc : leases_settle(client->leases);
+    return rc != 0 ? rc : leases_flush(client->leases);
 }
 
 static int submit_rename(struct client *client,
@@ -185,7 +185,7 @@ static int sync_source(struct client *client, uint64_t ino)
     rc = inode_open(inode, true, &file);
     if (rc == 0) {
         rc = file_sync_to_replace(file);
-        file_fold(file, true);
+        file_compact(file, true);
         inode_close(inode);
     }
     inode_put(inode);

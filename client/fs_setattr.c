@@ -105,8 +105,8 @@ static bool buffer_change(struct client *client,
     bool is_buffered = false;
 
     if (file != NULL) {
-        is_buffered = file_hold(file, &set, false) ||
-                      leases_hold(client->leases, inode, file, &set);
+        is_buffered = file_defer_attr(file, &set, false) ||
+                      leases_defer_attr(client->leases, inode, file, &set);
         inode_file_unpin(inode);
     }
     return is_buffered;
@@ -121,7 +121,7 @@ static int commit_pending(struct inode *inode)
     int rc = 0;
 
     if (file != NULL) {
-        rc = file_show(file);
+        rc = file_flush_keep_errors(file);
         inode_file_unpin(inode);
     }
     return rc;
@@ -133,7 +133,7 @@ static int apply_change(struct client *client,
                         Gabion__Op *op,
                         Gabion__Attr *ret_attr)
 {
-    int rc = inode_is_own(inode) ? commit_pending(inode) : -EREMOTE;
+    int rc = inode_is_owned(inode) ? commit_pending(inode) : -EREMOTE;
 
     if (rc == 0) {
         rc =

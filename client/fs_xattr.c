@@ -70,7 +70,8 @@ static int change_locally(const struct fs_caller *caller,
     Gabion__Attr attr;
     struct fs_attr current;
 
-    if (!inode_is_own(inode) || !inode_attr(inode, &attr) || attr.has_xattrs) {
+    if (!inode_is_owned(inode) || !inode_attr(inode, &attr) ||
+        attr.has_xattrs) {
         return -EREMOTE;
     }
     if (op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
@@ -238,15 +239,15 @@ static int fetch_value(struct client *client,
         meta_client_get_xattr(client->meta, inode_number(inode), name, &reply);
 
     if (rc == -ENODATA) {
-        inode_xattr_answer(inode, stamp, name, NULL, 0);
+        inode_cache_xattr(inode, stamp, name, NULL, 0);
     }
     if (rc != 0) {
         return rc;
     }
-    inode_xattr_answer(inode, stamp, name,
-                       reply->value.len > 0 ? reply->value.data
-                                            : (const uint8_t *)"",
-                       reply->value.len);
+    inode_cache_xattr(inode, stamp, name,
+                      reply->value.len > 0 ? reply->value.data
+                                           : (const uint8_t *)"",
+                      reply->value.len);
     output_add(output, reply->value.data, reply->value.len);
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
     return 0;

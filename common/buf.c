@@ -43,7 +43,7 @@ void buf_unref(struct buf *buf)
     free(buf);
 }
 
-void mem_tune(void)
+void buf_tune_malloc(void)
 {
     // NOLINTBEGIN(concurrency-mt-unsafe): there are no threads yet
     (void)mallopt(M_ARENA_MAX, 2);

@@ -2,7 +2,7 @@
  *
  * The reference count is atomic. No lock protects the bytes, so a buffer must
  * not be written once it is shared. Large buffers are recycled by malloc, which
- * main() tunes for that (see mem_tune()). */
+ * main() tunes for that (see buf_tune_malloc()). */
 #pragma once
 
 #include <stddef.h>
@@ -32,4 +32,4 @@ void buf_unref(struct buf *buf);
 /* Tune malloc for large messages: keep freed memory, two arenas. Call first
  * thing in main(), before any thread: glibc's defaults cost ten times the CPU
  * on bulk data. */
-void mem_tune(void);
+void buf_tune_malloc(void);

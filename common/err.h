@@ -34,12 +34,12 @@ struct errmsg {
 };
 
 /* Format the message, truncate it to fit, and sanitise it with
- * err_make_plain(). `msg` may be NULL. */
+ * err_sanitize(). `msg` may be NULL. */
 void errmsg_set(struct errmsg *msg, const char *format, ...) PRINTF_LIKE(2, 3);
 
 /* Replace control characters, so that text from a peer cannot start a new line
  * in a log or move a terminal's cursor. */
-void err_make_plain(char *text);
+void err_sanitize(char *text);
 
 /* Describe a negative or positive errno, with the meanings listed at the top of
  * this file. Thread-safe. Returns a static string, never NULL. */

@@ -37,7 +37,7 @@ void log_set_level(enum log_level level)
     __atomic_store_n(&level_max, (int)level, __ATOMIC_RELAXED);
 }
 
-void log_heed_journal(log_sender *sender)
+void log_use_journal(log_sender *sender)
 {
     const char *stream = getenv("JOURNAL_STREAM"); /* NOLINT: one thread */
     struct stat own = { 0 };
@@ -75,7 +75,7 @@ static void write_line(enum log_level level, const char *format, va_list args)
 
     length = vsnprintf(line + n, sizeof line - n - 1, format, args);
     if (length > 0) {
-        err_make_plain(line + n);
+        err_sanitize(line + n);
         if (journal != NULL &&
             journal(journal_priorities[level], line + n) == 0) {
             return;
@@ -121,9 +121,9 @@ void log_debug(const char *format, ...)
     LOG_AT(LOG_DEBUG, format);
 }
 
-int log_limit_pass(struct log_limit *limit,
-                   int64_t period_ms,
-                   uint64_t *ret_dropped)
+int log_limit_allow(struct log_limit *limit,
+                    int64_t period_ms,
+                    uint64_t *ret_dropped)
 {
     int64_t now = clock_mono_ms();
     int64_t last = __atomic_load_n(&limit->last_ms, __ATOMIC_RELAXED);

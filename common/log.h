@@ -30,7 +30,7 @@ typedef int log_sender(int priority, const char *message);
 /* If stderr is connected to journald, send messages through `sender`. A message
  * that it fails to send is written to stderr in journald's format: no time, and
  * a numeric level (sd-daemon(3)). Call this before starting threads. */
-void log_heed_journal(log_sender *sender);
+void log_use_journal(log_sender *sender);
 
 /* Log a message: words first, then key=value pairs, all by `format`. */
 void log_error(const char *format, ...) PRINTF_LIKE(1, 2);
@@ -47,6 +47,6 @@ struct log_limit {
 
 /* Whether the caller may log now. If so, `*ret_dropped` is the number of
  * messages suppressed since the previous one. */
-int log_limit_pass(struct log_limit *limit,
-                   int64_t period_ms,
-                   uint64_t *ret_dropped);
+int log_limit_allow(struct log_limit *limit,
+                    int64_t period_ms,
+                    uint64_t *ret_dropped);

@@ -280,7 +280,7 @@ static int check_policy(const char *text, struct errmsg *msg)
     uint32_t k;
     uint32_t m;
 
-    return policy_parse_choice(text, &k, &m, &is_encrypted, msg);
+    return policy_parse_full(text, &k, &m, &is_encrypted, msg);
 }
 
 /* ----------------------------------------------------------------- commands */
@@ -415,7 +415,7 @@ static int parse_help(int argc,
         errmsg_set(msg, "unknown command '%s': see gabion --help", topic);
         return -EINVAL;
     }
-    arguments->about = syntax->command;
+    arguments->help_topic = syntax->command;
     return 0;
 }
 
@@ -478,7 +478,7 @@ static void take_flag(struct arguments *arguments, int key)
     arguments->now |= key == 'n';
     arguments->allow_deletion |= key == 'D';
     arguments->cancel |= key == 'C';
-    arguments->below |= key == 'R';
+    arguments->recursive |= key == 'R';
 }
 
 static int take_option(struct arguments *arguments,
@@ -663,7 +663,7 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
     } else if (arguments->has_owner &&
                (arguments->subtree == NULL || *arguments->subtree == '\0')) {
         error = "--owner needs --path with a directory to create";
-    } else if (arguments->below && arguments->policy == NULL) {
+    } else if (arguments->recursive && arguments->policy == NULL) {
         error = "-R needs a policy to set";
     } else {
         return 0;

@@ -44,7 +44,7 @@ enum command {
  * are NULL if they were not given. */
 struct arguments {
     enum command command;
-    enum command about; /* help: the topic; COMMAND_HELP: all commands */
+    enum command help_topic; /* help: the topic; COMMAND_HELP: all commands */
 
     /* Node addresses; the array and its strings are owned. For cluster create:
      * the new cluster's nodes. For node join: the nodes to contact. */
@@ -79,7 +79,7 @@ struct arguments {
     bool now;                  /* scrub, repair: start a pass now */
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain: cancel the drain */
-    bool below;                /* policy: apply recursively */
+    bool recursive;            /* policy: apply recursively */
     bool read_only;            /* client add */
     bool has_owner;            /* client add: uid and gid were given */
     bool sets_ops, sets_bytes; /* client limit: ops, bytes were given */

@@ -68,7 +68,7 @@ static int change_client(struct rpc_client *rpc,
 /* Errors: -ENOENT, described in `msg` */
 static int find_client(const struct cluster_map *map,
                        const char *name,
-                       const struct cluster_mounter **ret_client,
+                       const struct cluster_client_entry **ret_client,
                        struct errmsg *msg)
 {
     for (size_t i = 0; i < map->n_clients; i++) {
@@ -132,7 +132,7 @@ static int register_client(struct rpc_client *rpc,
     if (rc != 0 || client->path[0] == '\0' || place->ino != 0) {
         return rc;
     }
-    rc = realm_make(rpc, map, confines.number, &owner, place, msg);
+    rc = realm_create(rpc, map, confines.number, &owner, place, msg);
     if (rc == 0) {
         confines.root = place->ino;
         rc = change_client(rpc, map, role, &confines, msg);
@@ -197,7 +197,7 @@ int client_renew(const struct cluster_map *map,
                  struct errmsg *msg)
 {
     struct role role = { .kind = ROLE_CLIENT };
-    const struct cluster_mounter *client;
+    const struct cluster_client_entry *client;
     int rc = find_client(map, name, &client, msg);
 
     if (rc != 0) {
@@ -224,13 +224,13 @@ int client_remove(struct rpc_client *rpc,
 int client_limit(struct rpc_client *rpc,
                  const struct cluster_map *map,
                  const char *name,
-                 const struct client_limits *wish,
+                 const struct client_limits *wanted,
                  struct errmsg *msg)
 {
     Gabion__ChangeLimits limits = GABION__CHANGE_LIMITS__INIT;
     Gabion__ChangeClientRequest request;
     struct role role = { .kind = ROLE_CLIENT };
-    const struct cluster_mounter *client;
+    const struct cluster_client_entry *client;
     uint32_t number;
     int rc = find_client(map, name, &client, msg);
 
@@ -239,10 +239,10 @@ int client_limit(struct rpc_client *rpc,
     }
     role.id = client->id;
     (void)snprintf(role.name, sizeof role.name, "%s", name);
-    limits.sets_ops = wish->sets_ops;
-    limits.ops = wish->ops;
-    limits.sets_bytes = wish->sets_bytes;
-    limits.bytes = wish->bytes;
+    limits.sets_ops = wanted->sets_ops;
+    limits.ops = wanted->ops;
+    limits.sets_bytes = wanted->sets_bytes;
+    limits.bytes = wanted->bytes;
     gabion__change_client_request__init(&request);
     request.limits = &limits;
     return send_change(rpc, map, &role, &request, &number, msg);
@@ -285,9 +285,9 @@ static const char *const squashes[] = {
 };
 
 /* Print a line with the client's name and restrictions. */
-static void print_client(const struct cluster_mounter *client, FILE *file)
+static void print_client(const struct cluster_client_entry *client, FILE *file)
 {
-    const struct cluster_confines *confines = &client->confines;
+    const struct cluster_restrictions *confines = &client->confines;
 
     (void)fputs(client->name, file);
     if (confines->number != 0) {
@@ -300,9 +300,9 @@ static void print_client(const struct cluster_mounter *client, FILE *file)
     (void)fputc('\n', file);
 }
 
-static json_t *client_json(const struct cluster_mounter *client)
+static json_t *client_json(const struct cluster_client_entry *client)
 {
-    const struct cluster_confines *confines = &client->confines;
+    const struct cluster_restrictions *confines = &client->confines;
     bool has_path = confines->number != 0 && confines->path[0] != '\0';
     json_t *object = json_object();
 
@@ -340,7 +340,7 @@ int client_show(const struct cluster_map *map,
                 FILE *file,
                 struct errmsg *msg)
 {
-    const struct cluster_mounter *client;
+    const struct cluster_client_entry *client;
     int rc = find_client(map, name, &client, msg);
 
     if (rc == 0 && json) {

@@ -63,7 +63,7 @@ struct client_limits {
 MUST_CHECK int client_limit(struct rpc_client *rpc,
                             const struct cluster_map *map,
                             const char *name,
-                            const struct client_limits *wish,
+                            const struct client_limits *wanted,
                             struct errmsg *msg);
 
 /* Print one client in the format of client_list(). Errors, described in `msg`:

@@ -84,7 +84,7 @@ static int issue(const struct authority *authority,
     if (rc == 0) {
         rc = authority_issue(authority, role, AUTHORITY_VALID_S, path, msg);
     }
-    return rc == 0 && for_service ? node_files_entrust(path, msg) : rc;
+    return rc == 0 && for_service ? node_files_chown(path, msg) : rc;
 }
 
 /* Create the keys for encryption at rest. */
@@ -96,7 +96,7 @@ static int create_keys(const char *dir, struct errmsg *msg)
     if (rc == 0) {
         rc = key_file_create(path, msg);
     }
-    return rc == 0 ? node_files_entrust(path, msg) : rc;
+    return rc == 0 ? node_files_chown(path, msg) : rc;
 }
 
 /* Create the authority and the identities of an administrator and of node 1.
@@ -109,7 +109,7 @@ static int issue_first(const char *dir, const char *path, struct errmsg *msg)
     int rc = authority_create(path, msg);
 
     if (rc == 0) {
-        rc = node_files_entrust(path, msg);
+        rc = node_files_chown(path, msg);
     }
     if (rc == 0) {
         rc = authority_load(path, &authority, msg);

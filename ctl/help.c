@@ -368,9 +368,9 @@ static const char node_page[] =
     "  gabion node drain 3 --cluster host1 && gabion node list --cluster host1\n";
 /* clang-format on */
 
-const char *help_text(enum command about)
+const char *help_text(enum command help_topic)
 {
-    switch (about) {
+    switch (help_topic) {
     case COMMAND_STATUS:
         return status_page;
     case COMMAND_TOP:

@@ -4,4 +4,4 @@
 #include "ctl/arguments.h"
 
 /* The help page of a command; COMMAND_HELP gives the overview. Static. */
-const char *help_text(enum command about);
+const char *help_text(enum command help_topic);

@@ -29,8 +29,8 @@ int join_make_token(const char *authority,
     int rc = authority_load(authority, &loaded, msg);
 
     if (rc == 0) {
-        rc = join_token_make(loaded, node, clock_real_ns() / 1000000, valid_s,
-                             text);
+        rc = join_token_issue(loaded, node, clock_real_ns() / 1000000, valid_s,
+                              text);
     }
     authority_free(loaded);
     return rc;
@@ -101,13 +101,13 @@ static int join_host(const char *host,
     int rc = join_address(host, &address);
 
     if (rc == 0) {
-        rc = first_contact(address, token->fingerprint, &anonymous, msg);
+        rc = trust_bootstrap(address, token->fingerprint, &anonymous, msg);
     }
     if (rc == 0) {
         rc = rpc_client_new(true, &rpc);
     }
     if (rc == 0) {
-        rc = rpc_client_identify(rpc, anonymous);
+        rc = rpc_client_set_identity(rpc, anonymous);
     }
     if (rc == 0) {
         rc = send_request(rpc, address, text, key, ret_reply, msg);
@@ -171,7 +171,7 @@ static int put_keys(const char *dir,
             "only copy: move it away or give --dir, and create a new token",
             path);
     }
-    return rc == 0 ? node_files_entrust(path, msg) : rc;
+    return rc == 0 ? node_files_chown(path, msg) : rc;
 }
 
 static int put_files(const char *dir,
@@ -195,7 +195,7 @@ static int put_files(const char *dir,
         rc = key_request_save(key, reply->certificates, path, msg);
     }
     if (rc == 0) {
-        rc = node_files_entrust(path, msg);
+        rc = node_files_chown(path, msg);
     }
     return rc == 0 ? node_files_put_conf(dir, node, false, msg) : rc;
 }

@@ -60,8 +60,8 @@ static int run_status(struct rpc_client *rpc,
                                  [HEALTH_DEGRADED] = EXIT_DEGRADED,
                                  [HEALTH_AT_RISK] = EXIT_AT_RISK };
     struct cluster_status status;
-    int rc = status_collect_settled(rpc, map, STATS_TIMEOUT_MS, ELECTION_MS,
-                                    &status);
+    int rc =
+        status_collect_stable(rpc, map, STATS_TIMEOUT_MS, ELECTION_MS, &status);
 
     if (rc != 0) {
         return fail(EXIT_UNREACHABLE, err_text(rc));
@@ -86,8 +86,8 @@ static int run_fsck(struct rpc_client *rpc,
                     struct cluster_map *map,
                     const struct arguments *arguments)
 {
-    static const int exits[] = { [FSCK_SOUND] = EXIT_HEALTHY,
-                                 [FSCK_FINDINGS] = EXIT_DEGRADED,
+    static const int exits[] = { [FSCK_CLEAN] = EXIT_HEALTHY,
+                                 [FSCK_ERRORS] = EXIT_DEGRADED,
                                  [FSCK_INCOMPLETE] = EXIT_UNREACHABLE,
                                  [FSCK_LOST] = EXIT_AT_RISK };
     struct fsck_options options = { .metadata = arguments->metadata,
@@ -103,7 +103,7 @@ static int run_scrub(struct rpc_client *rpc,
                      const struct cluster_map *map,
                      const struct arguments *arguments)
 {
-    static const int exits[] = { [SCRUB_SOUND] = EXIT_HEALTHY,
+    static const int exits[] = { [SCRUB_CLEAN] = EXIT_HEALTHY,
                                  [SCRUB_DAMAGED] = EXIT_DEGRADED,
                                  [SCRUB_INCOMPLETE] = EXIT_UNREACHABLE };
     const struct scrub_options options = { arguments->now,
@@ -115,20 +115,20 @@ static int run_scrub(struct rpc_client *rpc,
     return flush_output(exits[result]);
 }
 
-static int run_healing(struct rpc_client *rpc,
-                       struct cluster_map *map,
-                       const struct arguments *arguments)
+static int run_repair(struct rpc_client *rpc,
+                      struct cluster_map *map,
+                      const struct arguments *arguments)
 {
     static const int exits[] = {
-        [HEALING_WHOLE] = EXIT_HEALTHY, [HEALING_LOST] = EXIT_DEGRADED
+        [REPAIR_WAIT_DONE] = EXIT_HEALTHY, [REPAIR_WAIT_LOST] = EXIT_DEGRADED
     };
-    struct healing_options options = { arguments->now, arguments->json };
+    struct repair_wait_options options = { arguments->now, arguments->json };
     struct errmsg msg = { "" };
-    enum healing_result result = healing_watch(
-        rpc, map, &options, progress_file(arguments), stdout, &msg);
+    enum repair_wait_result result =
+        repair_wait(rpc, map, &options, progress_file(arguments), stdout, &msg);
 
-    return result == HEALING_FAILED ? fail(EXIT_UNREACHABLE, msg.text)
-                                    : flush_output(exits[result]);
+    return result == REPAIR_WAIT_FAILED ? fail(EXIT_UNREACHABLE, msg.text)
+                                        : flush_output(exits[result]);
 }
 
 /* Convert the result of a command to an exit status, printing any error. */
@@ -165,20 +165,20 @@ static int change_node(struct rpc_client *rpc,
                        const struct arguments *arguments,
                        struct errmsg *msg)
 {
-    struct node_wish wish = { .node = arguments->node,
-                              .weight = arguments->weight };
+    struct node_change_request wanted = { .node = arguments->node,
+                                          .weight = arguments->weight };
 
     if (arguments->command == COMMAND_NODE_WEIGHT) {
-        wish.change = GABION__NODE_CHANGE__NODE_WEIGHT;
+        wanted.change = GABION__NODE_CHANGE__NODE_WEIGHT;
     } else if (arguments->command == COMMAND_CLUSTER_SPREAD) {
-        wish.change = GABION__NODE_CHANGE__NODE_SPREAD;
+        wanted.change = GABION__NODE_CHANGE__NODE_SPREAD;
     } else if (arguments->command == COMMAND_NODE_REMOVE) {
-        wish.change = GABION__NODE_CHANGE__NODE_REMOVE;
+        wanted.change = GABION__NODE_CHANGE__NODE_REMOVE;
     } else {
-        wish.change = arguments->cancel ? GABION__NODE_CHANGE__NODE_UNDRAIN
-                                        : GABION__NODE_CHANGE__NODE_DRAIN;
+        wanted.change = arguments->cancel ? GABION__NODE_CHANGE__NODE_UNDRAIN
+                                          : GABION__NODE_CHANGE__NODE_DRAIN;
     }
-    return node_change(rpc, map, &wish, arguments->json, stdout, msg);
+    return node_change(rpc, map, &wanted, arguments->json, stdout, msg);
 }
 
 static int run_node(struct rpc_client *rpc,
@@ -267,7 +267,7 @@ static int run_policy(const struct arguments *arguments)
 
     if (arguments->policy != NULL) {
         rc = path_policy_set(arguments->path, arguments->policy,
-                             arguments->below, stderr, &msg);
+                             arguments->recursive, stderr, &msg);
     }
     if (rc == 0 && (arguments->policy == NULL || arguments->json)) {
         rc = path_policy_show(arguments->path, arguments->json, stdout, &msg);
@@ -285,7 +285,7 @@ static int run_command(struct rpc_client *rpc,
     case COMMAND_FSCK:
         return run_fsck(rpc, map, arguments);
     case COMMAND_REPAIR:
-        return run_healing(rpc, map, arguments);
+        return run_repair(rpc, map, arguments);
     case COMMAND_SCRUB:
         return run_scrub(rpc, map, arguments);
     case COMMAND_STATUS:
@@ -428,15 +428,15 @@ static int run_backup(const struct arguments *arguments)
     return status;
 }
 
-static int show_help(enum command about)
+static int show_help(enum command help_topic)
 {
     char help[] = "--help";
 
-    if (about == COMMAND_RECOVER || about == COMMAND_EXTRACT ||
-        about == COMMAND_RESTORE) {
-        return exec_storaged(about, 3, (char *[]){ NULL, NULL, help });
+    if (help_topic == COMMAND_RECOVER || help_topic == COMMAND_EXTRACT ||
+        help_topic == COMMAND_RESTORE) {
+        return exec_storaged(help_topic, 3, (char *[]){ NULL, NULL, help });
     }
-    (void)fputs(help_text(about), stdout);
+    (void)fputs(help_text(help_topic), stdout);
     return EXIT_HEALTHY;
 }
 
@@ -446,7 +446,7 @@ int main(int argc, char **argv)
     struct errmsg msg = { "" };
     int status;
 
-    mem_tune();
+    buf_tune_malloc();
     if (arguments_parse(argc, argv, &arguments, &msg) != 0) {
         status = fail(EXIT_USAGE, msg.text);
     } else if (arguments.command == COMMAND_RECOVER ||
@@ -464,7 +464,7 @@ int main(int argc, char **argv)
     } else if (arguments.command == COMMAND_NODE_JOIN) {
         status = run_join(&arguments);
     } else if (arguments.command == COMMAND_HELP) {
-        status = show_help(arguments.about);
+        status = show_help(arguments.help_topic);
     } else if (arguments.command == COMMAND_VERSION) {
         (void)puts("gabion " GABION_VERSION);
         status = EXIT_HEALTHY;

@@ -122,13 +122,13 @@ static int check_room(struct rpc_client *rpc,
                       struct errmsg *msg)
 {
     struct cluster_space space = { 0 };
-    int rc = cluster_space_ask(rpc, map, &space);
+    int rc = cluster_space_query(rpc, map, &space);
 
     if (rc != 0) {
         errmsg_set(msg, "cannot get the free space of any node: %s",
                    err_text(rc));
-    } else if (space.n > map->n_homes &&
-               !cluster_space_can_spare(&space, &map->policy, node)) {
+    } else if (space.n > map->n_assigned &&
+               !cluster_space_fits_without(&space, &map->policy, node)) {
         errmsg_set(msg,
                    "the other nodes have too little space for the data of node "
                    "%" PRIu32 ": add a node or delete files first",
@@ -154,26 +154,28 @@ static const char *changed_text(Gabion__NodeChange change)
     }
 }
 
-static void print_changed(const struct node_wish *wish, bool json, FILE *file)
+static void print_changed(const struct node_change_request *wanted,
+                          bool json,
+                          FILE *file)
 {
-    if (wish->change == GABION__NODE_CHANGE__NODE_SPREAD && json) {
+    if (wanted->change == GABION__NODE_CHANGE__NODE_SPREAD && json) {
         json_print(json_pack("{s:b}", "spread", true), file);
-    } else if (wish->change == GABION__NODE_CHANGE__NODE_SPREAD) {
+    } else if (wanted->change == GABION__NODE_CHANGE__NODE_SPREAD) {
         (void)fputs("Blocks and metadata replicas are assigned by host, and "
                     "move in the background.\n'gabion rebalance' waits until "
                     "all blocks have moved.\n",
                     file);
     } else if (json) {
-        print_json(wish->node, file);
+        print_json(wanted->node, file);
     } else {
-        (void)fprintf(file, "node %" PRIu32 " %s.\n", wish->node,
-                      changed_text(wish->change));
+        (void)fprintf(file, "node %" PRIu32 " %s.\n", wanted->node,
+                      changed_text(wanted->change));
     }
 }
 
 int node_change(struct rpc_client *rpc,
                 const struct cluster_map *map,
-                const struct node_wish *wish,
+                const struct node_change_request *wanted,
                 bool json,
                 FILE *file,
                 struct errmsg *msg)
@@ -189,17 +191,17 @@ int node_change(struct rpc_client *rpc,
     int rc = 0;
 
     request.cluster = map->id;
-    request.node = wish->node;
-    request.change = wish->change;
-    request.weight = wish->weight;
-    if (wish->change == GABION__NODE_CHANGE__NODE_DRAIN) {
-        rc = check_room(rpc, map, wish->node, msg);
+    request.node = wanted->node;
+    request.change = wanted->change;
+    request.weight = wanted->weight;
+    if (wanted->change == GABION__NODE_CHANGE__NODE_DRAIN) {
+        rc = check_room(rpc, map, wanted->node, msg);
     }
     if (rc == 0) {
         rc = map_change(&call, &reply, msg);
     }
     if (rc == 0) {
-        print_changed(wish, json, file);
+        print_changed(wanted, json, file);
         protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc;

@@ -39,7 +39,7 @@ MUST_CHECK int node_dead(struct rpc_client *rpc,
                          struct errmsg *msg);
 
 /* A requested change of a node. */
-struct node_wish {
+struct node_change_request {
     uint32_t node;
     Gabion__NodeChange change;
     uint32_t weight; /* for NODE_WEIGHT */
@@ -50,7 +50,7 @@ struct node_wish {
  * the other nodes are too few or too full */
 MUST_CHECK int node_change(struct rpc_client *rpc,
                            const struct cluster_map *map,
-                           const struct node_wish *wish,
+                           const struct node_change_request *wanted,
                            bool json,
                            FILE *file,
                            struct errmsg *msg);

@@ -76,7 +76,7 @@ int node_files_put_conf(const char *dir,
     return rc;
 }
 
-int node_files_entrust(const char *path, struct errmsg *msg)
+int node_files_chown(const char *path, struct errmsg *msg)
 {
     const struct passwd *user =
         /* cppcheck-suppress getpwnamCalled */

@@ -35,4 +35,4 @@ MUST_CHECK int node_files_put_conf(const char *dir,
 /* Make the service's user the owner of a secret file, so that the service can
  * read it. Does nothing unless that user exists and the caller is root. Errors:
  * those of chown(2) */
-MUST_CHECK int node_files_entrust(const char *path, struct errmsg *msg);
+MUST_CHECK int node_files_chown(const char *path, struct errmsg *msg);

@@ -67,7 +67,7 @@ static int set_one(const char *path, const char *policy, struct errmsg *msg)
 /* Set the policy of everything below the root of the tree. */
 static int set_below(FTS *tree,
                      const char *policy,
-                     FILE *trouble,
+                     FILE *errors,
                      struct errmsg *msg)
 {
     const FTSENT *entry;
@@ -85,7 +85,7 @@ static int set_below(FTS *tree,
             rc = set_one(entry->fts_path, policy, msg);
         }
         if (rc != 0 && rc != -ENOENT) { /* removed in the meantime */
-            (void)fprintf(trouble, "gabion: %s\n", msg->text);
+            (void)fprintf(errors, "gabion: %s\n", msg->text);
             first_rc = first_rc != 0 ? first_rc : rc;
             n_failed++;
         }
@@ -102,8 +102,8 @@ static int set_below(FTS *tree,
 
 int path_policy_set(const char *path,
                     const char *policy,
-                    bool below,
-                    FILE *trouble,
+                    bool recursive,
+                    FILE *errors,
                     struct errmsg *msg)
 {
     char copy[4096];
@@ -111,7 +111,7 @@ int path_policy_set(const char *path,
     int rc = set_one(path, policy, msg);
     FTS *tree;
 
-    if (rc != 0 || !below) {
+    if (rc != 0 || !recursive) {
         return rc;
     }
     if (snprintf(copy, sizeof copy, "%s", path) >= (int)sizeof copy) {
@@ -125,7 +125,7 @@ int path_policy_set(const char *path,
         errmsg_set(msg, "%s: %s", path, err_text(rc));
         return rc;
     }
-    rc = set_below(tree, policy, trouble, msg);
+    rc = set_below(tree, policy, errors, msg);
     (void)fts_close(tree);
     return rc;
 }

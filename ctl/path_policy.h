@@ -24,6 +24,6 @@ MUST_CHECK int path_policy_show(const char *path,
  * error of one of the entries */
 MUST_CHECK int path_policy_set(const char *path,
                                const char *policy,
-                               bool below,
-                               FILE *trouble,
+                               bool recursive,
+                               FILE *errors,
                                struct errmsg *msg);

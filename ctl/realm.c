@@ -40,7 +40,7 @@ static int look_up(struct rpc_client *rpc,
                    struct errmsg *msg)
 {
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    struct shard_question question = {
+    struct call_spec spec = {
         .shard = map->slot_shard[ino_slot(place->parent)],
         .method = "/gabion.Meta/Lookup",
         .request = &request.base,
@@ -50,11 +50,11 @@ static int look_up(struct rpc_client *rpc,
     int rc;
 
     request.cluster = map->id;
-    request.shard = question.shard;
+    request.shard = spec.shard;
     request.parent = place->parent;
     request.name = first_name(place);
     place->ino = 0;
-    rc = shard_ask(rpc, map, &question, &reply, msg);
+    rc = shard_call(rpc, map, &spec, &reply, msg);
     if (rc == 0) {
         const Gabion__Attr *attr = ((const Gabion__AttrReply *)reply)->attr;
 
@@ -125,14 +125,14 @@ struct shard_session {
 };
 
 /* Have the shard apply an op. `*ret_ino`: OpResult.ino. Errors: those of
- * shard_ask() and of the op, described in `msg` */
+ * shard_call() and of the op, described in `msg` */
 static int submit(struct shard_session *session,
                   Gabion__Op *op,
                   uint64_t *ret_ino,
                   struct errmsg *msg)
 {
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
-    struct shard_question question = {
+    struct call_spec spec = {
         .shard = session->shard,
         .method = "/gabion.Meta/Submit",
         .request = &request.base,
@@ -149,7 +149,7 @@ static int submit(struct shard_session *session,
     request.shard = session->shard;
     request.op = &op;
     request.n_op = 1;
-    rc = shard_ask(session->rpc, session->map, &question, &message, msg);
+    rc = shard_call(session->rpc, session->map, &spec, &message, msg);
     if (rc != 0) {
         return rc;
     }
@@ -287,12 +287,12 @@ static int create_ancestor(struct shard_session session,
     return rc;
 }
 
-int realm_make(struct rpc_client *rpc,
-               const struct cluster_map *map,
-               uint32_t realm,
-               const struct realm_owner *owner,
-               struct realm_place *place,
-               struct errmsg *msg)
+int realm_create(struct rpc_client *rpc,
+                 const struct cluster_map *map,
+                 uint32_t realm,
+                 const struct realm_owner *owner,
+                 struct realm_place *place,
+                 struct errmsg *msg)
 {
     const struct shard_session session = { .rpc = rpc, .map = map };
 

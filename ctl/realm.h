@@ -24,7 +24,7 @@ struct realm_owner {
  * "/home/ann", without extra slashes.
  *
  * Errors, described in `msg`: -ENOTDIR; -ENAMETOOLONG; -EEXIST the path exists
- * but was not created for a client; those of shard_ask() */
+ * but was not created for a client; those of shard_call() */
 MUST_CHECK int realm_find(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           char *path,
@@ -37,9 +37,9 @@ MUST_CHECK int realm_find(struct rpc_client *rpc,
  *
  * Errors, described in `msg`: -EEXIST the directory was created concurrently;
  * those of realm_find() */
-MUST_CHECK int realm_make(struct rpc_client *rpc,
-                          const struct cluster_map *map,
-                          uint32_t realm,
-                          const struct realm_owner *owner,
-                          struct realm_place *place,
-                          struct errmsg *msg);
+MUST_CHECK int realm_create(struct rpc_client *rpc,
+                            const struct cluster_map *map,
+                            uint32_t realm,
+                            const struct realm_owner *owner,
+                            struct realm_place *place,
+                            struct errmsg *msg);

@@ -16,7 +16,7 @@
 
 /* The result from one node. */
 struct report {
-    struct errmsg trouble;     /* why there is no reply, or "" */
+    struct errmsg failure;     /* why there is no reply, or "" */
     Gabion__ScrubReply *reply; /* owned; NULL: none */
     uint64_t differing;        /* bit s: its replica of shard s differs */
 };
@@ -35,16 +35,16 @@ static void query_node(struct rpc_client *rpc,
     request.cluster = map->id;
     request.begin = options->now;
     request.allow_deletion = options->allow_deletion;
-    rc = node_ask(rpc, node,
-                  &(struct shard_question){
-                      .method = "/gabion.Block/Scrub",
-                      .request = &request.base,
-                      .reply_type = &gabion__scrub_reply__descriptor },
-                  &reply);
+    rc = node_call(
+        rpc, node,
+        &(struct call_spec){ .method = "/gabion.Block/Scrub",
+                             .request = &request.base,
+                             .reply_type = &gabion__scrub_reply__descriptor },
+        &reply);
     *report = (struct report){ .reply = (Gabion__ScrubReply *)reply };
     rc = rc == 0 ? report->reply->error : rc;
     if (rc != 0) {
-        errmsg_set(&report->trouble, "%s", err_text(rc));
+        errmsg_set(&report->failure, "%s", err_text(rc));
         gabion__scrub_reply__free_unpacked(report->reply, NULL);
         report->reply = NULL;
     }
@@ -147,7 +147,7 @@ static void print_node(const struct cluster_node *node,
     if (reply == NULL) {
         (void)fprintf(file, "%-5" PRIu32 " %s%s\n", node->id,
                       is_expected(node) ? "unavailable: " : "",
-                      is_expected(node) ? report->trouble.text
+                      is_expected(node) ? report->failure.text
                       : node->is_dead   ? "dead"
                                         : "not started yet");
         return;
@@ -210,7 +210,7 @@ static json_t *node_json(uint32_t id, const struct report *report)
     json_t *object = json_pack("{s:o}", "id", json_uint(id));
 
     if (reply == NULL) {
-        json_put(&object, "error", json_text(report->trouble.text));
+        json_put(&object, "error", json_text(report->failure.text));
         return object;
     }
     json_put(&object, "running", json_boolean(reply->running));
@@ -246,7 +246,7 @@ enum scrub_result scrub_nodes(struct rpc_client *rpc,
                               FILE *file)
 {
     struct report *reports = calloc(map->n_nodes, sizeof *reports);
-    enum scrub_result result = SCRUB_SOUND;
+    enum scrub_result result = SCRUB_CLEAN;
     struct progress shown;
 
     if (reports == NULL) {
@@ -274,7 +274,7 @@ enum scrub_result scrub_nodes(struct rpc_client *rpc,
         if (reply == NULL) {
             result = is_expected(&map->nodes[i]) ? SCRUB_INCOMPLETE : result;
         } else if ((reply->n_damaged > 0 || reports[i].differing != 0) &&
-                   result == SCRUB_SOUND) {
+                   result == SCRUB_CLEAN) {
             result = SCRUB_DAMAGED;
         }
         gabion__scrub_reply__free_unpacked(reports[i].reply, NULL);

@@ -9,7 +9,7 @@
 #include "proto/cluster_map.h"
 
 enum scrub_result {
-    SCRUB_SOUND,
+    SCRUB_CLEAN,
     SCRUB_DAMAGED,   /* blocks or replicas were found damaged */
     SCRUB_INCOMPLETE /* some nodes that should be up do not reply */
 };

@@ -13,7 +13,7 @@
 /* How long replicas may take to apply the op that begins a comparison. */
 #define BEGIN_WAIT_MS 10000
 
-struct survey {
+struct scope {
     struct rpc_client *rpc;        /* borrowed */
     const struct cluster_map *map; /* borrowed */
     const bool *is_up;             /* borrowed, by node */
@@ -21,14 +21,14 @@ struct survey {
 };
 
 /* The reply of the replica on `node`, which the caller frees; NULL on error. */
-static Gabion__CompareReplicasReply *query(const struct survey *survey,
+static Gabion__CompareReplicasReply *query(const struct scope *scope,
                                            const struct cluster_node *node,
                                            uint32_t shard,
                                            bool begin)
 {
     Gabion__CompareReplicasRequest request =
         GABION__COMPARE_REPLICAS_REQUEST__INIT;
-    const struct shard_question question = {
+    const struct call_spec spec = {
         .method = "/gabion.Meta/CompareReplicas",
         .request = &request.base,
         .reply_type = &gabion__compare_replicas_reply__descriptor,
@@ -36,11 +36,11 @@ static Gabion__CompareReplicasReply *query(const struct survey *survey,
     Gabion__CompareReplicasReply *reply;
     ProtobufCMessage *message;
 
-    request.cluster = survey->map->id;
+    request.cluster = scope->map->id;
     request.shard = shard;
     request.begin = begin;
-    if (node == NULL || !survey->is_up[node - survey->map->nodes] ||
-        node_ask(survey->rpc, node, &question, &message) != 0) {
+    if (node == NULL || !scope->is_up[node - scope->map->nodes] ||
+        node_call(scope->rpc, node, &spec, &message) != 0) {
         return NULL;
     }
     reply = (Gabion__CompareReplicasReply *)message;
@@ -52,14 +52,14 @@ static Gabion__CompareReplicasReply *query(const struct survey *survey,
 }
 
 /* Returns the id of the comparison, or 0 if no replica is the leader. */
-static uint64_t begin(const struct survey *survey, uint32_t shard)
+static uint64_t begin(const struct scope *scope, uint32_t shard)
 {
-    const struct cluster_shard *place = &survey->map->shards[shard];
+    const struct cluster_shard *place = &scope->map->shards[shard];
     uint64_t comparison = 0;
 
     for (size_t i = 0; i < place->n_replicas && comparison == 0; i++) {
         Gabion__CompareReplicasReply *reply =
-            query(survey, cluster_map_node(survey->map, place->replicas[i]),
+            query(scope, cluster_map_node(scope->map, place->replicas[i]),
                   shard, true);
 
         comparison = reply != NULL ? reply->comparison : 0;
@@ -70,30 +70,30 @@ static uint64_t begin(const struct survey *survey, uint32_t shard)
 
 /* Ids rise with time, and a later comparison is as good as the requested one.
  */
-static bool is_pending(const struct survey *survey,
+static bool is_pending(const struct scope *scope,
                        const Gabion__CompareReplicasReply *reply,
                        uint64_t comparison)
 {
     if (reply->comparison < comparison) {
-        return clock_mono_ms() < survey->begun_by_ms;
+        return clock_mono_ms() < scope->begun_by_ms;
     }
     return reply->state == GABION__COMPARE_STATE__COMPARE_DIGESTING ||
            reply->state == GABION__COMPARE_STATE__COMPARE_WAITING;
 }
 
-static bool wait_for_difference(const struct survey *survey,
+static bool wait_for_difference(const struct scope *scope,
                                 const struct cluster_node *node,
                                 uint32_t shard,
                                 uint64_t comparison)
 {
     const struct timespec pause = { .tv_nsec = POLL_NS };
-    Gabion__CompareReplicasReply *reply = query(survey, node, shard, false);
+    Gabion__CompareReplicasReply *reply = query(scope, node, shard, false);
     bool differs;
 
-    while (reply != NULL && is_pending(survey, reply, comparison)) {
+    while (reply != NULL && is_pending(scope, reply, comparison)) {
         gabion__compare_replicas_reply__free_unpacked(reply, NULL);
         (void)nanosleep(&pause, NULL);
-        reply = query(survey, node, shard, false);
+        reply = query(scope, node, shard, false);
     }
     differs = reply != NULL && reply->comparison >= comparison &&
               reply->state != GABION__COMPARE_STATE__COMPARE_EQUAL &&
@@ -107,14 +107,14 @@ void scrub_replicas(struct rpc_client *rpc,
                     const bool *is_up,
                     uint64_t *ret_differing)
 {
-    struct survey survey = { .rpc = rpc, .map = map, .is_up = is_up };
+    struct scope scope = { .rpc = rpc, .map = map, .is_up = is_up };
     uint64_t comparisons[SHARDS_MAX] = { 0 };
 
     assert(map->n_shards <= SHARDS_MAX);
     for (uint32_t shard = 0; shard < map->n_shards; shard++) {
-        comparisons[shard] = begin(&survey, shard);
+        comparisons[shard] = begin(&scope, shard);
     }
-    survey.begun_by_ms = clock_mono_ms() + BEGIN_WAIT_MS;
+    scope.begun_by_ms = clock_mono_ms() + BEGIN_WAIT_MS;
     for (uint32_t shard = 0; shard < map->n_shards; shard++) {
         const struct cluster_shard *place = &map->shards[shard];
 
@@ -123,7 +123,7 @@ void scrub_replicas(struct rpc_client *rpc,
             const struct cluster_node *node =
                 cluster_map_node(map, place->replicas[i]);
 
-            if (wait_for_difference(&survey, node, shard, comparisons[shard])) {
+            if (wait_for_difference(&scope, node, shard, comparisons[shard])) {
                 ret_differing[node - map->nodes] |= (uint64_t)1 << shard;
             }
         }

@@ -194,7 +194,7 @@ void daemon_ready(struct daemon *daemon, bool has_log_file)
     if (!has_log_file) {
         int fd = -1;
 
-        if (log_carrier_start(&fd) == 0) {
+        if (syslog_forwarder_start(&fd) == 0) {
             (void)dup2(fd, STDERR_FILENO);
             (void)close(fd);
         } else if (null >= 0) {

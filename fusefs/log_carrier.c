@@ -53,7 +53,7 @@ static void *carry(void *context)
     return NULL;
 }
 
-int log_carrier_start(int *ret_fd)
+int syslog_forwarder_start(int *ret_fd)
 {
     pthread_t thread;
     int fds[2];

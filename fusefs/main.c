@@ -115,7 +115,7 @@ int main(int argc, char **argv)
 
     /* For ps(1) and top(1), also when mount(8) has called it mount.gabion. */
     (void)pthread_setname_np(pthread_self(), "gabion-fusefs");
-    mem_tune();
+    buf_tune_malloc();
     if (options_parse(&options, argc, argv, &msg) == 0) {
         code = run(&options);
     } else {

@@ -68,7 +68,7 @@ static bool find_server(const char *reply, struct server *ret_server)
     struct stat own = { 0 };
     int pid;
 
-    if (sscanf(reply, SAVED_ANSWER, &pid, &namespace) != 2) { /* NOLINT */
+    if (sscanf(reply, FLUSH_REPLY_FORMAT, &pid, &namespace) != 2) { /* NOLINT */
         return false;
     }
     if (stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == namespace) {
@@ -84,7 +84,7 @@ static bool save(const char *dir, struct server *ret_server)
 {
     char reply[sizeof(struct errmsg)];
     struct statx root;
-    ssize_t n = getxattr(dir, SAVED_XATTR, reply, sizeof reply - 1);
+    ssize_t n = getxattr(dir, FLUSH_REQUEST_XATTR, reply, sizeof reply - 1);
 
     if (n < 0 || statx(AT_FDCWD, dir, AT_STATX_DONT_SYNC, 0, &root) != 0) {
         return true;

@@ -2,10 +2,10 @@
 
 #include <sys/stat.h>
 
-void birth_attr(const Gabion__Create *body,
-                const Gabion__Attr *parent,
-                int64_t now_ns,
-                Gabion__Attr *ret_attr)
+void initial_attr(const Gabion__Create *body,
+                  const Gabion__Attr *parent,
+                  int64_t now_ns,
+                  Gabion__Attr *ret_attr)
 {
     gabion__attr__init(ret_attr);
     ret_attr->ino = body->ino;

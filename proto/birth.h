@@ -10,7 +10,7 @@
  * rules are those of POSIX.1-2017 open() and mkdir(), with set-group-ID as on
  * Linux. The inode inherits the parent's policy. The umask is not applied,
  * because a default ACL of the parent may replace it. */
-void birth_attr(const Gabion__Create *body,
-                const Gabion__Attr *parent,
-                int64_t now_ns,
-                Gabion__Attr *ret_attr);
+void initial_attr(const Gabion__Create *body,
+                  const Gabion__Attr *parent,
+                  int64_t now_ns,
+                  Gabion__Attr *ret_attr);

@@ -35,7 +35,7 @@ struct block_client {
     struct block_io io;         /* first: the vtable leads back here */
     struct rpc_client *rpc;     /* borrowed */
     uint64_t cluster;           /* its id */
-    bool is_keeper;             /* no application waits for its transfers */
+    bool is_background;         /* no application waits for its transfers */
     pthread_key_t key;          /* the thread's block_queue */
     pthread_mutex_t lock;       /* guards what follows, and the queues' links */
     struct cluster_map *map;    /* counted */
@@ -285,7 +285,7 @@ static void start_put(struct block_queue *queue, struct transfer *transfer)
     request.length = op->length;
     request.n_checksum = checksum_units(op->length);
     request.checksum = (uint32_t *)(uintptr_t)op->checksums; /* only read */
-    request.keeper = queue->client->is_keeper;
+    request.keeper = queue->client->is_background;
     request.makes_room = op->makes_room;
     call->method = "/gabion.Block/PutBlock";
     call->lane = RPC_DATA;
@@ -311,7 +311,7 @@ static void start_get(struct block_queue *queue, struct transfer *transfer)
     request.key = &key;
     request.offset = op->offset;
     request.length = op->length;
-    request.keeper = queue->client->is_keeper;
+    request.keeper = queue->client->is_background;
     call->method = "/gabion.Block/GetBlock";
     call->lane = op->length <= CONTROL_GET_MAX ? RPC_CONTROL : RPC_DATA;
     call->request = &request.base;
@@ -325,7 +325,7 @@ static void start_sync(struct block_queue *queue, struct transfer *transfer)
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
 
     request.cluster = queue->client->cluster;
-    request.keeper = queue->client->is_keeper;
+    request.keeper = queue->client->is_background;
     call->method = "/gabion.Block/SyncBlocks";
     call->lane = RPC_CONTROL;
     call->request = &request.base;
@@ -550,9 +550,9 @@ int block_client_new(struct rpc_client *rpc,
     return 0;
 }
 
-void block_client_set_keeper(struct block_client *client)
+void block_client_set_background(struct block_client *client)
 {
-    client->is_keeper = true;
+    client->is_background = true;
 }
 
 void block_client_free(struct block_client *client)

@@ -24,7 +24,7 @@ MUST_CHECK int block_client_set_map(struct block_client *client,
 /* Mark the client's transfers as a node's background work. No
  * application waits for them, and other work does not yield to them. Call this
  * before the first transfer. */
-void block_client_set_keeper(struct block_client *client);
+void block_client_set_background(struct block_client *client);
 
 /* Free the client. No transfer may be in flight. */
 void block_client_free(struct block_client *client);

@@ -23,7 +23,7 @@ int cluster_client_new(const char *path,
         rc = rpc_client_new(true, ret_rpc);
     }
     if (rc == 0) {
-        rc = rpc_client_identify(*ret_rpc, identity);
+        rc = rpc_client_set_identity(*ret_rpc, identity);
     }
     identity_unref(identity);
     return rc;

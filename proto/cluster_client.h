@@ -12,7 +12,7 @@
 
 /* Create an RPC client for a program that runs no server. The client uses the
  * identity in the file `identity`, or none if that is NULL (see
- * rpc_client_identify()).
+ * rpc_client_set_identity()).
  *
  * Errors, described in `msg`: those of identity_load(), -ENOMEM */
 MUST_CHECK int cluster_client_new(const char *identity,

@@ -47,8 +47,8 @@ static int decode_nodes(const Gabion__ClusterMap *message,
 
 static int compare_clients(const void *a, const void *b)
 {
-    const struct cluster_mounter *x = a;
-    const struct cluster_mounter *y = b;
+    const struct cluster_client_entry *x = a;
+    const struct cluster_client_entry *y = b;
 
     return (x->id > y->id) - (x->id < y->id);
 }
@@ -56,16 +56,17 @@ static int compare_clients(const void *a, const void *b)
 /* Errors: -ENOMEM */
 static int decode_confines(const Gabion__Confines *from,
                            struct cluster_map *map,
-                           struct cluster_confines *ret_confines)
+                           struct cluster_restrictions *ret_confines)
 {
-    *ret_confines = (struct cluster_confines){ .number = from->number,
-                                               .path = strdup(from->path),
-                                               .root = from->root,
-                                               .above = from->above,
-                                               .is_read_only = from->read_only,
-                                               .squash = from->squash };
+    *ret_confines =
+        (struct cluster_restrictions){ .number = from->number,
+                                       .path = strdup(from->path),
+                                       .root = from->root,
+                                       .above = from->above,
+                                       .is_read_only = from->read_only,
+                                       .squash = from->squash };
     map->has_confined = true;
-    map->realm_above[from->number] = (uint16_t)from->above;
+    map->realm_parent[from->number] = (uint16_t)from->above;
     return ret_confines->path != NULL ? 0 : -ENOMEM;
 }
 
@@ -80,7 +81,7 @@ static int decode_clients(const Gabion__ClusterMap *message,
     }
     for (size_t i = 0; i < message->n_client && rc == 0; i++) {
         const Gabion__Client *from = message->client[i];
-        struct cluster_mounter *client = &map->clients[map->n_clients++];
+        struct cluster_client_entry *client = &map->clients[map->n_clients++];
 
         client->id = from->id;
         client->is_removed = from->removed;
@@ -146,10 +147,10 @@ static uint64_t compute_layout(const struct cluster_map *map)
 {
     const uint32_t *list = placement_table(map->placement);
     uint32_t width = placement_width(map->placement);
-    uint64_t hash = map->n_homes;
+    uint64_t hash = map->n_assigned;
 
     for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
-        for (uint32_t i = 0; i < map->n_homes && i < width; i++) {
+        for (uint32_t i = 0; i < map->n_assigned && i < width; i++) {
             const struct cluster_node *node = cluster_map_node(map, list[i]);
 
             hash = mix64(hash + node->id);
@@ -187,7 +188,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     map->policy.m = message->policy->m;
     map->policy.unit = message->policy->unit;
     map->policy.min_write = message->policy->min_write;
-    map->n_homes = cluster_map_count_homes(message);
+    map->n_assigned = cluster_map_count_assigned(message);
     for (size_t i = 0; i < message->n_key; i++) {
         map->keys[map->n_keys++] =
             (struct cluster_key){ message->key[i]->number,
@@ -257,7 +258,7 @@ static int encode_nodes(const struct cluster_map *map,
 
 /* NULL when out of memory. */
 static Gabion__Confines *encode_confines(
-    const struct cluster_confines *confines)
+    const struct cluster_restrictions *confines)
 {
     Gabion__Confines *message = new_message(&gabion__confines__descriptor);
     char *path = strdup(confines->path);
@@ -276,7 +277,7 @@ static Gabion__Confines *encode_confines(
     return message;
 }
 
-static int encode_client(const struct cluster_mounter *client,
+static int encode_client(const struct cluster_client_entry *client,
                          Gabion__ClusterMap *message)
 {
     Gabion__Client *added = new_message(&gabion__client__descriptor);
@@ -429,7 +430,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->last_node = map->last_node;
     message->scrub_period_s = map->scrub_period_s;
     message->orphan_after_s = map->orphan_after_s;
-    message->homes = map->n_homes;
+    message->homes = map->n_assigned;
     message->rewrite_after_s = map->rewrite_after_s;
     message->policy = new_message(&gabion__policy__descriptor);
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||
@@ -493,10 +494,11 @@ size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node)
     return n;
 }
 
-const struct cluster_mounter *cluster_map_client(const struct cluster_map *map,
-                                                 uint64_t id)
+const struct cluster_client_entry *cluster_map_client(
+    const struct cluster_map *map,
+    uint64_t id)
 {
-    const struct cluster_mounter key = { .id = id };
+    const struct cluster_client_entry key = { .id = id };
 
     return bsearch(&key, map->clients, map->n_clients, sizeof *map->clients,
                    compare_clients);
@@ -509,12 +511,12 @@ bool cluster_map_is_within(const struct cluster_map *map,
                            uint32_t top)
 {
     while (realm > top && realm <= MAP_CLIENTS_MAX) {
-        realm = map->realm_above[realm];
+        realm = map->realm_parent[realm];
     }
     return realm == top;
 }
 
-uint32_t cluster_map_count_homes(const Gabion__ClusterMap *message)
+uint32_t cluster_map_count_assigned(const Gabion__ClusterMap *message)
 {
     return message->homes != 0 ? message->homes
                                : message->policy->k + message->policy->m;

@@ -38,7 +38,7 @@ struct cluster_shard {
 };
 
 /* The restrictions of a confined client; see Confines in cluster.proto. */
-struct cluster_confines {
+struct cluster_restrictions {
     uint32_t number; /* 0: not confined */
     char *path;      /* owned; "": all directories */
     uint64_t root;   /* inode of that directory; 0: not created yet */
@@ -55,18 +55,18 @@ struct cluster_limits {
 };
 
 /* A client that was issued an identity for mounting. */
-struct cluster_mounter {
+struct cluster_client_entry {
     uint64_t id; /* equals role.id */
     bool is_removed;
     char name[ROLE_NAME_SIZE];
-    struct cluster_confines confines;
+    struct cluster_restrictions confines;
     struct cluster_limits limits;
 };
 
 /* A data encryption key that has been used; see common/crypto/key_file.h. */
 struct cluster_key {
     uint32_t number;
-    uint64_t check; /* see cipher_check() */
+    uint64_t check; /* see cipher_key_check_value() */
 };
 
 /* These bits are all set in the id of a confined client, so that its
@@ -79,17 +79,17 @@ struct cluster_map {
     uint64_t version;
     uint32_t feature_level;     /* common/feature.h */
     struct objio_policy policy; /* default policy of files */
-    /* The first n_homes nodes of a partition's list are its assigned nodes.
+    /* The first n_assigned nodes of a partition's list are its assigned nodes.
      * This is the block count of the widest policy in use. */
-    uint32_t n_homes;
+    uint32_t n_assigned;
     struct cluster_node *nodes; /* owned, ascending ids */
     size_t n_nodes;
-    struct cluster_mounter *clients; /* owned, ascending ids */
+    struct cluster_client_entry *clients; /* owned, ascending ids */
     size_t n_clients;
     bool has_confined; /* some client is confined */
     bool has_limited;  /* some client has rate limits */
     /* the enclosing realm, indexed by realm */
-    uint16_t realm_above[MAP_CLIENTS_MAX + 1];
+    uint16_t realm_parent[MAP_CLIENTS_MAX + 1];
     struct cluster_shard *shards; /* owned; shards[i].id == i */
     size_t n_shards;
     /* Target number of replicas per shard, if there are enough nodes; 0: keep
@@ -143,8 +143,8 @@ void cluster_map_unref(struct cluster_map *map); /* NULL is allowed */
  * machines and never 0. */
 uint64_t cluster_map_layout(const struct cluster_map *map);
 
-/* Return `n_homes` (see struct cluster_map) for an encoded map. */
-uint32_t cluster_map_count_homes(const Gabion__ClusterMap *message);
+/* Return `n_assigned` (see struct cluster_map) for an encoded map. */
+uint32_t cluster_map_count_assigned(const Gabion__ClusterMap *message);
 
 /* Whether the ids of the shard's replicas are known. */
 bool cluster_shard_has_ids(const struct cluster_shard *shard);
@@ -159,8 +159,9 @@ size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node);
 
 /* The client with this id, or NULL: it may have been added a moment ago.
  * Borrowed from the map. */
-const struct cluster_mounter *cluster_map_client(const struct cluster_map *map,
-                                                 uint64_t id);
+const struct cluster_client_entry *cluster_map_client(
+    const struct cluster_map *map,
+    uint64_t id);
 
 /* The number of the key for new data; 0: there is none. */
 uint32_t cluster_map_newest_key(const struct cluster_map *map);

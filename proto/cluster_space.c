@@ -140,9 +140,9 @@ void cluster_space_sum(const struct cluster_space *space,
     *ret_available = net(space, policy, AVAILABLE, 0);
 }
 
-bool cluster_space_can_spare(const struct cluster_space *space,
-                             const struct objio_policy *policy,
-                             uint32_t node)
+bool cluster_space_fits_without(const struct cluster_space *space,
+                                const struct objio_policy *policy,
+                                uint32_t node)
 {
     uint64_t stored = 0;
 
@@ -222,7 +222,7 @@ static int list_homes(const struct cluster_map *map,
         return -ENOMEM;
     }
     for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
-        if (i % width < map->n_homes) {
+        if (i % width < map->n_assigned) {
             is_home[placement_table(map->placement)[i]] = true;
         }
     }
@@ -243,9 +243,9 @@ static int list_homes(const struct cluster_map *map,
     return 0;
 }
 
-int cluster_space_ask(struct rpc_client *rpc,
-                      const struct cluster_map *map,
-                      struct cluster_space *space)
+int cluster_space_query(struct rpc_client *rpc,
+                        const struct cluster_map *map,
+                        struct cluster_space *space)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     int rc = queue != NULL ? list_homes(map, space) : -ENOMEM;

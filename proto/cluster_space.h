@@ -37,9 +37,9 @@ void cluster_space_clear(struct cluster_space *space);
  *
  * Errors: -ENOMEM; -EHOSTUNREACH, -ETIMEDOUT and others if there are no figures
  * for any node */
-MUST_CHECK int cluster_space_ask(struct rpc_client *rpc,
-                                 const struct cluster_map *map,
-                                 struct cluster_space *space);
+MUST_CHECK int cluster_space_query(struct rpc_client *rpc,
+                                   const struct cluster_map *map,
+                                   struct cluster_space *space);
 
 /* Compute the total and the available bytes for file data under `policy`. Pure
  * function. */
@@ -50,6 +50,6 @@ void cluster_space_sum(const struct cluster_space *space,
 
 /* Whether all stored blocks would fit on the nodes other than `node`. Pure
  * function. */
-bool cluster_space_can_spare(const struct cluster_space *space,
-                             const struct objio_policy *policy,
-                             uint32_t node);
+bool cluster_space_fits_without(const struct cluster_space *space,
+                                const struct objio_policy *policy,
+                                uint32_t node);

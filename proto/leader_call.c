@@ -77,7 +77,7 @@ int leader_call_run(const struct leader_call *call,
             leader != 0 ? leader : shard->replicas[turn % shard->n_replicas];
         int rc;
 
-        if (call->is_over != NULL && call->is_over(call->context)) {
+        if (call->should_abort != NULL && call->should_abort(call->context)) {
             return -ECANCELED;
         }
         rc = ask(call, node, &leader, ret_reply);

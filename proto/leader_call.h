@@ -22,8 +22,8 @@ struct leader_call {
 
     /* Called before each attempt; returns true to cancel the call. An attempt
      * takes at most a second. May be NULL. */
-    bool (*is_over)(void *context);
-    void *context; /* borrowed, for is_over */
+    bool (*should_abort)(void *context);
+    void *context; /* borrowed, for should_abort */
 };
 
 /* Run the call. On success `*ret_reply` is the leader's reply, which may itself
@@ -31,7 +31,7 @@ struct leader_call {
  *
  * Errors: -EHOSTUNREACH  No leader replied before the deadline.
  *         -EACCES        A node rejected the identity of `rpc`.
- *         -ECANCELED     `is_over` returned true.
+ *         -ECANCELED     `should_abort` returned true.
  *         -ENOMEM        Out of memory. */
 MUST_CHECK int leader_call_run(const struct leader_call *call,
                                ProtobufCMessage **ret_reply);

@@ -56,7 +56,7 @@ static int wait_for(struct map_follow *follow,
     rpc_call_start(queue, peer, call);
     while (!call->is_finished) {
         if (rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS) != 0 &&
-            follow->is_over(follow->context)) {
+            follow->should_abort(follow->context)) {
             rpc_call_cancel(call);
         }
     }
@@ -127,17 +127,17 @@ static int ask(struct map_follow *follow,
 int map_follow_step(struct map_follow *follow,
                     const struct cluster_map *known,
                     struct cluster_map **ret_newer,
-                    int64_t *ret_rest_ms)
+                    int64_t *ret_delay_ms)
 {
     const struct cluster_node *node = find_node(follow, known);
     int64_t begin_ms = clock_mono_ms();
     int rc;
 
-    *ret_rest_ms = REST_MAX_MS;
+    *ret_delay_ms = REST_MAX_MS;
     if (node == NULL) {
         return -ENOENT;
     }
-    if (follow->is_over(follow->context)) {
+    if (follow->should_abort(follow->context)) {
         return -ECANCELED;
     }
     rc = ask(follow, node, known, ret_newer);
@@ -145,16 +145,16 @@ int map_follow_step(struct map_follow *follow,
         bool is_early = clock_mono_ms() - begin_ms < REST_EARLY_MS;
 
         follow->n_failures = 0;
-        *ret_rest_ms = rc == -EAGAIN && is_early ? REST_EARLY_MS : 0;
+        *ret_delay_ms = rc == -EAGAIN && is_early ? REST_EARLY_MS : 0;
         /* Rotate, in case this replica is partitioned from the others. */
         follow->turn = (follow->turn + 1) % known->shards[0].n_replicas;
         return rc;
     }
     follow->turn++;
-    *ret_rest_ms = (int64_t)REST_MIN_MS
-                   << (follow->n_failures < 5 ? follow->n_failures : 5);
-    if (*ret_rest_ms > REST_MAX_MS) {
-        *ret_rest_ms = REST_MAX_MS;
+    *ret_delay_ms = (int64_t)REST_MIN_MS
+                    << (follow->n_failures < 5 ? follow->n_failures : 5);
+    if (*ret_delay_ms > REST_MAX_MS) {
+        *ret_delay_ms = REST_MAX_MS;
     }
     follow->n_failures++;
     return rc;

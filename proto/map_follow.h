@@ -23,8 +23,8 @@ struct map_follow {
 
     /* Called several times a second; returns true to cancel the request in
      * flight. */
-    bool (*is_over)(void *context);
-    void *context; /* borrowed, for is_over */
+    bool (*should_abort)(void *context);
+    void *context; /* borrowed, for should_abort */
 
     size_t turn;         /* private: selects the next node to poll */
     unsigned n_failures; /* private: since the last reply */
@@ -32,11 +32,11 @@ struct map_follow {
 
 /* Request a map newer than `known` from one node and wait for the reply. On
  * success the caller owns a reference to `*ret_newer`. Regardless of the
- * result, `*ret_rest_ms` is the delay before the next step.
+ * result, `*ret_delay_ms` is the delay before the next step.
  *
  * Errors: -EAGAIN     There is no newer map.
  *         -ENOENT     There is no other node to poll.
- *         -ECANCELED  `is_over` returned true.
+ *         -ECANCELED  `should_abort` returned true.
  *         -ENOMEM     Out of memory.
  *
  * After the following errors the next step polls another node: -EINVAL for an
@@ -45,4 +45,4 @@ struct map_follow {
 MUST_CHECK int map_follow_step(struct map_follow *follow,
                                const struct cluster_map *known,
                                struct cluster_map **ret_newer,
-                               int64_t *ret_rest_ms);
+                               int64_t *ret_delay_ms);

@@ -18,7 +18,7 @@ static bool is_due(const struct renewal *renewal,
                    const struct identity *identity)
 {
     int64_t half_s =
-        (identity_made_s(identity) + identity_expires_s(identity)) / 2;
+        (identity_issued_s(identity) + identity_expires_s(identity)) / 2;
 
     return identity_role(identity)->kind != ROLE_ADMIN &&
            clock_real_ns() / 1000000000 >= half_s &&
@@ -31,7 +31,7 @@ static int check(const struct key_request *key, const char *certificates)
 {
     struct identity *identity = NULL;
     struct errmsg msg = { "out of memory" };
-    int rc = key_request_identify(key, certificates, &identity, &msg);
+    int rc = key_request_to_identity(key, certificates, &identity, &msg);
 
     identity_unref(identity);
     if (rc != 0) {
@@ -43,7 +43,7 @@ static int check(const struct key_request *key, const char *certificates)
 /* Request a certificate from one node.
  *
  * Errors: -ENOSYS it has no authority; -EPROTO it rejects the request; others
- * of rpc_call_sync(), key_request_identify() and `keep` */
+ * of rpc_call_sync(), key_request_to_identity() and `keep` */
 static int ask(const struct renewal *renewal,
                const char *address,
                const struct key_request *key)
@@ -91,8 +91,8 @@ static int ask_all(const struct renewal *renewal, const struct cluster_map *map)
 
     if (rc == 0) {
         rc = -ENOSYS;
-        for (size_t i = 0;
-             i < map->n_nodes && rc != 0 && !renewal->is_over(renewal->context);
+        for (size_t i = 0; i < map->n_nodes && rc != 0 &&
+                           !renewal->should_abort(renewal->context);
              i++) {
             rc = ask(renewal, map->nodes[i].address, key);
         }

@@ -19,15 +19,15 @@ struct renewal {
     struct rpc_client *rpc; /* borrowed */
 
     /* Called before each node is tried; returns true to cancel. */
-    bool (*is_over)(void *context);
+    bool (*should_abort)(void *context);
 
     /* Store the result. `certificates` have been checked and can be passed to
-     * key_request_save() or key_request_identify(). After any error the whole
-     * renewal is retried. */
+     * key_request_save() or key_request_to_identity(). After any error the
+     * whole renewal is retried. */
     int (*keep)(void *context,
                 const struct key_request *key,
                 const char *certificates);
-    void *context; /* borrowed, for is_over and keep */
+    void *context; /* borrowed, for should_abort and keep */
 
     int64_t retry_ms; /* private: time of the next attempt, clock_mono_ms() */
     int64_t pause_ms; /* private: backoff after the last failure */

@@ -215,13 +215,13 @@ static int validate_extent(const Gabion__Extent *extent,
         return -EINVAL;
     }
     if (extent->object == 0) {
-        const struct inline_place place = { extent->stream,
-                                            extent->object_offset };
+        const struct inline_position place = { extent->stream,
+                                               extent->object_offset };
 
         return REQUIRE(
             extent->data.len == extent->length &&
                 extent->length <= INLINE_LENGTH_MAX &&
-                inline_place_is_valid(&place),
+                inline_position_is_valid(&place),
             msg, "inline extent has an invalid length or cipher position");
     }
     if (extent->object > n_objects) {
@@ -614,7 +614,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
  * be newer than it. */
 static int validate_given_up(const Gabion__Op *op, struct errmsg *msg)
 {
-    bool is_good = op->n_given_up <= OP_GIVEN_UP_MAX;
+    bool is_good = op->n_given_up <= OP_ABANDONED_MAX;
 
     for (size_t i = 0; is_good && i < op->n_given_up; i++) {
         is_good = op->given_up[i] > 0 && op->given_up[i] <= INT64_MAX &&

@@ -29,21 +29,21 @@
 #define TERM_CHECK_GROUPS_MAX 1024u
 
 /* Maximum number of abandoned ops that one op can list (Op.given_up). */
-#define OP_GIVEN_UP_MAX 512u
+#define OP_ABANDONED_MAX 512u
 
 /* Maximum number of leases in one GiveLeases. */
 #define GIVE_LEASES_MAX 4096u
 #define NOTE_READS_MAX  4096u
 
 /* See RenewSharesRequest, RenewSharesReply and GetLayoutRequest. */
-#define SHARE_TERM_MS     3000
-#define SHARE_RECALLS_MAX 1024u
-#define LAYOUTS_ALSO_MAX  64u
+#define SHARED_LEASE_TERM_MS     3000
+#define SHARED_LEASE_RECALLS_MAX 1024u
+#define LAYOUTS_ALSO_MAX         64u
 
 /* Maximum parts per transaction, steps per part, and attributes per result. */
-#define TXN_PARTS_MAX  8u
-#define TXN_STEPS_MAX  8u
-#define TXN_PLACES_MAX 4u
+#define TXN_PARTS_MAX   8u
+#define TXN_STEPS_MAX   8u
+#define TXN_RESULTS_MAX 4u
 
 /* Kinds of TxnStep, as metadata.proto numbers them. */
 enum txn_step {
@@ -58,10 +58,10 @@ enum txn_step {
 
 /* Maximum number of objects in one JudgeObjects request, and the verdicts as
  * metadata.proto numbers them. */
-#define JUDGED_OBJECTS_MAX 1024u
-enum object_verdict {
-    OBJECT_SETTLED = 1,
-    OBJECT_ASTRAY,
+#define CLASSIFY_OBJECTS_MAX 1024u
+enum object_state {
+    OBJECT_HEALTHY = 1,
+    OBJECT_MISPLACED,
     OBJECT_GARBAGE,
     OBJECT_UNKNOWN,
     OBJECT_REFUSED
@@ -131,11 +131,11 @@ MUST_CHECK int validate_find_extents(const Gabion__FindExtentsRequest *request,
 MUST_CHECK int validate_find_names(const Gabion__FindNamesRequest *request,
                                    struct errmsg *msg);
 
-MUST_CHECK int validate_judge_request(
+MUST_CHECK int validate_classify_request(
     const Gabion__JudgeObjectsRequest *request,
     struct errmsg *msg);
 
 /* Validate the reply to a request for `n_objects` objects. */
-MUST_CHECK int validate_judge_reply(const Gabion__JudgeObjectsReply *reply,
-                                    size_t n_objects,
-                                    struct errmsg *msg);
+MUST_CHECK int validate_classify_reply(const Gabion__JudgeObjectsReply *reply,
+                                       size_t n_objects,
+                                       struct errmsg *msg);

@@ -23,7 +23,7 @@ int validate_stored_object(const Gabion__StoredObject *object,
     ret_object->m = object->m;
     ret_object->unit = object->unit;
     ret_object->missing = 0;
-    ret_object->may_be_gone = false;
+    ret_object->may_be_deleted = false;
     return rc;
 }
 
@@ -119,14 +119,14 @@ int validate_settle_files(const Gabion__SettleFiles *op, struct errmsg *msg)
     return rc;
 }
 
-int validate_judge_request(const Gabion__JudgeObjectsRequest *request,
-                           struct errmsg *msg)
+int validate_classify_request(const Gabion__JudgeObjectsRequest *request,
+                              struct errmsg *msg)
 {
     struct object_id id;
     int rc = REQUIRE(request->n_object > 0 &&
-                         request->n_object <= JUDGED_OBJECTS_MAX,
+                         request->n_object <= CLASSIFY_OBJECTS_MAX,
                      msg, "object count %zu is not in 1..%u", request->n_object,
-                     JUDGED_OBJECTS_MAX);
+                     CLASSIFY_OBJECTS_MAX);
 
     for (size_t i = 0; i < request->n_object && rc == 0; i++) {
         const Gabion__HeldObject *object = request->object[i];
@@ -143,16 +143,16 @@ int validate_judge_request(const Gabion__JudgeObjectsRequest *request,
     return rc;
 }
 
-int validate_judge_reply(const Gabion__JudgeObjectsReply *reply,
-                         size_t n_objects,
-                         struct errmsg *msg)
+int validate_classify_reply(const Gabion__JudgeObjectsReply *reply,
+                            size_t n_objects,
+                            struct errmsg *msg)
 {
     int rc = REQUIRE(reply->n_verdict == n_objects, msg,
                      "reply has %zu states for %zu objects", reply->n_verdict,
                      n_objects);
 
     for (size_t i = 0; i < reply->n_verdict && rc == 0; i++) {
-        rc = REQUIRE(reply->verdict[i] >= OBJECT_SETTLED &&
+        rc = REQUIRE(reply->verdict[i] >= OBJECT_HEALTHY &&
                          reply->verdict[i] <= OBJECT_REFUSED,
                      msg, "unknown object state %" PRIu32, reply->verdict[i]);
     }

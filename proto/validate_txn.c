@@ -41,7 +41,7 @@ static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
                 msg, "unknown transaction step kind %" PRIu32, step->kind);
 
     if (rc == 0) {
-        rc = REQUIRE(step->place <= TXN_PLACES_MAX, msg,
+        rc = REQUIRE(step->place <= TXN_RESULTS_MAX, msg,
                      "result index %" PRIu32 " is out of range", step->place);
     }
     if (rc == 0) {
@@ -121,11 +121,11 @@ static int validate_txn_commit(const Gabion__TxnCommit *op, struct errmsg *msg)
     int rc = validate_part(op->number, 0, msg);
 
     if (rc == 0) {
-        rc = REQUIRE(op->n_attr == op->n_place && op->n_attr <= TXN_PLACES_MAX,
+        rc = REQUIRE(op->n_attr == op->n_place && op->n_attr <= TXN_RESULTS_MAX,
                      msg, "invalid number of transaction results");
     }
     for (size_t i = 0; i < op->n_attr && rc == 0; i++) {
-        rc = REQUIRE(op->place[i] >= 1 && op->place[i] <= TXN_PLACES_MAX, msg,
+        rc = REQUIRE(op->place[i] >= 1 && op->place[i] <= TXN_RESULTS_MAX, msg,
                      "result index %" PRIu32 " is out of range", op->place[i]);
         if (rc == 0 && op->attr[i]->ino != 0) {
             rc = validate_attr(op->attr[i], msg);

@@ -67,12 +67,12 @@ static int take_backup(struct rpc_client *rpc,
     print_time(result.taken_ns, taken);
     (void)printf("%s: backup of all metadata as of %s, %" PRIu64 " KiB\n", dir,
                  taken, result.size >> 10);
-    if (result.n_found > 0) {
+    if (result.n_inconsistencies > 0) {
         (void)printf("the metadata has %" PRIu64
                      " inconsistencies: run gabion fsck --metadata\n",
-                     result.n_found);
+                     result.n_inconsistencies);
     }
-    return result.n_found == 0 ? EXIT_DONE : EXIT_PART;
+    return result.n_inconsistencies == 0 ? EXIT_DONE : EXIT_PART;
 }
 
 int backup_main(int argc, char *const *argv)

@@ -14,8 +14,8 @@
 
 struct cluster_service {
     uint64_t cluster;
-    struct map_keeper *maps; /* borrowed */
-    struct data_keys *keys;  /* borrowed */
+    struct map_tracker *maps; /* borrowed */
+    struct data_keys *keys;   /* borrowed */
     struct rpc_method methods[2];
 };
 
@@ -88,7 +88,7 @@ static void reply_with_map(struct rpc_request *rpc,
     if (request->known < map->version) {
         message = cluster_map_encode(map);
         if (message == NULL) {
-            rpc_refuse(rpc, -ENOMEM, "out of memory");
+            rpc_reject(rpc, -ENOMEM, "out of memory");
             return;
         }
         hide_clients(rpc, message);
@@ -119,7 +119,7 @@ static void start_poll(struct cluster_service *service,
     struct long_poll *long_poll = malloc(sizeof *long_poll);
 
     if (long_poll == NULL) {
-        rpc_refuse(rpc, -ENOMEM, "out of memory");
+        rpc_reject(rpc, -ENOMEM, "out of memory");
         return;
     }
     *long_poll =
@@ -127,7 +127,7 @@ static void start_poll(struct cluster_service *service,
                             .wait = { .known = request->known,
                                       .deadline_ms = clock_mono_ms() + wait_ms,
                                       .done = finish_poll } };
-    map_keeper_wait(service->maps, &long_poll->wait);
+    map_tracker_wait(service->maps, &long_poll->wait);
 }
 
 static void handle_get_map(struct rpc_request *rpc, void *context)
@@ -143,7 +143,7 @@ static void handle_get_map(struct rpc_request *rpc, void *context)
     } else if (request->wait_ms > 0 && request->known > 0) {
         start_poll(service, rpc, request);
     } else {
-        struct cluster_map *map = map_keeper_get(service->maps);
+        struct cluster_map *map = map_tracker_get(service->maps);
 
         reply_with_map(rpc, map);
         cluster_map_unref(map);
@@ -185,11 +185,11 @@ static void handle_get_key(struct rpc_request *rpc, void *context)
     reply.error = -rc;
     reply.detail = msg.text;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
-    cipher_forget(&key);
+    cipher_key_wipe(&key);
 }
 
 int cluster_service_new(uint64_t cluster,
-                        struct map_keeper *maps,
+                        struct map_tracker *maps,
                         struct data_keys *keys,
                         struct cluster_service **ret_service)
 {

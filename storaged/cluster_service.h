@@ -15,7 +15,7 @@ struct cluster_service;
 /* `maps` and `keys` are borrowed. Stop `maps` before the RPC server.
  * Errors: -ENOMEM */
 MUST_CHECK int cluster_service_new(uint64_t cluster,
-                                   struct map_keeper *maps,
+                                   struct map_tracker *maps,
                                    struct data_keys *keys,
                                    struct cluster_service **ret_service);
 

@@ -138,7 +138,7 @@ static int parse(int argc,
 static int run(const struct extract_options *options)
 {
     static const int exits[] = { [EXTRACT_ALL] = EXIT_ALL,
-                                 [EXTRACT_PART] = EXIT_PART,
+                                 [EXTRACT_INCOMPLETE] = EXIT_PART,
                                  [EXTRACT_FAILED] = EXIT_FAILED };
     struct errmsg msg = { "" };
     enum extract_result result = extract_run(options, stdout, stderr, &msg);

@@ -296,8 +296,8 @@ static int load_identity(const struct daemon_options *options,
                    "to none for unencrypted connections on loopback");
         return options->has_identity ? 0 : -EINVAL;
     }
-    return identity_keeper_load(options->identity, options->data, options->id,
-                                ret_identity, msg);
+    return identity_renewer_load(options->identity, options->data, options->id,
+                                 ret_identity, msg);
 }
 
 static int run_node(const struct process *process,
@@ -392,7 +392,8 @@ int limited_accept(int listener,
                    socklen_t *address_size,
                    int flags)
 {
-    int fd = gate_accept(listener, ret_address, address_size, flags);
+    int fd =
+        connection_limit_accept(listener, ret_address, address_size, flags);
 
     if (fd < 0) {
         errno = -fd;
@@ -407,7 +408,7 @@ int main(int argc, char **argv)
     struct errmsg msg = { "" };
     struct process process = { .argv = argv, .restart = restart_inherit() };
 
-    mem_tune();
+    buf_tune_malloc();
     if (argc > 1 && strcmp(argv[1], "--extract") == 0) {
         return extract_main(argc - 1, argv + 1);
     }
@@ -431,7 +432,7 @@ int main(int argc, char **argv)
         (void)puts("gabion-storaged " GABION_VERSION);
         return EXIT_STOPPED;
     default:
-        log_heed_journal(journal_send);
+        log_use_journal(journal_send);
         block_signals(&process.ending);
         return run(&process, &command);
     }

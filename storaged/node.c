@@ -63,30 +63,30 @@
 /* In order of creation; released in reverse. */
 struct node {
     uint32_t id;
-    struct cluster_map *map;            /* counted */
-    struct superblock *superblock;      /* owned */
-    struct db_scrubber *databases;      /* owned */
-    struct block_store *store;          /* owned */
-    struct block_service *blocks;       /* owned */
-    struct rpc_client *rpc;             /* owned */
-    struct data_keys *keys;             /* owned */
-    struct restore_service *restores;   /* owned */
-    struct object_copier *copier;       /* owned */
-    struct metadata *meta;              /* owned */
-    struct formation *formation;        /* owned */
-    struct map_keeper *maps;            /* owned */
-    struct cluster_service *cluster;    /* owned */
-    struct caretaker *caretaker;        /* owned */
-    struct identity *identity;          /* counted; may be NULL */
-    struct registrar *registrar;        /* owned; may be NULL */
-    struct identity_keeper *identities; /* owned; may be NULL */
-    struct throttle *throttle;          /* owned */
-    struct data_watch *watch;           /* owned */
+    struct cluster_map *map;             /* counted */
+    struct superblock *superblock;       /* owned */
+    struct db_scrubber *databases;       /* owned */
+    struct block_store *store;           /* owned */
+    struct block_service *blocks;        /* owned */
+    struct rpc_client *rpc;              /* owned */
+    struct data_keys *keys;              /* owned */
+    struct restore_service *restores;    /* owned */
+    struct object_copier *copier;        /* owned */
+    struct metadata *meta;               /* owned */
+    struct formation *formation;         /* owned */
+    struct map_tracker *maps;            /* owned */
+    struct cluster_service *cluster;     /* owned */
+    struct scrub_service *scrub_service; /* owned */
+    struct identity *identity;           /* counted; may be NULL */
+    struct registrar *registrar;         /* owned; may be NULL */
+    struct identity_renewer *identities; /* owned; may be NULL */
+    struct throttle *throttle;           /* owned */
+    struct data_watch *watch;            /* owned */
     struct feature_service features;
-    struct access access;                   /* of the server */
-    struct rpc_server *server;              /* owned */
-    struct rpc_method methods[METHODS_MAX]; /* of all services */
-    struct access_gate gates[METHODS_MAX];  /* wrap some of the methods */
+    struct access access;                        /* of the server */
+    struct rpc_server *server;                   /* owned */
+    struct rpc_method methods[METHODS_MAX];      /* of all services */
+    struct access_wrapper wrappers[METHODS_MAX]; /* wrap some of the methods */
     size_t n_methods;
     bool is_started;
 };
@@ -185,7 +185,7 @@ static struct cluster_map *newest_map(void *context)
 {
     const struct node *node = context;
 
-    return map_keeper_get(node->maps);
+    return map_tracker_get(node->maps);
 }
 
 static int make_restores(struct node *node, const struct node_config *config)
@@ -252,7 +252,7 @@ static void offer_map(void *context, struct cluster_map *map)
 {
     struct node *node = context;
 
-    map_keeper_offer(node->maps, map);
+    map_tracker_offer(node->maps, map);
 }
 
 /* When blocks are refused at the reserve, metadata may still use half of the
@@ -302,15 +302,16 @@ static int open_meta(struct node *node,
                      const struct formation_list *list,
                      struct errmsg *msg)
 {
-    struct metadata_founding founding = { .map = list->map,
-                                          .created_ns = list->created_ns,
-                                          .joins = state == FORMATION_JOINING };
+    struct metadata_bootstrap_info bootstrap = { .map = list->map,
+                                                 .created_ns = list->created_ns,
+                                                 .joins = state ==
+                                                          FORMATION_JOINING };
 
     int rc;
 
-    map_keeper_offer(node->maps, list->map);
-    rc = metadata_open(node->meta, &founding, msg);
-    return rc == 0 ? metadata_lost_beware(node->superblock, msg) : rc;
+    map_tracker_offer(node->maps, list->map);
+    rc = metadata_open(node->meta, &bootstrap, msg);
+    return rc == 0 ? metadata_lost_write_marker(node->superblock, msg) : rc;
 }
 
 /* formation_config.done: on the formation's thread. */
@@ -331,30 +332,32 @@ static int make_maps(struct node *node,
                      const struct node_config *config,
                      struct errmsg *msg)
 {
-    struct map_keeper_config maps = { .dir = config->data,
-                                      .node = config->id,
-                                      .map = config->map,
-                                      .rpc = node->rpc };
+    struct map_tracker_config maps = { .dir = config->data,
+                                       .node = config->id,
+                                       .map = config->map,
+                                       .rpc = node->rpc };
 
-    int rc = map_keeper_new(&maps, &node->maps, msg);
+    int rc = map_tracker_new(&maps, &node->maps, msg);
 
     if (rc == 0) {
-        map_keeper_listen(node->maps, apply_map, node);
+        map_tracker_listen(node->maps, apply_map, node);
     }
     return rc;
 }
 
 static int make_caretaker(struct node *node, const struct node_config *config)
 {
-    const struct caretaker_config caretaker = { .store = node->store,
-                                                .blocks = node->blocks,
-                                                .databases = node->databases,
-                                                .rpc = node->rpc,
-                                                .maps = node->maps,
-                                                .cluster = config->map->id,
-                                                .node = config->id };
+    const struct scrub_service_config scrub_service = { .store = node->store,
+                                                        .blocks = node->blocks,
+                                                        .databases =
+                                                            node->databases,
+                                                        .rpc = node->rpc,
+                                                        .maps = node->maps,
+                                                        .cluster =
+                                                            config->map->id,
+                                                        .node = config->id };
 
-    return caretaker_new(&caretaker, &node->caretaker);
+    return scrub_service_new(&scrub_service, &node->scrub_service);
 }
 
 static int make_formation(struct node *node,
@@ -375,15 +378,15 @@ static int make_formation(struct node *node,
     return formation_new(&formation, &node->formation, msg);
 }
 
-/* identity_keeper_config.changed */
+/* identity_renewer_config.changed */
 static void use_identity(void *context, struct identity *identity)
 {
     struct node *node = context;
 
     block_service_set_certificate(node->blocks, identity_expires_s(identity));
-    rpc_server_identify(node->server, identity);
+    rpc_server_set_identity(node->server, identity);
     registrar_identify(node->registrar, identity);
-    if (rpc_client_identify(node->rpc, identity) != 0) {
+    if (rpc_client_set_identity(node->rpc, identity) != 0) {
         log_warn(
             "some connections to other nodes still use the old certificate");
     }
@@ -391,7 +394,7 @@ static void use_identity(void *context, struct identity *identity)
 
 static int make_identities(struct node *node, const struct node_config *config)
 {
-    const struct identity_keeper_config identities = {
+    const struct identity_renewer_config identities = {
         .path = config->identity_path,
         .dir = config->data,
         .identity = node->identity,
@@ -402,7 +405,7 @@ static int make_identities(struct node *node, const struct node_config *config)
     };
 
     return node->identity != NULL && config->identity_path != NULL
-               ? identity_keeper_new(&identities, &node->identities)
+               ? identity_renewer_new(&identities, &node->identities)
                : 0;
 }
 
@@ -472,7 +475,7 @@ static int make_server(struct node *node,
     add_methods(node, methods, n);
     methods = cluster_service_methods(node->cluster, &n);
     add_methods(node, methods, n);
-    methods = caretaker_methods(node->caretaker, &n);
+    methods = scrub_service_methods(node->scrub_service, &n);
     add_methods(node, methods, n);
     methods = metadata_methods(node->meta, &n);
     add_methods(node, methods, n);
@@ -483,7 +486,8 @@ static int make_server(struct node *node,
     node->access.maps = node->maps;
     node->access.throttle = node->throttle;
     for (size_t i = 0; node->identity != NULL && i < node->n_methods; i++) {
-        access_fence(&node->access, &node->methods[i], &node->gates[i]);
+        access_wrap_method(&node->access, &node->methods[i],
+                           &node->wrappers[i]);
     }
     return rpc_server_new_guarded(&guard, node->methods, node->n_methods,
                                   n_pollers(), &node->server, msg);
@@ -493,7 +497,7 @@ static int make_client(struct node *node)
 {
     int rc = rpc_client_new(false, &node->rpc);
 
-    return rc == 0 ? rpc_client_identify(node->rpc, node->identity) : rc;
+    return rc == 0 ? rpc_client_set_identity(node->rpc, node->identity) : rc;
 }
 
 /* --------------------------------------------------------------- life cycle */
@@ -509,7 +513,7 @@ static int check_databases(struct node *node,
                                 config->id, msg);
     }
     if (rc == 0) {
-        rc = metadata_lost_heed(node->superblock, msg);
+        rc = metadata_lost_check(node->superblock, msg);
     }
     return rc != 0 ? rc : db_scrubber_new(config->data, &node->databases);
 }
@@ -608,7 +612,7 @@ int node_new(const struct node_config *config,
 /* The map that an earlier run saved may be newer than that of cluster.conf. */
 static void set_first_map(struct node *node)
 {
-    struct cluster_map *map = map_keeper_get(node->maps);
+    struct cluster_map *map = map_tracker_get(node->maps);
 
     apply_map(node, map);
     cluster_map_unref(map);
@@ -633,19 +637,19 @@ int node_start(struct node *node, struct errmsg *msg)
         rc = rpc_server_start(node->server);
     }
     if (rc == 0) {
-        rc = map_keeper_start(node->maps);
+        rc = map_tracker_start(node->maps);
     }
     if (rc == 0) {
         rc = formation_start(node->formation);
     }
     if (rc == 0) {
-        rc = caretaker_start(node->caretaker);
+        rc = scrub_service_start(node->scrub_service);
     }
     if (rc == 0 && node->registrar != NULL) {
         registrar_start(node->registrar);
     }
     if (rc == 0) {
-        rc = identity_keeper_start(node->identities);
+        rc = identity_renewer_start(node->identities);
     }
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot start: %s", err_text(rc));
@@ -663,7 +667,7 @@ void node_write_metrics(struct node *node, FILE *page)
     const struct node_metrics metrics = { .node = node->id,
                                           .store = node->store,
                                           .restores = node->restores,
-                                          .caretaker = node->caretaker,
+                                          .scrub_service = node->scrub_service,
                                           .server = node->server,
                                           .rpc = node->rpc };
 
@@ -690,14 +694,14 @@ void node_stop(struct node *node)
     }
     node->is_started = false;
     throttle_stop(node->throttle);
-    identity_keeper_stop(node->identities);
+    identity_renewer_stop(node->identities);
     registrar_stop(node->registrar);
-    caretaker_stop(node->caretaker);
+    scrub_service_stop(node->scrub_service);
     restore_service_stop(node->restores);
     object_copier_stop(node->copier);
     formation_stop(node->formation);
     metadata_close(node->meta);
-    map_keeper_stop(node->maps);
+    map_tracker_stop(node->maps);
     rpc_server_stop(node->server, STOP_GRACE_MS);
 }
 
@@ -710,11 +714,11 @@ void node_free(struct node *node)
     rpc_server_free(node->server);
     data_watch_free(node->watch);
     throttle_free(node->throttle);
-    identity_keeper_free(node->identities);
+    identity_renewer_free(node->identities);
     registrar_free(node->registrar);
-    caretaker_free(node->caretaker);
+    scrub_service_free(node->scrub_service);
     cluster_service_free(node->cluster);
-    map_keeper_free(node->maps);
+    map_tracker_free(node->maps);
     formation_free(node->formation);
     metadata_free(node->meta);
     object_copier_free(node->copier);

@@ -16,7 +16,7 @@ struct node_metrics {
     uint32_t node; /* id */
     struct block_store *store;
     const struct restore_service *restores;
-    struct caretaker *caretaker;
+    struct scrub_service *scrub_service;
     const struct rpc_server *server;
     const struct rpc_client *rpc;
 };

@@ -10,7 +10,7 @@
 /* Find this client's entry in the map; `*ret_own` is NULL if it has none. */
 static int find_own(const char *identity_path,
                     const struct cluster_map *map,
-                    const struct cluster_mounter **ret_own,
+                    const struct cluster_client_entry **ret_own,
                     struct errmsg *msg)
 {
     struct identity *identity = NULL;
@@ -27,10 +27,10 @@ static int find_own(const char *identity_path,
     return rc;
 }
 
-struct cluster_limits confines_limits(const struct client_config *settings,
-                                      const struct cluster_map *map)
+struct cluster_limits restrictions_limits(const struct client_config *settings,
+                                          const struct cluster_map *map)
 {
-    const struct cluster_mounter *client = NULL;
+    const struct cluster_client_entry *client = NULL;
     int rc =
         map->has_limited ? find_own(settings->identity, map, &client, NULL) : 0;
 
@@ -61,13 +61,13 @@ static unsigned count_names(const char *path)
     return n;
 }
 
-int confines_find(const struct client_config *settings,
-                  const struct cluster_map *map,
-                  struct restrictions *ret_restrictions,
-                  struct errmsg *msg)
+int restrictions_find(const struct client_config *settings,
+                      const struct cluster_map *map,
+                      struct restrictions *ret_restrictions,
+                      struct errmsg *msg)
 {
-    const struct cluster_mounter *client;
-    const struct cluster_confines *own;
+    const struct cluster_client_entry *client;
+    const struct cluster_restrictions *own;
     int rc = find_own(settings->identity, map, &client, msg);
 
     *ret_restrictions =

@@ -21,11 +21,11 @@ struct restrictions {
 
 /* Look up the mount's identity in the map. Errors, described in `msg`: -EACCES
  * the client may not mount the requested directory; those of identity_load() */
-MUST_CHECK int confines_find(const struct client_config *settings,
-                             const struct cluster_map *map,
-                             struct restrictions *ret_restrictions,
-                             struct errmsg *msg);
+MUST_CHECK int restrictions_find(const struct client_config *settings,
+                                 const struct cluster_map *map,
+                                 struct restrictions *ret_restrictions,
+                                 struct errmsg *msg);
 
 /* The per-second rate limits that the cluster sets for this client. */
-struct cluster_limits confines_limits(const struct client_config *settings,
-                                      const struct cluster_map *map);
+struct cluster_limits restrictions_limits(const struct client_config *settings,
+                                          const struct cluster_map *map);

@@ -15,7 +15,7 @@
 /* Delay before a map that could not be applied is tried again. */
 #define REFUSED_MS 3000
 
-/* How long map_watch_confirm() waits, and how often. */
+/* How long map_watch_sync() waits, and how often. */
 #define CONFIRM_MS        5000
 #define CONFIRM_PERIOD_MS 10000
 
@@ -25,7 +25,7 @@ struct map_watch {
     struct worker worker;
 
     /* Used by the worker only. */
-    struct own_identity own;
+    struct mount_identity own;
     struct map_follow follow;
     struct cluster_map *map; /* counted: the newest */
     uint64_t refused;        /* version that could not be applied */
@@ -33,7 +33,7 @@ struct map_watch {
     pthread_mutex_t lock;   /* guards all below */
     uint64_t n_requests;    /* map requests begun */
     uint64_t last_replied;  /* the latest of them that got a reply */
-    int64_t confirm_ms;     /* when map_watch_confirm() may wait again */
+    int64_t confirm_ms;     /* when map_watch_sync() may wait again */
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
 };
 
@@ -77,7 +77,7 @@ static int64_t poll_map(void *context)
     int64_t delay_ms;
     int rc;
 
-    own_identity_look(&watch->own, watch->map);
+    mount_identity_refresh(&watch->own, watch->map);
     (void)pthread_mutex_lock(&watch->lock);
     watch->n_requests++;
     (void)pthread_mutex_unlock(&watch->lock);
@@ -94,7 +94,7 @@ static int64_t poll_map(void *context)
     return delay_ms;
 }
 
-void map_watch_confirm(struct map_watch *watch)
+void map_watch_sync(struct map_watch *watch)
 {
     int64_t now_ms = clock_mono_ms();
     uint64_t n_requests;
@@ -128,10 +128,10 @@ int map_watch_new(struct rpc_client *rpc,
     clock_cond_init(&watch->replied);
     watch->apply = follow;
     watch->context = context;
-    own_identity_init(&watch->own, identity, rpc, is_stopping, watch);
+    mount_identity_init(&watch->own, identity, rpc, is_stopping, watch);
     watch->map = cluster_map_ref(map);
     watch->follow.rpc = rpc;
-    watch->follow.is_over = is_stopping;
+    watch->follow.should_abort = is_stopping;
     watch->follow.context = watch;
     rc = worker_start(&watch->worker, "map-watch", poll_map, watch, 0);
     if (rc != 0) {
@@ -152,7 +152,7 @@ void map_watch_free(struct map_watch *watch)
     (void)pthread_cond_broadcast(&watch->replied);
     (void)pthread_mutex_unlock(&watch->lock);
     worker_stop(&watch->worker);
-    own_identity_close(&watch->own);
+    mount_identity_close(&watch->own);
     cluster_map_unref(watch->map);
     (void)pthread_cond_destroy(&watch->replied);
     (void)pthread_mutex_destroy(&watch->lock);

@@ -28,7 +28,7 @@ MUST_CHECK int map_watch_new(struct rpc_client *rpc,
 /* Wait, for a few seconds at most, until a map request sent after the start of
  * this call has completed and its result has been passed to the callback.
  * Returns immediately within ten seconds of a previous call. Thread-safe. */
-void map_watch_confirm(struct map_watch *watch);
+void map_watch_sync(struct map_watch *watch);
 
 /* Ends the thread within a fraction of a second. NULL is allowed. */
 void map_watch_free(struct map_watch *watch);

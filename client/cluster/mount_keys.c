@@ -73,7 +73,7 @@ static int find(void *context,
     if (rc == -ENOKEY) {
         note_refusal(keys, &query);
     }
-    if (rc != 0 && log_limit_pass(&keys->failures, LOG_PERIOD_MS, &n_more)) {
+    if (rc != 0 && log_limit_allow(&keys->failures, LOG_PERIOD_MS, &n_more)) {
         log_error("cannot get an encryption key, files that need it are "
                   "inaccessible key=%" PRIu32 " error=\"%s\"",
                   number, msg.text);

@@ -5,13 +5,13 @@
 #include "common/log.h"
 
 /* Authenticate with `identity` from now on, taking over the reference. */
-static void use_identity(struct own_identity *own, struct identity *identity)
+static void use_identity(struct mount_identity *own, struct identity *identity)
 {
     bool is_first = own->identity == NULL;
 
     identity_unref(own->identity);
     own->identity = identity;
-    if (rpc_client_identify(own->renewal.rpc, identity) != 0) {
+    if (rpc_client_set_identity(own->renewal.rpc, identity) != 0) {
         log_warn("cannot apply the new identity, some connections still use "
                  "the old one");
     } else if (!is_first) {
@@ -20,7 +20,7 @@ static void use_identity(struct own_identity *own, struct identity *identity)
 }
 
 /* Reload the file if it has changed. An invalid file is logged once. */
-static void reload_file(struct own_identity *own)
+static void reload_file(struct mount_identity *own)
 {
     struct identity *identity = NULL;
     struct errmsg msg = { "out of memory" };
@@ -40,7 +40,7 @@ static int keep(void *context,
                 const struct key_request *key,
                 const char *certificates)
 {
-    struct own_identity *own = context;
+    struct mount_identity *own = context;
     struct identity *identity = NULL;
     struct errmsg msg = { "out of memory" };
     int rc = key_request_save(key, certificates, own->path, &msg);
@@ -52,44 +52,45 @@ static int keep(void *context,
     log_warn("cannot save the renewed certificate, it will be lost at unmount "
              "error=\"%s\"",
              msg.text);
-    rc = key_request_identify(key, certificates, &identity, &msg);
+    rc = key_request_to_identity(key, certificates, &identity, &msg);
     if (rc == 0) {
         use_identity(own, identity);
     }
     return rc;
 }
 
-/* renewal.is_over */
-static bool is_over(void *context)
+/* renewal.should_abort */
+static bool should_abort(void *context)
 {
-    const struct own_identity *own = context;
+    const struct mount_identity *own = context;
 
-    return own->is_over(own->context);
+    return own->should_abort(own->context);
 }
 
-void own_identity_init(struct own_identity *own,
-                       const char *path,
-                       struct rpc_client *rpc,
-                       bool (*is_over_now)(void *context),
-                       void *context)
+void mount_identity_init(struct mount_identity *own,
+                         const char *path,
+                         struct rpc_client *rpc,
+                         bool (*is_over_now)(void *context),
+                         void *context)
 {
-    *own = (struct own_identity){
+    *own = (struct mount_identity){
         .path = path,
         .renewal = { .rpc = rpc,
-                     .is_over = is_over,
+                     .should_abort = should_abort,
                      .keep = keep,
                      .context = own },
-        .is_over = is_over_now,
+        .should_abort = is_over_now,
         .context = context,
     };
 }
 
-void own_identity_close(struct own_identity *own)
+void mount_identity_close(struct mount_identity *own)
 {
     identity_unref(own->identity);
 }
 
-void own_identity_look(struct own_identity *own, const struct cluster_map *map)
+void mount_identity_refresh(struct mount_identity *own,
+                            const struct cluster_map *map)
 {
     int rc = -EALREADY;
 

@@ -6,25 +6,26 @@
 
 #include "proto/renewal.h"
 
-struct own_identity {
+struct mount_identity {
     const char *path;            /* borrowed: the file; NULL: no identity */
     struct identity *identity;   /* counted: current; initially NULL */
     struct identity_stamp stamp; /* of the file at the last check */
     struct renewal renewal;
-    bool (*is_over)(void *context); /* whether to abort work in progress */
-    void *context;                  /* borrowed, for is_over */
+    bool (*should_abort)(void *context); /* whether to abort work in progress */
+    void *context;                       /* borrowed, for should_abort */
 };
 
 /* Start with the identity in the file, which `rpc` already uses. All arguments
  * are borrowed; `path` may be NULL. */
-void own_identity_init(struct own_identity *own,
-                       const char *path,
-                       struct rpc_client *rpc,
-                       bool (*is_over_now)(void *context),
-                       void *context);
+void mount_identity_init(struct mount_identity *own,
+                         const char *path,
+                         struct rpc_client *rpc,
+                         bool (*is_over_now)(void *context),
+                         void *context);
 
-void own_identity_close(struct own_identity *own);
+void mount_identity_close(struct mount_identity *own);
 
 /* Reload the file if it has changed, and renew the certificate if that is due.
  * Failures are logged, and the mount keeps its current identity. */
-void own_identity_look(struct own_identity *own, const struct cluster_map *map);
+void mount_identity_refresh(struct mount_identity *own,
+                            const struct cluster_map *map);

@@ -15,7 +15,7 @@ struct policies {
                                   all maps of a cluster */
     pthread_mutex_t lock;      /* guards all below */
     struct cluster_map *map;   /* counted: the newest */
-    uint32_t n_homes;          /* that there are for each partition, at least */
+    uint32_t n_assigned;       /* that there are for each partition, at least */
     pid_t refused;             /* whose policy was refused last; 0: nobody's */
     struct errmsg reason;
 };
@@ -31,7 +31,7 @@ int policies_new(const struct policies_config *config,
     policies->config = *config;
     policies->usual = config->map->policy;
     policies->map = cluster_map_ref(config->map);
-    policies->n_homes = config->map->n_homes;
+    policies->n_assigned = config->map->n_assigned;
     (void)pthread_mutex_init(&policies->lock, NULL);
     *ret_policies = policies;
     return 0;
@@ -53,8 +53,8 @@ void policies_set_map(struct policies *policies, struct cluster_map *map)
     (void)pthread_mutex_lock(&policies->lock);
     old = policies->map;
     policies->map = cluster_map_ref(map);
-    if (map->n_homes > policies->n_homes) {
-        policies->n_homes = map->n_homes;
+    if (map->n_assigned > policies->n_assigned) {
+        policies->n_assigned = map->n_assigned;
     }
     (void)pthread_mutex_unlock(&policies->lock);
     cluster_map_unref(old);
@@ -67,7 +67,7 @@ static struct cluster_map *take_map(struct policies *policies,
 
     (void)pthread_mutex_lock(&policies->lock);
     map = cluster_map_ref(policies->map);
-    *ret_n_homes = policies->n_homes;
+    *ret_n_homes = policies->n_assigned;
     (void)pthread_mutex_unlock(&policies->lock);
     return map;
 }
@@ -82,7 +82,7 @@ int policies_find(struct policies *policies,
     bool is_usual;
     uint32_t k;
     uint32_t m;
-    int rc = policy_parse_choice(text, &k, &m, &is_encrypted, msg);
+    int rc = policy_parse_full(text, &k, &m, &is_encrypted, msg);
 
     if (rc != 0) {
         return rc;
@@ -104,14 +104,14 @@ void policies_name(struct policies *policies, uint32_t policy, char *ret_text)
     if (policy == 0) {
         policy_print(usual->k, usual->m, ret_text);
     } else {
-        policy_print_choice(policy, ret_text);
+        policy_print_full(policy, ret_text);
     }
 }
 
 /* ---------------------------------------------------------------- admission */
 
-/* As leader_call.is_over; the context is the configuration. */
-static bool is_over(void *context)
+/* As leader_call.should_abort; the context is the configuration. */
+static bool should_abort(void *context)
 {
     const struct policies_config *config = context;
 
@@ -132,7 +132,7 @@ static int ask(struct policies *policies,
         .request = &request.base,
         .reply_type = &gabion__admit_policy_reply__descriptor,
         .deadline_ms = clock_mono_ms() + policies->config.timeout_ms,
-        .is_over = is_over,
+        .should_abort = should_abort,
         .context = &policies->config,
     };
     ProtobufCMessage *reply = NULL;
@@ -163,18 +163,18 @@ int policies_admit(struct policies *policies,
                    struct errmsg *msg)
 {
     uint32_t n_blocks = policy_k(policy) + policy_m(policy);
-    uint32_t n_homes;
-    struct cluster_map *map = take_map(policies, &n_homes);
+    uint32_t n_assigned;
+    struct cluster_map *map = take_map(policies, &n_assigned);
     int rc = 0;
 
-    if (n_blocks > n_homes || policy_is_encrypted(policy)) {
+    if (n_blocks > n_assigned || policy_is_encrypted(policy)) {
         rc = ask(policies, map, policy, msg);
     }
     cluster_map_unref(map);
     if (rc == 0) {
         (void)pthread_mutex_lock(&policies->lock);
-        if (n_blocks > policies->n_homes) {
-            policies->n_homes = n_blocks;
+        if (n_blocks > policies->n_assigned) {
+            policies->n_assigned = n_blocks;
         }
         (void)pthread_mutex_unlock(&policies->lock);
     }
@@ -183,9 +183,9 @@ int policies_admit(struct policies *policies,
 
 /* ----------------------------------------------------------------- refusals */
 
-void policies_refuse(struct policies *policies,
-                     pid_t pid,
-                     const struct errmsg *msg)
+void policies_set_error(struct policies *policies,
+                        pid_t pid,
+                        const struct errmsg *msg)
 {
     (void)pthread_mutex_lock(&policies->lock);
     policies->refused = pid;
@@ -193,9 +193,9 @@ void policies_refuse(struct policies *policies,
     (void)pthread_mutex_unlock(&policies->lock);
 }
 
-int policies_reason(struct policies *policies,
-                    pid_t pid,
-                    struct errmsg *ret_msg)
+int policies_take_error(struct policies *policies,
+                        pid_t pid,
+                        struct errmsg *ret_msg)
 {
     int rc = -ENODATA;
 

@@ -55,12 +55,12 @@ MUST_CHECK int policies_admit(struct policies *policies,
 
 /* Store the reason for the last refusal, so that the thread `pid` can retrieve
  * it: a system call can only return an errno. */
-void policies_refuse(struct policies *policies,
-                     pid_t pid,
-                     const struct errmsg *msg);
+void policies_set_error(struct policies *policies,
+                        pid_t pid,
+                        const struct errmsg *msg);
 
 /* Return and clear the stored reason if it belongs to the thread `pid`. Errors:
  * -ENODATA */
-MUST_CHECK int policies_reason(struct policies *policies,
-                               pid_t pid,
-                               struct errmsg *ret_msg);
+MUST_CHECK int policies_take_error(struct policies *policies,
+                                   pid_t pid,
+                                   struct errmsg *ret_msg);

@@ -26,7 +26,7 @@ struct statfs_cache {
     /* Guarded by lock. */
     struct cluster_map *map; /* counted */
     struct statvfs stat;     /* the last answer */
-    int64_t asked_ms;        /* when it was asked for; 0: never */
+    int64_t picked_ms;       /* when it was asked for; 0: never */
     int rc;                  /* of the last renewal */
     bool has_stat;
     bool is_renewing;
@@ -80,7 +80,7 @@ static int ask_all(struct statfs_cache *cache,
     uint64_t total;
     uint64_t available;
     uint64_t n_inodes;
-    int rc = cluster_space_ask(cache->rpc, map, &cache->space);
+    int rc = cluster_space_query(cache->rpc, map, &cache->space);
 
     if (rc != 0) {
         return rc;
@@ -111,7 +111,7 @@ static void renew_locked(struct statfs_cache *cache)
     int rc;
 
     cache->is_renewing = true;
-    cache->asked_ms = clock_mono_ms();
+    cache->picked_ms = clock_mono_ms();
     (void)pthread_mutex_unlock(&cache->lock);
     rc = ask_all(cache, map, &stat);
     cluster_map_unref(map);
@@ -131,7 +131,7 @@ int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
 
     (void)pthread_mutex_lock(&cache->lock);
     if (!cache->is_renewing &&
-        (!cache->has_stat || clock_mono_ms() - cache->asked_ms >= FRESH_MS)) {
+        (!cache->has_stat || clock_mono_ms() - cache->picked_ms >= FRESH_MS)) {
         renew_locked(cache);
     }
     while (cache->is_renewing && !cache->has_stat) {

@@ -86,8 +86,8 @@ struct file_commit {
     size_t n_objects;
     const struct file_write *writes;
     size_t n_writes;
-    uint64_t moment;  /* namespace changes up to this one are sent first */
-    uint64_t session; /* send only under this session; 0: the current one */
+    uint64_t op_position; /* namespace changes up to this one are sent first */
+    uint64_t session;     /* send only under this session; 0: the current one */
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
      * have been applied (commit_ticket.h). */
     struct commit_ticket **ret_ticket;
@@ -109,7 +109,7 @@ struct file_meta {
      * different pools share neither commits nor objects, because each shard
      * counts the references to its objects independently. */
     uint32_t (*pool)(const struct file_meta *meta, uint64_t ino);
-    /* The mount's session number. file_store_lose() is called before it
+    /* The mount's session number. file_store_session_lost() is called before it
      * changes. Does not block. */
     uint64_t (*session)(struct file_meta *meta);
     /* The current *op position*: the number of the latest deferred namespace
@@ -135,7 +135,7 @@ struct file_meta {
                   struct file_attr *ret_attrs);
     /* Send all earlier changes, of any file, to their shards. Must precede
      * set_size(), allocate() and clone(). Called with no lock held. */
-    int (*settle)(struct file_meta *meta);
+    int (*flush_deferred)(struct file_meta *meta);
     /* truncate(2), fallocate(2) (see Allocate in metadata.proto) and clone. */
     int (*set_size)(struct file_meta *meta,
                     uint64_t ino,

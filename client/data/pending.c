@@ -53,14 +53,14 @@ size_t pending_small_buf_size(size_t room)
     return room + room / 8;
 }
 
-size_t pending_small_room(const struct pending *pending)
+size_t pending_small_capacity(const struct pending *pending)
 {
     return pending->small != NULL ? pending->small->size / 9 * 8 : 0;
 }
 
 static uint8_t *bits_of(const struct pending *pending)
 {
-    return pending->small->data + pending_small_room(pending);
+    return pending->small->data + pending_small_capacity(pending);
 }
 
 static bool is_written(const struct pending *pending, size_t offset)
@@ -154,7 +154,7 @@ void pending_take_small(struct pending *pending, struct buf *buf)
 
     pending->small = buf;
     pending->small_size = 0;
-    memset(bits_of(pending), 0, pending_small_room(pending) / 8);
+    memset(bits_of(pending), 0, pending_small_capacity(pending) / 8);
     if (old.small != NULL) {
         copy_small(pending, &old, true);
         buf_unref(old.small);
@@ -168,7 +168,7 @@ static void merge_small(struct pending *pending, struct pending *older)
     struct pending newer = { .small = pending->small,
                              .small_size = pending->small_size };
 
-    if (older->small_size <= pending_small_room(pending)) {
+    if (older->small_size <= pending_small_capacity(pending)) {
         copy_small(pending, older, false);
         return;
     }
@@ -215,7 +215,7 @@ int pending_add_object(struct pending *pending, struct log_object *object)
     return 0;
 }
 
-int pending_forget(struct pending *pending, uint64_t from, uint64_t to)
+int pending_drop_range(struct pending *pending, uint64_t from, uint64_t to)
 {
     int rc = extent_map_cut(&pending->map, from, to - from);
 

@@ -47,7 +47,7 @@ uint64_t pending_bytes(const struct pending *pending);
 size_t pending_small_buf_size(size_t room);
 
 /* Capacity of the small buffer, in bytes. */
-size_t pending_small_room(const struct pending *pending);
+size_t pending_small_capacity(const struct pending *pending);
 
 /* Replace the small buffer with the larger `buf`, taking over its reference. */
 void pending_take_small(struct pending *pending, struct buf *buf);
@@ -72,9 +72,9 @@ MUST_CHECK int pending_add_object(struct pending *pending,
 
 /* Drop the pending data in [from, to), to punch a hole or, if `to` is
  * UINT64_MAX, to truncate. Errors: -ENOMEM nothing has changed */
-MUST_CHECK int pending_forget(struct pending *pending,
-                              uint64_t from,
-                              uint64_t to);
+MUST_CHECK int pending_drop_range(struct pending *pending,
+                                  uint64_t from,
+                                  uint64_t to);
 
 /* Set the pending mtime and ctime to the current time, after a data change. */
 void pending_touch(struct pending *pending);

@@ -265,9 +265,9 @@ static unsigned touch(struct read_cache *cache,
     return touched->n;
 }
 
-bool read_cache_is_worth(struct read_cache *cache,
-                         const struct object_info *object,
-                         uint64_t offset)
+bool read_cache_should_use(struct read_cache *cache,
+                           const struct object_info *object,
+                           uint64_t offset)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
     bool is_worth;
@@ -346,9 +346,9 @@ int read_cache_read(struct read_cache *cache,
     return rc;
 }
 
-void read_cache_ahead(struct read_cache *cache,
-                      const struct object_info *object,
-                      uint64_t offset)
+void read_cache_prefetch(struct read_cache *cache,
+                         const struct object_info *object,
+                         uint64_t offset)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
     struct entry *entry = NULL;

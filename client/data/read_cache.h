@@ -38,9 +38,9 @@ uint32_t read_cache_chunk_size(const struct object_info *object);
 /* Whether a small file at `offset` should be read through the cache. True if
  * its chunk is cached, or other files in that chunk were read recently. Files
  * that were written together are often read together. */
-bool read_cache_is_worth(struct read_cache *cache,
-                         const struct object_info *object,
-                         uint64_t offset);
+bool read_cache_should_use(struct read_cache *cache,
+                           const struct object_info *object,
+                           uint64_t offset);
 
 /* Copy `length` bytes at `offset`, reading the chunk unless it is cached. The
  * range must be within one chunk. Errors: those of objio_read() */
@@ -52,9 +52,9 @@ MUST_CHECK int read_cache_read(struct read_cache *cache,
 
 /* Start reading the chunk at `offset` unless it is cached. Does nothing if
  * unused read-ahead chunks fill half of the cache. */
-void read_cache_ahead(struct read_cache *cache,
-                      const struct object_info *object,
-                      uint64_t offset);
+void read_cache_prefetch(struct read_cache *cache,
+                         const struct object_info *object,
+                         uint64_t offset);
 
 struct read_cache_stats {
     uint64_t used;   /* bytes of chunks in the cache */

@@ -56,11 +56,11 @@ static struct readahead_stream *find_stream(struct readahead *readahead,
     return stream;
 }
 
-void readahead_note(struct readahead *readahead,
-                    uint64_t offset,
-                    size_t length,
-                    uint64_t window_max,
-                    struct readahead_advice *ret_advice)
+void readahead_record(struct readahead *readahead,
+                      uint64_t offset,
+                      size_t length,
+                      uint64_t window_max,
+                      struct readahead_advice *ret_advice)
 {
     struct readahead_stream *stream = find_stream(readahead, offset, length);
     uint64_t end = offset + length;

@@ -35,8 +35,8 @@ struct readahead_advice {
 
 /* Record a read of `length` bytes at `offset`. The advice reads at most
  * `window_max` bytes ahead. */
-void readahead_note(struct readahead *readahead,
-                    uint64_t offset,
-                    size_t length,
-                    uint64_t window_max,
-                    struct readahead_advice *ret_advice);
+void readahead_record(struct readahead *readahead,
+                      uint64_t offset,
+                      size_t length,
+                      uint64_t window_max,
+                      struct readahead_advice *ret_advice);

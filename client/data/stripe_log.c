@@ -607,12 +607,12 @@ bool log_object_info(struct log_object *object, struct object_info *ret_info)
     return committed;
 }
 
-void log_object_look(struct log_object *object,
-                     uint64_t offset,
-                     size_t length,
-                     struct buf **ret_buf,
-                     const uint8_t **ret_data,
-                     size_t *ret_length)
+void log_object_locate(struct log_object *object,
+                       uint64_t offset,
+                       size_t length,
+                       struct buf **ret_buf,
+                       const uint8_t **ret_data,
+                       size_t *ret_length)
 {
     size_t stripe_length = object->env->stripe_length;
     bool first = true;

@@ -126,12 +126,12 @@ bool log_object_info(struct log_object *object, struct object_info *ret_info);
  * is a new reference to their buffer. If they must be read from the nodes,
  * `*ret_buf` is NULL. Data in a stripe that is still filling may only be
  * accessed under the owner's lock. */
-void log_object_look(struct log_object *object,
-                     uint64_t offset,
-                     size_t length,
-                     struct buf **ret_buf,
-                     const uint8_t **ret_data,
-                     size_t *ret_length);
+void log_object_locate(struct log_object *object,
+                       uint64_t offset,
+                       size_t length,
+                       struct buf **ret_buf,
+                       const uint8_t **ret_data,
+                       size_t *ret_length);
 
 /* -------------------------------------------------------------------- log */
 

@@ -113,7 +113,7 @@ static struct entry *find_locked(struct unsynced *list,
     return entry;
 }
 
-int unsynced_share(struct unsynced *list, uint64_t source, uint64_t ino)
+int unsynced_add_clone(struct unsynced *list, uint64_t source, uint64_t ino)
 {
     int rc = 0;
 

@@ -28,9 +28,9 @@ MUST_CHECK int unsynced_add(struct unsynced *list,
 
 /* Record that `ino` shares extents of the file `source`, so that syncing either
  * file syncs the unsynced objects of `source`. Errors: -ENOMEM */
-MUST_CHECK int unsynced_share(struct unsynced *list,
-                              uint64_t source,
-                              uint64_t ino);
+MUST_CHECK int unsynced_add_clone(struct unsynced *list,
+                                  uint64_t source,
+                                  uint64_t ino);
 
 #define UNSYNCED_ALL 0u /* no inode has this number */
 

@@ -24,9 +24,9 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
     file->store = store;
     file->ino = ino;
     file->refs = 1;
-    file->since = MOMENT_NEVER;
-    file->active_since = MOMENT_NEVER;
-    file->removed_at = MOMENT_NEVER;
+    file->since = OP_POSITION_NONE;
+    file->active_since = OP_POSITION_NONE;
+    file->removed_at = OP_POSITION_NONE;
     file->log.env = &store->env;
     file->log.pool = store->config.meta->pool(store->config.meta, ino);
     file->log.failed = note_put_error;
@@ -114,7 +114,7 @@ void file_set_dirty_locked(struct file *file)
 {
     struct file_store *store = file->store;
 
-    if (file->active_since == MOMENT_NEVER) {
+    if (file->active_since == OP_POSITION_NONE) {
         file->active_since = store->config.meta->now(store->config.meta);
     }
     if (file->is_dirty) {
@@ -129,10 +129,10 @@ void file_set_dirty_locked(struct file *file)
     (void)pthread_mutex_unlock(&store->lock);
 }
 
-void file_leave_locked(struct file *file)
+void file_mark_closed_dirty_locked(struct file *file)
 {
-    if (file->is_dirty && !file->is_left) {
-        file->is_left = true;
+    if (file->is_dirty && !file->is_closed_dirty) {
+        file->is_closed_dirty = true;
         (void)__atomic_add_fetch(&file->store->n_left, 1, __ATOMIC_SEQ_CST);
     }
 }
@@ -162,14 +162,14 @@ bool file_take_dirty_locked(struct file *file)
     if (!file->is_dirty) {
         return false;
     }
-    if (file->is_left) {
-        file->is_left = false;
+    if (file->is_closed_dirty) {
+        file->is_closed_dirty = false;
         (void)__atomic_sub_fetch(&store->n_left, 1, __ATOMIC_SEQ_CST);
     }
     file->is_dirty = false;
-    file->active_since = MOMENT_NEVER;
+    file->active_since = OP_POSITION_NONE;
     (void)pthread_mutex_lock(&store->lock);
-    file->since = MOMENT_NEVER;
+    file->since = OP_POSITION_NONE;
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
     (void)pthread_mutex_unlock(&store->lock);
     return true;
@@ -228,7 +228,7 @@ static void set_late(struct pending *pending, const struct file_basis *base)
     }
 }
 
-void file_set_late_locked(struct file *file)
+void file_set_conditional_locked(struct file *file)
 {
     if (file->base.data_version == UINT64_MAX) {
         file_set_base_locked(file);
@@ -255,7 +255,7 @@ void file_created(struct file *file, const struct file_attr *attr)
         file->attr = *attr;
         file->attr_known = true;
         file->layout_valid = true;
-        file->layout_sure = true;
+        file->layout_is_current = true;
         file->layout_version = attr->data_version;
         file->is_new = true;
     }
@@ -324,7 +324,9 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
     (void)pthread_mutex_unlock(&file->lock);
 }
 
-bool file_hold(struct file *file, const struct file_set *set, bool is_alone)
+bool file_defer_attr(struct file *file,
+                     const struct file_set *set,
+                     bool is_alone)
 {
     bool is_held;
 
@@ -335,13 +337,13 @@ bool file_hold(struct file *file, const struct file_set *set, bool is_alone)
         file_set_dirty_locked(file);
     }
     if (is_held && file->is_closed) {
-        file_leave_locked(file);
+        file_mark_closed_dirty_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
     return is_held;
 }
 
-void file_held(struct file *file, struct file_set *ret_set)
+void file_deferred_attr(struct file *file, struct file_set *ret_set)
 {
     (void)pthread_mutex_lock(&file->lock);
     *ret_set = file->active.set;

@@ -72,7 +72,7 @@ bool file_store_lacks_nodes(struct file_store *store);
 /* Handle the loss of the session. Other mounts may have written to files since.
  * The pending data of such files is lost, which is reported like any other
  * commit error. */
-void file_store_lose(struct file_store *store);
+void file_store_session_lost(struct file_store *store);
 
 /* The inode has been removed and is not open. Drop its pending data as soon as
  * no crash can leave the inode with a name. */
@@ -103,8 +103,8 @@ void file_put(struct file *file);
 struct file *file_find(struct file_store *store, uint64_t ino);
 
 /* Mark the file as just created, empty, by this mount. Its layout need not be
- * fetched, and file_hold() works until its first close, fsync or commit. Call
- * after file_get(), before any other function. */
+ * fetched, and file_defer_attr() works until its first close, fsync or commit.
+ * Call after file_get(), before any other function. */
 void file_created(struct file *file, const struct file_attr *attr);
 
 /* Set the storage policy for subsequent writes (common/object/policy.h). The
@@ -114,7 +114,7 @@ void file_set_policy(struct file *file, uint32_t policy);
 
 /* Whether the flush error `rc` would also affect other files of the shard:
  * -ETIMEDOUT, -EHOSTUNREACH or -EINTR. */
-bool file_is_away(int rc);
+bool file_error_is_transient(int rc);
 
 /* Pass in the attributes that the shard returned at lookup, getattr or open.
  * Cached extents are dropped if the data version has changed, unless this mount
@@ -126,11 +126,11 @@ void file_revalidate(struct file *file, const struct file_attr *attr);
 void file_overlay_attr(struct file *file, struct file_attr *attr);
 
 /* Load the file's layout, including inline data, unless it is cached, so that
- * subsequent reads need not. `*ret_asked` is set if it was not cached;
+ * subsequent reads need not. `*ret_fetched` is set if it was not cached;
  * `*ret_version` is its data version. Errors: those of file_read() */
-MUST_CHECK int file_look_up(struct file *file,
-                            bool *ret_asked,
-                            uint64_t *ret_version);
+MUST_CHECK int file_load_layout(struct file *file,
+                                bool *ret_fetched,
+                                uint64_t *ret_version);
 
 /* pread(2). `*ret_length` is shorter at the end of the file. Holes are zeros;
  * an unreadable range is -EIO, never zeros.
@@ -158,7 +158,7 @@ MUST_CHECK int file_flush(struct file *file);
 /* Variant of file_flush() for a caller that may ignore the result. Background
  * writeback errors are left for other callers, and data loss is also reported
  * to the next caller. */
-MUST_CHECK int file_show(struct file *file);
+MUST_CHECK int file_flush_keep_errors(struct file *file);
 
 /* close(2) of a file that no other mount can access. Unlike file_flush(),
  * leaves the data pending and only reports background writeback errors. If
@@ -180,7 +180,7 @@ bool file_check_losses(struct file *file, uint64_t *n_seen);
 /* Move data that file_fsync() has committed inline into an object, if enough
  * has accumulated. If a handle was closed (`is_closed`), the threshold is
  * FILE_INLINE_MAX. A failure loses no data and is not reported. */
-void file_fold(struct file *file, bool is_closed);
+void file_compact(struct file *file, bool is_closed);
 
 /* truncate(2); `mtime_ns` is the new mtime. */
 MUST_CHECK int file_truncate(struct file *file,
@@ -194,14 +194,17 @@ MUST_CHECK int file_truncate(struct file *file,
  * `is_alone`: no other mount can access the file, so it still counts as new
  * after file_close(). Returns false if the file is not new; the caller must
  * then set the attributes itself. */
-bool file_hold(struct file *file, const struct file_set *set, bool is_alone);
+bool file_defer_attr(struct file *file,
+                     const struct file_set *set,
+                     bool is_alone);
 
-/* Get the attributes buffered by file_hold() that are not yet committed. */
-void file_held(struct file *file, struct file_set *ret_set);
+/* Get the attributes buffered by file_defer_attr() that are not yet committed.
+ */
+void file_deferred_attr(struct file *file, struct file_set *ret_set);
 
-/* Commit the file if file_hold() has buffered attributes. Call before
+/* Commit the file if file_defer_attr() has buffered attributes. Call before
  * submitting an op on its inode. */
-MUST_CHECK int file_settle(struct file *file);
+MUST_CHECK int file_commit_deferred_attr(struct file *file);
 
 /* Record that utimensat(2) has set the mtime, so that a later flush does not
  * change it. */

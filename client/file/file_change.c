@@ -46,7 +46,7 @@ static int changed_locked(struct file *file,
         file->truncated_size = file->attr.size;
     }
     if (from < to) {
-        rc = pending_forget(&file->active, from, to);
+        rc = pending_drop_range(&file->active, from, to);
     }
     if (file->layout_valid && attr->data_version != file->layout_version) {
         /* The version increment must come from this change. If the change had
@@ -59,7 +59,7 @@ static int changed_locked(struct file *file,
             (from == to || extent_map_cut(&file->layout, from, to - from) == 0);
         if (is_expected) {
             file->layout_version = attr->data_version;
-            file->layout_sure = false;
+            file->layout_is_current = false;
         } else {
             file_drop_layout_locked(file);
         }
@@ -78,7 +78,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     if (size > FILE_SIZE_MAX) {
         return -EFBIG;
     }
-    rc = meta->settle(meta);
+    rc = meta->flush_deferred(meta);
     if (rc != 0) {
         return rc;
     }
@@ -112,7 +112,7 @@ int file_allocate(struct file *file,
     if (offset > FILE_SIZE_MAX || length > FILE_SIZE_MAX - offset) {
         return -EFBIG;
     }
-    rc = meta->settle(meta);
+    rc = meta->flush_deferred(meta);
     if (rc != 0) {
         return rc;
     }
@@ -219,7 +219,7 @@ static int share_extents(struct file *source,
 {
     struct file_meta *meta = file->store->config.meta;
     struct file_attr attr;
-    int rc = meta->settle(meta);
+    int rc = meta->flush_deferred(meta);
 
     if (rc == 0) {
         rc = flush_first(source);
@@ -234,7 +234,7 @@ static int share_extents(struct file *source,
     rc = file_flush_held(file, FLUSH_COMMIT);
     if (rc == 0) {
         /* The source's blocks may not be durable yet. */
-        rc = unsynced_share(file->store->unsynced, source->ino, file->ino);
+        rc = unsynced_add_clone(file->store->unsynced, source->ino, file->ino);
     }
     if (rc == 0) {
         rc = meta->clone(meta,

@@ -58,7 +58,7 @@ void file_unlocked(struct file *file)
 {
     (void)pthread_mutex_lock(&file->lock);
     if (file->has_failed) {
-        file_set_late_locked(file);
+        file_set_conditional_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);
 }

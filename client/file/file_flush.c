@@ -23,7 +23,7 @@ static bool is_gone(int rc)
     return rc == -ENOENT || rc == -ESTALE;
 }
 
-bool file_is_away(int rc)
+bool file_error_is_transient(int rc)
 {
     return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
 }
@@ -46,7 +46,7 @@ static void run(struct file_store *store,
         int rc = items[i].rc;
 
         if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
-            __atomic_store_n(&store->is_in_trouble,
+            __atomic_store_n(&store->is_failing,
                              rc != 0 && rc != -ERESTART && !is_gone(rc),
                              __ATOMIC_RELAXED);
         }
@@ -192,7 +192,7 @@ static int lock_next(struct file_meta *meta,
     struct load sum = add_load(file, &choice->load);
     uint64_t since = file_since(file);
 
-    if (since != MOMENT_NEVER && since > choice->limit) {
+    if (since != OP_POSITION_NONE && since > choice->limit) {
         return -E2BIG;
     }
     if (meta->pool(meta, file->ino) !=
@@ -216,8 +216,8 @@ static size_t choose_batch(struct file_meta *meta,
                            struct flush_item *ret_items)
 {
     struct choice choice = { .items = ret_items,
-                             .oldest = MOMENT_NEVER,
-                             .limit = MOMENT_NEVER };
+                             .oldest = OP_POSITION_NONE,
+                             .limit = OP_POSITION_NONE };
     uint32_t shard = 0;
 
     for (size_t i = 0; i < n && choice.n_items < FLUSH_FILES_MAX; i++) {
@@ -290,7 +290,7 @@ int file_flush_many(struct file_store *store,
         int rc = flush_batch(store, items, n_items, how, note);
 
         release_batch(items, n_items);
-        if (file_is_away(rc)) {
+        if (file_error_is_transient(rc)) {
             skip_pool(meta, files, n, pool);
         }
         first_rc = first_rc != 0 ? first_rc : rc;
@@ -337,7 +337,7 @@ int file_flush(struct file *file)
     return flush_and_report(file, FLUSH_COMMIT);
 }
 
-int file_show(struct file *file)
+int file_flush_keep_errors(struct file *file)
 {
     int rc = flush_in_order(file, FLUSH_COMMIT);
 
@@ -351,22 +351,22 @@ int file_close(struct file *file)
 {
     int rc;
 
-    if (__atomic_load_n(&file->store->is_in_trouble, __ATOMIC_RELAXED)) {
+    if (__atomic_load_n(&file->store->is_failing, __ATOMIC_RELAXED)) {
         return file_flush(file);
     }
     (void)pthread_mutex_lock(&file->lock);
     file->is_closed = true;
-    file_leave_locked(file);
+    file_mark_closed_dirty_locked(file);
     rc = file_take_error_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     return rc;
 }
 
-int file_settle(struct file *file)
+int file_commit_deferred_attr(struct file *file)
 {
     struct file_set set;
 
-    file_held(file, &set);
+    file_deferred_attr(file, &set);
     return set.valid != 0 ? user_error(flush_in_order(file, FLUSH_COMMIT)) : 0;
 }
 
@@ -377,7 +377,7 @@ int file_fsync(struct file *file)
     if (rc != 0) {
         return rc;
     }
-    file_fold(file, false);
+    file_compact(file, false);
     /* Also sync the blocks that were committed without a sync. */
     rc = unsynced_sync(file->store->unsynced, file->ino);
     if (rc == -EIO) {

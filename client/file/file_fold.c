@@ -35,7 +35,7 @@
 struct compaction {
     struct log_object *object; /* counted, or NULL */
     uint64_t version;          /* of the file, that it is a copy of */
-    uint64_t moment;           /* see struct file_commit */
+    uint64_t op_position;      /* see struct file_commit */
     size_t n_extents;          /* in use */
     struct extent extents[COMPACT_EXTENTS_MAX]; /* where the copy belongs */
     struct source
@@ -115,7 +115,7 @@ static int commit(struct file *file, struct compaction *compaction)
         .n_objects = 1,
         .writes = &write,
         .n_writes = 1,
-        .moment = compaction->moment,
+        .op_position = compaction->op_position,
     };
     struct file_attr attr;
     int rc;
@@ -136,7 +136,7 @@ static int compact_held(struct file *file, struct compaction *compaction)
     int rc = -EAGAIN;
 
     (void)pthread_mutex_lock(&file->lock);
-    if (file->layout_valid && file->layout_sure) {
+    if (file->layout_valid && file->layout_is_current) {
         file->inline_size = extent_map_inline_size(&file->layout);
         rc = file->inline_size > FILE_INLINE_MAX ? copy_locked(file, compaction)
                                                  : 0;
@@ -156,13 +156,13 @@ static int prepare(struct file *file, struct compaction *compaction)
     struct file_meta *meta = file->store->config.meta;
     int rc;
 
-    compaction->moment = meta->now(meta);
-    rc = meta->settle(meta);
+    compaction->op_position = meta->now(meta);
+    rc = meta->flush_deferred(meta);
     if (rc != 0) {
         return rc;
     }
     (void)pthread_mutex_lock(&file->lock);
-    if (!file->layout_sure) {
+    if (!file->layout_is_current) {
         file_drop_layout_locked(file);
     }
     rc = file_load_layout_locked(file);
@@ -194,14 +194,15 @@ static bool is_due(struct file *file, bool is_closed)
     bool due;
 
     (void)pthread_mutex_lock(&file->lock);
-    due = file->is_synced_here && clock_mono_ms() >= file->fold_after_ms &&
-          (is_closed ? file->inline_size > FILE_INLINE_MAX || !file->layout_sure
-                     : file->inline_size >= COMPACT_SIZE);
+    due = file->is_synced_here && clock_mono_ms() >= file->compact_after_ms &&
+          (is_closed
+               ? file->inline_size > FILE_INLINE_MAX || !file->layout_is_current
+               : file->inline_size >= COMPACT_SIZE);
     (void)pthread_mutex_unlock(&file->lock);
     return due && !file_store_lacks_nodes(file->store);
 }
 
-void file_fold(struct file *file, bool is_closed)
+void file_compact(struct file *file, bool is_closed)
 {
     int rc;
 
@@ -214,8 +215,8 @@ void file_fold(struct file *file, bool is_closed)
         log_debug("cannot move inline data into an object ino=%#" PRIx64
                   " error=\"%s\"",
                   file->ino, err_text(rc));
-        file->layout_sure = false;
-        file->fold_after_ms = clock_mono_ms() + RETRY_MS;
+        file->layout_is_current = false;
+        file->compact_after_ms = clock_mono_ms() + RETRY_MS;
     } else if (file->layout_valid) {
         file->inline_size = extent_map_inline_size(&file->layout);
     }

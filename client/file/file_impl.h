@@ -43,7 +43,7 @@
 
 /* Later than any *op position*, which is an index into the sequence of deferred
  * namespace changes: see file_order.c. */
-#define MOMENT_NEVER UINT64_MAX
+#define OP_POSITION_NONE UINT64_MAX
 
 /* The guarantee that a flush provides. */
 enum flush_how {
@@ -59,7 +59,7 @@ struct file {
     struct hash_link link;        /* guarded by the store's lock */
     TAILQ_ENTRY(file) dirty_link; /* guarded by the store's lock */
     int64_t dirty_since_ms; /* guarded by the store's lock; 0: flush soon */
-    uint64_t since; /* position of the oldest pending data, or MOMENT_NEVER;
+    uint64_t since; /* position of the oldest pending data, or OP_POSITION_NONE;
                        changed under both the store's and the file's lock */
 
     pthread_mutex_t flush_lock;   /* see above; guards the next two */
@@ -79,8 +79,8 @@ struct file {
     uint64_t layout_version;  /* data version of layout */
     uint64_t inline_size;     /* upper bound of the layout's inline bytes */
     uint64_t active_since;    /* `since` of active alone */
-    uint64_t removed_at;      /* see file_store_discard(); or MOMENT_NEVER */
-    int64_t fold_after_ms;    /* earliest next compaction; clock_mono_ms() */
+    uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
+    int64_t compact_after_ms; /* earliest next compaction; clock_mono_ms() */
     uint64_t fetched_size;    /* file size when layout was fetched */
     uint64_t truncated_size;  /* largest size before a local truncation */
     uint64_t n_losses;        /* see file_check_losses() */
@@ -88,17 +88,19 @@ struct file {
     bool is_fenced;           /* see file_is_fenced() */
     bool has_failed;          /* the last flush failed */
     bool layout_valid;        /* layout is complete */
-    bool layout_sure; /* layout was loaded, and no change inferred since */
+    bool
+        layout_is_current; /* layout was loaded, and no change inferred since */
     bool
         is_synced_here; /* has small synced writes, which this mount compacts */
     bool attr_known;    /* attr is valid */
-    bool is_new;        /* newly created: see file_hold() */
+    bool is_new;        /* newly created: see file_defer_attr() */
     bool is_closed;     /* file_close() was called */
-    bool is_left;       /* closed while dirty: counted in the store's n_left */
-    bool is_flushing;   /* `flushing` may be non-empty */
-    bool is_loading;    /* a thread is fetching the layout */
-    bool is_dirty;      /* in the store's list, which holds a reference */
-    int lost_error;     /* data was discarded; reported once; 0: none */
+    bool
+        is_closed_dirty; /* closed while dirty: counted in the store's n_left */
+    bool is_flushing;    /* `flushing` may be non-empty */
+    bool is_loading;     /* a thread is fetching the layout */
+    bool is_dirty;       /* in the store's list, which holds a reference */
+    int lost_error;      /* data was discarded; reported once; 0: none */
     int put_error; /* atomic: data could not be stored yet; reported once; 0:
                       none */
     struct readahead readahead;
@@ -120,8 +122,8 @@ struct file_store {
     struct read_cache *cache;    /* owned */
     struct unsynced *unsynced;   /* owned */
     uint64_t ahead_max;          /* bytes of read-ahead per stream */
-    bool is_in_trouble;          /* atomic: the last commit attempt failed */
-    size_t n_left;               /* atomic: files with is_left set */
+    bool is_failing;             /* atomic: the last commit attempt failed */
+    size_t n_left;               /* atomic: files with is_closed_dirty set */
     struct worker writeback;
     struct log_limit flush_limit; /* for writeback failures */
     struct log_limit sync_limit;  /* for background sync failures */
@@ -140,7 +142,7 @@ void file_set_dirty_locked(struct file *file);
 
 /* If the file is dirty, record that no caller is going to flush it: see
  * file_store_has_closed(). The file's lock must be held. */
-void file_leave_locked(struct file *file);
+void file_mark_closed_dirty_locked(struct file *file);
 
 /* Reset `since` to `active_since`. Call when all pending data is in `active`.
  * The file's lock must be held. */
@@ -175,7 +177,7 @@ void file_set_base_locked(struct file *file);
 
 /* Make the pending data conditional (`is_late`): it is committed only if no
  * other mount writes to the file first. */
-void file_set_late_locked(struct file *file);
+void file_set_conditional_locked(struct file *file);
 
 /* file_outcome.c ------------------------------------------------------------
  */
@@ -275,9 +277,9 @@ struct flush_item;
 /* Choose the position up to which deferred namespace changes are sent with the
  * commit of a batch. `n` > 0. `now` is the position from before the batch took
  * the files' pending data. */
-uint64_t file_order_moment(const struct flush_item *items,
-                           size_t n,
-                           uint64_t now);
+uint64_t file_order_position(const struct flush_item *items,
+                             size_t n,
+                             uint64_t now);
 
 /* file_store.c --------------------------------------------------------------
  */
@@ -290,8 +292,8 @@ MUST_CHECK int file_store_wait_memory(struct file_store *store,
 
 /* Commit data that was written before the namespace changes that this file's
  * commit will carry. Call before flushing the file on its own. No lock may be
- * held. Errors: those that file_is_away() matches; other errors are reported to
- * the callers of the affected files. */
+ * held. Errors: those that file_error_is_transient() matches; other errors are
+ * reported to the callers of the affected files. */
 MUST_CHECK int file_store_commit_older(struct file *file);
 
 /* See file_set_policy(). */
@@ -302,4 +304,4 @@ uint32_t file_policy(struct file *file);
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
 
 /* Make background writeback flush the file immediately. */
-void file_store_hurry(struct file_store *store, struct file *file);
+void file_store_expedite(struct file_store *store, struct file *file);

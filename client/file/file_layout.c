@@ -164,7 +164,7 @@ static bool install_locked(struct file *file, struct fetch *fetch, bool anyway)
     file->fetched_size = fetch->attr.size;
     file->layout_version = fetch->attr.data_version;
     file->layout_valid = true;
-    file->layout_sure = true;
+    file->layout_is_current = true;
     file->inline_size = extent_map_inline_size(&file->layout);
     return true;
 }
@@ -196,12 +196,14 @@ int file_load_layout_locked(struct file *file)
     return rc;
 }
 
-int file_look_up(struct file *file, bool *ret_asked, uint64_t *ret_version)
+int file_load_layout(struct file *file,
+                     bool *ret_fetched,
+                     uint64_t *ret_version)
 {
     int rc;
 
     (void)pthread_mutex_lock(&file->lock);
-    *ret_asked = !file->layout_valid;
+    *ret_fetched = !file->layout_valid;
     rc = file_load_layout_locked(file);
     *ret_version = file->layout_version;
     (void)pthread_mutex_unlock(&file->lock);

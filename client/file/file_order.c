@@ -9,7 +9,7 @@
  *   earlier position, except in the same message.
  *
  * 1. A commit carries changes only up to the `since` of the oldest file that
- *    it does not include (file_order_moment()).
+ *    it does not include (file_order_position()).
  * 2. It must carry the changes that created its own files. So files are
  *    flushed in order of `since`, together with older ones (file_store.c).
  * 3. The changes between the files of one commit fit into one message
@@ -79,7 +79,7 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
 {
     struct file_store *store = items[0].file->store;
     uint32_t shard = file_shard(items[0].file);
-    uint64_t since = MOMENT_NEVER;
+    uint64_t since = OP_POSITION_NONE;
 
     (void)pthread_mutex_lock(&store->lock);
     for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
@@ -93,29 +93,30 @@ static uint64_t find_left_behind(const struct flush_item *items, size_t n)
     return since;
 }
 
-uint64_t file_order_moment(const struct flush_item *items,
-                           size_t n,
-                           uint64_t now)
+uint64_t file_order_position(const struct flush_item *items,
+                             size_t n,
+                             uint64_t now)
 {
     struct file_meta *meta = items[0].file->store->config.meta;
     uint64_t behind = find_left_behind(items, n);
     uint64_t oldest = now;
-    uint64_t moment;
+    uint64_t op_position;
 
     for (size_t i = 0; i < n; i++) {
         oldest = earlier(oldest, file_since(items[i].file));
     }
-    moment = earlier(now, meta->reach(meta, items[0].file->ino, oldest));
+    op_position = earlier(now, meta->reach(meta, items[0].file->ino, oldest));
     /* The change at `behind` could be sent, but it probably creates that
      * file. */
-    moment = earlier(moment, behind > 0 ? behind - 1 : 0);
+    op_position = earlier(op_position, behind > 0 ? behind - 1 : 0);
     for (size_t i = 0; i < n; i++) {
         struct file *file = items[i].file;
         uint64_t since = items[i].is_taken ? file_since(file) : 0;
 
-        moment = later(moment, since <= behind
+        op_position =
+            later(op_position, since <= behind
                                    ? since
                                    : meta->last_change(meta, file->ino, since));
     }
-    return moment;
+    return op_position;
 }

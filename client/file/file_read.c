@@ -11,7 +11,7 @@
 
 /* Shorter runs of an object bypass the cache even in a sequential read, because
  * most of the chunk would be wasted. The exception is a chunk from which other
- * small files are read (read_cache_is_worth()). */
+ * small files are read (read_cache_should_use()). */
 #define RUN_MIN ((size_t)64 << 10)
 
 /* Maximum number of chunks that one read prefetches. */
@@ -28,7 +28,7 @@ struct read {
     uint8_t *target; /* borrowed */
     bool use_cache;  /* the read is part of something sequential */
     bool is_whole;   /* it is all of the file */
-    bool is_sure;    /* the layout was fetched again, so its objects exist */
+    bool is_current; /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
     size_t n_pieces;            /* in use */
     struct source *
@@ -66,7 +66,7 @@ static bool get_info(const struct source *source, struct object_info *ret_info)
     } else {
         *ret_info = source->info;
     }
-    ret_info->may_be_gone = true;
+    ret_info->may_be_deleted = true;
     return committed;
 }
 
@@ -74,7 +74,7 @@ static bool is_worth(const struct read *read,
                      const struct object_info *object,
                      uint64_t offset)
 {
-    return read_cache_is_worth(read->file->store->cache, object, offset);
+    return read_cache_should_use(read->file->store->cache, object, offset);
 }
 
 /* Want `length` bytes of an object: in one piece, or chunk by chunk. */
@@ -104,7 +104,7 @@ static int want_object(struct read *read,
             n = (size_t)(chunk - offset % chunk);
         }
         piece->object = info;
-        piece->object.may_be_gone = !read->is_sure;
+        piece->object.may_be_deleted = !read->is_current;
         piece->offset = offset;
         piece->length = n;
         piece->target = target;
@@ -134,7 +134,7 @@ static int take_source(struct read *read,
         const uint8_t *data = NULL;
         size_t n;
 
-        log_object_look(log, offset, length, &buf, &data, &n);
+        log_object_locate(log, offset, length, &buf, &data, &n);
         if (buf != NULL) {
             memcpy(target, data, n);
             buf_unref(buf);
@@ -211,8 +211,8 @@ static void plan_locked(struct read *read)
     struct readahead_advice advice;
     uint64_t offset;
 
-    readahead_note(&file->readahead, read->offset, read->length,
-                   file->store->ahead_max, &advice);
+    readahead_record(&file->readahead, read->offset, read->length,
+                     file->store->ahead_max, &advice);
     read->use_cache = advice.is_sequential;
     read->is_whole = read->offset == 0 && read->length == size;
     if (advice.ahead_to > size) {
@@ -301,7 +301,8 @@ static int fetch(struct read *read)
     bool (*is_interrupted)(void) = store->config.is_interrupted;
 
     for (size_t i = 0; i < read->n_ahead; i++) {
-        read_cache_ahead(store->cache, &read->ahead[i], read->ahead_offsets[i]);
+        read_cache_prefetch(store->cache, &read->ahead[i],
+                            read->ahead_offsets[i]);
     }
     read->n_ahead = 0;
     for (;;) {
@@ -359,11 +360,11 @@ int file_read(struct file *file,
             break;
         }
         if (has_changed(file, version)) {
-            read.is_sure = false;
-        } else if (read.is_sure) {
+            read.is_current = false;
+        } else if (read.is_current) {
             break;
         } else {
-            read.is_sure = true;
+            read.is_current = true;
         }
     }
     free(read.pieces);

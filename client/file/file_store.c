@@ -143,8 +143,8 @@ int file_store_commit_older(struct file *file)
     size_t n;
     int rc;
 
-    if (file_since(file) != MOMENT_NEVER) {
-        wanted.before = meta->last_change(meta, file->ino, MOMENT_NEVER);
+    if (file_since(file) != OP_POSITION_NONE) {
+        wanted.before = meta->last_change(meta, file->ino, OP_POSITION_NONE);
     }
     if (wanted.before == 0 || file_store_lacks_nodes(store)) {
         return 0;
@@ -154,14 +154,14 @@ int file_store_commit_older(struct file *file)
         rc = flush_collected(store, files, n, FLUSH_COMMIT);
         free(files);
     }
-    return file_is_away(rc) ? rc : 0;
+    return file_error_is_transient(rc) ? rc : 0;
 }
 
 static void log_failure(struct log_limit *limit, const char *what, int rc)
 {
     uint64_t dropped;
 
-    if (log_limit_pass(limit, LOG_PERIOD_MS, &dropped)) {
+    if (log_limit_allow(limit, LOG_PERIOD_MS, &dropped)) {
         log_warn("%s error=\"%s\" more=%llu", what, err_text(rc),
                  (unsigned long long)dropped);
     }
@@ -188,7 +188,7 @@ static int64_t write_back(void *context)
     return TICK_MS;
 }
 
-void file_store_hurry(struct file_store *store, struct file *file)
+void file_store_expedite(struct file_store *store, struct file *file)
 {
     (void)pthread_mutex_lock(&store->lock);
     if (file->dirty_since_ms != 0) {
@@ -232,7 +232,7 @@ static void set_policy(struct log_env *env, const struct objio_policy *policy)
 static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
 {
     struct policy_env *added = calloc(1, sizeof *added);
-    struct objio_policy how = policy_objects(policy, &store->config.policy);
+    struct objio_policy how = policy_to_objio(policy, &store->config.policy);
 
     if (added == NULL) {
         return NULL;
@@ -381,7 +381,7 @@ static int collect_all(struct file_store *store,
                        struct file ***ret_files,
                        size_t *ret_n)
 {
-    const struct wanted wanted = { .shard = shard, .before = MOMENT_NEVER };
+    const struct wanted wanted = { .shard = shard, .before = OP_POSITION_NONE };
 
     return collect(store, wanted, ret_files, ret_n);
 }
@@ -406,7 +406,7 @@ static uint64_t count_pending(struct file_store *store)
     return sum;
 }
 
-void file_store_lose(struct file_store *store)
+void file_store_session_lost(struct file_store *store)
 {
     struct file **files;
     size_t n;
@@ -418,7 +418,7 @@ void file_store_lose(struct file_store *store)
     }
     for (size_t i = 0; i < n; i++) {
         (void)pthread_mutex_lock(&files[i]->lock);
-        file_set_late_locked(files[i]);
+        file_set_conditional_locked(files[i]);
         (void)pthread_mutex_unlock(&files[i]->lock);
         file_put(files[i]);
     }
@@ -458,7 +458,7 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
 bool file_store_has_closed(struct file_store *store)
 {
     return __atomic_load_n(&store->n_left, __ATOMIC_SEQ_CST) > 0 &&
-           !__atomic_load_n(&store->is_in_trouble, __ATOMIC_RELAXED);
+           !__atomic_load_n(&store->is_failing, __ATOMIC_RELAXED);
 }
 
 bool file_store_lacks_nodes(struct file_store *store)

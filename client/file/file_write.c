@@ -76,7 +76,7 @@ static int reserve_small(struct file *file, size_t size)
     struct buf *buf;
     int rc;
 
-    if (pending_small_room(&file->active) >= size) {
+    if (pending_small_capacity(&file->active) >= size) {
         return 0;
     }
     while (room < size) {
@@ -254,7 +254,7 @@ static void limit_extents(struct file *file, size_t n)
     if (n < EXTENTS_MANY) {
         return;
     }
-    file_store_hurry(file->store, file);
+    file_store_expedite(file->store, file);
     if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file) == 0) {
         int rc = file_flush_many(file->store, &file, 1, FLUSH_COMMIT, true);
 

@@ -47,7 +47,7 @@ struct flush {
     size_t n_extents;
     struct object_info *infos;    /* owned: objects to be committed */
     size_t n_infos;               /* at most n_objects */
-    uint64_t moment;              /* see struct file_commit */
+    uint64_t op_position;         /* see struct file_commit */
     uint64_t session;             /* under which the data was taken */
     struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
 };
@@ -131,7 +131,7 @@ static void take(struct flush *flush, size_t index)
         stripe_log_seal(&file->log);
         file->flushing = file->active;
         memset(&file->active, 0, sizeof file->active);
-        file->active_since = MOMENT_NEVER;
+        file->active_since = OP_POSITION_NONE;
         file->is_flushing = true;
         file->is_new = false;
         file_restart_age_locked(file);
@@ -151,9 +151,9 @@ static bool may_drop(const struct flush *flush, struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     removed_at = file->removed_at;
     (void)pthread_mutex_unlock(&file->lock);
-    return removed_at != MOMENT_NEVER &&
-           (removed_at <= flush->moment ||
-            __atomic_load_n(&flush->store->is_in_trouble, __ATOMIC_RELAXED) ||
+    return removed_at != OP_POSITION_NONE &&
+           (removed_at <= flush->op_position ||
+            __atomic_load_n(&flush->store->is_failing, __ATOMIC_RELAXED) ||
             file_store_lacks_nodes(flush->store));
 }
 
@@ -319,7 +319,7 @@ static void sync_objects(struct flush *flush)
             rc = object->is_packed ? log_object_sync(flush->pack)
                                    : make_durable(object);
         }
-        transient_rc = file_is_away(rc) ? rc : 0;
+        transient_rc = file_error_is_transient(rc) ? rc : 0;
         if (rc != 0 && object->is_packed) {
             fail_packed(flush, rc); /* the files still have their bytes */
         }
@@ -536,15 +536,16 @@ static int call_commit(struct flush *flush,
             policy_is_encrypted(file_policy(committing[i]->file));
     }
     if (rc == 0) {
-        rc = meta->commit(meta,
-                          &(struct file_commit){ .objects = flush->infos,
-                                                 .n_objects = flush->n_infos,
-                                                 .writes = writes,
-                                                 .n_writes = n,
-                                                 .moment = flush->moment,
-                                                 .session = flush->session,
-                                                 .ret_ticket = &flush->ticket },
-                          attrs);
+        rc = meta->commit(
+            meta,
+            &(struct file_commit){ .objects = flush->infos,
+                                   .n_objects = flush->n_infos,
+                                   .writes = writes,
+                                   .n_writes = n,
+                                   .op_position = flush->op_position,
+                                   .session = flush->session,
+                                   .ret_ticket = &flush->ticket },
+            attrs);
     }
     if (rc == 0 || flush->ticket != NULL) {
         objects_committed(flush);
@@ -645,7 +646,7 @@ static void finish_failed_locked(const struct flush *flush,
     }
 }
 
-static void settle(struct flush *flush, struct flush_item *item)
+static void flush_deferred(struct flush *flush, struct flush_item *item)
 {
     struct file *file = item->file;
 
@@ -719,7 +720,7 @@ void flush_batch_run(struct file_store *store,
         take(flush, i);
         is_any_taken = is_any_taken || items[i].is_taken;
     }
-    flush->moment = is_any_taken ? file_order_moment(items, n, now) : 0;
+    flush->op_position = is_any_taken ? file_order_position(items, n, now) : 0;
     for (size_t i = 0; i < flush->n_items; i++) {
         list_objects(flush, i);
     }
@@ -731,7 +732,7 @@ void flush_batch_run(struct file_store *store,
     sync_objects(flush);
     commit(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
-        settle(flush, &flush->items[i]);
+        flush_deferred(flush, &flush->items[i]);
     }
     clean_up(flush);
 }

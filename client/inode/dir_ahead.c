@@ -35,10 +35,10 @@ struct cached {
     bool is_large;      /* it had more entries than are fetched */
     bool is_unpaid;     /* its next use earns credits */
     size_t n_pages;
-    struct dir_page *pages[DIR_AHEAD_PAGES]; /* counted; consecutive */
+    struct dir_page *pages[DIR_CACHE_PAGES]; /* counted; consecutive */
 };
 
-struct dir_ahead {
+struct dir_cache {
     struct inode_table *inodes; /* borrowed */
     size_t size_max;
     pthread_mutex_t lock;        /* guards what follows */
@@ -56,7 +56,7 @@ static size_t size_of(const struct dir_page *page)
 }
 
 /* Drop the first `n` pages. */
-static void drop_pages_locked(struct dir_ahead *cache,
+static void drop_pages_locked(struct dir_cache *cache,
                               struct cached *cached,
                               size_t n)
 {
@@ -69,7 +69,7 @@ static void drop_pages_locked(struct dir_ahead *cache,
             cached->n_pages * sizeof(struct dir_page *));
 }
 
-static void shrink_locked(struct dir_ahead *cache, size_t size)
+static void shrink_locked(struct dir_cache *cache, size_t size)
 {
     struct cached *next = TAILQ_FIRST(&cache->by_use);
 
@@ -86,7 +86,7 @@ static void shrink_locked(struct dir_ahead *cache, size_t size)
 }
 
 /* Find the directory and mark it as used; NULL if it is not cached. */
-static struct cached *find_locked(struct dir_ahead *cache, uint64_t ino)
+static struct cached *find_locked(struct dir_cache *cache, uint64_t ino)
 {
     struct cached *cached = HASH_ENTRY(
         hash_table_find(&cache->by_ino, hash_u64(ino)), struct cached, link);
@@ -99,7 +99,7 @@ static struct cached *find_locked(struct dir_ahead *cache, uint64_t ino)
 }
 
 /* As find_locked(), but adds the directory. NULL when out of memory. */
-static struct cached *find_or_add_locked(struct dir_ahead *cache, uint64_t ino)
+static struct cached *find_or_add_locked(struct dir_cache *cache, uint64_t ino)
 {
     struct cached *cached = find_locked(cache, ino);
 
@@ -126,7 +126,7 @@ static bool is_continued_by(const struct cached *cached,
            last->entry[last->n_entry - 1]->cookie == page->after;
 }
 
-static void put_locked(struct dir_ahead *cache,
+static void put_locked(struct dir_cache *cache,
                        struct cached *cached,
                        struct dir_page *page)
 {
@@ -136,14 +136,14 @@ static void put_locked(struct dir_ahead *cache,
     }
     if (!is_continued_by(cached, page)) {
         drop_pages_locked(cache, cached, cached->n_pages);
-    } else if (cached->n_pages == DIR_AHEAD_PAGES) {
+    } else if (cached->n_pages == DIR_CACHE_PAGES) {
         drop_pages_locked(cache, cached, 1);
     }
     cached->pages[cached->n_pages++] = dir_page_ref(page);
     cache->size += size_of(page);
 }
 
-void dir_ahead_put(struct dir_ahead *cache,
+void dir_cache_put(struct dir_cache *cache,
                    uint64_t directory,
                    struct dir_page *page)
 {
@@ -160,16 +160,16 @@ void dir_ahead_put(struct dir_ahead *cache,
 
 /* --------------------------------------------------------------- answering */
 
-static bool is_valid(const struct dir_ahead *cache,
+static bool is_valid(const struct dir_cache *cache,
                      const struct cached *cached,
                      size_t index)
 {
     return inode_is_unchanged(cache->inodes, cached->ino,
-                              cached->pages[index]->asked);
+                              cached->pages[index]->request_stamp);
 }
 
 /* Whether the pages are valid and contain all names of the directory. */
-static bool is_whole(const struct dir_ahead *cache, const struct cached *cached)
+static bool is_whole(const struct dir_cache *cache, const struct cached *cached)
 {
     size_t n = cached->n_pages;
     bool is = n > 0 && cached->pages[0]->after == 0 &&
@@ -182,7 +182,7 @@ static bool is_whole(const struct dir_ahead *cache, const struct cached *cached)
 }
 
 /* Take a reference to a page that serves a request. */
-static struct dir_page *use_locked(struct dir_ahead *cache,
+static struct dir_page *use_locked(struct dir_cache *cache,
                                    struct cached *cached,
                                    size_t index)
 {
@@ -193,7 +193,7 @@ static struct dir_page *use_locked(struct dir_ahead *cache,
     return dir_page_ref(cached->pages[index]);
 }
 
-int dir_ahead_find(struct dir_ahead *cache,
+int dir_cache_find(struct dir_cache *cache,
                    uint64_t parent,
                    const char *name,
                    uint64_t ino,
@@ -222,7 +222,7 @@ int dir_ahead_find(struct dir_ahead *cache,
     return rc;
 }
 
-struct dir_page *dir_ahead_read(struct dir_ahead *cache,
+struct dir_page *dir_cache_read(struct dir_cache *cache,
                                 uint64_t directory,
                                 uint64_t after)
 {
@@ -266,7 +266,7 @@ static size_t list_neighbours(const Gabion__ReadDirReply *reply,
     return n;
 }
 
-size_t dir_ahead_neighbours(struct dir_ahead *cache,
+size_t dir_cache_neighbours(struct dir_cache *cache,
                             uint64_t directory,
                             uint64_t ino,
                             size_t max,
@@ -284,7 +284,7 @@ size_t dir_ahead_neighbours(struct dir_ahead *cache,
     return n;
 }
 
-size_t dir_ahead_directories(struct dir_ahead *cache,
+size_t dir_cache_directories(struct dir_cache *cache,
                              uint64_t directory,
                              uint64_t after,
                              size_t max,
@@ -312,9 +312,9 @@ size_t dir_ahead_directories(struct dir_ahead *cache,
 
 /* ---------------------------------------------------------------- fetching */
 
-static bool is_wanted_locked(struct dir_ahead *cache,
+static bool is_wanted_locked(struct dir_cache *cache,
                              struct cached *cached,
-                             enum dir_ahead_question request)
+                             enum dir_cache_request request)
 {
     int64_t now_ms = clock_mono_ms();
 
@@ -322,7 +322,7 @@ static bool is_wanted_locked(struct dir_ahead *cache,
         cached->since_ms = now_ms;
         cached->n_lookups = 0;
     }
-    cached->n_lookups += request == DIR_AHEAD_NAME;
+    cached->n_lookups += request == DIR_CACHE_NAME;
     if (cached->is_large || now_ms < cached->rest_ms ||
         (cache->credit == 0 && cached->n_lookups < LOOKUPS_MIN)) {
         return false;
@@ -334,9 +334,9 @@ static bool is_wanted_locked(struct dir_ahead *cache,
     return true;
 }
 
-bool dir_ahead_is_wanted(struct dir_ahead *cache,
-                         uint64_t directory,
-                         enum dir_ahead_question request)
+bool dir_cache_should_prefetch(struct dir_cache *cache,
+                               uint64_t directory,
+                               enum dir_cache_request request)
 {
     struct cached *cached;
     bool is_wanted;
@@ -351,11 +351,11 @@ bool dir_ahead_is_wanted(struct dir_ahead *cache,
 
 /* -------------------------------------------------------------------- life */
 
-int dir_ahead_new(struct inode_table *inodes,
+int dir_cache_new(struct inode_table *inodes,
                   size_t size_max,
-                  struct dir_ahead **ret_ahead)
+                  struct dir_cache **ret_ahead)
 {
-    struct dir_ahead *cache = calloc(1, sizeof *cache);
+    struct dir_cache *cache = calloc(1, sizeof *cache);
 
     if (cache == NULL) {
         return -ENOMEM;
@@ -369,7 +369,7 @@ int dir_ahead_new(struct inode_table *inodes,
     return 0;
 }
 
-void dir_ahead_free(struct dir_ahead *cache)
+void dir_cache_free(struct dir_cache *cache)
 {
     if (cache != NULL) {
         shrink_locked(cache, 0);

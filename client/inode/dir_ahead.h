@@ -17,26 +17,26 @@
 #include "client/inode/inode.h"
 
 /* Number of entries to prefetch per directory; more are not worth the cost. */
-#define DIR_AHEAD_ENTRIES 512u
+#define DIR_CACHE_PREFETCH_ENTRIES 512u
 
 /* Number of pages cached per directory; the latest are kept. */
-#define DIR_AHEAD_PAGES 16u
+#define DIR_CACHE_PAGES 16u
 
-struct dir_ahead;
+struct dir_cache;
 
 /* `inodes` is borrowed, and is used to detect changes. Above about `size_max`
  * bytes, the least recently used directories are evicted. Errors: -ENOMEM */
-MUST_CHECK int dir_ahead_new(struct inode_table *inodes,
+MUST_CHECK int dir_cache_new(struct inode_table *inodes,
                              size_t size_max,
-                             struct dir_ahead **ret_ahead);
-void dir_ahead_free(struct dir_ahead *cache); /* NULL is allowed */
+                             struct dir_cache **ret_ahead);
+void dir_cache_free(struct dir_cache *cache); /* NULL is allowed */
 
 /* Get a reference to the page that contains the name. If `ino` is not 0, the
  * name is known to refer to that inode, and changes of the directory are
  * ignored. Use dir_page_has_attr() to check whether the entry's attributes are
  * still valid.
  * Errors: -ENOENT no such name; -EREMOTE not cached */
-MUST_CHECK int dir_ahead_find(struct dir_ahead *cache,
+MUST_CHECK int dir_cache_find(struct dir_cache *cache,
                               uint64_t parent,
                               const char *name,
                               uint64_t ino,
@@ -44,13 +44,13 @@ MUST_CHECK int dir_ahead_find(struct dir_ahead *cache,
 
 /* Get a reference to the page that starts after the cookie `after`, if its
  * names are still valid; otherwise return NULL. */
-struct dir_page *dir_ahead_read(struct dir_ahead *cache,
+struct dir_page *dir_cache_read(struct dir_cache *cache,
                                 uint64_t directory,
                                 uint64_t after);
 
 /* List the non-empty regular files that were listed together with `ino`,
  * starting with those after it. Returns their number, at most `max`. */
-size_t dir_ahead_neighbours(struct dir_ahead *cache,
+size_t dir_cache_neighbours(struct dir_cache *cache,
                             uint64_t directory,
                             uint64_t ino,
                             size_t max,
@@ -59,25 +59,25 @@ size_t dir_ahead_neighbours(struct dir_ahead *cache,
 /* List the subdirectories in the cached pages, which may be stale. If `after`
  * is not 0, list only those after that inode. Returns their number, at most
  * `max`. */
-size_t dir_ahead_directories(struct dir_ahead *cache,
+size_t dir_cache_directories(struct dir_cache *cache,
                              uint64_t directory,
                              uint64_t after,
                              size_t max,
                              uint64_t *ret_inos);
 
 /* The kind of request that is about to be sent to a shard. */
-enum dir_ahead_question {
-    DIR_AHEAD_NAME, /* lookup of a name in the directory */
-    DIR_AHEAD_ATTR, /* attributes of the directory itself */
+enum dir_cache_request {
+    DIR_CACHE_NAME, /* lookup of a name in the directory */
+    DIR_CACHE_ATTR, /* attributes of the directory itself */
 };
 
 /* Whether to replace the request with a fetch of the directory's first
- * DIR_AHEAD_ENTRIES entries and their attributes. */
-bool dir_ahead_is_wanted(struct dir_ahead *cache,
-                         uint64_t directory,
-                         enum dir_ahead_question request);
+ * DIR_CACHE_PREFETCH_ENTRIES entries and their attributes. */
+bool dir_cache_should_prefetch(struct dir_cache *cache,
+                               uint64_t directory,
+                               enum dir_cache_request request);
 
 /* Cache the page, taking a reference, if it came with a shared lease. */
-void dir_ahead_put(struct dir_ahead *cache,
+void dir_cache_put(struct dir_cache *cache,
                    uint64_t directory,
                    struct dir_page *page);

@@ -22,7 +22,7 @@ static int compare_names(const void *a_ptr, const void *b_ptr)
 
 int dir_page_new(const Gabion__ReadDirRequest *query,
                  Gabion__ReadDirReply *reply,
-                 inode_stamp asked,
+                 inode_stamp request_stamp,
                  struct dir_page **ret_page)
 {
     struct dir_page *page =
@@ -34,7 +34,7 @@ int dir_page_new(const Gabion__ReadDirRequest *query,
     }
     page->reply = reply;
     page->after = query->after;
-    page->asked = asked;
+    page->request_stamp = request_stamp;
     page->refs = 1;
     for (size_t i = 0; i < reply->n_entry; i++) {
         page->by_name[i] = reply->entry[i];
@@ -77,5 +77,5 @@ bool dir_page_has_attr(const struct dir_page *page,
                        struct inode_table *inodes)
 {
     return entry->attr != NULL && entry->attr->is_shared &&
-           inode_is_unchanged(inodes, entry->ino, page->asked);
+           inode_is_unchanged(inodes, entry->ino, page->request_stamp);
 }

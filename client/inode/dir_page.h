@@ -13,7 +13,7 @@
 struct dir_page {
     Gabion__ReadDirReply *reply;       /* owned */
     uint64_t after;                    /* cookie before the first entry */
-    inode_stamp asked;                 /* stamp taken before the request */
+    inode_stamp request_stamp;         /* stamp taken before the request */
     unsigned refs;                     /* atomic */
     const Gabion__DirEntry *by_name[]; /* borrowed: all, for dir_page_find() */
 };
@@ -22,7 +22,7 @@ struct dir_page {
  * failure. Errors: -ENOMEM */
 MUST_CHECK int dir_page_new(const Gabion__ReadDirRequest *query,
                             Gabion__ReadDirReply *reply,
-                            inode_stamp asked,
+                            inode_stamp request_stamp,
                             struct dir_page **ret_page);
 
 struct dir_page *dir_page_ref(struct dir_page *page);

@@ -45,12 +45,12 @@ static uint32_t pool_of(const struct file_meta *base, uint64_t ino)
 
 static uint64_t reach(struct file_meta *base, uint64_t ino, uint64_t first)
 {
-    return session_reach(of(base)->session, ino, first);
+    return session_message_limit(of(base)->session, ino, first);
 }
 
 static uint64_t last_change(struct file_meta *base, uint64_t ino, uint64_t last)
 {
-    return session_last_about(of(base)->session, ino, last);
+    return session_last_deferred_on(of(base)->session, ino, last);
 }
 
 static uint64_t current_session(struct file_meta *base)
@@ -63,9 +63,9 @@ static uint64_t now(struct file_meta *base)
     return session_last_deferred(of(base)->session);
 }
 
-static int settle(struct file_meta *base)
+static int flush_deferred(struct file_meta *base)
 {
-    return session_settle(of(base)->session);
+    return session_flush_all(of(base)->session);
 }
 
 /* ------------------------------------------------------------------ layouts */
@@ -123,13 +123,13 @@ static void fill_layout(const Gabion__GetLayoutReply *reply,
 
 /* Cache the attributes in the reply, as if they had been requested. */
 static void learn_attr(const struct file_meta_rpc *meta,
-                       inode_stamp asked,
+                       inode_stamp request_stamp,
                        const Gabion__Attr *attr)
 {
     struct inode *inode = inode_find(meta->inodes, attr->ino);
 
-    if (inode != NULL && !inode_is_own(inode)) {
-        (void)inode_attr_answer(inode, asked, attr);
+    if (inode != NULL && !inode_is_owned(inode)) {
+        (void)inode_cache_attr(inode, request_stamp, attr);
     }
     inode_put(inode);
 }
@@ -143,8 +143,8 @@ static int decrypt_inline(struct key_ring *keys,
 
     for (size_t i = 0; i < reply->n_extent && rc == 0; i++) {
         Gabion__Extent *extent = reply->extent[i];
-        const struct inline_place place = { extent->stream,
-                                            extent->object_offset };
+        const struct inline_position place = { extent->stream,
+                                               extent->object_offset };
 
         if (extent->stream != 0) {
             rc = inline_decrypt(keys, ino_realm(ino), &place, extent->data.data,
@@ -160,7 +160,7 @@ static int ask_layout(const struct file_meta_rpc *meta,
                       Gabion__GetLayoutReply **ret_reply)
 {
     Gabion__GetLayoutRequest query = GABION__GET_LAYOUT_REQUEST__INIT;
-    inode_stamp asked = inode_table_now(meta->inodes);
+    inode_stamp request_stamp = inode_table_now(meta->inodes);
     uint64_t also[LAYOUTS_ALSO_MAX];
     int rc;
 
@@ -169,11 +169,11 @@ static int ask_layout(const struct file_meta_rpc *meta,
     query.limit = LAYOUT_PAGE;
     query.also = also;
     query.n_also =
-        offset == 0 ? layout_ahead_choose(meta->ahead, ino, also) : 0;
+        offset == 0 ? layout_cache_choose(meta->ahead, ino, also) : 0;
     rc = meta_client_get_layout(meta->meta, &query, ret_reply);
     if (rc == 0) {
-        learn_attr(meta, asked, (*ret_reply)->attr);
-        layout_ahead_put(meta->ahead, *ret_reply);
+        learn_attr(meta, request_stamp, (*ret_reply)->attr);
+        layout_cache_put(meta->ahead, *ret_reply);
     }
     return rc;
 }
@@ -191,7 +191,7 @@ static int get_layout(struct file_meta *base,
     if (memory == NULL) {
         return -ENOMEM;
     }
-    reply = offset == 0 ? layout_ahead_take(meta->ahead, ino) : NULL;
+    reply = offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
     rc = reply == NULL ? ask_layout(meta, ino, offset, &reply) : 0;
     if (rc != 0) {
         free(memory);
@@ -384,7 +384,7 @@ static int encrypt_file(struct key_ring *keys,
 
     for (size_t i = 0; i < file->n_extent && rc == 0; i++) {
         Gabion__Extent *extent = file->extent[i];
-        struct inline_place place = { 0 };
+        struct inline_position place = { 0 };
 
         if (extent->object == 0) {
             rc = inline_encrypt(keys, ino_realm(file->ino), extent->data.data,
@@ -442,7 +442,8 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
         rc = commit_ticket_new(meta->session, shard, what->session, &ticket);
     }
     if (rc == 0) {
-        rc = session_submit_writes(meta->session, op, what->moment, ret_result);
+        rc = session_submit_writes(meta->session, op, what->op_position,
+                                   ret_result);
     }
     /* -ESTALE is the result of the op itself. Other errors may only be those of
      * the last attempt to send it. */
@@ -469,7 +470,7 @@ static int submit_commit(struct file_meta_rpc *meta,
     op.commit_writes = &commit->body;
     for (size_t i = 0; meta->inodes != NULL && i < n; i++) {
         inode_change_begin_before(meta->inodes, commit->files[i].ino,
-                                  what->moment, &commit->changes[i]);
+                                  what->op_position, &commit->changes[i]);
         commit->changes[i].has_extents = commit->files[i].n_extent > 0;
     }
     rc = submit_with_ticket(meta, what, &op, &result);
@@ -617,7 +618,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
                         struct meta_client *client,
                         struct session *session,
                         struct inode_table *inodes,
-                        struct layout_ahead *ahead,
+                        struct layout_cache *ahead,
                         struct key_ring *keys)
 {
     meta->base.pool = pool_of;
@@ -627,7 +628,7 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
     meta->base.now = now;
     meta->base.get_layout = get_layout;
     meta->base.commit = commit;
-    meta->base.settle = settle;
+    meta->base.flush_deferred = flush_deferred;
     meta->base.set_size = set_size;
     meta->base.allocate = allocate;
     meta->base.clone = clone_range;

@@ -16,7 +16,7 @@ struct file_meta_rpc {
     struct meta_client *meta;
     struct session *session;
     struct inode_table *inodes; /* NULL: nothing is cached */
-    struct layout_ahead *ahead;
+    struct layout_cache *ahead;
     struct key_ring *keys; /* for inline data; NULL: no encryption */
 };
 
@@ -25,5 +25,5 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
                         struct meta_client *client,
                         struct session *session,
                         struct inode_table *inodes,
-                        struct layout_ahead *ahead,
+                        struct layout_cache *ahead,
                         struct key_ring *keys);

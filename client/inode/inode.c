@@ -14,9 +14,10 @@ struct inode *inode_find_locked(struct inode_table *table, uint64_t ino)
                       struct inode, link);
 }
 
-struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino)
+struct inode_history *inode_history_locked(struct inode_table *table,
+                                           uint64_t ino)
 {
-    return &table->traces[mix64(ino) % INODE_TRACES];
+    return &table->traces[mix64(ino) % INODE_HISTORY_SLOTS];
 }
 
 static struct inode *add_locked(struct inode_table *table, uint64_t ino)
@@ -29,9 +30,9 @@ static struct inode *add_locked(struct inode_table *table, uint64_t ino)
     inode->table = table;
     inode->ino = ino;
     /* The inode may have changed while it was last in the table. */
-    inode->touched = inode_trace_locked(table, ino)->touched;
-    inode->recalled = inode_trace_locked(table, ino)->recalled;
-    inode->is_released = inode_trace_locked(table, ino)->released_ino == ino;
+    inode->touched = inode_history_locked(table, ino)->touched;
+    inode->recalled = inode_history_locked(table, ino)->recalled;
+    inode->is_released = inode_history_locked(table, ino)->released_ino == ino;
     hash_table_insert(&table->inodes, &inode->link, hash_u64(ino));
     return inode;
 }
@@ -132,7 +133,8 @@ static inode_stamp later(inode_stamp a, inode_stamp b)
 
 static void leave_trace_locked(const struct inode *inode)
 {
-    struct inode_trace *trace = inode_trace_locked(inode->table, inode->ino);
+    struct inode_history *trace =
+        inode_history_locked(inode->table, inode->ino);
 
     trace->touched =
         later(trace->touched, later(inode->touched, inode->arrived));
@@ -142,7 +144,7 @@ static void leave_trace_locked(const struct inode *inode)
     }
 }
 
-void inode_settle_and_unlock(struct inode *inode, struct file *file)
+void inode_release_and_unlock(struct inode *inode, struct file *file)
 {
     struct inode_table *table = inode->table;
     struct file *last = NULL;
@@ -171,7 +173,7 @@ void inode_put(struct inode *inode)
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->refs > 0);
     inode->refs--;
-    inode_settle_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, NULL);
 }
 
 uint64_t inode_number(const struct inode *inode)
@@ -218,7 +220,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
     }
     inode->lookups -= n < inode->lookups ? n : inode->lookups;
     must_discard = inode->is_discardable && !inode_is_referenced_locked(inode);
-    inode_settle_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, NULL);
     if (must_discard) {
         file_store_discard(table->store, ino);
     }
@@ -231,10 +233,11 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
  * already visible here. */
 bool inode_is_fresh_locked(const struct inode *inode)
 {
-    return inode->is_sure && (inode_is_own_locked(inode) ||
-                              (inode->attr.is_shared &&
-                               inode->n_changing == inode->n_committing &&
-                               inode_is_shared_locked(inode, inode->answered)));
+    return inode->is_current &&
+           (inode_is_owned_locked(inode) ||
+            (inode->attr.is_shared &&
+             inode->n_changing == inode->n_committing &&
+             inode_has_lease_locked(inode, inode->attr_stamp)));
 }
 
 bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
@@ -310,27 +313,28 @@ void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr)
     inode->attr.base.n_unknown_fields = 0;
     inode->attr.base.unknown_fields = NULL;
     inode->has_attr = true;
-    inode->is_sure = true;
+    inode->is_current = true;
 }
 
-bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked)
+bool inode_is_untouched_locked(const struct inode *inode,
+                               inode_stamp request_stamp)
 {
     return inode->n_changing == 0 && inode->n_deferred == 0 &&
-           inode->touched <= asked && inode->arrived <= asked;
+           inode->touched <= request_stamp && inode->arrived <= request_stamp;
 }
 
-bool inode_attr_answer(struct inode *inode,
-                       inode_stamp asked,
-                       const Gabion__Attr *attr)
+bool inode_cache_attr(struct inode *inode,
+                      inode_stamp request_stamp,
+                      const Gabion__Attr *attr)
 {
     bool is_kept;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    is_kept =
-        inode_is_untouched_locked(inode, asked) && inode->answered <= asked;
+    is_kept = inode_is_untouched_locked(inode, request_stamp) &&
+              inode->attr_stamp <= request_stamp;
     if (is_kept) {
         inode_set_attr_locked(inode, attr);
-        inode->answered = asked;
+        inode->attr_stamp = request_stamp;
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_kept;
@@ -338,16 +342,17 @@ bool inode_attr_answer(struct inode *inode,
 
 bool inode_is_untouched(struct inode_table *table,
                         uint64_t ino,
-                        inode_stamp asked)
+                        inode_stamp request_stamp)
 {
     const struct inode *inode;
     bool is_untouched;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_untouched = inode != NULL
-                       ? inode_is_untouched_locked(inode, asked)
-                       : inode_trace_locked(table, ino)->touched <= asked;
+    is_untouched =
+        inode != NULL
+            ? inode_is_untouched_locked(inode, request_stamp)
+            : inode_history_locked(table, ino)->touched <= request_stamp;
     (void)pthread_mutex_unlock(&table->lock);
     return is_untouched;
 }
@@ -431,16 +436,16 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     inode_drop_xattrs_locked(inode);
     if (attr != NULL) {
         inode_set_attr_locked(inode, attr);
-        inode->answered = change->began;
+        inode->attr_stamp = change->began;
         if (change->has_extents) {
             inode_pages_committed_locked(inode);
         }
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;
     }
     if (attr == NULL || !is_alone) {
-        inode->is_sure = false;
+        inode->is_current = false;
     }
     inode->refs--;
-    inode_settle_and_unlock(inode, file);
+    inode_release_and_unlock(inode, file);
     change->inode = NULL;
 }

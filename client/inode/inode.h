@@ -6,7 +6,7 @@
  * or ends, and for each request, which records the time (a *stamp*). A reply is
  * cached only if the inode has not been changed since its stamp and no reply to
  * a later request has arrived. Replies can be reordered, and some are
- * prefetched long before use (dir_ahead).
+ * prefetched long before use (dir_cache).
  *
  * Cached attributes are *fresh*, and are used without an RPC, while a lease
  * guarantees that no other mount has changed them. That is either a shared
@@ -94,15 +94,15 @@ bool inode_has_xattrs(struct inode *inode);
 /* Cache the reply to a request stamped `asked`, unless a change by this mount
  * or the reply to a later request has intervened. In that case the reply is
  * valid only for its own request. Returns whether it was cached. */
-bool inode_attr_answer(struct inode *inode,
-                       inode_stamp asked,
-                       const Gabion__Attr *attr);
+bool inode_cache_attr(struct inode *inode,
+                      inode_stamp request_stamp,
+                      const Gabion__Attr *attr);
 
 /* Whether no change by this mount has invalidated a reply stamped `asked`. The
  * inode need not be in the table. */
 bool inode_is_untouched(struct inode_table *table,
                         uint64_t ino,
-                        inode_stamp asked);
+                        inode_stamp request_stamp);
 
 /* A change in progress by this mount. In a zeroed struct `inode` is NULL, and
  * ending the change does nothing. */
@@ -160,7 +160,7 @@ void inode_table_renew(struct inode_table *table,
  * is still valid. The inode need not be in the table. */
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
-                        inode_stamp asked);
+                        inode_stamp request_stamp);
 
 /* Callback that invalidates the kernel's cached attributes of an inode, without
  * waiting for any kernel request. Errors: -ENOENT the kernel does not know the
@@ -176,15 +176,15 @@ void inode_table_set_kernel(struct inode_table *table,
 /* Call before passing `*attr` to the kernel. Replaces it with the cached
  * attributes if those are fresh. Returns for how many milliseconds the kernel
  * may cache them. */
-int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr);
+int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr);
 
 /* Call before passing the kernel a name of `named` in `directory`. The name was
  * resolved after `asked`, under a shared lease if `is_shared`. Returns for how
  * many milliseconds the kernel may cache the name. */
-int64_t inode_tell_name(struct inode *named,
-                        uint64_t directory,
-                        inode_stamp asked,
-                        bool is_shared);
+int64_t inode_export_name(struct inode *named,
+                          uint64_t directory,
+                          inode_stamp request_stamp,
+                          bool is_shared);
 
 /* End the shared lease on the inode. Invalidates the replies to all requests so
  * far, and the kernel's cached attributes, but not its cached names. */
@@ -217,28 +217,28 @@ void inode_recall_all(struct inode_table *table, uint32_t shard);
 void inode_own(struct inode *inode, const Gabion__Attr *attr);
 bool inode_disown(struct inode_table *table, uint64_t ino);
 void inode_disown_all(struct inode_table *table);
-bool inode_is_own(struct inode *inode);
+bool inode_is_owned(struct inode *inode);
 
 /* Call at opendir. Returns whether the kernel may cache the directory's
  * listing, which it keeps until this mount changes it. `*ret_valid`: the
  * listing that the kernel has already cached is still valid. */
-bool inode_may_list(struct inode *inode, bool *ret_valid);
+bool inode_may_cache_listing(struct inode *inode, bool *ret_valid);
 
 /* Ownership is valid until `until_ms` (clock_boot_ms()), unless a later call
  * extends it. After that, the shards may have declared this mount dead. */
-void inode_table_trust(struct inode_table *table, int64_t until_ms);
-bool inode_table_is_trusted(struct inode_table *table);
+void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms);
+bool inode_table_ownership_is_valid(struct inode_table *table);
 
 /* If the inode is owned and its attributes are fresh, call `change` on them
  * with the table locked. Returns whether it was called. */
-bool inode_edit_own(struct inode_table *table,
-                    uint64_t ino,
-                    void (*change)(Gabion__Attr *attr, const void *context),
-                    const void *context);
+bool inode_edit_owned(struct inode_table *table,
+                      uint64_t ino,
+                      void (*change)(Gabion__Attr *attr, const void *context),
+                      const void *context);
 
 /* Call before deferring a change of these inodes. No shard reply about them is
- * cached until the change has reached its shard and inode_arrived() is called.
- * Errors: -ENOMEM */
+ * cached until the change has reached its shard and inode_deferred_done() is
+ * called. Errors: -ENOMEM */
 MUST_CHECK int inode_defer(struct inode_table *table,
                            const uint64_t *inos,
                            size_t n);
@@ -252,24 +252,26 @@ void inode_deferred(struct inode_table *table,
 
 /* Record that a deferred change has reached its shard. `inos` has at most `n`
  * entries and is terminated early by 0. */
-void inode_arrived(struct inode_table *table, const uint64_t *inos, size_t n);
+void inode_deferred_done(struct inode_table *table,
+                         const uint64_t *inos,
+                         size_t n);
 
 /* ------------------------------------------------------------------- reads */
 
 /* Record a read of the inode at `now_ns` (clock_real_ns()). Returns whether it
  * updates the access time: if `always` is set, or if the inode has not been
  * read since its last change or for a day. `*ret_unsaved`: an earlier update is
- * still waiting for inode_save_read(), which returns the time of the latest
+ * still waiting for inode_take_atime(), which returns the time of the latest
  * update. */
-bool inode_read(struct inode *inode,
-                int64_t now_ns,
-                bool always,
-                bool *ret_unsaved);
-int64_t inode_save_read(struct inode *inode);
+bool inode_touch_atime(struct inode *inode,
+                       int64_t now_ns,
+                       bool always,
+                       bool *ret_unsaved);
+int64_t inode_take_atime(struct inode *inode);
 
 /* The time of the latest read that updated the access time; 0: never. The
  * caller must ignore it if the inode has changed since. */
-int64_t inode_last_read(struct inode *inode);
+int64_t inode_atime(struct inode *inode);
 
 /* ------------------------------------------------------------------ xattrs */
 
@@ -286,11 +288,11 @@ int inode_xattr(struct inode *inode,
 
 /* Cache the reply to a request stamped `asked`. A NULL `value` means that the
  * attribute does not exist. */
-void inode_xattr_answer(struct inode *inode,
-                        inode_stamp asked,
-                        const char *name,
-                        const uint8_t *value,
-                        size_t size);
+void inode_cache_xattr(struct inode *inode,
+                       inode_stamp request_stamp,
+                       const char *name,
+                       const uint8_t *value,
+                       size_t size);
 
 /* ------------------------------------------------------------- open files */
 

@@ -104,7 +104,7 @@ void inode_close(struct inode *inode)
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->n_open > 0);
     inode->n_open--;
-    inode_settle_and_unlock(inode, inode_retire_file_locked(inode));
+    inode_release_and_unlock(inode, inode_retire_file_locked(inode));
 }
 
 uint32_t inode_n_open(struct inode *inode)
@@ -162,5 +162,5 @@ void inode_file_unpin(struct inode *inode)
     (void)pthread_mutex_lock(&inode->table->lock);
     assert(inode->n_pins > 0);
     inode->n_pins--;
-    inode_settle_and_unlock(inode, inode_retire_file_locked(inode));
+    inode_release_and_unlock(inode, inode_retire_file_locked(inode));
 }

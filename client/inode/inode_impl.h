@@ -10,10 +10,10 @@
 
 #include "client/inode/inode.h"
 
-#define INODE_TRACES 16384u
+#define INODE_HISTORY_SLOTS 16384u
 
 /* See inode_orphan.c. */
-#define INODE_DOUBTFUL_MAX 1024u
+#define INODE_UNCONFIRMED_MAX 1024u
 
 struct inode_xattr_entry;
 struct pages_waiter;
@@ -45,7 +45,7 @@ struct inode_pages {
 
 /* The latest stamps of inodes that are not in the table, by hash of the inode
  * number. */
-struct inode_trace {
+struct inode_history {
     inode_stamp touched;
     inode_stamp recalled;
     uint64_t released_ino; /* the latest that inode_orphaned() has released */
@@ -75,31 +75,32 @@ struct inode {
     uint32_t n_committing;            /* of those, commits of data */
     uint32_t n_deferred;              /* changes not yet at the shard */
     uint32_t n_xattrs;                /* entries in use */
-    int64_t attr_told_ms;   /* last cacheable reply of attr; 0: never */
-    int64_t named_until_ms; /* expiry of its names in the kernel's cache */
-    int64_t names_until_ms; /* expiry of its entries in the kernel's cache */
+    int64_t attr_exported_ms; /* last cacheable reply of attr; 0: never */
+    int64_t named_until_ms;   /* expiry of its names in the kernel's cache */
+    int64_t names_until_ms;   /* expiry of its entries in the kernel's cache */
     int64_t contended_until_ms; /* the kernel may cache no entries until then */
-    uint64_t quiet_version;     /* data version before the contention began */
-    inode_stamp recalled;       /* last recall of its shared lease */
-    inode_stamp swept;          /* latest inode_term.recalled applied to it */
-    inode_stamp xattrs_dropped; /* when xattrs were last dropped */
-    inode_stamp owned;          /* when it last became owned */
-    inode_stamp touched;        /* when a local change last began or ended */
-    inode_stamp arrived;        /* when a deferred change last arrived */
-    inode_stamp answered;       /* stamp of the request or change behind attr */
-    uint64_t last_deferred;     /* see inode_deferred() */
-    bool is_sure;               /* attr includes all changes by this mount */
-    bool has_attr;              /* attr has ever been set */
-    uint64_t own_epoch;    /* equals the table's if owned: see inode_own() */
-    uint64_t listed_epoch; /* own_epoch when the kernel cached the listing */
-    bool is_idle;          /* in the list of idle files */
-    bool is_read_unsaved;  /* read_ns has not been taken by inode_save_read() */
-    int64_t read_ns;       /* see inode_read() */
-    uint64_t doubtful_number; /* among unconfirmed orphans, from 1; 0: none */
-    bool is_unlinked_here;    /* this mount has removed its last name */
-    bool is_released;         /* see inode_orphaned() */
-    bool is_discardable;      /* see inode_discard_on_forget() */
-    Gabion__Attr attr;        /* last known */
+    uint64_t uncontended_version; /* data version before the contention began */
+    inode_stamp recalled;         /* last recall of its shared lease */
+    inode_stamp swept;            /* latest inode_term.recalled applied to it */
+    inode_stamp xattrs_dropped;   /* when xattrs were last dropped */
+    inode_stamp owned;            /* when it last became owned */
+    inode_stamp touched;          /* when a local change last began or ended */
+    inode_stamp arrived;          /* when a deferred change last arrived */
+    inode_stamp attr_stamp; /* stamp of the request or change behind attr */
+    uint64_t last_deferred; /* see inode_deferred() */
+    bool is_current;        /* attr includes all changes by this mount */
+    bool has_attr;          /* attr has ever been set */
+    uint64_t own_epoch;     /* equals the table's if owned: see inode_own() */
+    uint64_t listed_epoch;  /* own_epoch when the kernel cached the listing */
+    bool is_idle;           /* in the list of idle files */
+    bool is_read_unsaved; /* read_ns has not been taken by inode_take_atime() */
+    int64_t read_ns;      /* see inode_touch_atime() */
+    uint64_t
+        unconfirmed_number; /* among unconfirmed orphans, from 1; 0: none */
+    bool is_unlinked_here;  /* this mount has removed its last name */
+    bool is_released;       /* see inode_orphaned() */
+    bool is_discardable;    /* see inode_discard_on_forget() */
+    Gabion__Attr attr;      /* last known */
     struct inode_pages pages;
 };
 
@@ -122,29 +123,31 @@ struct inode_table {
     struct hash_table inodes; /* owned, by number */
     TAILQ_HEAD(, inode) idle; /* with an unused file, oldest first */
     size_t n_idle;
-    uint64_t n_doubtful; /* unconfirmed orphans so far: see inode_orphan.c */
+    uint64_t n_unconfirmed; /* unconfirmed orphans so far: see inode_orphan.c */
     inode_stamp clock;
-    struct inode_trace traces[INODE_TRACES];
+    struct inode_history traces[INODE_HISTORY_SLOTS];
     struct inode_term terms[SHARDS_MAX]; /* by shard */
     uint64_t own_epoch;                  /* of owned inodes, from 1 */
-    int64_t trusted_until_ms;            /* see inode_table_trust() */
-    struct pages_worker *pages_worker;   /* owned; see inode_pages_start() */
+    int64_t owned_until_ms;            /* see inode_table_extend_ownership() */
+    struct pages_worker *pages_worker; /* owned; see inode_pages_start() */
 };
 
 /* inode.c -------------------------------------------------------------------
  */
 
 struct inode *inode_find_locked(struct inode_table *table, uint64_t ino);
-struct inode_trace *inode_trace_locked(struct inode_table *table, uint64_t ino);
+struct inode_history *inode_history_locked(struct inode_table *table,
+                                           uint64_t ino);
 
 /* Release the table's lock, and free the inode if it is unreferenced. Drops the
  * reference to `file` after unlocking. */
-void inode_settle_and_unlock(struct inode *inode, struct file *file);
+void inode_release_and_unlock(struct inode *inode, struct file *file);
 
 /* Whether the cached attributes are valid under a lease. */
 bool inode_is_fresh_locked(const struct inode *inode);
 void inode_set_attr_locked(struct inode *inode, const Gabion__Attr *attr);
-bool inode_is_untouched_locked(const struct inode *inode, inode_stamp asked);
+bool inode_is_untouched_locked(const struct inode *inode,
+                               inode_stamp request_stamp);
 
 /* inode_orphan.c ------------------------------------------------------------
  */
@@ -155,7 +158,7 @@ bool inode_is_referenced_locked(const struct inode *inode);
 /* inode_own.c ---------------------------------------------------------------
  */
 
-bool inode_is_own_locked(const struct inode *inode);
+bool inode_is_owned_locked(const struct inode *inode);
 
 /* inode_pages.c -------------------------------------------------------------
  */
@@ -163,7 +166,8 @@ bool inode_is_own_locked(const struct inode *inode);
 bool inode_pages_are_valid_locked(const struct inode *inode);
 
 /* The kernel is about to be given these attributes. */
-void inode_pages_tell_locked(struct inode *inode, const Gabion__Attr *attr);
+void inode_pages_export_attr_locked(struct inode *inode,
+                                    const Gabion__Attr *attr);
 
 /* The inode's attributes are the result of a commit of data by this mount. */
 void inode_pages_committed_locked(struct inode *inode);
@@ -172,11 +176,12 @@ void inode_pages_committed_locked(struct inode *inode);
  */
 
 /* Whether a shared lease requested at `asked` is still valid. */
-bool inode_is_shared_locked(const struct inode *inode, inode_stamp asked);
+bool inode_has_lease_locked(const struct inode *inode,
+                            inode_stamp request_stamp);
 
-/* Invalidate the attributes that inode_tell_attr() allowed the kernel to
+/* Invalidate the attributes that inode_export_attr() allowed the kernel to
  * cache. */
-void inode_take_from_kernel(struct inode_table *table, uint64_t ino);
+void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino);
 
 /* inode_xattr.c -------------------------------------------------------------
  */

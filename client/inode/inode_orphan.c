@@ -8,7 +8,8 @@
  *
  * Pruning proves nothing for a directory, which the cached names below it keep
  * alive, and Linux before 6.18 does not support it. Such *unconfirmed* orphans
- * are held if they are small, and only the latest INODE_DOUBTFUL_MAX of them.
+ * are held if they are small, and only the latest INODE_UNCONFIRMED_MAX of
+ * them.
  */
 #include <sys/stat.h>
 
@@ -55,11 +56,12 @@ static bool hold_unconfirmed_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
-    if (inode->doubtful_number == 0) {
-        inode->doubtful_number = ++table->n_doubtful;
+    if (inode->unconfirmed_number == 0) {
+        inode->unconfirmed_number = ++table->n_unconfirmed;
     }
     return inode->attr.allocated <= FILE_INLINE_MAX &&
-           table->n_doubtful - inode->doubtful_number < INODE_DOUBTFUL_MAX;
+           table->n_unconfirmed - inode->unconfirmed_number <
+               INODE_UNCONFIRMED_MAX;
 }
 
 static bool must_hold_locked(struct inode *inode, bool is_pruned)
@@ -88,11 +90,11 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
     inode = inode_find_locked(table, ino);
     is_held = must_hold_locked(inode, is_pruned);
     if (!is_held) {
-        inode_trace_locked(table, ino)->released_ino = ino;
+        inode_history_locked(table, ino)->released_ino = ino;
     }
     if (!is_held && inode != NULL) {
         inode->is_released = true;
-        inode->is_sure = false;
+        inode->is_current = false;
     }
     (void)pthread_mutex_unlock(&table->lock);
     return is_held;

@@ -7,10 +7,10 @@
 
 #include "client/inode/inode_impl.h"
 
-bool inode_is_own_locked(const struct inode *inode)
+bool inode_is_owned_locked(const struct inode *inode)
 {
     return inode->own_epoch == inode->table->own_epoch &&
-           clock_boot_ms() < inode->table->trusted_until_ms;
+           clock_boot_ms() < inode->table->owned_until_ms;
 }
 
 void inode_own(struct inode *inode, const Gabion__Attr *attr)
@@ -35,11 +35,11 @@ bool inode_disown(struct inode_table *table, uint64_t ino)
     if (was_own) {
         inode->own_epoch = 0;
         inode->listed_epoch = 0;
-        inode->is_sure = false;
+        inode->is_current = false;
     }
     (void)pthread_mutex_unlock(&table->lock);
     if (was_own) {
-        inode_take_from_kernel(table, ino);
+        inode_invalidate_kernel_attr(table, ino);
     }
     return was_own;
 }
@@ -51,45 +51,45 @@ void inode_disown_all(struct inode_table *table)
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-void inode_table_trust(struct inode_table *table, int64_t until_ms)
+void inode_table_extend_ownership(struct inode_table *table, int64_t until_ms)
 {
     (void)pthread_mutex_lock(&table->lock);
-    table->trusted_until_ms = until_ms;
+    table->owned_until_ms = until_ms;
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-bool inode_table_is_trusted(struct inode_table *table)
+bool inode_table_ownership_is_valid(struct inode_table *table)
 {
     int64_t now_ms = clock_boot_ms();
     bool is_trusted;
 
     (void)pthread_mutex_lock(&table->lock);
-    is_trusted = now_ms < table->trusted_until_ms;
+    is_trusted = now_ms < table->owned_until_ms;
     (void)pthread_mutex_unlock(&table->lock);
     return is_trusted;
 }
 
-bool inode_is_own(struct inode *inode)
+bool inode_is_owned(struct inode *inode)
 {
     bool is_own;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    is_own = inode_is_own_locked(inode);
+    is_own = inode_is_owned_locked(inode);
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_own;
 }
 
-bool inode_edit_own(struct inode_table *table,
-                    uint64_t ino,
-                    void (*change)(Gabion__Attr *attr, const void *context),
-                    const void *context)
+bool inode_edit_owned(struct inode_table *table,
+                      uint64_t ino,
+                      void (*change)(Gabion__Attr *attr, const void *context),
+                      const void *context)
 {
     struct inode *inode;
     bool is_known;
 
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    is_known = inode != NULL && inode_is_own_locked(inode) &&
+    is_known = inode != NULL && inode_is_owned_locked(inode) &&
                inode_is_fresh_locked(inode);
     if (is_known) {
         inode->touched = ++table->clock;
@@ -99,12 +99,12 @@ bool inode_edit_own(struct inode_table *table,
     return is_known;
 }
 
-bool inode_may_list(struct inode *inode, bool *ret_valid)
+bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
 {
     bool may;
 
     (void)pthread_mutex_lock(&inode->table->lock);
-    may = inode_is_own_locked(inode);
+    may = inode_is_owned_locked(inode);
     *ret_valid = may && inode->listed_epoch == inode->own_epoch;
     inode->listed_epoch = may ? inode->own_epoch : 0;
     (void)pthread_mutex_unlock(&inode->table->lock);
@@ -120,7 +120,7 @@ int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
         struct inode *inode;
 
         if (inode_get(table, inos[i], &inode) != 0) {
-            inode_arrived(table, inos, i);
+            inode_deferred_done(table, inos, i);
             return -ENOMEM;
         }
         (void)pthread_mutex_lock(&table->lock);
@@ -146,7 +146,9 @@ void inode_deferred(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->lock);
 }
 
-void inode_arrived(struct inode_table *table, const uint64_t *inos, size_t n)
+void inode_deferred_done(struct inode_table *table,
+                         const uint64_t *inos,
+                         size_t n)
 {
     for (size_t i = 0; i < n && inos[i] != 0; i++) {
         struct inode *inode;
@@ -157,6 +159,6 @@ void inode_arrived(struct inode_table *table, const uint64_t *inos, size_t n)
         inode->n_deferred--;
         inode->arrived = ++table->clock;
         inode->refs--;
-        inode_settle_and_unlock(inode, NULL);
+        inode_release_and_unlock(inode, NULL);
     }
 }

@@ -205,7 +205,8 @@ bool inode_pages_mark_mapped(struct inode *inode)
     return may_be_mapped;
 }
 
-void inode_pages_tell_locked(struct inode *inode, const Gabion__Attr *attr)
+void inode_pages_export_attr_locked(struct inode *inode,
+                                    const Gabion__Attr *attr)
 {
     if (attr->size < inode->pages.kernel_size) {
         inode->pages.append_end = attr->size;
@@ -262,7 +263,7 @@ static void put_locked(struct inode *inode)
     struct inode_table *table = inode->table;
 
     inode->refs--;
-    inode_settle_and_unlock(inode, NULL);
+    inode_release_and_unlock(inode, NULL);
     (void)pthread_mutex_lock(&table->lock);
 }
 
@@ -453,7 +454,7 @@ static bool is_due_locked(const struct inode *inode)
 
 static void visit_locked(struct inode *inode)
 {
-    if (!inode_is_fresh_locked(inode) && !inode_is_own_locked(inode) &&
+    if (!inode_is_fresh_locked(inode) && !inode_is_owned_locked(inode) &&
         !inode->pages.is_queued && clock_mono_ms() >= inode->pages.retry_ms) {
         start_revalidation_locked(inode);
     }

@@ -20,10 +20,10 @@ static bool is_due_locked(const struct inode *inode, int64_t now_ns)
            atime_ns <= inode->attr.ctime_ns || now_ns - atime_ns >= DAY_NS;
 }
 
-bool inode_read(struct inode *inode,
-                int64_t now_ns,
-                bool always,
-                bool *ret_unsaved)
+bool inode_touch_atime(struct inode *inode,
+                       int64_t now_ns,
+                       bool always,
+                       bool *ret_unsaved)
 {
     bool counts;
 
@@ -38,7 +38,7 @@ bool inode_read(struct inode *inode,
     return counts;
 }
 
-int64_t inode_save_read(struct inode *inode)
+int64_t inode_take_atime(struct inode *inode)
 {
     int64_t read_ns;
 
@@ -49,7 +49,7 @@ int64_t inode_save_read(struct inode *inode)
     return read_ns;
 }
 
-int64_t inode_last_read(struct inode *inode)
+int64_t inode_atime(struct inode *inode)
 {
     int64_t read_ns;
 

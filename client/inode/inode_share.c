@@ -47,22 +47,23 @@ void inode_table_renew(struct inode_table *table,
 
 static bool is_in_term_locked(const struct inode_table *table,
                               uint64_t ino,
-                              inode_stamp asked)
+                              inode_stamp request_stamp)
 {
     const struct inode_term *term = term_of(table, ino);
 
-    return term->recalled <= asked && clock_boot_ms() < term->until_ms;
+    return term->recalled <= request_stamp && clock_boot_ms() < term->until_ms;
 }
 
-bool inode_is_shared_locked(const struct inode *inode, inode_stamp asked)
+bool inode_has_lease_locked(const struct inode *inode,
+                            inode_stamp request_stamp)
 {
-    return inode->recalled <= asked &&
-           is_in_term_locked(inode->table, inode->ino, asked);
+    return inode->recalled <= request_stamp &&
+           is_in_term_locked(inode->table, inode->ino, request_stamp);
 }
 
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
-                        inode_stamp asked)
+                        inode_stamp request_stamp)
 {
     const struct inode *inode;
     bool is_unchanged;
@@ -70,13 +71,14 @@ bool inode_is_unchanged(struct inode_table *table,
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
     if (inode != NULL) {
-        is_unchanged = inode_is_untouched_locked(inode, asked) &&
-                       inode_is_shared_locked(inode, asked);
+        is_unchanged = inode_is_untouched_locked(inode, request_stamp) &&
+                       inode_has_lease_locked(inode, request_stamp);
     } else {
-        const struct inode_trace *trace = inode_trace_locked(table, ino);
+        const struct inode_history *trace = inode_history_locked(table, ino);
 
-        is_unchanged = trace->touched <= asked && trace->recalled <= asked &&
-                       is_in_term_locked(table, ino, asked);
+        is_unchanged = trace->touched <= request_stamp &&
+                       trace->recalled <= request_stamp &&
+                       is_in_term_locked(table, ino, request_stamp);
     }
     (void)pthread_mutex_unlock(&table->lock);
     return is_unchanged;
@@ -98,8 +100,8 @@ void inode_table_set_kernel(struct inode_table *table,
 static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
 {
     const struct inode_table *table = inode->table;
-    int64_t until_ms = inode_is_own_locked(inode)
-                           ? table->trusted_until_ms
+    int64_t until_ms = inode_is_owned_locked(inode)
+                           ? table->owned_until_ms
                            : term_of(table, inode->ino)->until_ms;
     int64_t ms = until_ms - KERNEL_LATE_MS - clock_boot_ms();
 
@@ -108,30 +110,30 @@ static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
     return ms > 0 ? ms : 0;
 }
 
-int64_t inode_tell_attr(struct inode *inode, Gabion__Attr *attr)
+int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
 {
     int64_t ms = 0;
 
     (void)pthread_mutex_lock(&inode->table->lock);
     if (inode_is_fresh_locked(inode)) {
         *attr = inode->attr;
-        ms = lease_ms_locked(inode, SHARE_TERM_MS);
+        ms = lease_ms_locked(inode, SHARED_LEASE_TERM_MS);
     }
     if (inode->n_open > 0 && !inode_pages_are_valid_locked(inode)) {
         ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
     }
-    inode_pages_tell_locked(inode, attr);
+    inode_pages_export_attr_locked(inode, attr);
     if (ms > 0) {
-        inode->attr_told_ms = clock_mono_ms();
+        inode->attr_exported_ms = clock_mono_ms();
     }
     (void)pthread_mutex_unlock(&inode->table->lock);
     return ms;
 }
 
-int64_t inode_tell_name(struct inode *named,
-                        uint64_t directory,
-                        inode_stamp asked,
-                        bool is_shared)
+int64_t inode_export_name(struct inode *named,
+                          uint64_t directory,
+                          inode_stamp request_stamp,
+                          bool is_shared)
 {
     struct inode_table *table = named->table;
     struct inode *inode;
@@ -140,8 +142,9 @@ int64_t inode_tell_name(struct inode *named,
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, directory);
     if (inode != NULL && clock_mono_ms() >= inode->contended_until_ms &&
-        (is_shared ? inode_is_shared_locked(inode, asked)
-                   : inode_is_own_locked(inode) && inode->owned <= asked)) {
+        (is_shared
+             ? inode_has_lease_locked(inode, request_stamp)
+             : inode_is_owned_locked(inode) && inode->owned <= request_stamp)) {
         ms = lease_ms_locked(inode, NAME_MS);
     }
     if (ms > 0) {
@@ -165,8 +168,8 @@ static void sleep_until(int64_t until_ms)
 
 static bool was_told_locked(const struct inode *inode, int64_t within_ms)
 {
-    return inode != NULL && inode->attr_told_ms != 0 &&
-           clock_mono_ms() - inode->attr_told_ms < within_ms;
+    return inode != NULL && inode->attr_exported_ms != 0 &&
+           clock_mono_ms() - inode->attr_exported_ms < within_ms;
 }
 
 static bool was_told(struct inode_table *table, uint64_t ino, int64_t within_ms)
@@ -192,13 +195,13 @@ static int invalidate(struct inode_table *table, uint64_t ino)
 /* The kernel ignores attributes that it requested before an invalidation,
  * except those that first make the inode known to it. It does not report when
  * those have arrived. */
-void inode_take_from_kernel(struct inode_table *table, uint64_t ino)
+void inode_invalidate_kernel_attr(struct inode_table *table, uint64_t ino)
 {
     int64_t began_ms = clock_mono_ms();
     struct inode *inode;
     int rc;
 
-    if (!was_told(table, ino, SHARE_TERM_MS + KERNEL_LATE_MS)) {
+    if (!was_told(table, ino, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
         return;
     }
     while ((rc = invalidate(table, ino)) == -ENOENT &&
@@ -208,8 +211,8 @@ void inode_take_from_kernel(struct inode_table *table, uint64_t ino)
     /* A needless second invalidation would void a GETATTR in progress. */
     (void)pthread_mutex_lock(&table->lock);
     inode = inode_find_locked(table, ino);
-    if (rc == 0 && inode != NULL && inode->attr_told_ms < began_ms) {
-        inode->attr_told_ms = 0;
+    if (rc == 0 && inode != NULL && inode->attr_exported_ms < began_ms) {
+        inode->attr_exported_ms = 0;
     }
     (void)pthread_mutex_unlock(&table->lock);
 }
@@ -224,14 +227,14 @@ void inode_recall(struct inode_table *table, uint64_t ino)
         inode->recalled = ++table->clock;
         inode_drop_xattrs_locked(inode);
         if (clock_mono_ms() >= inode->contended_until_ms) {
-            inode->quiet_version = inode->attr.data_version;
+            inode->uncontended_version = inode->attr.data_version;
         }
         inode->contended_until_ms = clock_mono_ms() + CONTENDED_MS;
     } else {
-        inode_trace_locked(table, ino)->recalled = ++table->clock;
+        inode_history_locked(table, ino)->recalled = ++table->clock;
     }
     (void)pthread_mutex_unlock(&table->lock);
-    inode_take_from_kernel(table, ino);
+    inode_invalidate_kernel_attr(table, ino);
 }
 
 bool inode_is_contended(struct inode *inode, uint64_t data_version)
@@ -240,7 +243,7 @@ bool inode_is_contended(struct inode *inode, uint64_t data_version)
 
     (void)pthread_mutex_lock(&inode->table->lock);
     is_contended = clock_mono_ms() < inode->contended_until_ms &&
-                   data_version != inode->quiet_version;
+                   data_version != inode->uncontended_version;
     (void)pthread_mutex_unlock(&inode->table->lock);
     return is_contended;
 }
@@ -305,7 +308,7 @@ static uint64_t recall_next_locked(struct hash_link *link,
         struct inode *inode = HASH_ENTRY(link, struct inode, link);
 
         if (term_of(inode->table, inode->ino) != term ||
-            inode->swept == term->recalled || inode_is_own_locked(inode)) {
+            inode->swept == term->recalled || inode_is_owned_locked(inode)) {
             continue;
         }
         inode->swept = term->recalled;
@@ -313,7 +316,7 @@ static uint64_t recall_next_locked(struct hash_link *link,
         if (inode->names_until_ms > *names_until_ms) {
             *names_until_ms = inode->names_until_ms;
         }
-        if (was_told_locked(inode, SHARE_TERM_MS + KERNEL_LATE_MS)) {
+        if (was_told_locked(inode, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
             return inode->ino;
         }
     }
@@ -337,7 +340,7 @@ void inode_recall_all(struct inode_table *table, uint32_t shard)
             continue;
         }
         (void)pthread_mutex_unlock(&table->lock);
-        inode_take_from_kernel(table, ino);
+        inode_invalidate_kernel_attr(table, ino);
         (void)pthread_mutex_lock(&table->lock);
     }
     (void)pthread_mutex_unlock(&table->lock);

@@ -62,11 +62,11 @@ out:
     return rc;
 }
 
-void inode_xattr_answer(struct inode *inode,
-                        inode_stamp asked,
-                        const char *name,
-                        const uint8_t *value,
-                        size_t size)
+void inode_cache_xattr(struct inode *inode,
+                       inode_stamp request_stamp,
+                       const char *name,
+                       const uint8_t *value,
+                       size_t size)
 {
     struct inode_xattr_entry *entry;
 
@@ -77,8 +77,9 @@ void inode_xattr_answer(struct inode *inode,
     if (inode->xattrs == NULL) {
         inode->xattrs = calloc(XATTRS_MAX, sizeof *inode->xattrs);
     }
-    if (inode->xattrs == NULL || !inode_is_untouched_locked(inode, asked) ||
-        asked < inode->xattrs_dropped) {
+    if (inode->xattrs == NULL ||
+        !inode_is_untouched_locked(inode, request_stamp) ||
+        request_stamp < inode->xattrs_dropped) {
         goto out;
     }
     entry = find_xattr_locked(inode, name);

@@ -9,9 +9,9 @@
 /* Enough for eight programs. */
 #define KEPT_MAX ((size_t)8 * LAYOUTS_ALSO_MAX)
 
-struct layout_ahead {
+struct layout_cache {
     struct inode_table *inodes;    /* borrowed */
-    struct dir_ahead *directories; /* borrowed */
+    struct dir_cache *directories; /* borrowed */
     pthread_mutex_t lock;          /* guards what follows */
     size_t credit;                 /* budget for prefetches that go unused */
     size_t next;                   /* place of the oldest */
@@ -19,11 +19,11 @@ struct layout_ahead {
     Gabion__GetLayoutReply *layouts[KEPT_MAX]; /* owned, or NULL */
 };
 
-int layout_ahead_new(struct inode_table *inodes,
-                     struct dir_ahead *directories,
-                     struct layout_ahead **ret_ahead)
+int layout_cache_new(struct inode_table *inodes,
+                     struct dir_cache *directories,
+                     struct layout_cache **ret_ahead)
 {
-    struct layout_ahead *ahead = calloc(1, sizeof *ahead);
+    struct layout_cache *ahead = calloc(1, sizeof *ahead);
 
     if (ahead == NULL) {
         return -ENOMEM;
@@ -36,7 +36,7 @@ int layout_ahead_new(struct inode_table *inodes,
     return 0;
 }
 
-void layout_ahead_free(struct layout_ahead *ahead)
+void layout_cache_free(struct layout_cache *ahead)
 {
     if (ahead == NULL) {
         return;
@@ -49,7 +49,7 @@ void layout_ahead_free(struct layout_ahead *ahead)
 }
 
 /* KEPT_MAX: it has none. */
-static size_t place_of_locked(const struct layout_ahead *ahead, uint64_t ino)
+static size_t place_of_locked(const struct layout_cache *ahead, uint64_t ino)
 {
     size_t place = 0;
 
@@ -59,7 +59,7 @@ static size_t place_of_locked(const struct layout_ahead *ahead, uint64_t ino)
     return place;
 }
 
-static bool is_current(const struct layout_ahead *ahead,
+static bool is_current(const struct layout_cache *ahead,
                        const Gabion__GetLayoutReply *layout)
 {
     struct inode *inode = inode_find(ahead->inodes, layout->attr->ino);
@@ -72,7 +72,7 @@ static bool is_current(const struct layout_ahead *ahead,
     return is;
 }
 
-Gabion__GetLayoutReply *layout_ahead_take(struct layout_ahead *ahead,
+Gabion__GetLayoutReply *layout_cache_take(struct layout_cache *ahead,
                                           uint64_t ino)
 {
     Gabion__GetLayoutReply *layout = NULL;
@@ -95,7 +95,7 @@ Gabion__GetLayoutReply *layout_ahead_take(struct layout_ahead *ahead,
 
 /* Leave out of `inos` those that have been opened before. Returns how many are
  * left. */
-static size_t drop_opened(const struct layout_ahead *ahead,
+static size_t drop_opened(const struct layout_cache *ahead,
                           uint64_t *inos,
                           size_t n)
 {
@@ -114,11 +114,11 @@ static size_t drop_opened(const struct layout_ahead *ahead,
 
 /* At least one layout is always prefetched, to detect when that pays off
  * again. */
-size_t layout_ahead_choose(struct layout_ahead *ahead,
+size_t layout_cache_choose(struct layout_cache *ahead,
                            uint64_t ino,
                            uint64_t ret_inos[LAYOUTS_ALSO_MAX])
 {
-    size_t n = dir_ahead_neighbours(ahead->directories,
+    size_t n = dir_cache_neighbours(ahead->directories,
                                     inode_found_in(ahead->inodes, ino), ino,
                                     LAYOUTS_ALSO_MAX, ret_inos);
     size_t n_chosen = 0;
@@ -138,7 +138,7 @@ size_t layout_ahead_choose(struct layout_ahead *ahead,
 }
 
 /* Returns the evicted layout, or NULL. */
-static Gabion__GetLayoutReply *keep(struct layout_ahead *ahead,
+static Gabion__GetLayoutReply *keep(struct layout_cache *ahead,
                                     Gabion__GetLayoutReply *layout)
 {
     Gabion__GetLayoutReply *oldest;
@@ -152,7 +152,7 @@ static Gabion__GetLayoutReply *keep(struct layout_ahead *ahead,
     return oldest;
 }
 
-void layout_ahead_put(struct layout_ahead *ahead,
+void layout_cache_put(struct layout_cache *ahead,
                       const Gabion__GetLayoutReply *reply)
 {
     for (size_t i = 0; i < reply->n_also; i++) {

@@ -16,25 +16,25 @@
 #include "client/inode/dir_ahead.h"
 #include "client/inode/inode.h"
 
-struct layout_ahead;
+struct layout_cache;
 
 /* `inodes` and `directories` are borrowed. Errors: -ENOMEM */
-MUST_CHECK int layout_ahead_new(struct inode_table *inodes,
-                                struct dir_ahead *directories,
-                                struct layout_ahead **ret_ahead);
-void layout_ahead_free(struct layout_ahead *ahead); /* NULL is allowed */
+MUST_CHECK int layout_cache_new(struct inode_table *inodes,
+                                struct dir_cache *directories,
+                                struct layout_cache **ret_ahead);
+void layout_cache_free(struct layout_cache *ahead); /* NULL is allowed */
 
 /* Take the file's complete, current layout from the cache, or return NULL. The
  * caller frees it. */
-Gabion__GetLayoutReply *layout_ahead_take(struct layout_ahead *ahead,
+Gabion__GetLayoutReply *layout_cache_take(struct layout_cache *ahead,
                                           uint64_t ino);
 
 /* Choose the files whose layouts to prefetch with a request for the layout of
  * `ino`. Returns their number. */
-size_t layout_ahead_choose(struct layout_ahead *ahead,
+size_t layout_cache_choose(struct layout_cache *ahead,
                            uint64_t ino,
                            uint64_t ret_inos[LAYOUTS_ALSO_MAX]);
 
 /* Cache the prefetched layouts in the reply. Invalid ones are skipped. */
-void layout_ahead_put(struct layout_ahead *ahead,
+void layout_cache_put(struct layout_cache *ahead,
                       const Gabion__GetLayoutReply *reply);

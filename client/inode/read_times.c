@@ -20,8 +20,8 @@
 /* Inodes per op. Other ops wait while it is applied. */
 #define OP_READS_MAX 512u
 
-struct read_times {
-    struct read_times_config config;
+struct atime_writer {
+    struct atime_writer_config config;
     struct worker worker;
     pthread_mutex_t lock; /* guards `n` and `read` */
     size_t n;
@@ -63,7 +63,7 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
 
     for (size_t i = 0; i < n; i++) {
         inos[i] = inode_number(read[i]);
-        times[i] = inode_save_read(read[i]);
+        times[i] = inode_take_atime(read[i]);
     }
     body.n_ino = n;
     body.ino = inos;
@@ -79,7 +79,7 @@ static void save_shard(struct session *session, struct inode **read, size_t n)
     }
 }
 
-static void save(struct read_times *times, struct inode **read, size_t n)
+static void save(struct atime_writer *times, struct inode **read, size_t n)
 {
     while (n > 0) {
         size_t n_shard = gather_shard(times->config.meta, read, n);
@@ -96,7 +96,7 @@ static void save(struct read_times *times, struct inode **read, size_t n)
 /* A worker_step. */
 static int64_t save_all(void *context)
 {
-    struct read_times *times = context;
+    struct atime_writer *times = context;
     size_t n;
 
     (void)pthread_mutex_lock(&times->lock);
@@ -111,7 +111,7 @@ static int64_t save_all(void *context)
 /* ------------------------------------------------------------------ reading */
 
 /* Queue the inode for the worker. */
-static void keep(struct read_times *times, struct inode *inode)
+static void keep(struct atime_writer *times, struct inode *inode)
 {
     bool is_kept;
 
@@ -125,18 +125,18 @@ static void keep(struct read_times *times, struct inode *inode)
     }
     (void)pthread_mutex_unlock(&times->lock);
     if (!is_kept) {
-        (void)inode_save_read(inode);
+        (void)inode_take_atime(inode);
     }
 }
 
-bool read_times_note(struct read_times *times, struct inode *inode)
+bool atime_writer_record(struct atime_writer *times, struct inode *inode)
 {
     bool is_kept;
 
     if (times == NULL ||
         (times->config.no_directories && S_ISDIR(inode_mode(inode))) ||
-        !inode_read(inode, clock_real_ns(), times->config.is_strict,
-                    &is_kept)) {
+        !inode_touch_atime(inode, clock_real_ns(), times->config.is_strict,
+                           &is_kept)) {
         return false;
     }
     if (!is_kept) {
@@ -147,10 +147,10 @@ bool read_times_note(struct read_times *times, struct inode *inode)
 
 /* --------------------------------------------------------------------- life */
 
-int read_times_new(const struct read_times_config *config,
-                   struct read_times **ret_times)
+int atime_writer_new(const struct atime_writer_config *config,
+                     struct atime_writer **ret_times)
 {
-    struct read_times *times = calloc(1, sizeof *times);
+    struct atime_writer *times = calloc(1, sizeof *times);
     int rc;
 
     if (times == NULL) {
@@ -160,14 +160,14 @@ int read_times_new(const struct read_times_config *config,
     (void)pthread_mutex_init(&times->lock, NULL);
     rc = worker_start(&times->worker, "atime", save_all, times, 0);
     if (rc != 0) {
-        read_times_free(times);
+        atime_writer_free(times);
         return rc;
     }
     *ret_times = times;
     return 0;
 }
 
-void read_times_free(struct read_times *times)
+void atime_writer_free(struct atime_writer *times)
 {
     if (times == NULL) {
         return;

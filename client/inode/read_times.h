@@ -17,9 +17,9 @@
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 
-struct read_times;
+struct atime_writer;
 
-struct read_times_config {
+struct atime_writer_config {
     struct meta_client *meta; /* borrowed, like all pointers here */
     struct session *session;
     struct inode_table *inodes;
@@ -28,13 +28,13 @@ struct read_times_config {
 };
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
-MUST_CHECK int read_times_new(const struct read_times_config *config,
-                              struct read_times **ret_times);
+MUST_CHECK int atime_writer_new(const struct atime_writer_config *config,
+                                struct atime_writer **ret_times);
 
 /* Make one attempt to send the unsaved access times, then stop and free. No
  * inode may be read afterwards. NULL is allowed. */
-void read_times_free(struct read_times *times);
+void atime_writer_free(struct atime_writer *times);
 
 /* Record a read of the inode. Returns whether its access time changed. If
  * `times` is NULL, access times are not updated. */
-bool read_times_note(struct read_times *times, struct inode *inode);
+bool atime_writer_record(struct atime_writer *times, struct inode *inode);

@@ -16,15 +16,15 @@
 /* Safety margin at the end of a term, for clock drift. */
 #define DRIFT_MS 30
 
-/* See share_keeper_doubt(). */
+/* See lease_renewer_op_abandoned(). */
 #define RECALL_ALL_MS 60000
 
 /* The shared leases from one shard. */
 struct watch {
-    struct share_keeper *renewer; /* borrowed */
+    struct lease_renewer *renewer; /* borrowed */
     uint32_t shard;
     struct worker worker;
-    /* Guarded by share_keeper.lock. */
+    /* Guarded by lease_renewer.lock. */
     bool is_running;
     uint64_t session;            /* that holds the leases; 0: none */
     uint64_t acked;              /* RenewSharesRequest.acked */
@@ -32,7 +32,7 @@ struct watch {
     int64_t recall_all_until_ms; /* clock_mono_ms() */
 };
 
-struct share_keeper {
+struct lease_renewer {
     struct meta_client *meta;   /* borrowed */
     struct inode_table *inodes; /* borrowed */
     pthread_mutex_t lock;       /* guards all below; before the table's */
@@ -42,7 +42,7 @@ struct share_keeper {
 /* `sent_ms` precedes the start of the term at the shard. */
 static void begin_term_locked(struct watch *watch, int64_t sent_ms)
 {
-    watch->until_ms = sent_ms + SHARE_TERM_MS - DRIFT_MS;
+    watch->until_ms = sent_ms + SHARED_LEASE_TERM_MS - DRIFT_MS;
     inode_table_renew(watch->renewer->inodes, watch->shard, watch->until_ms);
 }
 
@@ -63,10 +63,10 @@ static void apply_recalls(const struct watch *watch,
     }
 }
 
-/* The lock is dropped meanwhile. Errors: those of meta_client_renew_shares() */
+/* The lock is dropped meanwhile. Errors: those of meta_client_renew_leases() */
 static int renew_locked(struct watch *watch)
 {
-    struct share_keeper *renewer = watch->renewer;
+    struct lease_renewer *renewer = watch->renewer;
     Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
     bool must_recall_all = clock_mono_ms() < watch->recall_all_until_ms;
     int64_t sent_ms = clock_boot_ms();
@@ -77,9 +77,9 @@ static int renew_locked(struct watch *watch)
     request.session = watch->session;
     request.acked = watch->acked;
     request.wait_ms =
-        watch->until_ms - sent_ms > SHARE_TERM_MS / 2 ? AWAIT_MS : 0;
+        watch->until_ms - sent_ms > SHARED_LEASE_TERM_MS / 2 ? AWAIT_MS : 0;
     (void)pthread_mutex_unlock(&renewer->lock);
-    rc = meta_client_renew_shares(renewer->meta, &request, &reply);
+    rc = meta_client_renew_leases(renewer->meta, &request, &reply);
     if (rc == 0) {
         apply_recalls(watch, reply, must_recall_all);
     }
@@ -111,10 +111,10 @@ static int64_t renew(void *context)
     return delay_ms;
 }
 
-void share_keeper_attach(struct share_keeper *renewer,
-                         uint32_t shard,
-                         uint64_t session,
-                         int64_t since_ms)
+void lease_renewer_attach(struct lease_renewer *renewer,
+                          uint32_t shard,
+                          uint64_t session,
+                          int64_t since_ms)
 {
     struct watch *watch = &renewer->watches[shard];
 
@@ -135,7 +135,7 @@ void share_keeper_attach(struct share_keeper *renewer,
     (void)pthread_mutex_unlock(&renewer->lock);
 }
 
-void share_keeper_lose(struct share_keeper *renewer)
+void lease_renewer_session_lost(struct lease_renewer *renewer)
 {
     (void)pthread_mutex_lock(&renewer->lock);
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
@@ -145,7 +145,7 @@ void share_keeper_lose(struct share_keeper *renewer)
     (void)pthread_mutex_unlock(&renewer->lock);
 }
 
-void share_keeper_doubt(struct share_keeper *renewer, uint32_t shard)
+void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard)
 {
     (void)pthread_mutex_lock(&renewer->lock);
     renewer->watches[shard].recall_all_until_ms =
@@ -153,11 +153,11 @@ void share_keeper_doubt(struct share_keeper *renewer, uint32_t shard)
     (void)pthread_mutex_unlock(&renewer->lock);
 }
 
-int share_keeper_new(struct meta_client *meta,
-                     struct inode_table *inodes,
-                     struct share_keeper **ret_renewer)
+int lease_renewer_new(struct meta_client *meta,
+                      struct inode_table *inodes,
+                      struct lease_renewer **ret_renewer)
 {
-    struct share_keeper *renewer = calloc(1, sizeof *renewer);
+    struct lease_renewer *renewer = calloc(1, sizeof *renewer);
 
     if (renewer == NULL) {
         return -ENOMEM;
@@ -175,7 +175,7 @@ int share_keeper_new(struct meta_client *meta,
     return 0;
 }
 
-void share_keeper_free(struct share_keeper *renewer)
+void lease_renewer_free(struct lease_renewer *renewer)
 {
     if (renewer == NULL) {
         return;

@@ -1,6 +1,6 @@
 /* Local changes in directories that this mount has leased.
  *
- * own_dirs stays locked from the lookup of a name until its op is deferred.
+ * leased_dirs stays locked from the lookup of a name until its op is deferred.
  * That keeps two threads from creating the same name, and excludes changes in a
  * directory whose lease is being released. The locks of the inode table and the
  * session are taken inside it. */
@@ -37,7 +37,7 @@ static int defer(const struct leases *leases,
     }
     rc = session_defer(leases->config.session, op, inos, n_inos);
     if (rc != 0) {
-        inode_arrived(leases->config.inodes, inos, n_inos);
+        inode_deferred_done(leases->config.inodes, inos, n_inos);
         return rc == -EAGAIN ? -EREMOTE : rc;
     }
     inode_deferred(leases->config.inodes, inos, n_inos,
@@ -53,7 +53,7 @@ static int get_own_attr(const struct leases *leases,
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
     bool is_known =
-        inode != NULL && inode_is_own(inode) && inode_attr(inode, ret_attr);
+        inode != NULL && inode_is_owned(inode) && inode_attr(inode, ret_attr);
 
     inode_put(inode);
     return is_known && !ret_attr->has_xattrs ? 0 : -EREMOTE;
@@ -85,7 +85,7 @@ static void edit(const struct leases *leases,
 {
     struct inode_change change;
 
-    if (!inode_edit_own(leases->config.inodes, ino, how, context)) {
+    if (!inode_edit_owned(leases->config.inodes, ino, how, context)) {
         inode_change_begin(leases->config.inodes, ino, &change);
         inode_change_end(&change, NULL);
     }
@@ -145,11 +145,11 @@ static int create_locked(struct leases *leases,
                          const char *name,
                          Gabion__Attr *ret_attr)
 {
-    const struct own_name what = { body->ino, body->mode & S_IFMT };
-    struct own_name old;
+    const struct leased_name what = { body->ino, body->mode & S_IFMT };
+    struct leased_name old;
     Gabion__Attr parent;
     int64_t now_ns = clock_real_ns();
-    int rc = own_dirs_find(leases->dirs, body->parent, name, &old);
+    int rc = leased_dirs_find(leases->dirs, body->parent, name, &old);
 
     if (rc != -ENOENT) {
         return rc == 0 ? -EEXIST : rc;
@@ -158,13 +158,13 @@ static int create_locked(struct leases *leases,
     if (rc != 0) {
         return rc;
     }
-    birth_attr(body, &parent, now_ns, ret_attr);
+    initial_attr(body, &parent, now_ns, ret_attr);
     if (!S_ISLNK(body->mode)) {
         ret_attr->mode &= ~(body->umask & 0777u);
     }
-    rc = own_dirs_put(leases->dirs, body->parent, name, &what);
+    rc = leased_dirs_put(leases->dirs, body->parent, name, &what);
     if (rc == 0 && S_ISDIR(body->mode)) {
-        rc = own_dirs_add(leases->dirs, body->ino);
+        rc = leased_dirs_add(leases->dirs, body->ino);
     }
     if (rc == 0) {
         rc = own_inode(leases, ret_attr);
@@ -173,8 +173,8 @@ static int create_locked(struct leases *leases,
         rc = defer_create(leases, body, name, now_ns);
     }
     if (rc != 0) {
-        (void)own_dirs_remove(leases->dirs, body->ino, NULL, NULL);
-        own_dirs_take(leases->dirs, body->parent, name);
+        (void)leased_dirs_remove(leases->dirs, body->ino, NULL, NULL);
+        leased_dirs_unlink(leases->dirs, body->parent, name);
         (void)inode_disown(leases->config.inodes, body->ino);
         return rc;
     }
@@ -189,11 +189,11 @@ int leases_create(struct leases *leases,
 {
     int rc = -EREMOTE;
 
-    if (leases_can_act(leases) &&
+    if (leases_are_valid(leases) &&
         is_same_shard(leases, body->parent, body->ino)) {
-        own_dirs_lock(leases->dirs);
+        leased_dirs_lock(leases->dirs);
         rc = create_locked(leases, body, name, ret_attr);
-        own_dirs_unlock(leases->dirs);
+        leased_dirs_unlock(leases->dirs);
     }
     return rc;
 }
@@ -213,10 +213,10 @@ static int link_locked(struct leases *leases,
                        const char *name,
                        Gabion__Attr *ret_attr)
 {
-    struct own_name what = { .ino = ino };
+    struct leased_name what = { .ino = ino };
     Gabion__Link body = GABION__LINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
-    int rc = own_dirs_find(leases->dirs, parent, name, &what);
+    int rc = leased_dirs_find(leases->dirs, parent, name, &what);
 
     if (rc != -ENOENT) {
         return rc == 0 ? -EEXIST : rc;
@@ -233,12 +233,12 @@ static int link_locked(struct leases *leases,
     op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &body;
-    rc = own_dirs_put(leases->dirs, parent, name, &what);
+    rc = leased_dirs_put(leases->dirs, parent, name, &what);
     if (rc == 0) {
         rc = defer(leases, &op, (const uint64_t[]){ parent, ino }, 2);
     }
     if (rc != 0) {
-        own_dirs_take(leases->dirs, parent, name);
+        leased_dirs_unlink(leases->dirs, parent, name);
         return rc;
     }
     add_link(ret_attr, &op.now_ns);
@@ -255,10 +255,10 @@ int leases_link(struct leases *leases,
 {
     int rc = -EREMOTE;
 
-    if (leases_can_act(leases) && is_same_shard(leases, parent, ino)) {
-        own_dirs_lock(leases->dirs);
+    if (leases_are_valid(leases) && is_same_shard(leases, parent, ino)) {
+        leased_dirs_lock(leases->dirs);
         rc = link_locked(leases, ino, parent, name, ret_attr);
-        own_dirs_unlock(leases->dirs);
+        leased_dirs_unlock(leases->dirs);
     }
     return rc;
 }
@@ -271,7 +271,7 @@ static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
     bool is_seen =
-        inode != NULL && !inode_is_own(inode) && inode_n_links(inode) > 1;
+        inode != NULL && !inode_is_owned(inode) && inode_n_links(inode) > 1;
 
     inode_put(inode);
     return is_seen;
@@ -280,18 +280,18 @@ static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
 /* Errors: as leases_remove() */
 static int check_victim(const struct leases *leases,
                         uint64_t parent,
-                        const struct own_name *victim,
+                        const struct leased_name *victim,
                         bool is_directory)
 {
     if (is_directory != S_ISDIR(victim->type)) {
         return is_directory ? -ENOTDIR : -EISDIR;
     }
     if (!is_same_shard(leases, parent, victim->ino) ||
-        (is_directory ? !own_dirs_has(leases->dirs, victim->ino)
+        (is_directory ? !leased_dirs_has(leases->dirs, victim->ino)
                       : is_seen_elsewhere(leases, victim->ino))) {
         return -EREMOTE;
     }
-    return is_directory && own_dirs_count(leases->dirs, victim->ino) > 0
+    return is_directory && leased_dirs_count(leases->dirs, victim->ino) > 0
                ? -ENOTEMPTY
                : 0;
 }
@@ -319,8 +319,8 @@ static int remove_locked(struct leases *leases,
     Gabion__Unlink body = GABION__UNLINK__INIT;
     Gabion__Op op = GABION__OP__INIT;
     struct inode_change change;
-    struct own_name victim;
-    int rc = own_dirs_find(leases->dirs, parent, name, &victim);
+    struct leased_name victim;
+    int rc = leased_dirs_find(leases->dirs, parent, name, &victim);
 
     if (rc == 0) {
         rc = check_victim(leases, parent, &victim, is_directory);
@@ -343,9 +343,9 @@ static int remove_locked(struct leases *leases,
         return rc;
     }
     end_victim(&change, op.now_ns);
-    own_dirs_take(leases->dirs, parent, name);
+    leased_dirs_unlink(leases->dirs, parent, name);
     if (is_directory) {
-        (void)own_dirs_remove(leases->dirs, victim.ino, NULL, NULL);
+        (void)leased_dirs_remove(leases->dirs, victim.ino, NULL, NULL);
     }
     change_directory(leases, parent, victim.type, -1, op.now_ns);
     *ret_file = S_ISREG(victim.type) ? victim.ino : 0;
@@ -361,12 +361,12 @@ int leases_remove(struct leases *leases,
     Gabion__Attr attr;
     int rc;
 
-    if (!leases_can_act(leases)) {
+    if (!leases_are_valid(leases)) {
         return -EREMOTE;
     }
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     rc = remove_locked(leases, parent, name, is_directory, &file);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     if (file != 0 && get_own_attr(leases, file, &attr) == 0 &&
         attr.nlink == 0 &&
         !inode_discard_on_forget(leases->config.inodes, file)) {
@@ -384,12 +384,12 @@ static int rename_locked(struct leases *leases,
                          const char *new_name)
 {
     Gabion__Op op = GABION__OP__INIT;
-    struct own_name what;
-    struct own_name old;
-    int rc = own_dirs_find(leases->dirs, body->parent, name, &what);
+    struct leased_name what;
+    struct leased_name old;
+    int rc = leased_dirs_find(leases->dirs, body->parent, name, &what);
 
     if (rc == 0) {
-        rc = own_dirs_find(leases->dirs, body->new_parent, new_name, &old);
+        rc = leased_dirs_find(leases->dirs, body->new_parent, new_name, &old);
         rc = rc == -ENOENT ? 0 : -EREMOTE;
     }
     if (rc != 0) {
@@ -399,7 +399,7 @@ static int rename_locked(struct leases *leases,
         !is_same_shard(leases, body->parent, what.ino) ||
         (!S_ISDIR(what.type) && is_seen_elsewhere(leases, what.ino)) ||
         (S_ISDIR(what.type) && (body->parent != body->new_parent ||
-                                !own_dirs_has(leases->dirs, what.ino)))) {
+                                !leased_dirs_has(leases->dirs, what.ino)))) {
         return -EREMOTE;
     }
     body->ino = what.ino;
@@ -407,17 +407,17 @@ static int rename_locked(struct leases *leases,
     op.now_ns = clock_real_ns();
     op.body_case = GABION__OP__BODY_RENAME;
     op.rename = body;
-    rc = own_dirs_put(leases->dirs, body->new_parent, new_name, &what);
+    rc = leased_dirs_put(leases->dirs, body->new_parent, new_name, &what);
     if (rc == 0) {
         rc = defer(
             leases, &op,
             (const uint64_t[]){ body->parent, body->new_parent, what.ino }, 3);
     }
     if (rc != 0) {
-        own_dirs_take(leases->dirs, body->new_parent, new_name);
+        leased_dirs_unlink(leases->dirs, body->new_parent, new_name);
         return rc;
     }
-    own_dirs_take(leases->dirs, body->parent, name);
+    leased_dirs_unlink(leases->dirs, body->parent, name);
     change_directory(leases, body->parent, what.type, -1, op.now_ns);
     change_directory(leases, body->new_parent, what.type, 1, op.now_ns);
     edit(leases, what.ino, set_ctime, &op.now_ns);
@@ -433,16 +433,16 @@ int leases_rename(struct leases *leases,
     Gabion__Rename body = GABION__RENAME__INIT;
     int rc;
 
-    if (!leases_can_act(leases)) {
+    if (!leases_are_valid(leases)) {
         return -EREMOTE;
     }
     body.parent = parent;
     body.name = wire_text(name);
     body.new_parent = new_parent;
     body.new_name = wire_text(new_name);
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     rc = rename_locked(leases, &body, name, new_name);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     return rc;
 }
 
@@ -491,10 +491,10 @@ int leases_set_attr(struct leases *leases,
     op.now_ns = now_ns;
     op.body_case = GABION__OP__BODY_SET_ATTR;
     op.set_attr = &copy;
-    if (!leases_can_act(leases) || (body->valid & VALID_SIZE) != 0) {
+    if (!leases_are_valid(leases) || (body->valid & VALID_SIZE) != 0) {
         return rc;
     }
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     rc = get_own_attr(leases, body->ino, ret_attr);
     if (rc == 0) {
         rc = defer(leases, &op, &body->ino, 1);
@@ -503,24 +503,24 @@ int leases_set_attr(struct leases *leases,
         set_attr(ret_attr, &op);
         edit(leases, body->ino, set_attr, &op);
     }
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     return rc;
 }
 
-/* No lease is released while own_dirs is locked, so the commit that precedes a
- * release includes the buffered attributes. */
-bool leases_hold(struct leases *leases,
-                 struct inode *inode,
-                 struct file *file,
-                 const struct file_set *set)
+/* No lease is released while leased_dirs is locked, so the commit that precedes
+ * a release includes the buffered attributes. */
+bool leases_defer_attr(struct leases *leases,
+                       struct inode *inode,
+                       struct file *file,
+                       const struct file_set *set)
 {
     bool is_held;
 
-    if (!leases_can_act(leases)) {
+    if (!leases_are_valid(leases)) {
         return false;
     }
-    own_dirs_lock(leases->dirs);
-    is_held = inode_is_own(inode) && file_hold(file, set, true);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
+    is_held = inode_is_owned(inode) && file_defer_attr(file, set, true);
+    leased_dirs_unlock(leases->dirs);
     return is_held;
 }

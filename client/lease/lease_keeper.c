@@ -41,11 +41,11 @@
 /* --------------------------------------------------------------- giving back
  */
 
-static struct lease_seen *seen_of(struct leases *leases, uint64_t ino)
+static struct lease_history *seen_of(struct leases *leases, uint64_t ino)
 {
     uint64_t hash = ino * 0x9e3779b97f4a7c15u;
 
-    return &leases->seen[(hash >> 32) % LEASES_SEEN];
+    return &leases->seen[(hash >> 32) % LEASE_HISTORY_SLOTS];
 }
 
 static pthread_mutex_t *exchange_of(struct leases *leases, uint64_t ino)
@@ -97,15 +97,15 @@ static int release(struct leases *leases, uint64_t *inos, size_t n)
 
         (void)lease_spares_take(leases, inos[i], &unused);
     }
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     for (size_t i = 0; i < n; i++) {
         leases_forget_locked(leases, inos[i]);
     }
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     rc = notify_recalled(leases, inos, n);
     if (rc == 0) {
-        rc = leases_show(leases,
-                         meta_client_shard(leases->config.meta, inos[0]));
+        rc = leases_flush_shard(
+            leases, meta_client_shard(leases->config.meta, inos[0]));
     }
     for (size_t i = 0; i < n; i++) {
         inode_await_names(leases->config.inodes, inos[i]);
@@ -127,25 +127,25 @@ static size_t add_idle(struct leases *leases, uint64_t inos[RELEASE_MAX])
     uint64_t ino = 0;
     size_t n = 1 + lease_spares_list(leases, shard, INT64_MAX, inos + 1);
 
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     while (n < RELEASE_MAX &&
-           (ino = own_dirs_next_idle(leases->dirs, ino, before_ms)) != 0) {
+           (ino = leased_dirs_next_idle(leases->dirs, ino, before_ms)) != 0) {
         if (ino != inos[0] && meta_client_shard(meta, ino) == shard) {
             inos[n++] = ino;
         }
     }
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     return n;
 }
 
-void lease_keeper_avoid(struct leases *leases, uint64_t ino)
+void lease_back_off(struct leases *leases, uint64_t ino)
 {
-    struct lease_seen *seen = seen_of(leases, ino);
+    struct lease_history *seen = seen_of(leases, ino);
 
     (void)pthread_mutex_lock(&leases->lock);
     seen->ino = ino;
     seen->not_until = clock_mono_ms() + AVOID_MS;
-    leases->ahead_until_ms = 0;
+    leases->early_until_ms = 0;
     (void)pthread_mutex_unlock(&leases->lock);
 }
 
@@ -154,7 +154,7 @@ static void recalled(struct leases *leases, uint64_t ino)
     uint64_t inos[RELEASE_MAX] = { ino };
     int rc;
 
-    lease_keeper_avoid(leases, ino);
+    lease_back_off(leases, ino);
     rc = release(leases, inos, add_idle(leases, inos));
     if (rc != 0) {
         log_warn("cannot release a recalled lease, retrying ino=%#llx error=%s",
@@ -226,12 +226,12 @@ static int get_page(const struct leases *leases,
                     const Gabion__ReadDirRequest *query,
                     struct dir_page **ret_page)
 {
-    struct dir_ahead *listings = leases->config.listings;
+    struct dir_cache *listings = leases->config.listings;
     Gabion__ReadDirReply *reply;
     int rc;
 
     *ret_page = listings != NULL
-                    ? dir_ahead_read(listings, query->ino, query->after)
+                    ? dir_cache_read(listings, query->ino, query->after)
                     : NULL;
     if (*ret_page != NULL) {
         return 0;
@@ -274,14 +274,14 @@ static int put_names_locked(const struct leases *leases,
                             uint64_t ino,
                             const struct names *names)
 {
-    int rc = own_dirs_add(leases->dirs, ino);
+    int rc = leased_dirs_add(leases->dirs, ino);
 
     for (size_t i = 0; i < names->n_pages && rc == 0; i++) {
         const Gabion__ReadDirReply *page = names->pages[i]->reply;
 
         for (size_t j = 0; j < page->n_entry && rc == 0; j++) {
             const Gabion__DirEntry *entry = page->entry[j];
-            const struct own_name what = {
+            const struct leased_name what = {
                 entry->ino,
                 entry->mode & S_IFMT,
             };
@@ -289,24 +289,24 @@ static int put_names_locked(const struct leases *leases,
 
             memcpy(name, entry->name.data, entry->name.len);
             name[entry->name.len] = '\0';
-            rc = own_dirs_put(leases->dirs, ino, name, &what);
+            rc = leased_dirs_put(leases->dirs, ino, name, &what);
         }
     }
     return rc;
 }
 
 /* Whether the grant is still valid: no local change has touched the directory,
- * and the session is current. If the session is lost while own_dirs is locked,
- * leases_lost() drops the directory afterwards. */
+ * and the session is current. If the session is lost while leased_dirs is
+ * locked, leases_session_lost() drops the directory afterwards. */
 static bool is_grant_valid(const struct leases *leases,
                            const struct lease_grant *grant)
 {
     return session_is_current(leases->config.session, grant->session) &&
            inode_is_untouched(leases->config.inodes, grant->attr.ino,
-                              grant->asked);
+                              grant->request_stamp);
 }
 
-/* Add the directory to own_dirs and mark it as owned.
+/* Add the directory to leased_dirs and mark it as owned.
  * Errors: -EAGAIN the grant is no longer valid; -ENOMEM */
 static int own_directory(const struct leases *leases,
                          const struct lease_grant *grant,
@@ -319,15 +319,15 @@ static int own_directory(const struct leases *leases,
     if (rc != 0) {
         return rc;
     }
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     rc = is_grant_valid(leases, grant) ? put_names_locked(leases, ino, names)
                                        : -EAGAIN;
     if (rc == 0) {
         inode_own(inode, &grant->attr);
     } else {
-        (void)own_dirs_remove(leases->dirs, ino, NULL, NULL);
+        (void)leased_dirs_remove(leases->dirs, ino, NULL, NULL);
     }
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     inode_put(inode);
     return rc;
 }
@@ -372,8 +372,8 @@ static int submit_take(struct leases *leases,
         ops[i].body_case = GABION__OP__BODY_TAKE_LEASE;
         ops[i].take_lease = &bodies[i];
     }
-    ret_grant->asked = inode_table_now(leases->config.inodes);
-    rc = session_submit_along(leases->config.session, inos[0], ops, n, &result);
+    ret_grant->request_stamp = inode_table_now(leases->config.inodes);
+    rc = session_submit_batch(leases->config.session, inos[0], ops, n, &result);
     ret_grant->session = ops[0].session;
     if (rc == 0 && !is_granted(result.op, inos[0], ret_grant)) {
         rc = -EPROTO;
@@ -401,7 +401,7 @@ static int get_grant(struct leases *leases,
         is_grant_valid(leases, ret_grant)) {
         return 0;
     }
-    rc = leases_settle_inode(leases, ino);
+    rc = leases_flush_inode(leases, ino);
     if (rc != 0) {
         return rc;
     }
@@ -449,16 +449,16 @@ static int take_locked(struct leases *leases, uint64_t ino)
 static bool is_ready(struct leases *leases, uint64_t ino)
 {
     struct inode *inode = inode_find(leases->config.inodes, ino);
-    bool is_own = inode != NULL && inode_is_own(inode);
+    bool is_own = inode != NULL && inode_is_owned(inode);
     bool is_ready;
 
     inode_put(inode);
-    own_dirs_lock(leases->dirs);
-    is_ready = is_own && own_dirs_has(leases->dirs, ino);
+    leased_dirs_lock(leases->dirs);
+    is_ready = is_own && leased_dirs_has(leases->dirs, ino);
     if (!is_ready) {
         leases_forget_locked(leases, ino);
     }
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     return is_ready;
 }
 
@@ -479,13 +479,13 @@ static int take(struct leases *leases, uint64_t ino)
 /* Whether a directory in which a name has been changed is worth a lease. */
 static bool should_lease(struct leases *leases, uint64_t directory)
 {
-    struct lease_seen *seen = seen_of(leases, directory);
+    struct lease_history *seen = seen_of(leases, directory);
     int64_t now_ms = clock_mono_ms();
     bool is_worth = false;
 
     (void)pthread_mutex_lock(&leases->lock);
     if (seen->ino != directory) {
-        *seen = (struct lease_seen){ .ino = directory };
+        *seen = (struct lease_history){ .ino = directory };
     }
     if (now_ms >= seen->not_until && !leases->is_stopping) {
         is_worth = seen->when_ms != 0 && now_ms - seen->when_ms < CHANGES_MS;
@@ -502,10 +502,10 @@ static bool take_or_avoid(struct leases *leases, uint64_t directory)
 
     if (rc == 0) {
         (void)pthread_mutex_lock(&leases->lock);
-        leases->ahead_until_ms = clock_mono_ms() + CHANGES_MS;
+        leases->early_until_ms = clock_mono_ms() + CHANGES_MS;
         (void)pthread_mutex_unlock(&leases->lock);
     } else if (rc != -EAGAIN) {
-        lease_keeper_avoid(leases, directory);
+        lease_back_off(leases, directory);
     }
     return rc == 0;
 }
@@ -527,23 +527,24 @@ static bool is_open(const struct leases *leases, uint64_t directory)
     return is;
 }
 
-bool lease_keeper_is_next(struct leases *leases, uint64_t directory)
+bool lease_should_acquire_early(struct leases *leases, uint64_t directory)
 {
-    const struct lease_seen *seen = seen_of(leases, directory);
+    const struct lease_history *seen = seen_of(leases, directory);
     int64_t now_ms = clock_mono_ms();
     bool is = is_open(leases, directory);
 
     (void)pthread_mutex_lock(&leases->lock);
-    is = (is || now_ms < leases->ahead_until_ms) &&
+    is = (is || now_ms < leases->early_until_ms) &&
          (seen->ino != directory || now_ms >= seen->not_until);
     (void)pthread_mutex_unlock(&leases->lock);
     return is && directory != leases->config.root &&
            !leases_has(leases, directory);
 }
 
-bool leases_take_ahead(struct leases *leases, uint64_t directory)
+bool leases_acquire_early(struct leases *leases, uint64_t directory)
 {
-    return leases_can_act(leases) && lease_keeper_is_next(leases, directory) &&
+    return leases_are_valid(leases) &&
+           lease_should_acquire_early(leases, directory) &&
            take_or_avoid(leases, directory);
 }
 
@@ -557,10 +558,10 @@ void leases_note_new(struct leases *leases, uint64_t directory)
 /* -------------------------------------------------------------- locks of files
  */
 
-void leases_take_locks(struct leases *leases,
-                       uint64_t ino,
-                       leases_lock_taken *taken,
-                       void *context)
+void leases_acquire_locks(struct leases *leases,
+                          uint64_t ino,
+                          leases_lock_acquired *taken,
+                          void *context)
 {
     struct lease_grant grant;
 
@@ -569,14 +570,14 @@ void leases_take_locks(struct leases *leases,
         return;
     }
     if (submit_take(leases, &ino, 1, &grant) == 0) {
-        taken(context, grant.session, grant.asked, &grant.attr);
+        taken(context, grant.session, grant.request_stamp, &grant.attr);
     } else {
-        lease_keeper_avoid(leases, ino);
+        lease_back_off(leases, ino);
     }
     (void)pthread_mutex_unlock(exchange_of(leases, ino));
 }
 
-void leases_give_locks(struct leases *leases, uint64_t ino)
+void leases_release_locks(struct leases *leases, uint64_t ino)
 {
     int rc;
 
@@ -596,11 +597,11 @@ static void make_room(struct leases *leases)
         uint64_t oldest = 0;
         int rc;
 
-        own_dirs_lock(leases->dirs);
-        if (own_dirs_total(leases->dirs) > OWN_NAMES_MAX) {
-            oldest = own_dirs_oldest(leases->dirs);
+        leased_dirs_lock(leases->dirs);
+        if (leased_dirs_total(leases->dirs) > LEASED_NAMES_MAX) {
+            oldest = leased_dirs_oldest(leases->dirs);
         }
-        own_dirs_unlock(leases->dirs);
+        leased_dirs_unlock(leases->dirs);
         if (oldest == 0) {
             return;
         }
@@ -630,7 +631,7 @@ static int64_t trim(void *context)
     return TRIM_MS;
 }
 
-int lease_keeper_start(struct leases *leases)
+int lease_trim_start(struct leases *leases)
 {
     return worker_start(&leases->trimmer, "lease-trim", trim, leases, 0);
 }

@@ -57,17 +57,17 @@ static size_t walk(struct leases *leases,
                    uint64_t directory,
                    uint64_t ret_inos[WALK_MAX])
 {
-    struct dir_ahead *listings = leases->config.listings;
+    struct dir_cache *listings = leases->config.listings;
     uint64_t parent = inode_parent(leases->config.inodes, directory);
     size_t n = 0;
 
     ret_inos[n++] = directory;
     if (leases_has(leases, parent)) {
-        n += dir_ahead_directories(listings, parent, directory,
+        n += dir_cache_directories(listings, parent, directory,
                                    LEASE_SPARES / 2, ret_inos + n);
     }
     for (size_t i = 0; i < n; i++) {
-        n += dir_ahead_directories(listings, ret_inos[i], 0, WALK_MAX - n,
+        n += dir_cache_directories(listings, ret_inos[i], 0, WALK_MAX - n,
                                    ret_inos + n);
     }
     return n;
@@ -80,8 +80,8 @@ static bool is_lacking(struct leases *leases, uint64_t ino)
     (void)pthread_mutex_lock(&leases->lock);
     is_spare = find_locked(leases, ino) != NULL;
     (void)pthread_mutex_unlock(&leases->lock);
-    return !is_spare && !session_defers(leases->config.session, ino) &&
-           lease_keeper_is_next(leases, ino);
+    return !is_spare && !session_has_deferred(leases->config.session, ino) &&
+           lease_should_acquire_early(leases, ino);
 }
 
 size_t lease_spares_choose(struct leases *leases,

@@ -30,7 +30,7 @@
  * old. `*ret_shard` is the shard to flush. */
 static bool begin_round(struct leases *leases, uint32_t *ret_shard)
 {
-    struct settling *settling = &leases->settling;
+    struct flush_state *flush_state = &leases->flush_state;
     size_t n = session_n_deferred(leases->config.session);
     int64_t now_ms = clock_mono_ms();
     bool is_due = n > OPS_MANY || (n > 0 && now_ms - leases->flushed_ms >=
@@ -38,12 +38,12 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
     bool begins;
 
     (void)pthread_mutex_lock(&leases->lock);
-    *ret_shard = is_due ? UINT32_MAX : settling->shard;
-    begins = is_due || settling->is_wanted;
+    *ret_shard = is_due ? UINT32_MAX : flush_state->shard;
+    begins = is_due || flush_state->is_wanted;
     if (begins) {
-        settling->n_begun++;
-        settling->since_ms = now_ms;
-        settling->is_wanted = false;
+        flush_state->n_begun++;
+        flush_state->since_ms = now_ms;
+        flush_state->is_wanted = false;
     }
     (void)pthread_mutex_unlock(&leases->lock);
     return begins;
@@ -52,9 +52,9 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
 static void end_round(struct leases *leases, int rc)
 {
     (void)pthread_mutex_lock(&leases->lock);
-    leases->settling.n_done = leases->settling.n_begun;
-    leases->settling.rc = rc;
-    (void)pthread_cond_broadcast(&leases->settling.done);
+    leases->flush_state.n_done = leases->flush_state.n_begun;
+    leases->flush_state.rc = rc;
+    (void)pthread_cond_broadcast(&leases->flush_state.done);
     (void)pthread_mutex_unlock(&leases->lock);
 }
 
@@ -65,7 +65,7 @@ static int64_t write_back(void *context)
     uint32_t shard;
 
     if (begin_round(leases, &shard)) {
-        int rc = leases_show(leases, shard);
+        int rc = leases_flush_shard(leases, shard);
 
         end_round(leases, rc);
         if (rc != 0) {
@@ -89,10 +89,10 @@ static int64_t flush_reachable(void *context)
     uint32_t shards[SHARDS_MAX];
     size_t n = file_store_lacks_nodes(leases->config.files)
                    ? 0
-                   : session_list_others(leases->config.session, shards);
+                   : session_list_reachable(leases->config.session, shards);
 
     for (size_t i = 0; i < n; i++) {
-        int rc = leases_show(leases, shards[i]);
+        int rc = leases_flush_shard(leases, shards[i]);
 
         (void)rc; /* the next step retries */
     }
@@ -101,11 +101,12 @@ static int64_t flush_reachable(void *context)
 
 static void want_round_locked(struct leases *leases, uint32_t shard)
 {
-    struct settling *settling = &leases->settling;
+    struct flush_state *flush_state = &leases->flush_state;
 
-    settling->shard =
-        settling->is_wanted && settling->shard != shard ? UINT32_MAX : shard;
-    settling->is_wanted = true;
+    flush_state->shard = flush_state->is_wanted && flush_state->shard != shard
+                             ? UINT32_MAX
+                             : shard;
+    flush_state->is_wanted = true;
     worker_wake(&leases->writeback);
 }
 
@@ -115,38 +116,38 @@ static bool is_held_up(const struct leases *leases,
                        uint32_t shard,
                        int64_t now_ms)
 {
-    const struct settling *settling = &leases->settling;
+    const struct flush_state *flush_state = &leases->flush_state;
 
-    return settling->n_done != settling->n_begun &&
-           now_ms - settling->since_ms >= PATIENCE_MS &&
-           (shard != UINT32_MAX || file_is_away(settling->rc) ||
+    return flush_state->n_done != flush_state->n_begun &&
+           now_ms - flush_state->since_ms >= PATIENCE_MS &&
+           (shard != UINT32_MAX || file_error_is_transient(flush_state->rc) ||
             file_store_lacks_nodes(leases->config.files) ||
-            session_lacks_shard(leases->config.session));
+            session_has_unreachable_shard(leases->config.session));
 }
 
-int lease_writeback_settle(struct leases *leases, uint32_t shard)
+int lease_writeback_flush(struct leases *leases, uint32_t shard)
 {
-    struct settling *settling = &leases->settling;
+    struct flush_state *flush_state = &leases->flush_state;
     uint64_t round;
     int rc = 0;
 
     if (worker_is_current(&leases->writeback)) {
-        return leases_show(leases, shard);
+        return leases_flush_shard(leases, shard);
     }
     (void)pthread_mutex_lock(&leases->lock);
     want_round_locked(leases, shard);
-    round = settling->n_begun + 1;
-    while (rc == 0 && settling->n_done < round && !leases->is_stopping) {
+    round = flush_state->n_begun + 1;
+    while (rc == 0 && flush_state->n_done < round && !leases->is_stopping) {
         if (is_held_up(leases, shard, clock_mono_ms())) {
             rc = -EAGAIN;
         } else {
-            (void)clock_cond_wait(&settling->done, &leases->lock,
+            (void)clock_cond_wait(&flush_state->done, &leases->lock,
                                   clock_mono_ms() + LOOK_MS);
         }
     }
-    rc = rc == 0 ? settling->rc : rc;
+    rc = rc == 0 ? flush_state->rc : rc;
     (void)pthread_mutex_unlock(&leases->lock);
-    return file_is_away(rc) ? -EAGAIN : rc;
+    return file_error_is_transient(rc) ? -EAGAIN : rc;
 }
 
 int lease_writeback_start(struct leases *leases)

@@ -17,13 +17,13 @@
 /* ------------------------------------------------------------------ settling
  */
 
-int leases_show(struct leases *leases, uint32_t shard)
+int leases_flush_shard(struct leases *leases, uint32_t shard)
 {
     /* Names created after this point may have uncommitted data. */
     uint64_t last = session_last_deferred(leases->config.session);
     int rc = file_store_commit(leases->config.files, shard);
 
-    if (file_is_away(rc)) {
+    if (file_error_is_transient(rc)) {
         return rc; /* the ops would fail too */
     }
     /* Other errors concern single files, and are reported to their next
@@ -36,7 +36,7 @@ int leases_show(struct leases *leases, uint32_t shard)
 static int flush_all(struct leases *leases)
 {
     uint64_t last = session_last_deferred(leases->config.session);
-    int rc = lease_writeback_settle(leases, UINT32_MAX);
+    int rc = lease_writeback_flush(leases, UINT32_MAX);
 
     if (rc == -EAGAIN) {
         session_flush_reachable(leases->config.session, last);
@@ -53,18 +53,18 @@ static bool has_unflushed(struct leases *leases)
                               file_store_has_closed(leases->config.files));
 }
 
-int leases_settle(struct leases *leases)
+int leases_flush(struct leases *leases)
 {
     return has_unflushed(leases) ? flush_all(leases) : 0;
 }
 
-uint64_t leases_losses_told(struct leases *leases)
+uint64_t leases_error_seq(struct leases *leases)
 {
     uint64_t told = 0;
 
     if (leases != NULL) {
         (void)pthread_mutex_lock(&leases->lock);
-        told = leases->losses_told;
+        told = leases->error_seq;
         (void)pthread_mutex_unlock(&leases->lock);
     }
     return told;
@@ -72,7 +72,7 @@ uint64_t leases_losses_told(struct leases *leases)
 
 int leases_sync(struct leases *leases, uint64_t *told)
 {
-    int rc = has_unflushed(leases) ? leases_show(leases, UINT32_MAX) : 0;
+    int rc = has_unflushed(leases) ? leases_flush_shard(leases, UINT32_MAX) : 0;
     uint64_t n_lost;
 
     if (rc != 0 || leases == NULL) {
@@ -84,25 +84,26 @@ int leases_sync(struct leases *leases, uint64_t *told)
         *told = n_lost;
         rc = -EIO;
     }
-    if (leases->losses_told < *told) {
-        leases->losses_told = *told;
+    if (leases->error_seq < *told) {
+        leases->error_seq = *told;
     }
     (void)pthread_mutex_unlock(&leases->lock);
     return rc;
 }
 
-int leases_settle_inode(struct leases *leases, uint64_t ino)
+int leases_flush_inode(struct leases *leases, uint64_t ino)
 {
     uint32_t shard;
     int rc;
 
-    if (leases == NULL || !session_defers(leases->config.session, ino)) {
+    if (leases == NULL || !session_has_deferred(leases->config.session, ino)) {
         return 0;
     }
     shard = meta_client_shard(leases->config.meta, ino);
-    rc = lease_writeback_settle(leases, shard);
+    rc = lease_writeback_flush(leases, shard);
     if (rc == -EAGAIN && !file_store_lacks_nodes(leases->config.files)) {
-        return leases_show(leases, shard); /* the worker is busy with others */
+        return leases_flush_shard(leases,
+                                  shard); /* the worker is busy with others */
     }
     return rc == -EAGAIN
                ? session_flush(leases->config.session, shard,
@@ -117,20 +118,21 @@ static void disown_child(void *context, uint64_t ino)
 {
     const struct leases *leases = context;
 
-    if (!own_dirs_has(leases->dirs, ino)) {
+    if (!leased_dirs_has(leases->dirs, ino)) {
         (void)inode_disown(leases->config.inodes, ino);
     }
 }
 
 void leases_forget_locked(struct leases *leases, uint64_t ino)
 {
-    (void)own_dirs_remove(leases->dirs, ino, disown_child, leases);
+    (void)leased_dirs_remove(leases->dirs, ino, disown_child, leases);
     (void)inode_disown(leases->config.inodes, ino);
 }
 
-bool leases_can_act(const struct leases *leases)
+bool leases_are_valid(const struct leases *leases)
 {
-    return leases != NULL && inode_table_is_trusted(leases->config.inodes);
+    return leases != NULL &&
+           inode_table_ownership_is_valid(leases->config.inodes);
 }
 
 int leases_find(struct leases *leases,
@@ -138,15 +140,15 @@ int leases_find(struct leases *leases,
                 const char *name,
                 uint64_t *ret_ino)
 {
-    struct own_name what = { .ino = 0 };
+    struct leased_name what = { .ino = 0 };
     int rc;
 
-    if (!leases_can_act(leases)) {
+    if (!leases_are_valid(leases)) {
         return -EREMOTE;
     }
-    own_dirs_lock(leases->dirs);
-    rc = own_dirs_find(leases->dirs, parent, name, &what);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
+    rc = leased_dirs_find(leases->dirs, parent, name, &what);
+    leased_dirs_unlock(leases->dirs);
     *ret_ino = what.ino;
     return rc;
 }
@@ -158,9 +160,9 @@ size_t leases_count(struct leases *leases)
     if (leases == NULL) {
         return 0;
     }
-    own_dirs_lock(leases->dirs);
-    n = own_dirs_n_dirs(leases->dirs);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
+    n = leased_dirs_n_dirs(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
     return n;
 }
 
@@ -168,12 +170,12 @@ bool leases_has(struct leases *leases, uint64_t directory)
 {
     bool has;
 
-    if (!leases_can_act(leases)) {
+    if (!leases_are_valid(leases)) {
         return false;
     }
-    own_dirs_lock(leases->dirs);
-    has = own_dirs_has(leases->dirs, directory);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
+    has = leased_dirs_has(leases->dirs, directory);
+    leased_dirs_unlock(leases->dirs);
     return has;
 }
 
@@ -188,13 +190,13 @@ static void note_name_locked(struct leases *leases,
                              uint64_t ino,
                              uint32_t type)
 {
-    const struct own_name what = { .ino = ino, .type = type & S_IFMT };
+    const struct leased_name what = { .ino = ino, .type = type & S_IFMT };
 
-    if (!own_dirs_has(leases->dirs, parent)) {
+    if (!leased_dirs_has(leases->dirs, parent)) {
         disown_child(leases, ino);
     } else if (ino == 0) {
-        own_dirs_take(leases->dirs, parent, name);
-    } else if (own_dirs_put(leases->dirs, parent, name, &what) != 0) {
+        leased_dirs_unlink(leases->dirs, parent, name);
+    } else if (leased_dirs_put(leases->dirs, parent, name, &what) != 0) {
         leases_forget_locked(leases, parent);
     }
 }
@@ -206,19 +208,19 @@ void leases_note_name(struct leases *leases,
                       uint32_t type)
 {
     if (leases != NULL) {
-        own_dirs_lock(leases->dirs);
+        leased_dirs_lock(leases->dirs);
         note_name_locked(leases, parent, name, ino, type);
-        own_dirs_unlock(leases->dirs);
+        leased_dirs_unlock(leases->dirs);
     }
 }
 
-void leases_doubt(struct leases *leases, uint64_t directory, uint64_t ino)
+void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 {
     if (leases != NULL) {
-        own_dirs_lock(leases->dirs);
+        leased_dirs_lock(leases->dirs);
         leases_forget_locked(leases, directory);
         disown_child(leases, ino);
-        own_dirs_unlock(leases->dirs);
+        leased_dirs_unlock(leases->dirs);
     }
 }
 
@@ -268,13 +270,13 @@ static uint64_t directory_of(const Gabion__Op *op)
 }
 
 /* Later requests for the op's inodes go to the shard. */
-void leases_refused(struct leases *leases, const Gabion__Op *op, int rc)
+void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
 {
     uint64_t directory = directory_of(op);
     uint64_t subject = subject_of(op);
     uint64_t dropped;
 
-    if (log_limit_pass(&leases->refusals, REFUSALS_MS, &dropped)) {
+    if (log_limit_allow(&leases->refusals, REFUSALS_MS, &dropped)) {
         log_error(
             "metadata change lost: the shard rejected it after the system call "
             "had succeeded op=%d directory=%#llx ino=%#llx error=%s more=%llu",
@@ -282,22 +284,22 @@ void leases_refused(struct leases *leases, const Gabion__Op *op, int rc)
             (unsigned long long)subject, err_text(rc),
             (unsigned long long)dropped);
     }
-    own_dirs_lock(leases->dirs);
+    leased_dirs_lock(leases->dirs);
     leases_forget_locked(leases, directory);
     leases_forget_locked(leases, subject);
-    own_dirs_unlock(leases->dirs);
-    lease_keeper_avoid(leases, directory);
+    leased_dirs_unlock(leases->dirs);
+    lease_back_off(leases, directory);
 }
 
-void leases_lost(struct leases *leases)
+void leases_session_lost(struct leases *leases)
 {
     if (leases == NULL) {
         return;
     }
-    own_dirs_lock(leases->dirs);
-    own_dirs_clear(leases->dirs);
+    leased_dirs_lock(leases->dirs);
+    leased_dirs_clear(leases->dirs);
     inode_disown_all(leases->config.inodes);
-    own_dirs_unlock(leases->dirs);
+    leased_dirs_unlock(leases->dirs);
 }
 
 /* --------------------------------------------------------------------- life */
@@ -315,10 +317,10 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
         (void)pthread_mutex_init(&leases->exchanges[i], NULL);
     }
     (void)pthread_mutex_init(&leases->lock, NULL);
-    clock_cond_init(&leases->settling.done);
-    rc = own_dirs_new(&leases->dirs);
+    clock_cond_init(&leases->flush_state.done);
+    rc = leased_dirs_new(&leases->dirs);
     if (rc == 0) {
-        rc = lease_keeper_start(leases);
+        rc = lease_trim_start(leases);
     }
     if (rc == 0) {
         rc = lease_writeback_start(leases);
@@ -350,7 +352,7 @@ void leases_stop(struct leases *leases)
     }
     (void)pthread_mutex_lock(&leases->lock);
     leases->is_stopping = true;
-    (void)pthread_cond_broadcast(&leases->settling.done);
+    (void)pthread_cond_broadcast(&leases->flush_state.done);
     (void)pthread_mutex_unlock(&leases->lock);
     /* No thread may begin new work while another is being joined. */
     each_worker(leases, worker_request_stop);
@@ -360,8 +362,8 @@ void leases_stop(struct leases *leases)
 void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
-        own_dirs_free(leases->dirs);
-        (void)pthread_cond_destroy(&leases->settling.done);
+        leased_dirs_free(leases->dirs);
+        (void)pthread_cond_destroy(&leases->flush_state.done);
         (void)pthread_mutex_destroy(&leases->lock);
         for (size_t i = 0; i < SHARDS_MAX; i++) {
             (void)pthread_mutex_destroy(&leases->exchanges[i]);

@@ -7,10 +7,10 @@
  * caller then submits the op and passes the result to leases_note_name().
  *
  * Local changes reach the shards within about a second, with the data of the
- * affected files. They are sent immediately by leases_settle(), and when
+ * affected files. They are sent immediately by leases_flush(), and when
  * another mount needs access (a *recall*), which also releases the lease.
  *
- * Thread-safe. `leases` may be NULL, except in leases_refused(); nothing is
+ * Thread-safe. `leases` may be NULL, except in leases_op_rejected(); nothing is
  * leased then. */
 #pragma once
 
@@ -35,7 +35,7 @@ struct leases_config {
     struct session *session;
     struct inode_table *inodes;
     struct file_store *files;
-    struct dir_ahead *listings; /* NULL: names are always fetched */
+    struct dir_cache *listings; /* NULL: names are always fetched */
     uint64_t root; /* inode of the mounted directory, which is not leased */
     int64_t writeback_ms; /* maximum time that a change stays local */
     /* Called before a recalled lease is released, to send any other local state
@@ -63,47 +63,47 @@ void leases_free(struct leases *leases); /* stop first; NULL is allowed */
  * the other shards also get namespace changes first, and the data about a
  * second later.
  * Errors: those of file_store_commit() and session_flush() */
-MUST_CHECK int leases_settle(struct leases *leases);
+MUST_CHECK int leases_flush(struct leases *leases);
 
 /* The number of lost changes reported so far: the initial value of a handle's
  * counter for leases_sync(). */
-uint64_t leases_losses_told(struct leases *leases);
+uint64_t leases_error_seq(struct leases *leases);
 
-/* For fsync(2) of any file or directory: flush as leases_settle() does, and
+/* For fsync(2) of any file or directory: flush as leases_flush() does, and
  * report the loss of changes that had already returned success to applications.
- * `told` is the handle's counter, set to leases_losses_told() at open. Each
+ * `told` is the handle's counter, set to leases_error_seq() at open. Each
  * loss is reported once per handle. A loss that has not been reported yet is
  * also reported to handles opened later.
- * Errors: -EIO a change was lost; those of leases_settle() */
+ * Errors: -EIO a change was lost; those of leases_flush() */
 MUST_CHECK int leases_sync(struct leases *leases, uint64_t *told);
 
-/* As leases_settle(), but only for the inode's shard, and only if a local
+/* As leases_flush(), but only for the inode's shard, and only if a local
  * change affects the inode. Call before querying that shard about the inode. */
-MUST_CHECK int leases_settle_inode(struct leases *leases, uint64_t ino);
+MUST_CHECK int leases_flush_inode(struct leases *leases, uint64_t ino);
 
 /* Lease the locks of a file (file_locks.h) if they are used often and no other
  * mount has requested one recently. `taken` is called once the lease is
  * granted, before it can be recalled. It receives the holding session and the
  * file's attributes, which were requested at `asked`. */
-typedef void leases_lock_taken(void *context,
-                               uint64_t session,
-                               inode_stamp asked,
-                               const Gabion__Attr *attr);
-void leases_take_locks(struct leases *leases,
-                       uint64_t ino,
-                       leases_lock_taken *taken,
-                       void *context);
+typedef void leases_lock_acquired(void *context,
+                                  uint64_t session,
+                                  inode_stamp request_stamp,
+                                  const Gabion__Attr *attr);
+void leases_acquire_locks(struct leases *leases,
+                          uint64_t ino,
+                          leases_lock_acquired *taken,
+                          void *context);
 
 /* Release the lease on the file's locks. If that fails, the lease is recalled
  * when another mount requests a lock. */
-void leases_give_locks(struct leases *leases, uint64_t ino);
+void leases_release_locks(struct leases *leases, uint64_t ino);
 
 /* The session_config.lost callback: drop all leases. */
-void leases_lost(struct leases *leases);
+void leases_session_lost(struct leases *leases);
 
 /* The session_config.refused callback: the shard has rejected a deferred op, so
  * drop the local state that depends on it. */
-void leases_refused(struct leases *leases, const Gabion__Op *op, int rc);
+void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc);
 
 /* ------------------------------------------------------------------- names */
 
@@ -155,12 +155,12 @@ MUST_CHECK int leases_set_attr(struct leases *leases,
                                int64_t now_ns,
                                Gabion__Attr *ret_attr);
 
-/* file_hold() for the `file` of an owned inode. Also works after the file is
- * closed, until its first commit begins. */
-bool leases_hold(struct leases *leases,
-                 struct inode *inode,
-                 struct file *file,
-                 const struct file_set *set);
+/* file_defer_attr() for the `file` of an owned inode. Also works after the file
+ * is closed, until its first commit begins. */
+bool leases_defer_attr(struct leases *leases,
+                       struct inode *inode,
+                       struct file *file,
+                       const struct file_set *set);
 
 /* Record a change made by a shard: the name now refers to `ino`, or does not
  * exist if `ino` is 0. */
@@ -173,7 +173,7 @@ void leases_note_name(struct leases *leases,
 /* A shard was sent a change of a name in the directory, and the outcome is
  * unknown. Drop the local state of the directory and of the name's inode `ino`
  * (0 if unknown), so that later requests go to the shard. */
-void leases_doubt(struct leases *leases, uint64_t directory, uint64_t ino);
+void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino);
 
 /* Call before a shard gives the inode a name in the directory. If other mounts
  * can see that name, the inode stops being owned, and data that applications
@@ -191,7 +191,7 @@ void leases_note_change(struct leases *leases, uint64_t directory);
  * opens and empties one directory after another. So the directory is leased in
  * advance if it is open, or if a lease was just useful and none has been
  * recalled since. Returns whether the lease was taken. */
-bool leases_take_ahead(struct leases *leases, uint64_t directory);
+bool leases_acquire_early(struct leases *leases, uint64_t directory);
 
 /* Call before a directory is removed. For a short time, lease requests then
  * also include nearby directories. */

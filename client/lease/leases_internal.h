@@ -10,9 +10,9 @@
 #include "client/lease/leases.h"
 
 /* Size of the table of recently changed or recalled directories. */
-#define LEASES_SEEN 256u
+#define LEASE_HISTORY_SLOTS 256u
 
-struct lease_seen {
+struct lease_history {
     uint64_t ino;
     int64_t when_ms;   /* of the last change by the shard */
     int64_t not_until; /* do not lease before this; clock_mono_ms() */
@@ -20,9 +20,9 @@ struct lease_seen {
 
 /* A lease as granted by its shard. */
 struct lease_grant {
-    Gabion__Attr attr; /* of the inode, when granted */
-    inode_stamp asked; /* taken before the request */
-    uint64_t session;  /* the holder */
+    Gabion__Attr attr;         /* of the inode, when granted */
+    inode_stamp request_stamp; /* taken before the request */
+    uint64_t session;          /* the holder */
 };
 
 #define LEASE_SPARES 64u
@@ -43,7 +43,7 @@ struct lease_watch {
 
 /* State of the flush of local changes to the shards. One thread flushes, in
  * rounds. Other threads wait for a round that began after their request. */
-struct settling {
+struct flush_state {
     pthread_cond_t done; /* signaled after a round and on stop */
     uint64_t n_begun;
     uint64_t n_done;
@@ -56,7 +56,7 @@ struct settling {
 struct leases {
     struct leases_config config;
     struct log_limit refusals;
-    struct own_dirs *dirs; /* owned */
+    struct leased_dirs *dirs; /* owned */
     struct worker writeback;
     int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
     struct worker fallback; /* flushes while `writeback` is blocked */
@@ -69,13 +69,13 @@ struct leases {
 
     pthread_mutex_t lock; /* guards what follows */
     bool is_stopping;
-    uint64_t losses_told;    /* highest session_n_lost() reported */
-    int64_t ahead_until_ms;  /* leases_take_ahead(); clock_mono_ms() */
+    uint64_t error_seq;      /* highest session_n_lost() reported */
+    int64_t early_until_ms;  /* leases_acquire_early(); clock_mono_ms() */
     int64_t spares_until_ms; /* leases_note_rmdir(); clock_mono_ms() */
     struct lease_spare spares[LEASE_SPARES];
-    struct settling settling;
+    struct flush_state flush_state;
     struct lease_watch watches[SHARDS_MAX];
-    struct lease_seen seen[LEASES_SEEN]; /* by hash of the inode */
+    struct lease_history seen[LEASE_HISTORY_SLOTS]; /* by hash of the inode */
 };
 
 /* leases.c ------------------------------------------------------------------
@@ -84,28 +84,28 @@ struct leases {
 /* Commit all file data to `shard` (UINT32_MAX: all shards), then send all
  * namespace changes. Errors: -ETIMEDOUT, -EHOSTUNREACH, -EINTR the data was not
  * committed; those of session_flush() */
-MUST_CHECK int leases_show(struct leases *leases, uint32_t shard);
+MUST_CHECK int leases_flush_shard(struct leases *leases, uint32_t shard);
 
 /* Whether the leases are certain to be still valid. False if `leases` is
  * NULL. */
-bool leases_can_act(const struct leases *leases);
+bool leases_are_valid(const struct leases *leases);
 
 /* Drop a directory's local state and disown its inodes. Subdirectories that are
  * themselves leased stay owned, because access to them recalls their own lease.
- * own_dirs must be locked. */
+ * leased_dirs must be locked. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
 /* lease_keeper.c ------------------------------------------------------------
  */
 
 /* Errors: -EAGAIN no thread */
-MUST_CHECK int lease_keeper_start(struct leases *leases);
+MUST_CHECK int lease_trim_start(struct leases *leases);
 
 /* Do not lease the directory for a while. */
-void lease_keeper_avoid(struct leases *leases, uint64_t ino);
+void lease_back_off(struct leases *leases, uint64_t ino);
 
-/* Whether leases_take_ahead() would request the directory's lease. */
-bool lease_keeper_is_next(struct leases *leases, uint64_t directory);
+/* Whether leases_acquire_early() would request the directory's lease. */
+bool lease_should_acquire_early(struct leases *leases, uint64_t directory);
 
 /* lease_spares.c ------------------------------------------------------------
  */
@@ -136,6 +136,7 @@ size_t lease_spares_list(struct leases *leases,
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int lease_writeback_start(struct leases *leases);
 
-/* Run leases_show() on the writeback thread and wait for it.
- * Errors: -EAGAIN the thread is waiting for nodes; those of leases_show() */
-MUST_CHECK int lease_writeback_settle(struct leases *leases, uint32_t shard);
+/* Run leases_flush_shard() on the writeback thread and wait for it.
+ * Errors: -EAGAIN the thread is waiting for nodes; those of
+ * leases_flush_shard() */
+MUST_CHECK int lease_writeback_flush(struct leases *leases, uint32_t shard);

@@ -12,30 +12,30 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 
-struct own_dir;
+struct leased_dir;
 
 struct entry {
-    struct hash_link link; /* in own_dirs.names */
+    struct hash_link link; /* in leased_dirs.names */
     LIST_ENTRY(entry) dir_link;
-    struct own_dir *dir; /* borrowed */
-    struct own_name what;
+    struct leased_dir *dir; /* borrowed */
+    struct leased_name what;
     char name[]; /* NUL-terminated */
 };
 
-struct own_dir {
-    struct hash_link link; /* in own_dirs.by_ino */
-    TAILQ_ENTRY(own_dir) age_link;
+struct leased_dir {
+    struct hash_link link; /* in leased_dirs.by_ino */
+    TAILQ_ENTRY(leased_dir) age_link;
     LIST_HEAD(, entry) names; /* owned */
     size_t n_names;
     uint64_t ino;
     int64_t used_ms; /* time of the last lookup */
 };
 
-struct own_dirs {
-    pthread_mutex_t lock;    /* guards all that follows; see own_dirs_lock() */
+struct leased_dirs {
+    pthread_mutex_t lock; /* guards all that follows; see leased_dirs_lock() */
     struct hash_table names; /* by directory and name */
     struct hash_table by_ino;
-    TAILQ_HEAD(, own_dir) by_age; /* owned, oldest first */
+    TAILQ_HEAD(, leased_dir) by_age; /* owned, oldest first */
 };
 
 /* ------------------------------------------------------------------ tables */
@@ -45,13 +45,13 @@ static uint64_t hash_name(uint64_t parent, const char *name)
     return hash_buffer(parent, name, strlen(name));
 }
 
-static struct own_dir *find_dir(const struct own_dirs *dirs, uint64_t ino)
+static struct leased_dir *find_dir(const struct leased_dirs *dirs, uint64_t ino)
 {
     return HASH_ENTRY(hash_table_find(&dirs->by_ino, hash_u64(ino)),
-                      struct own_dir, link);
+                      struct leased_dir, link);
 }
 
-static struct entry *find_entry(const struct own_dirs *dirs,
+static struct entry *find_entry(const struct leased_dirs *dirs,
                                 uint64_t parent,
                                 const char *name)
 {
@@ -65,7 +65,7 @@ static struct entry *find_entry(const struct own_dirs *dirs,
     return NULL;
 }
 
-static void remove_entry(struct own_dirs *dirs, struct entry *entry)
+static void remove_entry(struct leased_dirs *dirs, struct entry *entry)
 {
     hash_table_remove(&dirs->names, &entry->link);
     LIST_REMOVE(entry, dir_link);
@@ -75,9 +75,9 @@ static void remove_entry(struct own_dirs *dirs, struct entry *entry)
 
 /* ------------------------------------------------------------- directories */
 
-int own_dirs_add(struct own_dirs *dirs, uint64_t ino)
+int leased_dirs_add(struct leased_dirs *dirs, uint64_t ino)
 {
-    struct own_dir *dir;
+    struct leased_dir *dir;
 
     if (find_dir(dirs, ino) != NULL) {
         return -EEXIST;
@@ -93,12 +93,12 @@ int own_dirs_add(struct own_dirs *dirs, uint64_t ino)
     return 0;
 }
 
-bool own_dirs_remove(struct own_dirs *dirs,
-                     uint64_t ino,
-                     void (*gone)(void *context, uint64_t ino),
-                     void *context)
+bool leased_dirs_remove(struct leased_dirs *dirs,
+                        uint64_t ino,
+                        void (*gone)(void *context, uint64_t ino),
+                        void *context)
 {
-    struct own_dir *dir = find_dir(dirs, ino);
+    struct leased_dir *dir = find_dir(dirs, ino);
     struct entry *next;
 
     if (dir == NULL) {
@@ -118,24 +118,24 @@ bool own_dirs_remove(struct own_dirs *dirs,
     return true;
 }
 
-void own_dirs_clear(struct own_dirs *dirs)
+void leased_dirs_clear(struct leased_dirs *dirs)
 {
     HASH_TABLE_FOR_EACH (link, &dirs->by_ino) {
-        (void)own_dirs_remove(dirs, HASH_ENTRY(link, struct own_dir, link)->ino,
-                              NULL, NULL);
+        (void)leased_dirs_remove(
+            dirs, HASH_ENTRY(link, struct leased_dir, link)->ino, NULL, NULL);
     }
 }
 
-uint64_t own_dirs_oldest(const struct own_dirs *dirs)
+uint64_t leased_dirs_oldest(const struct leased_dirs *dirs)
 {
     return TAILQ_EMPTY(&dirs->by_age) ? 0 : TAILQ_FIRST(&dirs->by_age)->ino;
 }
 
-uint64_t own_dirs_next_idle(const struct own_dirs *dirs,
-                            uint64_t ino,
-                            int64_t before_ms)
+uint64_t leased_dirs_next_idle(const struct leased_dirs *dirs,
+                               uint64_t ino,
+                               int64_t before_ms)
 {
-    const struct own_dir *dir = TAILQ_FIRST(&dirs->by_age);
+    const struct leased_dir *dir = TAILQ_FIRST(&dirs->by_age);
 
     if (ino != 0) {
         dir = find_dir(dirs, ino);
@@ -148,37 +148,37 @@ uint64_t own_dirs_next_idle(const struct own_dirs *dirs,
     return dir != NULL ? dir->ino : 0;
 }
 
-size_t own_dirs_n_dirs(const struct own_dirs *dirs)
+size_t leased_dirs_n_dirs(const struct leased_dirs *dirs)
 {
     return dirs->by_ino.n_entries;
 }
 
-bool own_dirs_has(const struct own_dirs *dirs, uint64_t ino)
+bool leased_dirs_has(const struct leased_dirs *dirs, uint64_t ino)
 {
     return find_dir(dirs, ino) != NULL;
 }
 
-size_t own_dirs_count(const struct own_dirs *dirs, uint64_t ino)
+size_t leased_dirs_count(const struct leased_dirs *dirs, uint64_t ino)
 {
-    const struct own_dir *dir = find_dir(dirs, ino);
+    const struct leased_dir *dir = find_dir(dirs, ino);
 
     assert(dir != NULL);
     return dir->n_names;
 }
 
-size_t own_dirs_total(const struct own_dirs *dirs)
+size_t leased_dirs_total(const struct leased_dirs *dirs)
 {
     return dirs->names.n_entries;
 }
 
 /* ------------------------------------------------------------------- names */
 
-int own_dirs_find(const struct own_dirs *dirs,
-                  uint64_t parent,
-                  const char *name,
-                  struct own_name *ret_name)
+int leased_dirs_find(const struct leased_dirs *dirs,
+                     uint64_t parent,
+                     const char *name,
+                     struct leased_name *ret_name)
 {
-    struct own_dir *dir = find_dir(dirs, parent);
+    struct leased_dir *dir = find_dir(dirs, parent);
     const struct entry *entry;
 
     if (dir == NULL) {
@@ -193,10 +193,10 @@ int own_dirs_find(const struct own_dirs *dirs,
     return 0;
 }
 
-int own_dirs_put(struct own_dirs *dirs,
-                 uint64_t parent,
-                 const char *name,
-                 const struct own_name *what)
+int leased_dirs_put(struct leased_dirs *dirs,
+                    uint64_t parent,
+                    const char *name,
+                    const struct leased_name *what)
 {
     struct entry *entry = find_entry(dirs, parent, name);
     size_t size = strlen(name) + 1;
@@ -219,7 +219,9 @@ int own_dirs_put(struct own_dirs *dirs,
     return 0;
 }
 
-void own_dirs_take(struct own_dirs *dirs, uint64_t parent, const char *name)
+void leased_dirs_unlink(struct leased_dirs *dirs,
+                        uint64_t parent,
+                        const char *name)
 {
     struct entry *entry = find_entry(dirs, parent, name);
 
@@ -230,9 +232,9 @@ void own_dirs_take(struct own_dirs *dirs, uint64_t parent, const char *name)
 
 /* -------------------------------------------------------------------- life */
 
-int own_dirs_new(struct own_dirs **ret_dirs)
+int leased_dirs_new(struct leased_dirs **ret_dirs)
 {
-    struct own_dirs *dirs = calloc(1, sizeof *dirs);
+    struct leased_dirs *dirs = calloc(1, sizeof *dirs);
 
     if (dirs == NULL) {
         return -ENOMEM;
@@ -243,24 +245,24 @@ int own_dirs_new(struct own_dirs **ret_dirs)
     return 0;
 }
 
-void own_dirs_free(struct own_dirs *dirs)
+void leased_dirs_free(struct leased_dirs *dirs)
 {
     if (dirs == NULL) {
         return;
     }
-    own_dirs_clear(dirs);
+    leased_dirs_clear(dirs);
     hash_table_close(&dirs->names);
     hash_table_close(&dirs->by_ino);
     (void)pthread_mutex_destroy(&dirs->lock);
     free(dirs);
 }
 
-void own_dirs_lock(struct own_dirs *dirs)
+void leased_dirs_lock(struct leased_dirs *dirs)
 {
     (void)pthread_mutex_lock(&dirs->lock);
 }
 
-void own_dirs_unlock(struct own_dirs *dirs)
+void leased_dirs_unlock(struct leased_dirs *dirs)
 {
     (void)pthread_mutex_unlock(&dirs->lock);
 }

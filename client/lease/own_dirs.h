@@ -3,7 +3,7 @@
  * While the mount holds the lease, no other mount reads or changes a
  * directory's names. A name that is not listed here does not exist. A namespace
  * change is complete once it is recorded here and deferred (session_defer()).
- * own_dirs_lock() makes these two steps atomic and excludes a concurrent
+ * leased_dirs_lock() makes these two steps atomic and excludes a concurrent
  * release of the lease.
  *
  * In-memory only: no function waits for the network. */
@@ -16,70 +16,72 @@
 #include "common/err.h"
 
 /* Limit on the total number of names in all directories. */
-#define OWN_NAMES_MAX 262144u
+#define LEASED_NAMES_MAX 262144u
 
-struct own_dirs;
+struct leased_dirs;
 
 /* The inode that a name refers to. */
-struct own_name {
+struct leased_name {
     uint64_t ino;
     uint32_t type; /* S_IFMT bits */
 };
 
 /* Errors: -ENOMEM */
-MUST_CHECK int own_dirs_new(struct own_dirs **ret_dirs);
-void own_dirs_free(struct own_dirs *dirs); /* NULL is allowed */
+MUST_CHECK int leased_dirs_new(struct leased_dirs **ret_dirs);
+void leased_dirs_free(struct leased_dirs *dirs); /* NULL is allowed */
 
 /* All functions below require this lock, which must be held only briefly. */
-void own_dirs_lock(struct own_dirs *dirs);
-void own_dirs_unlock(struct own_dirs *dirs);
+void leased_dirs_lock(struct leased_dirs *dirs);
+void leased_dirs_unlock(struct leased_dirs *dirs);
 
 /* Add a newly leased directory, with no names. Errors: -EEXIST it is already in
  * the table; -ENOMEM */
-MUST_CHECK int own_dirs_add(struct own_dirs *dirs, uint64_t ino);
+MUST_CHECK int leased_dirs_add(struct leased_dirs *dirs, uint64_t ino);
 
 /* Remove the directory and its names. `gone`, unless NULL, is called for each
  * inode that had a name in it. Returns whether the directory was in the
  * table. */
-bool own_dirs_remove(struct own_dirs *dirs,
-                     uint64_t ino,
-                     void (*gone)(void *context, uint64_t ino),
-                     void *context);
+bool leased_dirs_remove(struct leased_dirs *dirs,
+                        uint64_t ino,
+                        void (*gone)(void *context, uint64_t ino),
+                        void *context);
 
 /* Remove all directories. */
-void own_dirs_clear(struct own_dirs *dirs);
+void leased_dirs_clear(struct leased_dirs *dirs);
 
-size_t own_dirs_n_dirs(const struct own_dirs *dirs);
+size_t leased_dirs_n_dirs(const struct leased_dirs *dirs);
 
 /* The directory that was added first; 0 if the table is empty. */
-uint64_t own_dirs_oldest(const struct own_dirs *dirs);
+uint64_t leased_dirs_oldest(const struct leased_dirs *dirs);
 
-/* The next directory after `ino`, in order of addition, that own_dirs_find()
+/* The next directory after `ino`, in order of addition, that leased_dirs_find()
  * has not searched since `before_ms` (clock_mono_ms()); 0 if there is none.
  * `ino` must be in the table, or 0 to start at the oldest. */
-uint64_t own_dirs_next_idle(const struct own_dirs *dirs,
-                            uint64_t ino,
-                            int64_t before_ms);
+uint64_t leased_dirs_next_idle(const struct leased_dirs *dirs,
+                               uint64_t ino,
+                               int64_t before_ms);
 
-bool own_dirs_has(const struct own_dirs *dirs, uint64_t ino);
+bool leased_dirs_has(const struct leased_dirs *dirs, uint64_t ino);
 
 /* The number of names in one directory, which must be in the table (count), and
  * in all directories (total). */
-size_t own_dirs_count(const struct own_dirs *dirs, uint64_t ino);
-size_t own_dirs_total(const struct own_dirs *dirs);
+size_t leased_dirs_count(const struct leased_dirs *dirs, uint64_t ino);
+size_t leased_dirs_total(const struct leased_dirs *dirs);
 
 /* Look up a name. Errors: -ENOENT no such name; -EREMOTE the directory is not
  * in the table, so the caller must query its shard */
-MUST_CHECK int own_dirs_find(const struct own_dirs *dirs,
-                             uint64_t parent,
-                             const char *name,
-                             struct own_name *ret_name);
+MUST_CHECK int leased_dirs_find(const struct leased_dirs *dirs,
+                                uint64_t parent,
+                                const char *name,
+                                struct leased_name *ret_name);
 
 /* Add or replace a name. The directory must be in the table. Errors: -ENOMEM */
-MUST_CHECK int own_dirs_put(struct own_dirs *dirs,
-                            uint64_t parent,
-                            const char *name,
-                            const struct own_name *what);
+MUST_CHECK int leased_dirs_put(struct leased_dirs *dirs,
+                               uint64_t parent,
+                               const char *name,
+                               const struct leased_name *what);
 
 /* Remove the name if it exists. */
-void own_dirs_take(struct own_dirs *dirs, uint64_t parent, const char *name);
+void leased_dirs_unlink(struct leased_dirs *dirs,
+                        uint64_t parent,
+                        const char *name);

@@ -8,11 +8,11 @@
 /* --------------------------------------------------------------- give back */
 
 /* Check that the session is alive, by releasing a lock that no owner holds. If
- * it has expired, file_locks_lose() is called before this returns. */
+ * it has expired, file_locks_session_lost() is called before this returns. */
 static int confirm_session(struct file_locks *locks, uint64_t ino)
 {
     Gabion__LockFile none = GABION__LOCK_FILE__INIT;
-    struct file_lock_view unused;
+    struct file_lock_grant unused;
 
     none.ino = ino;
     return held_submit(locks, &none, &unused);
@@ -26,7 +26,8 @@ static struct held *find_by_owner_locked(struct file_locks *locks,
 {
     struct held *held = held_first(locks, ino);
 
-    while (held != NULL && !(held->is_held && held_is_of(held, owner, whole))) {
+    while (held != NULL &&
+           !(held->is_held && held_matches(held, owner, whole))) {
         held = held_next(held);
     }
     return held;
@@ -45,19 +46,21 @@ bool file_locks_has(struct file_locks *locks,
     return has;
 }
 
-void file_locks_give(struct file_locks *locks, uint64_t ino, uint64_t owner)
+void file_locks_release_owner(struct file_locks *locks,
+                              uint64_t ino,
+                              uint64_t owner)
 {
-    struct own_file *file;
+    struct leased_file *file;
 
     (void)pthread_mutex_lock(&locks->lock);
-    file = own_locks_find_locked(locks, ino);
+    file = leased_locks_find_locked(locks, ino);
     if (file != NULL && file->ranges != NULL) {
         lock_ranges_drop_owner(&file->ranges, owner);
-        lock_keeper_wake_locked(locks, ino);
+        lock_retry_wake_locked(locks, ino);
     }
     if (find_by_owner_locked(locks, ino, owner, false) != NULL) {
-        held_give_locked(locks, ino, owner, false);
-        held_tidy_locked(locks, ino);
+        held_release_locked(locks, ino, owner, false);
+        held_prune_locked(locks, ino);
     }
     lost_locks_close_locked(locks, ino, owner, NULL);
     (void)pthread_mutex_unlock(&locks->lock);
@@ -78,15 +81,16 @@ static struct held *find_by_holder_locked(struct file_locks *locks,
 /* Drop the holder's leased locks. Returns the file if its locks are leased;
  * only processes on this mount can then hold locks on it, and they see all
  * writes without a flush. */
-static struct own_file *drop_own_locked(struct file_locks *locks,
-                                        uint64_t ino,
-                                        const struct file_lock_holder *holder)
+static struct leased_file *drop_own_locked(
+    struct file_locks *locks,
+    uint64_t ino,
+    const struct file_lock_holder *holder)
 {
-    struct own_file *file = own_locks_find_locked(locks, ino);
+    struct leased_file *file = leased_locks_find_locked(locks, ino);
 
     if (file != NULL) {
         lock_ranges_drop_holder(&file->ranges, holder);
-        lock_keeper_wake_locked(locks, ino);
+        lock_retry_wake_locked(locks, ino);
     }
     return file;
 }
@@ -105,7 +109,7 @@ bool file_locks_begin_close(struct file_locks *locks,
     lost_locks_close_locked(locks, ino, 0, holder);
     for (struct held *held = held_first(locks, ino); held != NULL;
          held = held_next(held)) {
-        held->is_giving = held->is_giving || held->holder == holder;
+        held->is_releasing = held->is_releasing || held->holder == holder;
         has = has || (held->holder == holder && held->is_held);
     }
     (void)pthread_mutex_unlock(&locks->lock);
@@ -117,7 +121,7 @@ void file_locks_close(struct file_locks *locks,
                       struct file_lock_holder *holder,
                       bool is_last)
 {
-    struct own_file *file;
+    struct leased_file *file;
     struct held *held;
 
     if (!__atomic_load_n(&holder->has_locks, __ATOMIC_ACQUIRE)) {
@@ -126,15 +130,15 @@ void file_locks_close(struct file_locks *locks,
     (void)pthread_mutex_lock(&locks->lock);
     file = drop_own_locked(locks, ino, holder);
     if (file != NULL && is_last && file->ranges == NULL) {
-        own_locks_give_locked(locks, file);
+        leased_locks_release_locked(locks, file);
     }
     while ((held = find_by_holder_locked(locks, ino, holder)) != NULL) {
         held->holder = NULL;
-        locks->n_owed++;
-        held_settle_locked(locks, held);
+        locks->n_unreleased++;
+        held_release_closed_locked(locks, held);
     }
     lost_locks_close_locked(locks, ino, 0, holder);
-    held_tidy_locked(locks, ino);
+    held_prune_locked(locks, ino);
     (void)pthread_mutex_unlock(&locks->lock);
 }
 
@@ -146,7 +150,7 @@ static int await_giving_locked(struct file_locks *locks, uint64_t ino)
     for (;;) {
         const struct held *held = held_first(locks, ino);
 
-        while (held != NULL && !held->is_giving) {
+        while (held != NULL && !held->is_releasing) {
             held = held_next(held);
         }
         if (held == NULL) {
@@ -155,7 +159,7 @@ static int await_giving_locked(struct file_locks *locks, uint64_t ino)
         if (meta_client_is_interrupted(locks->config.meta)) {
             return -EINTR;
         }
-        lock_keeper_pause_locked(locks);
+        lock_retry_pause_locked(locks);
     }
 }
 
@@ -168,14 +172,14 @@ static bool is_refusal(int rc)
 static int take(struct file_locks *locks,
                 const Gabion__LockFile *lock,
                 struct file_lock_holder *holder,
-                struct file_lock_view *ret_view)
+                struct file_lock_grant *ret_view)
 {
     struct held *held;
     int rc;
 
     (void)pthread_mutex_lock(&locks->lock);
     rc = await_giving_locked(locks, lock->ino);
-    if (rc == 0 && own_locks_find_locked(locks, lock->ino) != NULL) {
+    if (rc == 0 && leased_locks_find_locked(locks, lock->ino) != NULL) {
         rc = -EREMOTE; /* leased meanwhile */
     }
     held = rc == 0 ? held_get_locked(locks, lock, holder) : NULL;
@@ -193,7 +197,7 @@ static int take(struct file_locks *locks,
         !session_is_current(locks->config.session, ret_view->session)) {
         rc = -EIO; /* the lock ended with its session */
     }
-    held_tidy_locked(locks, lock->ino);
+    held_prune_locked(locks, lock->ino);
     (void)pthread_mutex_unlock(&locks->lock);
     return rc;
 }
@@ -201,15 +205,15 @@ static int take(struct file_locks *locks,
 /* Part of the file may stay locked. */
 static int give(struct file_locks *locks, const Gabion__LockFile *lock)
 {
-    struct file_lock_view unused;
+    struct file_lock_grant unused;
     int rc = held_submit(locks, lock, &unused);
 
     (void)pthread_mutex_lock(&locks->lock);
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
-        held_tidy_locked(locks, lock->ino);
+        held_prune_locked(locks, lock->ino);
     }
-    lock_keeper_wake_locked(locks, lock->ino);
+    lock_retry_wake_locked(locks, lock->ino);
     (void)pthread_mutex_unlock(&locks->lock);
     return rc;
 }
@@ -219,7 +223,7 @@ static int set_own_locked(struct file_locks *locks,
                           const Gabion__LockFile *lock,
                           struct file_lock_holder *holder)
 {
-    struct own_file *file = own_locks_find_locked(locks, lock->ino);
+    struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
     int rc;
 
     if (file == NULL) {
@@ -232,14 +236,14 @@ static int set_own_locked(struct file_locks *locks,
     rc = lock_ranges_set(&file->ranges, lock, holder);
     __atomic_store_n(&holder->has_locks, true, __ATOMIC_RELEASE);
     if (lock->type == FILE_LOCK_NONE) {
-        lock_keeper_wake_locked(locks, lock->ino);
+        lock_retry_wake_locked(locks, lock->ino);
     }
     return rc;
 }
 
-int file_locks_set_own(struct file_locks *locks,
-                       const Gabion__LockFile *lock,
-                       struct file_lock_holder *holder)
+int file_locks_set_leased(struct file_locks *locks,
+                          const Gabion__LockFile *lock,
+                          struct file_lock_holder *holder)
 {
     int rc = 0;
 
@@ -260,17 +264,17 @@ int file_locks_set_own(struct file_locks *locks,
 int file_locks_set(struct file_locks *locks,
                    const Gabion__LockFile *lock,
                    struct file_lock_holder *holder,
-                   struct file_lock_view *ret_view)
+                   struct file_lock_grant *ret_view)
 {
     int rc;
 
     ret_view->attr.ino = 0;
     do {
-        rc = file_locks_set_own(locks, lock, holder);
+        rc = file_locks_set_leased(locks, lock, holder);
         if (rc == -EREMOTE && lock->type == FILE_LOCK_NONE) {
             rc = give(locks, lock);
         } else if (rc == -EREMOTE &&
-                   !own_locks_take(locks, lock->ino, ret_view)) {
+                   !leased_locks_acquire(locks, lock->ino, ret_view)) {
             rc = take(locks, lock, holder, ret_view);
         }
     } while (rc == -EREMOTE);
@@ -295,10 +299,10 @@ static int find_own(struct file_locks *locks,
                     Gabion__LockFile *ret_found)
 {
     const struct lock_range *range = NULL;
-    const struct own_file *file;
+    const struct leased_file *file;
 
     (void)pthread_mutex_lock(&locks->lock);
-    file = own_locks_find_locked(locks, lock->ino);
+    file = leased_locks_find_locked(locks, lock->ino);
     if (file != NULL) {
         range = lock_ranges_find(file->ranges, lock);
     }
@@ -337,7 +341,7 @@ int file_locks_find(struct file_locks *locks,
 
 /* -------------------------------------------------------------------- life */
 
-void file_locks_lose(struct file_locks *locks)
+void file_locks_session_lost(struct file_locks *locks)
 {
     (void)pthread_mutex_lock(&locks->lock);
     HASH_TABLE_FOR_EACH (link, &locks->held) {
@@ -353,7 +357,7 @@ void file_locks_lose(struct file_locks *locks)
         held->is_held = false;
         held_drop_locked(locks, held);
     }
-    own_locks_lose_locked(locks);
+    leased_locks_session_lost_locked(locks);
     (void)pthread_mutex_unlock(&locks->lock);
 }
 
@@ -384,8 +388,7 @@ int file_locks_new(const struct file_locks_config *config,
     locks->config = *config;
     (void)pthread_mutex_init(&locks->lock, NULL);
     clock_cond_init(&locks->changed);
-    rc =
-        worker_start(&locks->retrier, "lock-retry", lock_keeper_step, locks, 0);
+    rc = worker_start(&locks->retrier, "lock-retry", lock_retry_step, locks, 0);
     if (rc != 0) {
         file_locks_free(locks);
         return rc;
@@ -400,7 +403,7 @@ void file_locks_free(struct file_locks *locks)
         return;
     }
     file_locks_stop(locks);
-    own_locks_free(locks);
+    leased_locks_free(locks);
     lost_locks_free(locks);
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         free(HASH_ENTRY(link, struct held, link));

@@ -56,9 +56,9 @@ struct file_lock_holder {
 };
 
 /* The state of a file when a lock on it was granted. */
-struct file_lock_view {
-    uint64_t session;  /* that holds the lock */
-    inode_stamp asked; /* see inode_attr_answer() */
+struct file_lock_grant {
+    uint64_t session;          /* that holds the lock */
+    inode_stamp request_stamp; /* see inode_cache_attr() */
     Gabion__Attr attr;
 };
 
@@ -70,14 +70,14 @@ struct file_lock_view {
 MUST_CHECK int file_locks_set(struct file_locks *locks,
                               const Gabion__LockFile *lock,
                               struct file_lock_holder *holder,
-                              struct file_lock_view *ret_view);
+                              struct file_lock_grant *ret_view);
 
 /* As file_locks_set(), but only if this mount has leased the file's locks. No
  * other mount then gets a lock before it can see everything written here.
  * Additional error: -EREMOTE the locks are not leased; nothing was done */
-MUST_CHECK int file_locks_set_own(struct file_locks *locks,
-                                  const Gabion__LockFile *lock,
-                                  struct file_lock_holder *holder);
+MUST_CHECK int file_locks_set_leased(struct file_locks *locks,
+                                     const Gabion__LockFile *lock,
+                                     struct file_lock_holder *holder);
 
 /* Find a lock that conflicts with `lock`. `ret_found->type` is FILE_LOCK_NONE
  * if there is none. `pid` and `owner` are 0 for processes on other mounts.
@@ -95,14 +95,14 @@ struct file_lock_wait {
     struct file_lock_holder *holder; /* borrowed */
     /* Whether the request has been cancelled. The worker calls this repeatedly,
      * before it retries the lock. */
-    bool (*is_given_up)(struct file_lock_wait *wait);
+    bool (*is_cancelled)(struct file_lock_wait *wait);
     /* The final callback, when the wait ends. `rc` is a result of
-     * file_locks_set(), -EINTR after is_given_up() or file_locks_stop(), or
+     * file_locks_set(), -EINTR after is_cancelled() or file_locks_stop(), or
      * -EDEADLK if the request completes a cycle of fcntl(2) waits on this
      * mount. */
     void (*done)(struct file_lock_wait *wait,
                  int rc,
-                 const struct file_lock_view *view);
+                 const struct file_lock_grant *view);
 };
 
 /* Retry the lock in the background until it is granted. The caller owns `wait`,
@@ -120,7 +120,9 @@ bool file_locks_has(struct file_locks *locks,
 
 /* Release all the owner's fcntl(2) locks on the file, as POSIX requires when a
  * process closes any of its descriptors for that file. */
-void file_locks_give(struct file_locks *locks, uint64_t ino, uint64_t owner);
+void file_locks_release_owner(struct file_locks *locks,
+                              uint64_t ino,
+                              uint64_t owner);
 
 /* Begin closing the holder. Until file_locks_close(), no lock attempt on the
  * file is made on this mount. A process that has seen another one exit may
@@ -143,7 +145,7 @@ void file_locks_close(struct file_locks *locks,
 MUST_CHECK int file_locks_recalled(struct file_locks *locks, uint64_t ino);
 
 /* Mark all locks as lost because the session is lost. */
-void file_locks_lose(struct file_locks *locks);
+void file_locks_session_lost(struct file_locks *locks);
 
 /* Check, before a read or write, that the holder still has its locks. Makes an
  * RPC only if the session may have expired. Errors: -EIO the locks are lost;

@@ -22,12 +22,12 @@ struct held {
     struct file_lock_holder *holder; /* borrowed; NULL: closed */
     unsigned n_trying;               /* lock ops in flight */
     bool is_held;                    /* the shard may have such locks */
-    bool is_giving;                  /* being released */
+    bool is_releasing;               /* being released */
     int64_t due_ms;                  /* if closed: next release attempt */
 };
 
 /* A file whose locks this mount has leased, or is about to lease. */
-struct own_file {
+struct leased_file {
     struct hash_link link;
     uint64_t ino;
     struct lock_range *ranges; /* owned: the locked ranges */
@@ -40,8 +40,8 @@ struct file_locks {
     pthread_mutex_t lock;         /* guards all below */
     pthread_cond_t changed;       /* signaled on a release or a lease change */
     struct hash_table held;       /* owned: struct held, by inode */
-    struct hash_table own;        /* owned: struct own_file, by inode */
-    size_t n_owed;                /* entries of `held` with no holder */
+    struct hash_table own;        /* owned: struct leased_file, by inode */
+    size_t n_unreleased;          /* entries of `held` with no holder */
     struct file_lock_wait *waits; /* in order of arrival */
     struct lost_lock *lost;       /* owned: see lost_locks.c */
     size_t n_lost;                /* atomic: entries of `lost` */
@@ -73,80 +73,82 @@ void lost_locks_free(struct file_locks *locks);
 /* Submit a lock op to the shard. Errors: see file_locks_set() */
 MUST_CHECK int held_submit(struct file_locks *locks,
                            const Gabion__LockFile *lock,
-                           struct file_lock_view *ret_view);
+                           struct file_lock_grant *ret_view);
 
 /* Iterate over the entries of one inode. NULL at the end. */
 struct held *held_first(const struct file_locks *locks, uint64_t ino);
 struct held *held_next(const struct held *held);
-bool held_is_of(const struct held *held, uint64_t owner, bool whole);
+bool held_matches(const struct held *held, uint64_t owner, bool whole);
 
 /* Free the entry if it is unused. */
 void held_drop_locked(struct file_locks *locks, struct held *held);
 
 /* Free the inode's unused entries. */
-void held_tidy_locked(struct file_locks *locks, uint64_t ino);
+void held_prune_locked(struct file_locks *locks, uint64_t ino);
 
 /* Find or create the entry for this lock. Returns NULL when out of memory. */
 struct held *held_get_locked(struct file_locks *locks,
                              const Gabion__LockFile *lock,
                              struct file_lock_holder *holder);
 
-/* Set `is_giving` in all the owner's entries of this kind. If `rc`, the result
- * of the release, is 0, also mark them as not held. */
+/* Set `is_releasing` in all the owner's entries of this kind. If `rc`, the
+ * result of the release, is 0, also mark them as not held. */
 void held_mark_locked(struct file_locks *locks,
                       const Gabion__LockFile *lock,
-                      bool is_giving,
+                      bool is_releasing,
                       int rc);
 
 /* Release all the owner's locks of this kind. If the shard cannot be notified
  * now, the entries stay held. */
-void held_give_locked(struct file_locks *locks,
-                      uint64_t ino,
-                      uint64_t owner,
-                      bool whole);
+void held_release_locked(struct file_locks *locks,
+                         uint64_t ino,
+                         uint64_t owner,
+                         bool whole);
 
 /* Release an entry that no holder uses any more. The locks stay at the shard if
  * another entry of the same owner needs them. */
-void held_settle_locked(struct file_locks *locks, struct held *held);
+void held_release_closed_locked(struct file_locks *locks, struct held *held);
 
 /* Record that the shard has the lock. Errors: -ENOMEM */
-MUST_CHECK int held_note_locked(struct file_locks *locks,
-                                const Gabion__LockFile *lock,
-                                struct file_lock_holder *holder);
+MUST_CHECK int held_record_locked(struct file_locks *locks,
+                                  const Gabion__LockFile *lock,
+                                  struct file_lock_holder *holder);
 
 /* Release all this mount's locks on the file at the shard. Errors: -EAGAIN the
  * shard could not be notified */
-MUST_CHECK int held_give_file_locked(struct file_locks *locks, uint64_t ino);
+MUST_CHECK int held_release_file_locked(struct file_locks *locks, uint64_t ino);
 
 /* lock_keeper.c --------------------------------------------------------------
  */
 
 /* The worker_step of `retrier`; its context is the struct file_locks. */
-int64_t lock_keeper_step(void *context);
+int64_t lock_retry_step(void *context);
 
 /* Wait briefly, or until `changed` is signaled. */
-void lock_keeper_pause_locked(struct file_locks *locks);
+void lock_retry_pause_locked(struct file_locks *locks);
 
 /* Make the requests that wait for a lock on the file retry immediately. */
-void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino);
+void lock_retry_wake_locked(struct file_locks *locks, uint64_t ino);
 
 /* own_locks.c ----------------------------------------------------------------
  */
 
 /* Wait until the file's lease is not being acquired or released. Then return
  * its entry if its locks are leased, otherwise NULL. */
-struct own_file *own_locks_find_locked(struct file_locks *locks, uint64_t ino);
+struct leased_file *leased_locks_find_locked(struct file_locks *locks,
+                                             uint64_t ino);
 
 /* Lease the file's locks if that is possible and worthwhile. `ret_view` is
  * filled in on success. */
-bool own_locks_take(struct file_locks *locks,
-                    uint64_t ino,
-                    struct file_lock_view *ret_view);
+bool leased_locks_acquire(struct file_locks *locks,
+                          uint64_t ino,
+                          struct file_lock_grant *ret_view);
 
 /* Release the lease after the file's last close. */
-void own_locks_give_locked(struct file_locks *locks, struct own_file *file);
+void leased_locks_release_locked(struct file_locks *locks,
+                                 struct leased_file *file);
 
 /* Drop all leased locks because the session is lost. */
-void own_locks_lose_locked(struct file_locks *locks);
+void leased_locks_session_lost_locked(struct file_locks *locks);
 
-void own_locks_free(struct file_locks *locks);
+void leased_locks_free(struct file_locks *locks);

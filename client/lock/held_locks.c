@@ -22,7 +22,7 @@ struct held *held_next(const struct held *held)
     return HASH_ENTRY(hash_table_find_next(&held->link), struct held, link);
 }
 
-bool held_is_of(const struct held *held, uint64_t owner, bool whole)
+bool held_matches(const struct held *held, uint64_t owner, bool whole)
 {
     return held->owner == owner && held->whole == whole;
 }
@@ -33,7 +33,7 @@ struct held *held_get_locked(struct file_locks *locks,
 {
     struct held *held = held_first(locks, lock->ino);
 
-    while (held != NULL && (!held_is_of(held, lock->owner, lock->whole) ||
+    while (held != NULL && (!held_matches(held, lock->owner, lock->whole) ||
                             held->holder != holder)) {
         held = held_next(held);
     }
@@ -54,14 +54,14 @@ struct held *held_get_locked(struct file_locks *locks,
 
 void held_drop_locked(struct file_locks *locks, struct held *held)
 {
-    if (!held->is_held && held->n_trying == 0 && !held->is_giving) {
-        locks->n_owed -= held->holder == NULL;
+    if (!held->is_held && held->n_trying == 0 && !held->is_releasing) {
+        locks->n_unreleased -= held->holder == NULL;
         hash_table_remove(&locks->held, &held->link);
         free(held);
     }
 }
 
-void held_tidy_locked(struct file_locks *locks, uint64_t ino)
+void held_prune_locked(struct file_locks *locks, uint64_t ino)
 {
     HASH_TABLE_FOR_EACH_MATCH (link, &locks->held, hash_u64(ino)) {
         held_drop_locked(locks, HASH_ENTRY(link, struct held, link));
@@ -70,7 +70,7 @@ void held_tidy_locked(struct file_locks *locks, uint64_t ino)
 
 int held_submit(struct file_locks *locks,
                 const Gabion__LockFile *lock,
-                struct file_lock_view *ret_view)
+                struct file_lock_grant *ret_view)
 {
     Gabion__LockFile body = *lock;
     Gabion__Op op = GABION__OP__INIT;
@@ -80,7 +80,7 @@ int held_submit(struct file_locks *locks,
 
     op.body_case = GABION__OP__BODY_LOCK_FILE;
     op.lock_file = &body;
-    ret_view->asked = inode_table_now(locks->config.inodes);
+    ret_view->request_stamp = inode_table_now(locks->config.inodes);
     rc = session_submit(locks->config.session, lock->ino, &op, &result);
     ret_view->session = op.session;
     attr = session_result_attr(&result, lock->ino);
@@ -96,28 +96,28 @@ int held_submit(struct file_locks *locks,
 
 void held_mark_locked(struct file_locks *locks,
                       const Gabion__LockFile *lock,
-                      bool is_giving,
+                      bool is_releasing,
                       int rc)
 {
     struct held *held = held_first(locks, lock->ino);
 
     for (; held != NULL; held = held_next(held)) {
-        if (held_is_of(held, lock->owner, lock->whole)) {
-            held->is_giving = is_giving;
+        if (held_matches(held, lock->owner, lock->whole)) {
+            held->is_releasing = is_releasing;
             held->is_held = held->is_held && rc != 0;
             held->due_ms = clock_mono_ms() + OWED_PAUSE_MS;
         }
     }
 }
 
-void held_give_locked(struct file_locks *locks,
-                      uint64_t ino,
-                      uint64_t owner,
-                      bool whole)
+void held_release_locked(struct file_locks *locks,
+                         uint64_t ino,
+                         uint64_t owner,
+                         bool whole)
 {
     Gabion__LockFile lock = GABION__LOCK_FILE__INIT;
     struct file *file = file_locks_find_file(locks, ino);
-    struct file_lock_view unused;
+    struct file_lock_grant unused;
     int rc;
 
     if (file != NULL) {
@@ -137,7 +137,7 @@ void held_give_locked(struct file_locks *locks,
     }
     (void)pthread_mutex_lock(&locks->lock);
     held_mark_locked(locks, &lock, false, rc);
-    lock_keeper_wake_locked(locks, ino);
+    lock_retry_wake_locked(locks, ino);
 }
 
 /* Whether the owner may also hold locks of this kind through another holder.
@@ -149,25 +149,25 @@ static bool is_elsewhere_locked(struct file_locks *locks,
 
     while (other != NULL &&
            !(other != held && (other->is_held || other->n_trying > 0) &&
-             held_is_of(other, held->owner, held->whole))) {
+             held_matches(other, held->owner, held->whole))) {
         other = held_next(other);
     }
     return other != NULL;
 }
 
-void held_settle_locked(struct file_locks *locks, struct held *held)
+void held_release_closed_locked(struct file_locks *locks, struct held *held)
 {
     if (is_elsewhere_locked(locks, held)) {
         held->is_held = false;
-        held->is_giving = false;
+        held->is_releasing = false;
     } else if (held->is_held) {
-        held_give_locked(locks, held->ino, held->owner, held->whole);
+        held_release_locked(locks, held->ino, held->owner, held->whole);
     }
 }
 
-int held_note_locked(struct file_locks *locks,
-                     const Gabion__LockFile *lock,
-                     struct file_lock_holder *holder)
+int held_record_locked(struct file_locks *locks,
+                       const Gabion__LockFile *lock,
+                       struct file_lock_holder *holder)
 {
     struct held *held = held_get_locked(locks, lock, holder);
 
@@ -177,13 +177,13 @@ int held_note_locked(struct file_locks *locks,
     return held != NULL ? 0 : -ENOMEM;
 }
 
-int held_give_file_locked(struct file_locks *locks, uint64_t ino)
+int held_release_file_locked(struct file_locks *locks, uint64_t ino)
 {
     struct held *held = held_first(locks, ino);
 
     while (held != NULL) {
         if (held->is_held) {
-            held_give_locked(locks, ino, held->owner, held->whole);
+            held_release_locked(locks, ino, held->owner, held->whole);
             if (held->is_held) {
                 return -EAGAIN;
             }

@@ -16,7 +16,7 @@
 /* Maximum length of a wait chain in deadlock detection, as in Linux. */
 #define DEADLOCK_DEPTH_MAX 10u
 
-void lock_keeper_pause_locked(struct file_locks *locks)
+void lock_retry_pause_locked(struct file_locks *locks)
 {
     (void)clock_cond_wait(&locks->changed, &locks->lock,
                           clock_mono_ms() + TICK_MS);
@@ -24,10 +24,10 @@ void lock_keeper_pause_locked(struct file_locks *locks)
 
 static bool has_work_locked(const struct file_locks *locks)
 {
-    return locks->waits != NULL || locks->n_owed > 0;
+    return locks->waits != NULL || locks->n_unreleased > 0;
 }
 
-void lock_keeper_wake_locked(struct file_locks *locks, uint64_t ino)
+void lock_retry_wake_locked(struct file_locks *locks, uint64_t ino)
 {
     for (struct file_lock_wait *wait = locks->waits; wait != NULL;
          wait = wait->next) {
@@ -85,13 +85,13 @@ static bool is_deadlock(struct file_locks *locks,
 static bool try_for(struct file_locks *locks,
                     struct file_lock_wait *wait,
                     bool is_due,
-                    struct file_lock_view *ret_view,
+                    struct file_lock_grant *ret_view,
                     int *ret_rc)
 {
     Gabion__LockFile found;
 
     *ret_rc = -EINTR;
-    if (wait->is_given_up(wait)) {
+    if (wait->is_cancelled(wait)) {
         return true;
     }
     if (!is_due) {
@@ -120,7 +120,7 @@ static void schedule_locked(struct file_lock_wait *wait, int64_t now_ms)
 static void end_wait_locked(struct file_locks *locks,
                             struct file_lock_wait **place,
                             int rc,
-                            const struct file_lock_view *view)
+                            const struct file_lock_grant *view)
 {
     struct file_lock_wait *wait = *place;
 
@@ -138,7 +138,7 @@ static void serve_waits_locked(struct file_locks *locks)
 
     while (*place != NULL && !worker_is_stopping(&locks->retrier)) {
         struct file_lock_wait *wait = *place;
-        struct file_lock_view view;
+        struct file_lock_grant view;
         int64_t now_ms = clock_mono_ms();
         bool is_due = now_ms >= wait->due_ms;
         bool is_over;
@@ -163,13 +163,13 @@ static struct held *find_unreleased_locked(struct file_locks *locks)
 {
     int64_t now_ms = clock_mono_ms();
 
-    if (locks->n_owed == 0) {
+    if (locks->n_unreleased == 0) {
         return NULL;
     }
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         struct held *held = HASH_ENTRY(link, struct held, link);
 
-        if (held->holder == NULL && held->is_held && !held->is_giving &&
+        if (held->holder == NULL && held->is_held && !held->is_releasing &&
             now_ms >= held->due_ms) {
             return held;
         }
@@ -185,12 +185,12 @@ static void retry_releases_locked(struct file_locks *locks)
            (held = find_unreleased_locked(locks)) != NULL) {
         uint64_t ino = held->ino;
 
-        held_settle_locked(locks, held);
-        held_tidy_locked(locks, ino);
+        held_release_closed_locked(locks, held);
+        held_prune_locked(locks, ino);
     }
 }
 
-int64_t lock_keeper_step(void *context)
+int64_t lock_retry_step(void *context)
 {
     struct file_locks *locks = context;
     bool has_work;

@@ -113,7 +113,7 @@ static bool has_live_lock_locked(struct file_locks *locks,
                                  uint64_t ino,
                                  const struct file_lock_holder *holder)
 {
-    const struct own_file *file = own_locks_find_locked(locks, ino);
+    const struct leased_file *file = leased_locks_find_locked(locks, ino);
     const struct lock_range *range = file != NULL ? file->ranges : NULL;
     const struct held *held = held_first(locks, ino);
 

@@ -11,25 +11,26 @@
 #include "client/lock/file_locks_internal.h"
 
 /* Maximum number of leased files. */
-#define OWN_FILES_MAX 1024u
+#define LEASED_FILES_MAX 1024u
 
-static struct own_file *find_locked(struct file_locks *locks, uint64_t ino)
+static struct leased_file *find_locked(struct file_locks *locks, uint64_t ino)
 {
     return HASH_ENTRY(hash_table_find(&locks->own, hash_u64(ino)),
-                      struct own_file, link);
+                      struct leased_file, link);
 }
 
-struct own_file *own_locks_find_locked(struct file_locks *locks, uint64_t ino)
+struct leased_file *leased_locks_find_locked(struct file_locks *locks,
+                                             uint64_t ino)
 {
-    struct own_file *file;
+    struct leased_file *file;
 
     while ((file = find_locked(locks, ino)) != NULL && file->is_changing) {
-        lock_keeper_pause_locked(locks);
+        lock_retry_pause_locked(locks);
     }
     return file;
 }
 
-static void remove_locked(struct file_locks *locks, struct own_file *file)
+static void remove_locked(struct file_locks *locks, struct leased_file *file)
 {
     hash_table_remove(&locks->own, &file->link);
     lock_ranges_clear(&file->ranges);
@@ -43,10 +44,10 @@ static void remove_locked(struct file_locks *locks, struct own_file *file)
 static void make_room_locked(struct file_locks *locks)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {
-        struct own_file *file = HASH_ENTRY(link, struct own_file, link);
+        struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
 
         if (file->ranges == NULL && !file->is_changing) {
-            own_locks_give_locked(locks, file);
+            leased_locks_release_locked(locks, file);
             return;
         }
     }
@@ -54,12 +55,12 @@ static void make_room_locked(struct file_locks *locks)
 
 /* Add an entry for a lease that is about to be requested. Returns NULL if the
  * file cannot be leased now. */
-static struct own_file *add_locked(struct file_locks *locks, uint64_t ino)
+static struct leased_file *add_locked(struct file_locks *locks, uint64_t ino)
 {
-    struct own_file *file;
+    struct leased_file *file;
 
     if (find_locked(locks, ino) != NULL ||
-        locks->own.n_entries >= OWN_FILES_MAX ||
+        locks->own.n_entries >= LEASED_FILES_MAX ||
         held_first(locks, ino) != NULL) {
         return NULL;
     }
@@ -75,15 +76,15 @@ static struct own_file *add_locked(struct file_locks *locks, uint64_t ino)
 /* The context of taken(). */
 struct taking {
     struct file_locks *locks;
-    struct own_file *file;       /* stays while it is changing */
-    struct file_lock_view *view; /* to be filled in */
+    struct leased_file *file;     /* stays while it is changing */
+    struct file_lock_grant *view; /* to be filled in */
     bool is_taken;
 };
 
-/* leases_lock_taken */
+/* leases_lock_acquired */
 static void taken(void *context,
                   uint64_t session,
-                  inode_stamp asked,
+                  inode_stamp request_stamp,
                   const Gabion__Attr *attr)
 {
     struct taking *taking = context;
@@ -92,7 +93,7 @@ static void taken(void *context,
     (void)pthread_mutex_lock(&locks->lock);
     if (session_is_current(locks->config.session, session)) {
         taking->is_taken = true;
-        taking->view->asked = asked;
+        taking->view->request_stamp = request_stamp;
         taking->view->attr = *attr;
         taking->file->is_changing = false;
         (void)pthread_cond_broadcast(&locks->changed);
@@ -100,9 +101,9 @@ static void taken(void *context,
     (void)pthread_mutex_unlock(&locks->lock);
 }
 
-bool own_locks_take(struct file_locks *locks,
-                    uint64_t ino,
-                    struct file_lock_view *ret_view)
+bool leased_locks_acquire(struct file_locks *locks,
+                          uint64_t ino,
+                          struct file_lock_grant *ret_view)
 {
     struct taking taking = { .locks = locks, .view = ret_view };
 
@@ -110,7 +111,7 @@ bool own_locks_take(struct file_locks *locks,
         return false;
     }
     (void)pthread_mutex_lock(&locks->lock);
-    if (locks->own.n_entries == OWN_FILES_MAX) {
+    if (locks->own.n_entries == LEASED_FILES_MAX) {
         make_room_locked(locks);
     }
     taking.file = add_locked(locks, ino);
@@ -118,7 +119,7 @@ bool own_locks_take(struct file_locks *locks,
     if (taking.file == NULL) {
         return false;
     }
-    leases_take_locks(locks->config.leases, ino, taken, &taking);
+    leases_acquire_locks(locks->config.leases, ino, taken, &taking);
     if (!taking.is_taken) {
         (void)pthread_mutex_lock(&locks->lock);
         remove_locked(locks, taking.file);
@@ -132,15 +133,15 @@ bool own_locks_take(struct file_locks *locks,
 /* Register all locks of the file at the shard, replacing any from an earlier
  * attempt. */
 static int register_locked(struct file_locks *locks,
-                           const struct own_file *file)
+                           const struct leased_file *file)
 {
-    int rc = held_give_file_locked(locks, file->ino);
+    int rc = held_release_file_locked(locks, file->ino);
 
     for (const struct lock_range *range = file->ranges;
          range != NULL && rc == 0; range = range->next) {
-        struct file_lock_view unused;
+        struct file_lock_grant unused;
 
-        rc = held_note_locked(locks, &range->lock, range->holder);
+        rc = held_record_locked(locks, &range->lock, range->holder);
         if (rc == 0) {
             (void)pthread_mutex_unlock(&locks->lock);
             rc = held_submit(locks, &range->lock, &unused);
@@ -152,7 +153,7 @@ static int register_locked(struct file_locks *locks,
 
 int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 {
-    struct own_file *file;
+    struct leased_file *file;
     int rc = 0;
 
     (void)pthread_mutex_lock(&locks->lock);
@@ -170,13 +171,14 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
     return rc;
 }
 
-void own_locks_give_locked(struct file_locks *locks, struct own_file *file)
+void leased_locks_release_locked(struct file_locks *locks,
+                                 struct leased_file *file)
 {
     uint64_t ino = file->ino;
 
     file->is_changing = true;
     (void)pthread_mutex_unlock(&locks->lock);
-    leases_give_locks(locks->config.leases, ino);
+    leases_release_locks(locks->config.leases, ino);
     (void)pthread_mutex_lock(&locks->lock);
     remove_locked(locks, file);
 }
@@ -185,10 +187,10 @@ void own_locks_give_locked(struct file_locks *locks, struct own_file *file)
 
 /* An entry that is changing stays; the thread that changes it will detect the
  * loss. */
-void own_locks_lose_locked(struct file_locks *locks)
+void leased_locks_session_lost_locked(struct file_locks *locks)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {
-        struct own_file *file = HASH_ENTRY(link, struct own_file, link);
+        struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
 
         for (const struct lock_range *range = file->ranges; range != NULL;
              range = range->next) {
@@ -200,10 +202,10 @@ void own_locks_lose_locked(struct file_locks *locks)
     }
 }
 
-void own_locks_free(struct file_locks *locks)
+void leased_locks_free(struct file_locks *locks)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {
-        remove_locked(locks, HASH_ENTRY(link, struct own_file, link));
+        remove_locked(locks, HASH_ENTRY(link, struct leased_file, link));
     }
     hash_table_close(&locks->own);
 }

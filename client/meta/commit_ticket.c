@@ -91,7 +91,8 @@ static int classify_stale(const struct commit_ticket *ticket,
     int rc = -ESTALE;
 
     if (session_number(ticket->session) == ticket->number) {
-        session_beat(ticket->session, ticket->number, &ticket->shard, 1, &rc);
+        session_send_heartbeats(ticket->session, ticket->number, &ticket->shard,
+                                1, &rc);
     }
     *ret_outcome = rc == 0 ? COMMIT_NOT_APPLIED : COMMIT_FORGOTTEN;
     return rc == -ESTALE ? session_renew(ticket->session, ticket->number) : rc;

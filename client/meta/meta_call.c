@@ -48,10 +48,10 @@ ASSERT_REPLY_HEAD(Gabion__ShardStatsReply);
 
 /* The retry state of a call. */
 struct retry_state {
-    unsigned n_hints;    /* replies from non-leaders */
-    unsigned n_failed;   /* attempts without a reply */
-    int64_t pause_ms;    /* the next one */
-    int64_t patience_ms; /* with the next attempt */
+    unsigned n_hints;           /* replies from non-leaders */
+    unsigned n_failed;          /* attempts without a reply */
+    int64_t pause_ms;           /* the next one */
+    int64_t attempt_timeout_ms; /* with the next attempt */
 };
 
 /* ------------------------------------------------------------- one attempt */
@@ -88,7 +88,7 @@ static bool is_unresponsive_error(int rc, const struct shard_target *target)
 {
     return rc == -EHOSTUNREACH ||
            (rc == -ETIMEDOUT &&
-            clock_mono_ms() - target->asked_ms >= PATIENCE_MS);
+            clock_mono_ms() - target->picked_ms >= PATIENCE_MS);
 }
 
 /* Take the result of the finished call, and update the leader cache. -EREMCHG:
@@ -120,9 +120,9 @@ static int conclude(struct meta_caller *caller,
     rc = head->error != 0 ? decode_error(head->error) : 0;
     if (rc == -EREMCHG) {
         *ret_at_once =
-            shard_routes_refused(caller->routes, target, head->leader);
+            shard_routes_not_leader(caller->routes, target, head->leader);
     } else {
-        shard_routes_answered(caller->routes, target);
+        shard_routes_replied(caller->routes, target);
     }
     if (rc != 0) {
         assert(rc < 0);
@@ -146,13 +146,13 @@ struct outcome {
 
 static int attempt(struct meta_caller *caller,
                    struct meta_call *call,
-                   int64_t patience_ms,
+                   int64_t attempt_timeout_ms,
                    int64_t deadline_ms,
                    struct outcome *ret_outcome)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(caller->rpc);
     struct shard_target *target = &ret_outcome->target;
-    bool is_given_up = false;
+    bool is_cancelled = false;
     struct rpc_call rpc;
 
     *ret_outcome = (struct outcome){ .reply = NULL };
@@ -164,10 +164,10 @@ static int attempt(struct meta_caller *caller,
     start(queue, call, target, deadline_ms, &rpc);
     while (!rpc.is_finished) {
         (void)rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS);
-        if (!rpc.is_finished && !is_given_up &&
-            shard_routes_is_stuck(caller->routes, target, patience_ms)) {
+        if (!rpc.is_finished && !is_cancelled &&
+            shard_routes_is_stuck(caller->routes, target, attempt_timeout_ms)) {
             rpc_call_cancel(&rpc);
-            is_given_up = true;
+            is_cancelled = true;
         }
     }
     return conclude(caller, call, target, &rpc, &ret_outcome->reply,
@@ -241,8 +241,8 @@ static int64_t next_pause(struct retry_state *retry_state,
     if (rc == -EREMCHG && retry_state->n_hints++ == 0 && at_once) {
         return 0;
     }
-    if (rc == -ETIMEDOUT && retry_state->patience_ms < ATTEMPT_MS) {
-        retry_state->patience_ms *= 2;
+    if (rc == -ETIMEDOUT && retry_state->attempt_timeout_ms < ATTEMPT_MS) {
+        retry_state->attempt_timeout_ms *= 2;
     }
     if (rc != -EREMCHG && rc != -EAGAIN &&
         ++retry_state->n_failed % target->n_replicas != 0) {
@@ -258,7 +258,7 @@ int meta_call_run(struct meta_caller *caller,
                   ProtobufCMessage **ret_reply)
 {
     struct retry_state retry_state = { .pause_ms = PAUSE_MIN_MS,
-                                       .patience_ms = PATIENCE_MS };
+                                       .attempt_timeout_ms = PATIENCE_MS };
     int64_t timeout_at_ms = call->deadline_ms != 0 ? call->deadline_ms
                             : caller->hard
                                 ? INT64_MAX
@@ -269,7 +269,7 @@ int meta_call_run(struct meta_caller *caller,
         struct outcome outcome;
         int rc;
 
-        rc = attempt(caller, call, retry_state.patience_ms,
+        rc = attempt(caller, call, retry_state.attempt_timeout_ms,
                      deadline_ms < timeout_at_ms ? deadline_ms : timeout_at_ms,
                      &outcome);
         if (rc == 0) {
@@ -293,14 +293,14 @@ int meta_call_run(struct meta_caller *caller,
 /* Start all unfinished calls, and wait for them. */
 static void run_round(struct meta_caller *caller,
                       struct rpc_queue *queue,
-                      struct meta_shot *shots,
+                      struct meta_scatter_call *shots,
                       size_t n,
                       int64_t deadline_ms)
 {
     size_t n_running = 0;
 
     for (size_t i = 0; i < n; i++) {
-        struct meta_shot *shot = &shots[i];
+        struct meta_scatter_call *shot = &shots[i];
 
         if (!shot->is_done) {
             shard_routes_pick(caller->routes, shot->call.shard, &shot->target);
@@ -313,7 +313,7 @@ static void run_round(struct meta_caller *caller,
         (void)rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS);
         n_running = 0;
         for (size_t i = 0; i < n; i++) {
-            struct meta_shot *shot = &shots[i];
+            struct meta_scatter_call *shot = &shots[i];
 
             if (shot->is_done || shot->rpc.is_finished) {
                 continue;
@@ -329,7 +329,7 @@ static void run_round(struct meta_caller *caller,
 
 /* Returns the number of calls that must be retried. */
 static size_t conclude_round(struct meta_caller *caller,
-                             struct meta_shot *shots,
+                             struct meta_scatter_call *shots,
                              size_t n,
                              bool *ret_at_once)
 {
@@ -337,7 +337,7 @@ static size_t conclude_round(struct meta_caller *caller,
 
     *ret_at_once = false;
     for (size_t i = 0; i < n; i++) {
-        struct meta_shot *shot = &shots[i];
+        struct meta_scatter_call *shot = &shots[i];
         bool at_once;
 
         if (shot->is_done) {
@@ -353,7 +353,7 @@ static size_t conclude_round(struct meta_caller *caller,
 }
 
 void meta_call_scatter(struct meta_caller *caller,
-                       struct meta_shot *shots,
+                       struct meta_scatter_call *shots,
                        size_t n,
                        int64_t deadline_ms)
 {

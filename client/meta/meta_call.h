@@ -51,7 +51,7 @@ MUST_CHECK int meta_call_run(struct meta_caller *caller,
                              ProtobufCMessage **ret_reply);
 
 /* One of the concurrent calls of meta_call_scatter(). */
-struct meta_shot {
+struct meta_scatter_call {
     struct meta_call call;      /* its deadline is unused */
     ProtobufCMessage *reply;    /* result, owned: NULL after an error */
     struct shard_target target; /* private */
@@ -63,6 +63,6 @@ struct meta_shot {
 /* Call several shards concurrently, until all have replied or `deadline_ms` is
  * reached. An unresponsive shard does not delay the calls to the others. */
 void meta_call_scatter(struct meta_caller *caller,
-                       struct meta_shot *shots,
+                       struct meta_scatter_call *shots,
                        size_t n,
                        int64_t deadline_ms);

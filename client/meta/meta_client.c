@@ -77,7 +77,7 @@ void meta_client_stop_retrying(struct meta_client *client)
     __atomic_store_n(&client->caller.stopping, true, __ATOMIC_RELAXED);
 }
 
-int64_t meta_client_give_up_ms(const struct meta_client *client)
+int64_t meta_client_deadline_ms(const struct meta_client *client)
 {
     return client->caller.hard ? INT64_MAX
                                : clock_mono_ms() + client->caller.timeout_ms;
@@ -194,9 +194,9 @@ int meta_client_find_name(struct meta_client *client,
                          ret_shared);
 }
 
-bool meta_client_is_hearsay(const struct meta_client *client,
-                            uint64_t parent,
-                            const Gabion__Attr *attr)
+bool meta_client_attr_is_partial(const struct meta_client *client,
+                                 uint64_t parent,
+                                 const Gabion__Attr *attr)
 {
     return attr->data_version == 0 || meta_client_shard(client, attr->ino) !=
                                           meta_client_shard(client, parent);
@@ -212,7 +212,7 @@ int meta_client_lookup(struct meta_client *client,
         bool is_shared;
         int rc = meta_client_find_name(client, parent, name, &attr, &is_shared);
 
-        if (rc == 0 && meta_client_is_hearsay(client, parent, &attr)) {
+        if (rc == 0 && meta_client_attr_is_partial(client, parent, &attr)) {
             rc = meta_client_get_attr(client, attr.ino, &attr);
             if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
                 continue; /* removed between the two requests */
@@ -490,7 +490,7 @@ int meta_client_await_recall(struct meta_client *client,
     return rc;
 }
 
-int meta_client_renew_shares(struct meta_client *client,
+int meta_client_renew_leases(struct meta_client *client,
                              const Gabion__RenewSharesRequest *query,
                              Gabion__RenewSharesReply **ret_reply)
 {
@@ -500,7 +500,7 @@ int meta_client_renew_shares(struct meta_client *client,
         .method = "/gabion.Meta/RenewShares",
         .request = &request.base,
         .reply_type = &gabion__renew_shares_reply__descriptor,
-        .deadline_ms = clock_mono_ms() + SHARE_TERM_MS,
+        .deadline_ms = clock_mono_ms() + SHARED_LEASE_TERM_MS,
     };
     ProtobufCMessage *message;
     int rc;
@@ -519,7 +519,7 @@ int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
 {
     size_t n = meta_client_n_shards(client);
     Gabion__ShardStatsRequest requests[SHARDS_MAX];
-    struct meta_shot shots[SHARDS_MAX];
+    struct meta_scatter_call shots[SHARDS_MAX];
     uint64_t sum = 0;
     int rc = 0;
 
@@ -546,11 +546,11 @@ int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
 }
 
 void meta_client_heartbeat(struct meta_client *client,
-                           struct meta_beat *beats,
+                           struct meta_heartbeat *beats,
                            size_t n,
                            int64_t deadline_ms)
 {
-    struct meta_shot shots[SHARDS_MAX];
+    struct meta_scatter_call shots[SHARDS_MAX];
 
     memset(shots, 0, n * sizeof shots[0]);
     for (size_t i = 0; i < n; i++) {

@@ -65,7 +65,7 @@ void meta_client_stop_retrying(struct meta_client *client);
 /* The deadline of a call that starts now (clock_mono_ms(); INT64_MAX: none),
  * and whether such a call would be interrupted. For threads that wait for
  * another thread's call. */
-int64_t meta_client_give_up_ms(const struct meta_client *client);
+int64_t meta_client_deadline_ms(const struct meta_client *client);
 bool meta_client_is_interrupted(const struct meta_client *client);
 
 /* Shards are numbered from 0. The shard of a slot or an inode never changes.
@@ -92,16 +92,16 @@ MUST_CHECK int meta_client_get_attr(struct meta_client *client,
 
 /* Look up a name at the directory's shard only. For an inode in another shard,
  * or a leased directory, that shard knows only the number and type.
- * meta_client_is_hearsay() detects such partial attributes. `*ret_shared` is
- * AttrReply.is_shared. */
+ * meta_client_attr_is_partial() detects such partial attributes. `*ret_shared`
+ * is AttrReply.is_shared. */
 MUST_CHECK int meta_client_find_name(struct meta_client *client,
                                      uint64_t parent,
                                      const char *name,
                                      Gabion__Attr *ret_attr,
                                      bool *ret_shared);
-bool meta_client_is_hearsay(const struct meta_client *client,
-                            uint64_t parent,
-                            const Gabion__Attr *attr);
+bool meta_client_attr_is_partial(const struct meta_client *client,
+                                 uint64_t parent,
+                                 const Gabion__Attr *attr);
 
 /* Read at most `limit` entries whose cookies are above `after`. Entries for
  * inodes in other shards have no attributes. Older nodes do not return the
@@ -138,8 +138,8 @@ MUST_CHECK int meta_client_await_recall(struct meta_client *client,
                                         Gabion__AwaitRecallReply **ret_reply);
 
 /* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
- * out after SHARE_TERM_MS. */
-MUST_CHECK int meta_client_renew_shares(struct meta_client *client,
+ * out after SHARED_LEASE_TERM_MS. */
+MUST_CHECK int meta_client_renew_leases(struct meta_client *client,
                                         const Gabion__RenewSharesRequest *query,
                                         Gabion__RenewSharesReply **ret_reply);
 
@@ -149,7 +149,7 @@ MUST_CHECK int meta_client_count_inodes(struct meta_client *client,
                                         uint64_t *ret_n);
 
 /* A heartbeat to one shard. */
-struct meta_beat {
+struct meta_heartbeat {
     Gabion__HeartbeatRequest request; /* filled in, except `cluster` */
     int rc;                           /* result; -ESTALE: session expired */
     Gabion__HeartbeatReply *reply;    /* result, owned: NULL after an error */
@@ -158,7 +158,7 @@ struct meta_beat {
 /* Send the heartbeats concurrently, and wait until each has a reply or
  * `deadline_ms` (clock_mono_ms()) is reached. */
 void meta_client_heartbeat(struct meta_client *client,
-                           struct meta_beat *beats,
+                           struct meta_heartbeat *beats,
                            size_t n,
                            int64_t deadline_ms);
 

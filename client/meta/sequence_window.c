@@ -49,7 +49,7 @@ void sequence_window_end(struct sequence_window *window, uint64_t sequence)
     forget_acked(window);
 }
 
-void sequence_window_give_up(struct sequence_window *window, uint64_t sequence)
+void sequence_window_abandon(struct sequence_window *window, uint64_t sequence)
 {
     assert(window->n_given_up < SEQUENCE_WINDOW_SIZE);
     window->given_up[window->n_given_up++] = sequence;

@@ -18,7 +18,7 @@
  * plus the deferred ops of one message. */
 #define SEQUENCE_WINDOW_SIZE 512u
 
-_Static_assert(SEQUENCE_WINDOW_SIZE <= OP_GIVEN_UP_MAX,
+_Static_assert(SEQUENCE_WINDOW_SIZE <= OP_ABANDONED_MAX,
                "an op can name all that have been given up");
 
 struct sequence_window {
@@ -42,7 +42,7 @@ void sequence_window_end(struct sequence_window *window, uint64_t sequence);
 
 /* Abandon the op: no thread waits for its result any more. It may have been
  * applied, or may still be applied until the shard is notified. */
-void sequence_window_give_up(struct sequence_window *window, uint64_t sequence);
+void sequence_window_abandon(struct sequence_window *window, uint64_t sequence);
 
 /* Keep the mark below `sequence`, so that the shard keeps the results from
  * there on even if their ops have ended. 0 releases the mark. */

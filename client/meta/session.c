@@ -47,7 +47,7 @@ const Gabion__Attr *session_result_attr(const struct session_result *result,
     return NULL;
 }
 
-void session_tell_given_up_locked(const struct session_shard *shard,
+void session_add_abandoned_locked(const struct session_shard *shard,
                                   Gabion__Op *op,
                                   struct given_up *space)
 {
@@ -57,7 +57,7 @@ void session_tell_given_up_locked(const struct session_shard *shard,
            op->n_given_up * sizeof space->sequences[0]);
 }
 
-void session_end_given_up(Gabion__Op *op)
+void session_clear_abandoned(Gabion__Op *op)
 {
     op->n_given_up = 0;
     op->given_up = NULL;
@@ -122,19 +122,19 @@ static int begin_ops(struct session *session,
     *ret_attached = shard->number == session->number;
     if (rc == 0 && *ret_attached) {
         number_ops_locked(shard, submission);
-        session_tell_given_up_locked(shard, submission->ops[0], space);
+        session_add_abandoned_locked(shard, submission->ops[0], space);
     }
     (void)pthread_mutex_unlock(&session->lock);
     return rc;
 }
 
-void session_tell_unanswered(struct session *session, uint32_t index, int rc)
+void session_notify_abandoned(struct session *session, uint32_t index, int rc)
 {
     bool is_answer = rc == 0 || rc == -ENOSPC || rc == -ENOLCK ||
                      rc == -ESTALE || rc == -EACCES;
 
-    if (!is_answer && session->config.unanswered != NULL) {
-        session->config.unanswered(session->config.context, index);
+    if (!is_answer && session->config.abandoned != NULL) {
+        session->config.abandoned(session->config.context, index);
     }
 }
 
@@ -151,13 +151,13 @@ static void end_ops(struct session *session,
 
         if (op->session == shard->number) {
             (rc == 0 ? sequence_window_end
-                     : sequence_window_give_up)(&shard->window, op->sequence);
+                     : sequence_window_abandon)(&shard->window, op->sequence);
         }
     }
     (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
-    session_end_given_up(submission->ops[0]);
-    session_tell_unanswered(session, submission->shard, rc);
+    session_clear_abandoned(submission->ops[0]);
+    session_notify_abandoned(session, submission->shard, rc);
 }
 
 /* The result is that of the first op. */
@@ -168,7 +168,7 @@ static int submit_once(struct session *session,
     int64_t deadline_ms = submission->deadline_ms;
     int64_t room_ms = deadline_ms != 0
                           ? deadline_ms
-                          : meta_client_give_up_ms(session->config.meta);
+                          : meta_client_deadline_ms(session->config.meta);
     struct given_up space;
     bool is_attached = false;
     int rc = 0;
@@ -247,7 +247,7 @@ static int open_new(struct session *session, uint64_t *ret_number)
     return rc == 0 && *ret_number == 0 ? -EPROTO : rc;
 }
 
-int64_t session_heard_until(const struct session_shard *shard, int64_t sent_ms)
+int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms)
 {
     return sent_ms + shard->expiry_ms - shard->expiry_ms / 5;
 }
@@ -269,7 +269,7 @@ static void attached_locked(struct session *session,
     shard->numbers = (struct ino_range){ 0, 0 };
     shard->spare = (struct ino_range){ 0, 0 };
     shard->next_beat_ms = clock_mono_ms();
-    shard->alive_until_ms = session_heard_until(shard, since_ms);
+    shard->alive_until_ms = session_valid_until(shard, since_ms);
     sequence_window_init(&shard->window);
     sequence_window_end(&shard->window, sequence_window_begin(&shard->window));
     (void)pthread_cond_broadcast(&session->room);
@@ -303,7 +303,7 @@ int64_t session_alive_until(struct session *session)
     return until_ms;
 }
 
-void session_tell_alive(struct session *session)
+void session_notify_alive(struct session *session)
 {
     if (session->config.alive != NULL) {
         session->config.alive(session->config.context,
@@ -365,8 +365,8 @@ static int attach_to_read(void *context,
     struct session *session = context;
     int rc = session_attach(session, index, 0);
 
-    if (rc == 0 && session_defers(session, ino)) {
-        rc = session->config.settle(session->config.context, ino);
+    if (rc == 0 && session_has_deferred(session, ino)) {
+        rc = session->config.flush_deferred(session->config.context, ino);
     }
     if (rc == 0) {
         (void)is_attached(session, index, ret_number);
@@ -393,7 +393,7 @@ static int replace_session(struct session *session, uint64_t lost)
     (void)pthread_mutex_lock(&session->lock);
     adopt_number_locked(session, number, since_ms);
     (void)pthread_mutex_unlock(&session->lock);
-    session_tell_alive(session);
+    session_notify_alive(session);
     return 0;
 }
 
@@ -435,7 +435,7 @@ static int replace_if_lost(struct session *session,
 {
     int rc;
 
-    session_beat(session, number, &index, 1, &rc);
+    session_send_heartbeats(session, number, &index, 1, &rc);
     if (rc != -ESTALE) {
         return rc == 0 ? -EEXIST : rc;
     }
@@ -499,7 +499,7 @@ static bool needs_flush(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_NOTE_READS;
 }
 
-int session_submit_along(struct session *session,
+int session_submit_batch(struct session *session,
                          uint64_t ino,
                          Gabion__Op *ops,
                          size_t n,
@@ -510,7 +510,7 @@ int session_submit_along(struct session *session,
         .shard = meta_client_shard(session->config.meta, ino),
         .ops = list,
         .n_ops = n < SESSION_MESSAGE_OPS ? n : SESSION_MESSAGE_OPS,
-        .deadline_ms = meta_client_give_up_ms(session->config.meta),
+        .deadline_ms = meta_client_deadline_ms(session->config.meta),
     };
     int rc = session_flush_inode(session, ino, needs_flush(ops),
                                  submission.deadline_ms);
@@ -527,7 +527,7 @@ int session_submit(struct session *session,
                    Gabion__Op *op,
                    struct session_result *ret_result)
 {
-    return session_submit_along(session, ino, op, 1, ret_result);
+    return session_submit_batch(session, ino, op, 1, ret_result);
 }
 
 int session_submit_writes(struct session *session,
@@ -647,8 +647,8 @@ int session_open(const struct session_config *config,
         return rc;
     }
     adopt_number_locked(session, number, since_ms);
-    session_tell_alive(session);
-    rc = worker_start(&session->heartbeat, "heartbeat", session_keeper_step,
+    session_notify_alive(session);
+    rc = worker_start(&session->heartbeat, "heartbeat", session_heartbeat_step,
                       session, 0);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));

@@ -46,8 +46,8 @@ struct session_config {
     /* Flush the deferred ops, and the file data that belongs to them, to the
      * shard of `ino` (0: all shards). Called before a read of an inode that a
      * deferred op affects, before an op on its locks, lease or atime, and by
-     * session_settle(). NULL if nothing is deferred. */
-    int (*settle)(void *context, uint64_t ino);
+     * session_flush_all(). NULL if nothing is deferred. */
+    int (*flush_deferred)(void *context, uint64_t ino);
     /* Called with each heartbeat: no shard expires the session before
      * `until_ms` (clock_boot_ms()). May be NULL. */
     void (*alive)(void *context, int64_t until_ms);
@@ -62,7 +62,7 @@ struct session_config {
                      uint64_t number,
                      int64_t since_ms);
     /* Called when an op is abandoned without a reply. May be NULL. */
-    void (*unanswered)(void *context, uint32_t shard);
+    void (*abandoned)(void *context, uint32_t shard);
     /* Whether the op must fail with -EIO because a lock has expired. Called
      * after the op has been given its session. May be NULL. */
     bool (*is_fenced)(void *context, const Gabion__Op *op);
@@ -121,7 +121,7 @@ void session_result_clear(struct session_result *result);
 /* As session_submit() for the first of `n` ops. As many of the other ops as fit
  * are sent in the same message; their results are in the result's reply. No
  * deferred op may affect those other ops. */
-MUST_CHECK int session_submit_along(struct session *session,
+MUST_CHECK int session_submit_batch(struct session *session,
                                     uint64_t ino,
                                     Gabion__Op *ops,
                                     size_t n,
@@ -129,7 +129,7 @@ MUST_CHECK int session_submit_along(struct session *session,
 
 /* As session_submit(), for a CommitWrites op on files of one shard. That
  * shard's deferred ops up to `last` (session_last_deferred()) are sent first,
- * the last of them in the same message: see session_reach().
+ * the last of them in the same message: see session_message_limit().
  *
  * The op is sent under one session only, which is `op->session` unless that is
  * 0. If that session is lost, the call fails with -EIO. The op's sequence stays
@@ -140,17 +140,19 @@ MUST_CHECK int session_submit_writes(struct session *session,
                                      struct session_result *ret_result);
 
 /* Maximum number of inodes that a deferred op may affect. */
-#define SESSION_CONCERNS_MAX 4u
+#define SESSION_OP_INODES_MAX 4u
 
 /* The greatest `last` for which session_submit_writes() to the inode's shard
  * sends all deferred ops from `first` on in one message. */
-uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first);
+uint64_t session_message_limit(struct session *session,
+                               uint64_t ino,
+                               uint64_t first);
 
 /* The latest op up to `last` that affects the inode and is still deferred; 0 if
  * there is none. */
-uint64_t session_last_about(struct session *session,
-                            uint64_t ino,
-                            uint64_t last);
+uint64_t session_last_deferred_on(struct session *session,
+                                  uint64_t ino,
+                                  uint64_t last);
 
 /* Queue the op for session_flush(), which submits ops in call order. The op is
  * copied and stamped with the current time. It must involve only one shard.
@@ -170,23 +172,23 @@ size_t session_n_deferred(struct session *session);
 /* Whether any shard is unreachable: it has not replied to heartbeats or
  * deferred ops for longer than an election takes, or the last attempt to send
  * its deferred ops failed, even if only by interruption. */
-bool session_lacks_shard(struct session *session);
+bool session_has_unreachable_shard(struct session *session);
 
 /* If any shard has been unresponsive for longer than an election takes, list
  * the shards that have replied recently, which can be flushed without delay.
  * Returns their number, or 0 if no shard is unresponsive. */
-size_t session_list_others(struct session *session,
-                           uint32_t ret_shards[SHARDS_MAX]);
+size_t session_list_reachable(struct session *session,
+                              uint32_t ret_shards[SHARDS_MAX]);
 
 /* The total number of deferred ops that shards have rejected. The applications'
  * calls had already returned success. */
 uint64_t session_n_lost(struct session *session);
 
 /* Whether a deferred op affects the inode. False positives are possible. */
-bool session_defers(struct session *session, uint64_t ino);
+bool session_has_deferred(struct session *session, uint64_t ino);
 
 /* Call session_config.settle for all shards. */
-MUST_CHECK int session_settle(struct session *session);
+MUST_CHECK int session_flush_all(struct session *session);
 
 /* The latest op that has been deferred, for session_flush(). */
 uint64_t session_last_deferred(struct session *session);

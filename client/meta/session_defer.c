@@ -93,7 +93,7 @@ static void complete_first(struct session *session,
     }
     if (session->config.arrived != NULL) {
         session->config.arrived(session->config.context, first->inos,
-                                SESSION_CONCERNS_MAX);
+                                SESSION_OP_INODES_MAX);
     }
     session_deferred_free(first);
 }
@@ -105,7 +105,7 @@ static void take_over(struct deferred *deferred, uint64_t number)
     Gabion__Op *op = deferred->op;
 
     deferred->number = number;
-    deferred->is_again = true;
+    deferred->is_replay = true;
     op->session = 0;
     op->sequence = 0;
     if (op->body_case == GABION__OP__BODY_CREATE) {
@@ -148,7 +148,7 @@ static bool is_no_loss(const struct deferred *deferred,
     if (op->body_case == GABION__OP__BODY_SET_ATTR) {
         return result->error == ENOENT;
     }
-    if (!deferred->is_again) {
+    if (!deferred->is_replay) {
         return false;
     }
     switch (op->body_case) {
@@ -231,7 +231,7 @@ static size_t begin_ops(struct session *session,
     }
     next = TAILQ_FIRST(&shard->queue);
     if (n_begun > 0) {
-        session_tell_given_up_locked(shard, next->op, space);
+        session_add_abandoned_locked(shard, next->op, space);
     }
     for (size_t i = 0; i < n_begun; i++, next = TAILQ_NEXT(next, link)) {
         next->op->acked = sequence_window_acked(&shard->window);
@@ -328,8 +328,8 @@ static int send_front(struct session *session,
     submission.n_ops = n;
     number = ops[0]->session;
     rc = meta_client_submit(session->config.meta, &submission, &reply);
-    session_end_given_up(ops[0]);
-    session_tell_unanswered(session, index, rc);
+    session_clear_abandoned(ops[0]);
+    session_notify_abandoned(session, index, rc);
     if (rc == -ESTALE) {
         return session_replace_if_lost(session, index, number);
     }
@@ -405,10 +405,10 @@ static int send_first(struct session *session,
 
 /* ------------------------------------------------------------------- calls */
 
-int session_settle(struct session *session)
+int session_flush_all(struct session *session)
 {
-    return session->config.settle != NULL
-               ? session->config.settle(session->config.context, 0)
+    return session->config.flush_deferred != NULL
+               ? session->config.flush_deferred(session->config.context, 0)
                : 0;
 }
 
@@ -438,7 +438,7 @@ static int flush_shard(struct session *session,
 
 int session_flush(struct session *session, uint32_t shard, uint64_t last)
 {
-    int64_t deadline_ms = meta_client_give_up_ms(session->config.meta);
+    int64_t deadline_ms = meta_client_deadline_ms(session->config.meta);
     int first_rc = 0;
 
     for (uint32_t i = 0; i < session->n_shards; i++) {
@@ -470,18 +470,18 @@ void session_flush_reachable(struct session *session, uint64_t last)
 
 int session_flush_inode(struct session *session,
                         uint64_t ino,
-                        bool with_bytes,
+                        bool with_data,
                         int64_t deadline_ms)
 {
     uint32_t index = meta_client_shard(session->config.meta, ino);
-    uint64_t last = session_last_about(session, ino, UINT64_MAX);
+    uint64_t last = session_last_deferred_on(session, ino, UINT64_MAX);
     int rc = 0;
 
     if (last == 0) {
         return 0;
     }
-    if (with_bytes && session->config.settle != NULL) {
-        rc = session->config.settle(session->config.context, ino);
+    if (with_data && session->config.flush_deferred != NULL) {
+        rc = session->config.flush_deferred(session->config.context, ino);
     }
     return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
 }
@@ -493,7 +493,7 @@ int session_submit_queued(struct session *session,
                           struct session_result *ret_result)
 {
     struct session_shard *shard = &session->shards[index];
-    int64_t deadline_ms = meta_client_give_up_ms(session->config.meta);
+    int64_t deadline_ms = meta_client_deadline_ms(session->config.meta);
     struct deferred waiting = { .op = op, .result = ret_result };
     size_t place = 0;
     int rc;

@@ -47,7 +47,7 @@ struct session_shard {
     uint64_t orphans_seen; /* highest orphan number processed */
     uint64_t *held;        /* owned: unlinked inodes reported as open */
     size_t n_held;
-    bool is_silent; /* the last heartbeat got no reply */
+    bool is_unresponsive; /* the last heartbeat got no reply */
 };
 
 /* Storage for the list of abandoned ops that an op reports to its shard.
@@ -57,7 +57,7 @@ struct given_up {
 };
 
 /* Number of hash buckets for counting deferred ops per inode. */
-#define SESSION_CONCERNED 4096u
+#define SESSION_DEFERRED_SLOTS 4096u
 
 /* Maximum number of ops in one message. */
 #define SESSION_MESSAGE_OPS 256u
@@ -69,21 +69,21 @@ struct given_up {
 /* After this long without a reply, which is longer than a leader election
  * takes, a shard counts as unreachable. Requests for other shards then stop
  * waiting for it. */
-#define SESSION_AWAY_MS 6000
+#define SESSION_UNREACHABLE_MS 6000
 
 /* An entry in a shard's queue: a deferred op, or a synchronous op that must be
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t order;                      /* see session_last_deferred() */
-    Gabion__Op *op;                      /* owned, unless synchronous */
-    size_t size;                         /* of the packed op */
-    uint64_t number;                     /* of the session */
-    bool is_again;                       /* resubmitted after a lost session */
-    uint64_t inos[SESSION_CONCERNS_MAX]; /* affected inodes; 0: none */
-    struct session_result *result;       /* the waiter's, borrowed; or NULL */
-    int rc;                              /* for the waiter */
-    bool is_done;                        /* for the waiter */
+    uint64_t order;                       /* see session_last_deferred() */
+    Gabion__Op *op;                       /* owned, unless synchronous */
+    size_t size;                          /* of the packed op */
+    uint64_t number;                      /* of the session */
+    bool is_replay;                       /* resubmitted after a lost session */
+    uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
+    struct session_result *result;        /* the waiter's, borrowed; or NULL */
+    int rc;                               /* for the waiter */
+    bool is_done;                         /* for the waiter */
 };
 
 struct session {
@@ -106,8 +106,8 @@ struct session {
     int renewal_rc;      /* result of the last renewal */
     uint64_t n_lost;     /* see session_n_lost() */
     uint64_t last_order; /* see session_last_deferred() */
-    uint32_t concerned[SESSION_CONCERNED]; /* deferred ops, by hash of the
-                                              affected inodes */
+    uint32_t deferred_counts[SESSION_DEFERRED_SLOTS]; /* deferred ops, by hash
+                                              of the affected inodes */
 };
 
 /* session.c -----------------------------------------------------------------
@@ -124,16 +124,16 @@ MUST_CHECK int session_attach(struct session *session,
 MUST_CHECK int session_renew(struct session *session, uint64_t lost);
 
 /* Add the list of abandoned ops to the first op of a message.
- * session_end_given_up() removes it after the reply. */
-void session_tell_given_up_locked(const struct session_shard *shard,
+ * session_clear_abandoned() removes it after the reply. */
+void session_add_abandoned_locked(const struct session_shard *shard,
                                   Gabion__Op *op,
                                   struct given_up *space);
-void session_end_given_up(Gabion__Op *op);
+void session_clear_abandoned(Gabion__Op *op);
 
 /* The time until which the shard is certain to keep the session, given a
  * successful heartbeat sent at `sent_ms`. Includes a margin in case a deposed
  * leader replied and the new leader never received the heartbeat. */
-int64_t session_heard_until(const struct session_shard *shard, int64_t sent_ms);
+int64_t session_valid_until(const struct session_shard *shard, int64_t sent_ms);
 
 /* As session_submit(), to the shard `index`. `deadline_ms`: as in
  * meta_client_submit(). */
@@ -145,11 +145,11 @@ MUST_CHECK int session_submit_to(struct session *session,
 
 /* Call session_config.unanswered if `rc`, a result of meta_client_submit(),
  * means that the shard did not reply. */
-void session_tell_unanswered(struct session *session, uint32_t index, int rc);
+void session_notify_abandoned(struct session *session, uint32_t index, int rc);
 
 /* Call session_config.alive with the time before which no shard expires the
  * session. */
-void session_tell_alive(struct session *session);
+void session_notify_alive(struct session *session);
 
 /* Handle -ESTALE from a shard for an op of the session `number`, which another
  * thread may have replaced already. Confirm that the session is lost, then
@@ -203,11 +203,11 @@ void session_drop_deferred(struct session *session);
  */
 
 /* As session_flush(), up to the last op that affects the inode. `deadline_ms`:
- * as in meta_client_submit(). With `with_bytes`, call session_config.settle
+ * as in meta_client_submit(). With `with_data`, call session_config.settle
  * first if there is such an op. */
 MUST_CHECK int session_flush_inode(struct session *session,
                                    uint64_t ino,
-                                   bool with_bytes,
+                                   bool with_data,
                                    int64_t deadline_ms);
 
 /* As session_submit_writes(), when ops are deferred. */
@@ -223,15 +223,15 @@ MUST_CHECK int session_submit_queued(struct session *session,
 /* Send one heartbeat to each of the shards concurrently, and set their
  * `next_beat_ms`. `rcs[i]` receives the result for `shards[i]`; -ESTALE means
  * that the session is lost. */
-void session_beat(struct session *session,
-                  uint64_t number,
-                  const uint32_t *shards,
-                  size_t n,
-                  int *rcs);
+void session_send_heartbeats(struct session *session,
+                             uint64_t number,
+                             const uint32_t *shards,
+                             size_t n,
+                             int *rcs);
 
 /* How long a heartbeat reply has been overdue; 0 if it is not. This detects an
  * unresponsive shard even when no thread is waiting for it. */
 int64_t session_overdue_ms_locked(const struct session_shard *shard);
 
 /* The worker_step of `heartbeat`; its context is the session. */
-int64_t session_keeper_step(void *context);
+int64_t session_heartbeat_step(void *context);

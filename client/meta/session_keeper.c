@@ -69,21 +69,21 @@ static void log_reachability(struct session_shard *shard,
                              uint32_t index,
                              int rc)
 {
-    bool is_silent = rc != 0 && rc != -ESTALE;
+    bool is_unresponsive = rc != 0 && rc != -ESTALE;
 
-    if (is_silent && !shard->is_silent) {
+    if (is_unresponsive && !shard->is_unresponsive) {
         log_warn("metadata shard unreachable shard=%u error=%s", index,
                  err_text(rc));
-    } else if (!is_silent && shard->is_silent) {
+    } else if (!is_unresponsive && shard->is_unresponsive) {
         log_info("metadata shard reachable again shard=%u", index);
     }
-    shard->is_silent = is_silent;
+    shard->is_unresponsive = is_unresponsive;
 }
 
 static void fill_beat(const struct session *session,
                       uint64_t number,
                       uint32_t index,
-                      struct meta_beat *beat)
+                      struct meta_heartbeat *beat)
 {
     struct session_shard *shard = &session->shards[index];
 
@@ -106,7 +106,7 @@ static void fill_beat(const struct session *session,
 /* Schedule the next heartbeat. */
 static void set_next_beat(struct session *session,
                           struct session_shard *shard,
-                          const struct meta_beat *beat,
+                          const struct meta_heartbeat *beat,
                           int64_t sent_ms)
 {
     int64_t pause_ms = RETRY_MS;
@@ -116,7 +116,7 @@ static void set_next_beat(struct session *session,
         if (beat->reply->expiry_ms > 0) {
             shard->expiry_ms = beat->reply->expiry_ms;
         }
-        shard->alive_until_ms = session_heard_until(shard, sent_ms);
+        shard->alive_until_ms = session_valid_until(shard, sent_ms);
         pause_ms = shard->expiry_ms / BEATS_PER_EXPIRY;
         if (beat->reply->n_orphan >= ORPHANS_MANY) {
             pause_ms = 0;
@@ -128,13 +128,13 @@ static void set_next_beat(struct session *session,
     (void)pthread_mutex_unlock(&session->lock);
 }
 
-void session_beat(struct session *session,
-                  uint64_t number,
-                  const uint32_t *shards,
-                  size_t n,
-                  int *rcs)
+void session_send_heartbeats(struct session *session,
+                             uint64_t number,
+                             const uint32_t *shards,
+                             size_t n,
+                             int *rcs)
 {
-    struct meta_beat beats[SHARDS_MAX];
+    struct meta_heartbeat beats[SHARDS_MAX];
     int64_t sent_ms = clock_boot_ms();
 
     (void)pthread_mutex_lock(&session->beat_lock);
@@ -155,12 +155,12 @@ void session_beat(struct session *session,
         }
     }
     (void)pthread_mutex_unlock(&session->beat_lock);
-    session_tell_alive(session);
+    session_notify_alive(session);
 }
 
 int64_t session_overdue_ms_locked(const struct session_shard *shard)
 {
-    int64_t heard_ms = shard->alive_until_ms - session_heard_until(shard, 0);
+    int64_t heard_ms = shard->alive_until_ms - session_valid_until(shard, 0);
     int64_t due_ms = heard_ms + shard->expiry_ms / BEATS_PER_EXPIRY;
     int64_t now_ms = clock_boot_ms();
 
@@ -213,7 +213,8 @@ static void beat(struct session *session, const struct work *work)
     int rcs[SHARDS_MAX];
     bool is_lost = false;
 
-    session_beat(session, work->number, work->beats, work->n_beats, rcs);
+    session_send_heartbeats(session, work->number, work->beats, work->n_beats,
+                            rcs);
     for (size_t i = 0; i < work->n_beats; i++) {
         is_lost = is_lost || rcs[i] == -ESTALE;
     }
@@ -282,7 +283,7 @@ static void do_work(struct session *session, const struct work *work)
     }
 }
 
-int64_t session_keeper_step(void *context)
+int64_t session_heartbeat_step(void *context)
 {
     struct session *session = context;
     struct work work;

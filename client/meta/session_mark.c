@@ -27,7 +27,7 @@
 /* CLUSTER-SESSION, both in hex. */
 #define NAME_SIZE 34u
 
-struct session_mark {
+struct session_marker {
     int folder;
     int file; /* locked */
     uint64_t cluster;
@@ -224,7 +224,7 @@ static void close_dead(struct meta_client *meta, uint64_t cluster, int folder)
 
 /* --------------------------------------------------------------- the living */
 
-static int make_file(struct session_mark *mark)
+static int make_file(struct session_marker *mark)
 {
     mark->file = openat(mark->folder, mark->name,
                         O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -234,12 +234,12 @@ static int make_file(struct session_mark *mark)
                : -errno;
 }
 
-int session_mark_new(struct meta_client *meta,
-                     uint64_t cluster,
-                     uint64_t number,
-                     struct session_mark **ret_mark)
+int session_marker_new(struct meta_client *meta,
+                       uint64_t cluster,
+                       uint64_t number,
+                       struct session_marker **ret_mark)
 {
-    struct session_mark *mark = calloc(1, sizeof *mark);
+    struct session_marker *mark = calloc(1, sizeof *mark);
     int rc;
 
     if (mark == NULL) {
@@ -257,14 +257,14 @@ int session_mark_new(struct meta_client *meta,
     rc = make_file(mark);
     (void)flock(mark->folder, LOCK_UN);
     if (rc != 0) {
-        session_mark_free(mark, true);
+        session_marker_free(mark, true);
         return rc;
     }
     *ret_mark = mark;
     return 0;
 }
 
-void session_mark_set(struct session_mark *mark, uint64_t number)
+void session_marker_set(struct session_marker *mark, uint64_t number)
 {
     char name[NAME_SIZE];
 
@@ -278,7 +278,7 @@ void session_mark_set(struct session_mark *mark, uint64_t number)
     }
 }
 
-void session_mark_free(struct session_mark *mark, bool is_closed)
+void session_marker_free(struct session_marker *mark, bool is_closed)
 {
     if (mark == NULL) {
         return;

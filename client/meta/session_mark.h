@@ -20,22 +20,22 @@
 
 #include "client/meta/meta_client.h"
 
-struct session_mark;
+struct session_marker;
 
 /* Close the sessions of this cluster's dead mounts on this machine, and create
  * the marker for session `number`. `meta` is borrowed for the call. Shards that
  * do not reply within seconds are left to expire the sessions.
  * Errors: -ENOMEM; -ETIMEDOUT another mount has been running this cleanup for
  *         too long; those of mkdir(2), open(2) and flock(2) */
-MUST_CHECK int session_mark_new(struct meta_client *meta,
-                                uint64_t cluster,
-                                uint64_t number,
-                                struct session_mark **ret_mark);
+MUST_CHECK int session_marker_new(struct meta_client *meta,
+                                  uint64_t cluster,
+                                  uint64_t number,
+                                  struct session_marker **ret_mark);
 
 /* Update the marker to a new session number. NULL is allowed. */
-void session_mark_set(struct session_mark *mark, uint64_t number);
+void session_marker_set(struct session_marker *mark, uint64_t number);
 
 /* Free the marker at unmount. `is_closed`: the session was closed at the
  * shards. Otherwise the file stays, and the next mount closes the session. NULL
  * is allowed. */
-void session_mark_free(struct session_mark *mark, bool is_closed);
+void session_marker_free(struct session_marker *mark, bool is_closed);

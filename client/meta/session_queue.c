@@ -17,21 +17,21 @@ static uint32_t *concern_of(struct session *session, uint64_t ino)
 {
     uint64_t hash = ino * 0x9e3779b97f4a7c15u;
 
-    return &session->concerned[(hash >> 32) % SESSION_CONCERNED];
+    return &session->deferred_counts[(hash >> 32) % SESSION_DEFERRED_SLOTS];
 }
 
 static void count_concerns_locked(struct session *session,
                                   const struct deferred *deferred,
                                   bool comes)
 {
-    for (size_t i = 0; i < SESSION_CONCERNS_MAX; i++) {
+    for (size_t i = 0; i < SESSION_OP_INODES_MAX; i++) {
         if (deferred->inos[i] != 0) {
             *concern_of(session, deferred->inos[i]) += comes ? 1 : UINT32_MAX;
         }
     }
 }
 
-bool session_defers(struct session *session, uint64_t ino)
+bool session_has_deferred(struct session *session, uint64_t ino)
 {
     bool defers;
 
@@ -144,11 +144,11 @@ bool session_queue_is_stuck_locked(const struct session_shard *shard)
 
 static bool is_away_locked(const struct session_shard *shard)
 {
-    return is_unanswered_locked(shard, SESSION_AWAY_MS) ||
-           session_overdue_ms_locked(shard) > SESSION_AWAY_MS;
+    return is_unanswered_locked(shard, SESSION_UNREACHABLE_MS) ||
+           session_overdue_ms_locked(shard) > SESSION_UNREACHABLE_MS;
 }
 
-bool session_lacks_shard(struct session *session)
+bool session_has_unreachable_shard(struct session *session)
 {
     bool lacks = false;
 
@@ -164,8 +164,8 @@ bool session_lacks_shard(struct session *session)
 
 /* Shards that fail together are detected within one heartbeat period. When the
  * first counts as unreachable, none of them has replied recently. */
-size_t session_list_others(struct session *session,
-                           uint32_t ret_shards[SHARDS_MAX])
+size_t session_list_reachable(struct session *session,
+                              uint32_t ret_shards[SHARDS_MAX])
 {
     bool is_any_away = false;
     size_t n = 0;
@@ -246,7 +246,7 @@ size_t session_queue_count_locked(const struct session_shard *shard,
 
 static bool concerns(const struct deferred *deferred, uint64_t ino)
 {
-    for (size_t i = 0; i < SESSION_CONCERNS_MAX; i++) {
+    for (size_t i = 0; i < SESSION_OP_INODES_MAX; i++) {
         if (deferred->inos[i] == ino) {
             return true;
         }
@@ -254,9 +254,9 @@ static bool concerns(const struct deferred *deferred, uint64_t ino)
     return false;
 }
 
-uint64_t session_last_about(struct session *session,
-                            uint64_t ino,
-                            uint64_t last)
+uint64_t session_last_deferred_on(struct session *session,
+                                  uint64_t ino,
+                                  uint64_t last)
 {
     uint32_t index = meta_client_shard(session->config.meta, ino);
     const struct deferred *next = NULL;
@@ -294,7 +294,9 @@ size_t session_queue_put_locked(struct session *session,
     return place;
 }
 
-uint64_t session_reach(struct session *session, uint64_t ino, uint64_t first)
+uint64_t session_message_limit(struct session *session,
+                               uint64_t ino,
+                               uint64_t first)
 {
     uint32_t index = meta_client_shard(session->config.meta, ino);
     const struct deferred *next;
@@ -323,7 +325,7 @@ void session_queue_withdraw_locked(struct session_shard *shard,
     TAILQ_REMOVE(&shard->queue, op, link);
     shard->n_deferred--;
     if (op->op->sequence != 0 && op->op->session == shard->number) {
-        sequence_window_give_up(&shard->window, op->op->sequence);
+        sequence_window_abandon(&shard->window, op->op->sequence);
     }
 }
 

@@ -16,7 +16,7 @@
 struct node {
     uint32_t id;
     struct rpc_peer *peer; /* borrowed from the rpc client */
-    uint64_t answered;     /* its last reply, on the routes' clock; 0: never */
+    uint64_t attr_stamp;   /* its last reply, on the routes' clock; 0: never */
     bool is_failing;       /* timed out, and has not replied since */
     int64_t failed_ms;     /* its last timeout; clock_mono_ms() */
 };
@@ -32,8 +32,8 @@ enum reason {
 struct route {
     uint32_t replicas[REPLICAS_MAX]; /* indices into the nodes */
     size_t n_replicas;
-    size_t leader;   /* index into replicas */
-    uint64_t belief; /* generation of the presumed leader */
+    size_t leader;              /* index into replicas */
+    uint64_t leader_generation; /* generation of the presumed leader */
     enum reason reason;
 };
 
@@ -98,7 +98,7 @@ static int fill_route(const struct cluster_shard *shard,
         route->replicas[i] = (uint32_t)(node - table->nodes);
     }
     route->n_replicas = shard->n_replicas;
-    route->belief = 1;
+    route->leader_generation = 1;
     return route->n_replicas > 0 ? 0 : -EINVAL;
 }
 
@@ -174,7 +174,7 @@ static void keep_leaders(struct table *old, struct table *new, size_t n_shards)
         struct route *to = &new->routes[i];
         uint32_t leader = old->nodes[from->replicas[from->leader]].id;
 
-        to->belief = from->belief + 1;
+        to->leader_generation = from->leader_generation + 1;
         for (size_t j = 0; j < to->n_replicas; j++) {
             if (new->nodes[to->replicas[j]].id == leader) {
                 to->leader = j;
@@ -268,7 +268,7 @@ static void believe(struct route *route, size_t leader, enum reason reason)
 {
     if (route->leader != leader) {
         route->leader = leader;
-        route->belief++;
+        route->leader_generation++;
     }
     route->reason = reason;
 }
@@ -300,13 +300,14 @@ void shard_routes_pick(struct shard_routes *routes,
     route = &table->routes[shard];
     skip_failed(table, route, now_ms);
     node = replica(table, route, route->leader);
-    *ret_target = (struct shard_target){ .shard = shard,
-                                         .node = node->id,
-                                         .n_replicas = route->n_replicas,
-                                         .peer = node->peer,
-                                         .belief = route->belief,
-                                         .asked = ++routes->clock,
-                                         .asked_ms = now_ms };
+    *ret_target =
+        (struct shard_target){ .shard = shard,
+                               .node = node->id,
+                               .n_replicas = route->n_replicas,
+                               .peer = node->peer,
+                               .leader_generation = route->leader_generation,
+                               .request_stamp = ++routes->clock,
+                               .picked_ms = now_ms };
     (void)pthread_mutex_unlock(&routes->lock);
 }
 
@@ -317,14 +318,14 @@ static struct node *note_answer_locked(struct shard_routes *routes,
     struct node *node = find_node(&routes->table, target->node);
 
     if (node != NULL) {
-        node->answered = ++routes->clock;
+        node->attr_stamp = ++routes->clock;
         node->is_failing = false;
     }
     return node;
 }
 
-void shard_routes_answered(struct shard_routes *routes,
-                           const struct shard_target *target)
+void shard_routes_replied(struct shard_routes *routes,
+                          const struct shard_target *target)
 {
     struct table *table = &routes->table;
     struct route *route;
@@ -336,7 +337,8 @@ void shard_routes_answered(struct shard_routes *routes,
     /* A reply that was delayed does not identify the current leader. */
     if (note_answer_locked(routes, target) != NULL &&
         index < route->n_replicas &&
-        (route->belief == target->belief || route->reason != REASON_ANSWER)) {
+        (route->leader_generation == target->leader_generation ||
+         route->reason != REASON_ANSWER)) {
         believe(route, index, REASON_ANSWER);
     }
     (void)pthread_mutex_unlock(&routes->lock);
@@ -351,7 +353,8 @@ static bool follow_locked(struct table *table,
     size_t named = find_replica(table, route, leader);
     size_t refused = find_replica(table, route, target->node);
 
-    if (route->belief != target->belief && route->leader != refused) {
+    if (route->leader_generation != target->leader_generation &&
+        route->leader != refused) {
         return route->reason != REASON_GUESS; /* somebody was quicker */
     }
     if (named < route->n_replicas && named != refused &&
@@ -366,9 +369,9 @@ static bool follow_locked(struct table *table,
     return false;
 }
 
-bool shard_routes_refused(struct shard_routes *routes,
-                          const struct shard_target *target,
-                          uint32_t leader)
+bool shard_routes_not_leader(struct shard_routes *routes,
+                             const struct shard_target *target,
+                             uint32_t leader)
 {
     struct table *table = &routes->table;
     bool at_once;
@@ -392,7 +395,7 @@ void shard_routes_failed(struct shard_routes *routes,
     (void)pthread_mutex_lock(&routes->lock);
     route = &table->routes[target->shard];
     node = find_node(table, target->node);
-    if (node != NULL && node->answered < target->asked) {
+    if (node != NULL && node->attr_stamp < target->request_stamp) {
         node->is_failing = true;
         node->failed_ms = now_ms;
     }
@@ -405,7 +408,7 @@ void shard_routes_failed(struct shard_routes *routes,
 
 bool shard_routes_is_stuck(struct shard_routes *routes,
                            const struct shard_target *target,
-                           int64_t patience_ms)
+                           int64_t attempt_timeout_ms)
 {
     struct table *table = &routes->table;
     const struct route *route;
@@ -418,8 +421,8 @@ bool shard_routes_is_stuck(struct shard_routes *routes,
     is_stuck = node == NULL ||
                (route->reason == REASON_ANSWER &&
                 replica(table, route, route->leader)->id != target->node) ||
-               (node->answered < target->asked &&
-                clock_mono_ms() - target->asked_ms >= patience_ms);
+               (node->attr_stamp < target->request_stamp &&
+                clock_mono_ms() - target->picked_ms >= attempt_timeout_ms);
     (void)pthread_mutex_unlock(&routes->lock);
     return is_stuck;
 }

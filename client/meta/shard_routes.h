@@ -39,9 +39,10 @@ struct shard_target {
     uint32_t node;
     size_t n_replicas;     /* of the shard */
     struct rpc_peer *peer; /* borrowed from the rpc client */
-    uint64_t belief;       /* generation of the cached leader when picked */
-    uint64_t asked;        /* pick time, on the routes' logical clock */
-    int64_t asked_ms;      /* pick time; clock_mono_ms() */
+    uint64_t
+        leader_generation;  /* generation of the cached leader when picked */
+    uint64_t request_stamp; /* pick time, on the routes' logical clock */
+    int64_t picked_ms;      /* pick time; clock_mono_ms() */
 };
 
 /* Pick the most likely leader for a request that is about to be sent. */
@@ -50,23 +51,23 @@ void shard_routes_pick(struct shard_routes *routes,
                        struct shard_target *ret_target);
 
 /* Record that the target has replied as the leader. */
-void shard_routes_answered(struct shard_routes *routes,
-                           const struct shard_target *target);
+void shard_routes_replied(struct shard_routes *routes,
+                          const struct shard_target *target);
 
 /* Record that the target is not the leader. `leader` is the node id in its
  * hint, or 0. Returns whether there is a leader to try immediately. If not, an
  * election may be in progress, which takes a while. */
-bool shard_routes_refused(struct shard_routes *routes,
-                          const struct shard_target *target,
-                          uint32_t leader);
+bool shard_routes_not_leader(struct shard_routes *routes,
+                             const struct shard_target *target,
+                             uint32_t leader);
 
 /* Record that the target was unreachable or did not reply. */
 void shard_routes_failed(struct shard_routes *routes,
                          const struct shard_target *target);
 
 /* Whether to stop waiting for the target's reply: another leader has become
- * known, or the node has replied to no call in the `patience_ms` since the
- * request. A node that replies to other calls is only slow. */
+ * known, or the node has replied to no call in the `attempt_timeout_ms` since
+ * the request. A node that replies to other calls is only slow. */
 bool shard_routes_is_stuck(struct shard_routes *routes,
                            const struct shard_target *target,
-                           int64_t patience_ms);
+                           int64_t attempt_timeout_ms);

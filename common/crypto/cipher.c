@@ -56,7 +56,8 @@ int cipher_object_key(const struct cipher_key *realm,
     return derive(realm, PURPOSE_OBJECT, id->session, id->serial, ret_key);
 }
 
-int cipher_check(const struct cipher_key *cluster, uint64_t *ret_check)
+int cipher_key_check_value(const struct cipher_key *cluster,
+                           uint64_t *ret_check)
 {
     struct cipher_key derived = { { 0 } };
     int rc = derive(cluster, PURPOSE_CHECK, 0, 0, &derived);
@@ -103,7 +104,7 @@ int cipher_apply(const struct cipher_key *key,
     return is_done ? 0 : -ENOMEM;
 }
 
-void cipher_forget(struct cipher_key *key)
+void cipher_key_wipe(struct cipher_key *key)
 {
     OPENSSL_cleanse(key, sizeof *key);
 }

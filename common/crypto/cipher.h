@@ -36,8 +36,8 @@ MUST_CHECK int cipher_object_key(const struct cipher_key *realm,
 
 /* Compute a nonzero key check value, which identifies the cluster key and
  * reveals nothing else about it. Errors: -ENOMEM */
-MUST_CHECK int cipher_check(const struct cipher_key *cluster,
-                            uint64_t *ret_check);
+MUST_CHECK int cipher_key_check_value(const struct cipher_key *cluster,
+                                      uint64_t *ret_check);
 
 /* Encrypt or decrypt (the same operation) `length` bytes at `offset` in the key
  * stream of `key`. `to` may equal `from`. `length` is at most INT_MAX - 16.
@@ -49,4 +49,4 @@ MUST_CHECK int cipher_apply(const struct cipher_key *key,
                             uint8_t *to);
 
 /* Wipe a key that is no longer needed. */
-void cipher_forget(struct cipher_key *key);
+void cipher_key_wipe(struct cipher_key *key);

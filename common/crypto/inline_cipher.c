@@ -17,7 +17,7 @@ static struct object_id object_of(uint32_t realm, uint64_t stream)
     return id;
 }
 
-bool inline_place_is_valid(const struct inline_place *place)
+bool inline_position_is_valid(const struct inline_position *place)
 {
     uint64_t key = place->stream >> OBJECT_KEY_SHIFT;
 
@@ -28,7 +28,7 @@ bool inline_place_is_valid(const struct inline_place *place)
 
 static int apply(struct key_ring *ring,
                  uint32_t realm,
-                 const struct inline_place *place,
+                 const struct inline_position *place,
                  const uint8_t *from,
                  size_t length,
                  uint8_t *to)
@@ -39,7 +39,7 @@ static int apply(struct key_ring *ring,
 
     if (rc == 0) {
         rc = cipher_apply(&key, place->position, from, length, to);
-        cipher_forget(&key);
+        cipher_key_wipe(&key);
     }
     return rc;
 }
@@ -49,11 +49,11 @@ int inline_encrypt(struct key_ring *ring,
                    const uint8_t *from,
                    size_t length,
                    uint8_t *to,
-                   struct inline_place *ret_place)
+                   struct inline_position *ret_place)
 {
     struct object_id newest = { 0, 0 };
-    struct inline_place place;
-    int rc = key_ring_choose(ring, &newest);
+    struct inline_position place;
+    int rc = key_ring_assign(ring, &newest);
 
     if (rc != 0) {
         return rc;
@@ -69,7 +69,7 @@ int inline_encrypt(struct key_ring *ring,
 
 int inline_decrypt(struct key_ring *ring,
                    uint32_t realm,
-                   const struct inline_place *place,
+                   const struct inline_position *place,
                    const uint8_t *from,
                    size_t length,
                    uint8_t *to)

@@ -15,7 +15,7 @@
 
 /* The key stream and position at which encrypted bytes begin. A fragment that
  * begins n bytes later is at position + n. */
-struct inline_place {
+struct inline_position {
     uint64_t stream;   /* number of the cluster's key, then 60 random bits; 0:
                           the bytes are not encrypted */
     uint64_t position; /* random, below INLINE_POSITION_MAX when new */
@@ -24,7 +24,7 @@ struct inline_place {
 #define INLINE_POSITION_MAX (UINT64_C(1) << 62)
 
 /* Validate a stream and position from an untrusted source. */
-bool inline_place_is_valid(const struct inline_place *place);
+bool inline_position_is_valid(const struct inline_position *place);
 
 /* Encrypt data of a file in `realm` with the newest key, at a fresh stream and
  * position. Errors: -ENOKEY; -EIO no random numbers are available; -ENOMEM */
@@ -33,13 +33,13 @@ MUST_CHECK int inline_encrypt(struct key_ring *ring,
                               const uint8_t *from,
                               size_t length,
                               uint8_t *to,
-                              struct inline_place *ret_place);
+                              struct inline_position *ret_place);
 
 /* Decrypt, or copy what is not encrypted. `to` may be `from`. Errors: -ENOKEY;
  * -ENOMEM */
 MUST_CHECK int inline_decrypt(struct key_ring *ring,
                               uint32_t realm,
-                              const struct inline_place *place,
+                              const struct inline_position *place,
                               const uint8_t *from,
                               size_t length,
                               uint8_t *to);

@@ -40,7 +40,7 @@ void key_ring_free(struct key_ring *ring)
         struct entry *entry = ring->entries;
 
         ring->entries = entry->next;
-        cipher_forget(&entry->key);
+        cipher_key_wipe(&entry->key);
         free(entry);
     }
     (void)pthread_mutex_destroy(&ring->lock);
@@ -65,7 +65,7 @@ static uint32_t get_newest(struct key_ring *ring)
     return newest;
 }
 
-int key_ring_choose(struct key_ring *ring, struct object_id *id)
+int key_ring_assign(struct key_ring *ring, struct object_id *id)
 {
     uint32_t newest = ring != NULL ? get_newest(ring) : 0;
 
@@ -142,7 +142,7 @@ int key_ring_get(struct key_ring *ring,
 
     if (rc == 0) {
         rc = cipher_object_key(&realm, id, ret_key);
-        cipher_forget(&realm);
+        cipher_key_wipe(&realm);
     }
     return rc;
 }

@@ -40,7 +40,7 @@ void key_ring_set_newest(struct key_ring *ring, uint32_t number);
 /* Mark a new, still empty object as encrypted by putting the number of the
  * newest key into its id. `ring` may be NULL. Errors: -ENOKEY there is no
  * key */
-MUST_CHECK int key_ring_choose(struct key_ring *ring, struct object_id *id);
+MUST_CHECK int key_ring_assign(struct key_ring *ring, struct object_id *id);
 
 /* Get the key of an object whose id contains a key number. `ring` may be NULL.
  * Errors: those of key_source.find */

@@ -144,7 +144,7 @@ static struct placement *next_placement(struct objio *objio,
     struct placement *newest = objio_take_place(objio).placement;
 
     if (newest == tried && config->find_newest != NULL &&
-        !object->may_be_gone) {
+        !object->may_be_deleted) {
         placement_unref(newest);
         config->find_newest(config->context);
         newest = objio_take_place(objio).placement;
@@ -213,6 +213,6 @@ int objio_read(struct objio *objio,
     if (rc == 0) {
         rc = cipher_apply(&key, offset, target, length, target);
     }
-    cipher_forget(&key);
+    cipher_key_wipe(&key);
     return rc;
 }

@@ -226,7 +226,7 @@ static void check_done(struct block_op *op)
 
     if (op->rc == 0) {
         placed->state = PLACED_DURABLE;
-    } else if (objio_is_passing(op->rc)) {
+    } else if (objio_is_transient(op->rc)) {
         check->sync->rc = op->rc;
     } else {
         placed->state = PLACED_LOST;
@@ -370,7 +370,7 @@ static int run(struct sync *sync)
                 io, sync->queue,
                 earlier(clock_mono_ms() + pause_ms, sync->deadline_ms));
         }
-        pause_ms = objio_longer_pause(pause_ms);
+        pause_ms = objio_next_backoff(pause_ms);
         if (clock_mono_ms() < sync->deadline_ms) {
             continue;
         }

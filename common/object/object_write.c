@@ -59,7 +59,7 @@ static int choose_key(struct objio *objio,
                       struct object_id *id,
                       struct cipher_key *ret_key)
 {
-    int rc = policy->is_encrypted ? key_ring_choose(objio->config.keys, id) : 0;
+    int rc = policy->is_encrypted ? key_ring_assign(objio->config.keys, id) : 0;
 
     return rc == 0 && policy->is_encrypted
                ? key_ring_get(objio->config.keys, id, ret_key)
@@ -115,11 +115,11 @@ void object_writer_free(struct object_writer *writer)
     free(writer->placed);
     free(writer->is_put);
     placement_unref(writer->place.placement);
-    cipher_forget(&writer->key);
+    cipher_key_wipe(&writer->key);
     free(writer);
 }
 
-void object_writer_make_room(struct object_writer *writer)
+void object_writer_use_reserve(struct object_writer *writer)
 {
     writer->makes_room = true;
 }
@@ -132,7 +132,7 @@ uint32_t object_writer_missing(const struct object_writer *writer)
 uint64_t object_writer_layout(const struct object_writer *writer)
 {
     return object_writer_missing(writer) == 0 &&
-                   !__atomic_load_n(&writer->has_strays, __ATOMIC_RELAXED)
+                   !__atomic_load_n(&writer->has_misplaced, __ATOMIC_RELAXED)
                ? writer->place.layout
                : 0;
 }
@@ -184,19 +184,20 @@ static void record(struct put *put)
     struct object_writer *writer = put->writer;
     uint32_t missing = bit_mask(writer->n_blocks) & ~put->stored;
     struct placed *placed;
-    bool has_strays;
+    bool has_misplaced;
 
     (void)pthread_mutex_lock(&writer->lock);
-    has_strays = writer->has_strays;
+    has_misplaced = writer->has_misplaced;
     placed = writer->placed + (size_t)put->stripe * writer->n_blocks;
     for (uint32_t i = 0; i < writer->n_blocks; i++) {
         placed[i].state = missing & 1u << i ? PLACED_NOWHERE : PLACED_STORED;
         placed[i].node = put->nodes[i];
         placed[i].instance = put->instances[i];
-        has_strays |= placed[i].state == PLACED_STORED && placed[i].node != i;
+        has_misplaced |=
+            placed[i].state == PLACED_STORED && placed[i].node != i;
     }
     writer->is_put[put->stripe] = true;
-    __atomic_store_n(&writer->has_strays, has_strays, __ATOMIC_RELAXED);
+    __atomic_store_n(&writer->has_misplaced, has_misplaced, __ATOMIC_RELAXED);
     __atomic_store_n(&writer->missing, writer->missing | missing,
                      __ATOMIC_RELAXED);
     (void)pthread_mutex_unlock(&writer->lock);
@@ -361,8 +362,8 @@ static bool has_free_spare(const struct put *put)
 
 static int64_t grace_ms(const struct put *put)
 {
-    return __atomic_load_n(&put->writer->objio->is_patient, __ATOMIC_RELAXED)
-               ? PUT_PATIENT_GRACE_MS
+    return __atomic_load_n(&put->writer->objio->is_throttled, __ATOMIC_RELAXED)
+               ? PUT_THROTTLED_GRACE_MS
                : PUT_GRACE_MS;
 }
 
@@ -418,7 +419,7 @@ static void plan_retry(struct put *put, int64_t now_ms)
         set_lacking(put, count_bits(put->stored | put->running) <
                              put->writer->policy.min_write);
         put->retry_ms = now_ms + put->pause_ms;
-        put->pause_ms = objio_longer_pause(put->pause_ms);
+        put->pause_ms = objio_next_backoff(put->pause_ms);
     }
 }
 
@@ -472,7 +473,7 @@ static int64_t next_round(struct put *put, int64_t now_ms)
     set_lacking(put, true);
     (void)io->wait(io, put->queue,
                    earlier(now_ms + put->pause_ms, put->deadline_ms));
-    put->pause_ms = objio_longer_pause(put->pause_ms);
+    put->pause_ms = objio_next_backoff(put->pause_ms);
     put->full = 0;
     allow_all(put);
     return clock_mono_ms();

@@ -6,9 +6,9 @@
 #include "common/object/stripe.h"
 
 /* How long to wait for the remaining transfers once enough have finished. */
-#define PUT_GRACE_MS         2000
-#define PUT_PATIENT_GRACE_MS 10000 /* see objio_set_patient() */
-#define SYNC_GRACE_MS        5000
+#define PUT_GRACE_MS           2000
+#define PUT_THROTTLED_GRACE_MS 10000 /* see objio_set_throttled() */
+#define SYNC_GRACE_MS          5000
 
 enum placed_state {
     PLACED_NOWHERE = 0, /* no node stored it */
@@ -33,7 +33,7 @@ struct object_writer {
     const uint32_t *nodes;    /* borrowed: ids in placement order */
     uint32_t n_nodes;
     uint32_t n_blocks;     /* k + m */
-    bool makes_room;       /* see object_writer_make_room() */
+    bool makes_room;       /* see object_writer_use_reserve() */
     struct cipher_key key; /* if policy.is_encrypted */
 
     pthread_mutex_t lock;  /* protects the fields below */
@@ -42,7 +42,7 @@ struct object_writer {
     uint32_t n_stripes;    /* capacity of the arrays */
     uint32_t missing;      /* bit i: block i of some stripe is not stored;
                               atomic for readers */
-    bool has_strays; /* Some block is on a spare node; atomic for readers. */
+    bool has_misplaced; /* Some block is on a spare node; atomic for readers. */
 };
 
 /* Map the `rc` of a put or sync to an error that callers may see. */

@@ -52,9 +52,9 @@ void objio_set_placement(struct objio *objio,
     placement_unref(old);
 }
 
-void objio_set_patient(struct objio *objio, bool is_patient)
+void objio_set_throttled(struct objio *objio, bool is_throttled)
 {
-    __atomic_store_n(&objio->is_patient, is_patient, __ATOMIC_RELAXED);
+    __atomic_store_n(&objio->is_throttled, is_throttled, __ATOMIC_RELAXED);
 }
 
 struct objio_place objio_take_place(struct objio *objio)
@@ -104,7 +104,7 @@ int objio_codec(struct objio *objio,
     return rc;
 }
 
-bool objio_is_passing(int rc)
+bool objio_is_transient(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -ECANCELED ||
            rc == -ESTALE || rc == -ENOMEM;
@@ -115,7 +115,7 @@ bool objio_must_retry(const struct objio *objio, int rc)
     return objio->config.is_hard && (rc == -ETIMEDOUT || rc == -EHOSTUNREACH);
 }
 
-int64_t objio_longer_pause(int64_t pause_ms)
+int64_t objio_next_backoff(int64_t pause_ms)
 {
     return earlier(2 * pause_ms, RETRY_MS_MAX);
 }

@@ -39,7 +39,7 @@ struct object_info {
     /* The object may have been deleted. A read fails with -EIO once more than m
      * blocks are missing from their assigned nodes, even if other nodes that
      * might have them are unreachable. */
-    bool may_be_gone;
+    bool may_be_deleted;
     bool as_stored; /* read the stored bytes without decrypting them */
 };
 
@@ -79,7 +79,7 @@ void objio_set_placement(struct objio *objio,
 /* Set whether nodes may delay puts by some seconds, as they do for rate-limited
  * clients. If so, a node that lags behind the others gets more time before it
  * is skipped. Initially false. Thread-safe. */
-void objio_set_patient(struct objio *objio, bool is_patient);
+void objio_set_throttled(struct objio *objio, bool is_throttled);
 
 /* Whether a call that failed with `rc` must be retried: `is_hard` is set and
  * nodes were unreachable. Puts retry internally. Reads and syncs leave the
@@ -107,7 +107,7 @@ void object_writer_free(struct object_writer *writer);
 /* Mark the object as one that allows more space to be freed than it occupies,
  * so that nodes accept it even when they are full for other writes. Call this
  * before the first put. */
-void object_writer_make_room(struct object_writer *writer);
+void object_writer_use_reserve(struct object_writer *writer);
 
 /* Encode and store one stripe.
  *

@@ -25,7 +25,7 @@ struct objio {
     struct ec *codecs[EC_K_MAX + 1][EC_M_MAX + 1];
     struct objio_stats stats; /* each atomic */
     uint32_t n_waiting;       /* atomic: see objio_lacks_nodes() */
-    bool is_patient;          /* atomic: see objio_set_patient() */
+    bool is_throttled;        /* atomic: see objio_set_throttled() */
     /* Moving averages of how long healthy stripe reads take, atomic: of at most
      * SMALL_READ_MAX bytes, and of more. */
     uint64_t latency_us[2];
@@ -46,10 +46,10 @@ struct objio_place objio_take_place(struct objio *objio);
     ((void)__atomic_fetch_add(&(objio)->stats.counter, 1, __ATOMIC_RELAXED))
 
 /* Whether `rc` is transient, so that a retry on the same node may succeed. */
-bool objio_is_passing(int rc);
+bool objio_is_transient(int rc);
 
 /* Double a backoff, up to RETRY_MS_MAX. */
-int64_t objio_longer_pause(int64_t pause_ms);
+int64_t objio_next_backoff(int64_t pause_ms);
 
 static inline uint32_t count_bits(uint32_t mask)
 {

@@ -129,26 +129,26 @@ static void copy_columns(const uint32_t *from,
 
 /* Errors: -ENOSPC, -ENOMEM */
 static int plan_homes(const struct placement *old,
-                      uint32_t n_homes,
+                      uint32_t n_assigned,
                       const struct placement_node *nodes,
                       size_t n_nodes,
                       struct placement *placement)
 {
     struct placement_node *usable = NULL;
-    uint32_t *homes = calloc(PLACEMENT_PARTITIONS, n_homes * sizeof *homes);
+    uint32_t *homes = calloc(PLACEMENT_PARTITIONS, n_assigned * sizeof *homes);
     size_t n_usable = 0;
     int rc = homes != NULL ? choose_usable(nodes, n_nodes, &usable, &n_usable)
                            : -ENOMEM;
 
-    if (rc == 0 && n_usable < n_homes) {
+    if (rc == 0 && n_usable < n_assigned) {
         rc = -ENOSPC;
     }
     if (rc == 0) {
-        copy_columns(old->table, old->width, n_homes, homes, n_homes);
-        rc = placement_plan(usable, n_usable, n_homes, homes);
+        copy_columns(old->table, old->width, n_assigned, homes, n_assigned);
+        rc = placement_plan(usable, n_usable, n_assigned, homes);
     }
     if (rc == 0) {
-        copy_columns(homes, n_homes, n_homes, placement->table,
+        copy_columns(homes, n_assigned, n_assigned, placement->table,
                      placement->width);
     }
     free(usable);
@@ -157,7 +157,7 @@ static int plan_homes(const struct placement *old,
 }
 
 int placement_edit(const struct placement *old,
-                   uint32_t n_homes,
+                   uint32_t n_assigned,
                    const struct placement_node *nodes,
                    size_t n_nodes,
                    struct placement **ret_placement)
@@ -166,21 +166,21 @@ int placement_edit(const struct placement *old,
     struct placement *placement = NULL;
     int rc = check_nodes(nodes, n_nodes, 0);
 
-    if (rc != 0 || n_homes == 0 || n_homes > PLACEMENT_WIDTH_MAX) {
+    if (rc != 0 || n_assigned == 0 || n_assigned > PLACEMENT_WIDTH_MAX) {
         return -EINVAL;
     }
-    if (n_homes > n_nodes) {
+    if (n_assigned > n_nodes) {
         return -ENOSPC;
     }
     rc = placement_alloc(min_width(PLACEMENT_WIDTH_MAX, n_nodes), &placement);
     if (rc == 0) {
-        rc = plan_homes(old, n_homes, nodes, n_nodes, placement);
+        rc = plan_homes(old, n_assigned, nodes, n_nodes, placement);
     }
     if (rc != 0) {
         placement_unref(placement);
         return rc;
     }
-    placement_add_spares(&lists, nodes, n_nodes, n_homes, placement->width,
+    placement_add_spares(&lists, nodes, n_nodes, n_assigned, placement->width,
                          placement->table);
     *ret_placement = placement;
     return 0;

@@ -39,20 +39,21 @@ MUST_CHECK int placement_new(const struct placement_node *nodes,
                              uint32_t width,
                              struct placement **ret_placement);
 
-/* Compute the placement after a change of nodes or weights. The first `n_homes`
- * entries of each list are its assigned nodes, and they change as little as
- * possible. Adding the N-th node moves 1/N of the blocks, all to the new node.
- * Removing a node, or setting its weight to 0, moves only that node's blocks.
+/* Compute the placement after a change of nodes or weights. The first
+ * `n_assigned` entries of each list are its assigned nodes, and they change as
+ * little as possible. Adding the N-th node moves 1/N of the blocks, all to the
+ * new node. Removing a node, or setting its weight to 0, moves only that node's
+ * blocks.
  *
  * A node that is displaced from the assigned nodes of a list stays near the end
  * of that list. It remains there while it is in `nodes` and the nodes displaced
  * after it fill no more than half of the list's spare positions. Lists contain
  * all nodes, up to PLACEMENT_WIDTH_MAX.
  *
- * Errors: those of placement_new(); -ENOSPC fewer than `n_homes` nodes have a
- * nonzero weight */
+ * Errors: those of placement_new(); -ENOSPC fewer than `n_assigned` nodes have
+ * a nonzero weight */
 MUST_CHECK int placement_edit(const struct placement *old,
-                              uint32_t n_homes,
+                              uint32_t n_assigned,
                               const struct placement_node *nodes,
                               size_t n_nodes,
                               struct placement **ret_placement);

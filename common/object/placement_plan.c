@@ -194,8 +194,8 @@ static void share_zones(const struct plan *plan,
         for (uint32_t i = 0; i < n; i++) {
             shares->weights[i] = plan->nodes[first + i].weight;
         }
-        placement_share_out(shares->weights, n, round, shares->before);
-        placement_share_out(shares->weights, n, round + 1, shares->after);
+        placement_share_divide(shares->weights, n, round, shares->before);
+        placement_share_divide(shares->weights, n, round + 1, shares->after);
         for (uint32_t i = 0; i < n; i++) {
             shares->in_zone[first + i] =
                 difference(shares->after[i], shares->before[i]);
@@ -234,9 +234,10 @@ static void target_position(struct plan *plan,
 
     share_zones(plan, plan->round[position], shares);
     weigh_zones(plan, plan->round[position], shares);
-    placement_share_out(shares->weights, plan->n_zones, prefix, shares->before);
-    placement_share_out(shares->weights, plan->n_zones, prefix + 1,
-                        shares->after);
+    placement_share_divide(shares->weights, plan->n_zones, prefix,
+                           shares->before);
+    placement_share_divide(shares->weights, plan->n_zones, prefix + 1,
+                           shares->after);
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         uint32_t zone = plan->zone[i];
 

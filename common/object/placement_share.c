@@ -4,10 +4,10 @@
 
 #define WHOLE ((uint64_t)1 << PLACEMENT_SHARE_BITS)
 
-void placement_share_out(const uint64_t *weights,
-                         uint32_t n,
-                         uint32_t n_picks,
-                         uint64_t *ret_shares)
+void placement_share_divide(const uint64_t *weights,
+                            uint32_t n,
+                            uint32_t n_picks,
+                            uint64_t *ret_shares)
 {
     uint64_t weight_left = 0;
     uint32_t picks_left = n_picks;

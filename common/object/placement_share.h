@@ -9,7 +9,7 @@
 
 /* Divide `n_picks` among `n` candidates in proportion to their `weights`, but
  * give at most one pick to each. `ret_shares` has room for `n` shares. */
-void placement_share_out(const uint64_t *weights,
-                         uint32_t n,
-                         uint32_t n_picks,
-                         uint64_t *ret_shares);
+void placement_share_divide(const uint64_t *weights,
+                            uint32_t n,
+                            uint32_t n_picks,
+                            uint64_t *ret_shares);

@@ -18,14 +18,14 @@ enum standing {
 struct spares {
     const uint8_t *standing; /* borrowed: by id, enum standing */
     const uint32_t *homes;   /* borrowed */
-    uint32_t n_homes;
+    uint32_t n_assigned;
     uint32_t n;
     uint32_t ids[2 * PLACEMENT_WIDTH_MAX];
 };
 
 static bool is_listed(const struct spares *spares, uint32_t id)
 {
-    for (uint32_t i = 0; i < spares->n_homes; i++) {
+    for (uint32_t i = 0; i < spares->n_assigned; i++) {
         if (spares->homes[i] == id) {
             return true;
         }
@@ -92,7 +92,7 @@ static void admit(struct spares *spares,
             is_listed(spares, nodes[i].id)) {
             continue;
         }
-        place = lot(row, nodes[i].id, (uint32_t)n_nodes - spares->n_homes);
+        place = lot(row, nodes[i].id, (uint32_t)n_nodes - spares->n_assigned);
         if (place <= n_plain && spares->n < 2 * PLACEMENT_WIDTH_MAX) {
             insert(spares, place, nodes[i].id);
             n_plain++;
@@ -136,13 +136,13 @@ static void judge_nodes(const struct placement_lists *old,
 void placement_add_spares(const struct placement_lists *old,
                           const struct placement_node *nodes,
                           size_t n_nodes,
-                          uint32_t n_homes,
+                          uint32_t n_assigned,
                           uint32_t width,
                           uint32_t *table)
 {
     uint8_t standing[UINT16_MAX + 1] = { STRANGER };
-    uint32_t n_old_homes = n_homes < old->width ? n_homes : old->width;
-    uint32_t n_wanted = width - n_homes;
+    uint32_t n_old_homes = n_assigned < old->width ? n_assigned : old->width;
+    uint32_t n_wanted = width - n_assigned;
 
     judge_nodes(old, nodes, n_nodes, standing);
     for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
@@ -150,7 +150,7 @@ void placement_add_spares(const struct placement_lists *old,
         uint32_t *homes = table + (size_t)row * width;
         struct spares spares = { .standing = standing,
                                  .homes = homes,
-                                 .n_homes = n_homes };
+                                 .n_assigned = n_assigned };
         uint32_t n_plain;
 
         take_over(&spares, list + n_old_homes, old->width - n_old_homes, false);
@@ -163,6 +163,6 @@ void placement_add_spares(const struct placement_lists *old,
         while (spares.n > n_wanted) {
             drop(&spares, n_wanted / 2);
         }
-        memcpy(homes + n_homes, spares.ids, n_wanted * sizeof *homes);
+        memcpy(homes + n_assigned, spares.ids, n_wanted * sizeof *homes);
     }
 }

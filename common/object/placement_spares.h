@@ -14,7 +14,7 @@ struct placement_lists {
     uint32_t width;        /* ids per list */
 };
 
-/* Complete `table`, whose lists of `width` ids begin with `n_homes` assigned
+/* Complete `table`, whose lists of `width` ids begin with `n_assigned` assigned
  * nodes, with spares chosen from the other nodes. First come the nodes that
  * were next in the old list and may hold new blocks. Then come those that are
  * no longer assigned or may hold no new blocks (weight 0), the most recent
@@ -28,6 +28,6 @@ struct placement_lists {
 void placement_add_spares(const struct placement_lists *old,
                           const struct placement_node *nodes,
                           size_t n_nodes,
-                          uint32_t n_homes,
+                          uint32_t n_assigned,
                           uint32_t width,
                           uint32_t *table);

@@ -58,11 +58,11 @@ int policy_parse(const char *text,
     return 0;
 }
 
-int policy_parse_choice(const char *text,
-                        uint32_t *ret_k,
-                        uint32_t *ret_m,
-                        bool *ret_is_encrypted,
-                        struct errmsg *msg)
+int policy_parse_full(const char *text,
+                      uint32_t *ret_k,
+                      uint32_t *ret_m,
+                      bool *ret_is_encrypted,
+                      struct errmsg *msg)
 {
     char coding[POLICY_TEXT_SIZE];
     size_t length = strcspn(text, ",");
@@ -101,7 +101,7 @@ void policy_print(uint32_t k, uint32_t m, char *ret_text)
     print(k, m, "", ret_text);
 }
 
-void policy_print_choice(uint32_t policy, char *ret_text)
+void policy_print_full(uint32_t policy, char *ret_text)
 {
     print(policy_k(policy), policy_m(policy),
           policy_is_encrypted(policy) ? SUFFIX : "", ret_text);
@@ -139,19 +139,19 @@ uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m)
     return object_id_key(id) != 0 ? policy_encrypt(policy) : policy;
 }
 
-struct objio_policy policy_objects(uint32_t policy,
-                                   const struct objio_policy *usual)
+struct objio_policy policy_to_objio(uint32_t policy,
+                                    const struct objio_policy *defaults)
 {
     uint32_t k = policy_k(policy);
     uint32_t m = policy_m(policy);
 
     if (policy == 0) {
-        return *usual;
+        return *defaults;
     }
     return (struct objio_policy){
         .k = k,
         .m = m,
-        .unit = usual->unit,
+        .unit = defaults->unit,
         .min_write = m > 0 ? k + 1 : k,
         .is_encrypted = policy_is_encrypted(policy),
     };

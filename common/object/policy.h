@@ -25,11 +25,11 @@ MUST_CHECK int policy_parse(const char *text,
 /* Parse the policy requested for a file: a coding or "default", optionally
  * followed by ",encrypted". For "default", `*ret_k` is 0. Errors: those of
  * policy_parse() */
-MUST_CHECK int policy_parse_choice(const char *text,
-                                   uint32_t *ret_k,
-                                   uint32_t *ret_m,
-                                   bool *ret_is_encrypted,
-                                   struct errmsg *msg);
+MUST_CHECK int policy_parse_full(const char *text,
+                                 uint32_t *ret_k,
+                                 uint32_t *ret_m,
+                                 bool *ret_is_encrypted,
+                                 struct errmsg *msg);
 
 /* Format a coding as policy_parse() reads it. `ret_text` has room for
  * POLICY_TEXT_SIZE bytes. */
@@ -37,7 +37,7 @@ void policy_print(uint32_t k, uint32_t m, char *ret_text);
 
 /* Format a nonzero packed policy, including its suffix. `ret_text` has room for
  * POLICY_TEXT_SIZE bytes. */
-void policy_print_choice(uint32_t policy, char *ret_text);
+void policy_print_full(uint32_t policy, char *ret_text);
 
 /* Pack k and m, which must be in range, into a nonzero policy; unpack them. */
 uint32_t policy_pack(uint32_t k, uint32_t m);
@@ -55,8 +55,8 @@ uint32_t policy_of_object(const struct object_id *id, uint32_t k, uint32_t m);
 /* Return the object parameters for `policy`. `usual` holds those of the
  * cluster's default policy: they apply to policy 0, and all policies use their
  * unit. */
-struct objio_policy policy_objects(uint32_t policy,
-                                   const struct objio_policy *usual);
+struct objio_policy policy_to_objio(uint32_t policy,
+                                    const struct objio_policy *defaults);
 
 /* Whether a number from an untrusted source is 0 or a valid packed policy. */
 bool policy_is_valid(uint32_t policy);

@@ -73,7 +73,7 @@ static uint32_t n_places(const struct stripe_read *read, uint32_t index)
     if (index >= read->context->n_nodes) {
         return 0;
     }
-    return read->denied & 1u << index ? read->context->n_nodes
+    return read->absent & 1u << index ? read->context->n_nodes
                                       : n_usual_places(read);
 }
 
@@ -165,11 +165,11 @@ static void next_place(struct stripe_read *read, const struct block_op *op)
     uint32_t bit = 1u << index;
 
     if (op->rc == -ENOENT && read->places[index] == 0) {
-        read->denied |= bit;
+        read->absent |= bit;
     }
-    if (objio_is_passing(op->rc)) {
-        read->unsure |= read->places[index] < n_usual_places(read) ? bit : 0;
-        read->away_rc = op->rc;
+    if (objio_is_transient(op->rc)) {
+        read->transient |= read->places[index] < n_usual_places(read) ? bit : 0;
+        read->transient_rc = op->rc;
     } else if (op->rc != -ENOENT) {
         OBJIO_COUNT(read->context->objio, blocks_damaged);
         log_debug("unreadable block object=%016llx:%llx stripe=%u index=%u "
@@ -180,7 +180,7 @@ static void next_place(struct stripe_read *read, const struct block_op *op)
     }
     skip_place(read, index);
     if (read->places[index] >= n_places(read, index)) {
-        *(read->unsure & bit ? &read->away : &read->lost) |= bit;
+        *(read->transient & bit ? &read->unavailable : &read->lost) |= bit;
     }
 }
 
@@ -248,7 +248,7 @@ static void fetch(struct stripe_read *read,
  * are up before those that are not, wanted blocks before others. */
 static int next_candidate(const struct stripe_read *read)
 {
-    uint32_t out = read->have | read->running | read->away | read->lost;
+    uint32_t out = read->have | read->running | read->unavailable | read->lost;
     uint32_t missing = read->wanted & ~read->delivered;
     int best = -1;
     int best_cost = 8;
@@ -304,7 +304,7 @@ static void fetch_for_rebuild(struct stripe_read *read, int64_t now_ms)
 static bool is_hopeless(const struct stripe_read *read)
 {
     const struct object_info *object = read->context->object;
-    uint32_t lost = read->lost | (object->may_be_gone ? read->denied : 0);
+    uint32_t lost = read->lost | (object->may_be_deleted ? read->absent : 0);
 
     return n_blocks(read) - count_bits(lost) < object->k;
 }
@@ -317,28 +317,28 @@ static void pause_or_fail(struct stripe_read *read, int64_t now_ms)
         end_fetching(read, -EIO);
     } else if (read->retry_ms == NEVER_MS) {
         read->retry_ms = now_ms + read->pause_ms;
-        read->pause_ms = objio_longer_pause(read->pause_ms);
+        read->pause_ms = objio_next_backoff(read->pause_ms);
     }
 }
 
 static void retry_away(struct stripe_read *read)
 {
     for (uint32_t i = 0; i < n_blocks(read); i++) {
-        if (read->away & 1u << i) {
+        if (read->unavailable & 1u << i) {
             read->places[i] = 0;
         }
     }
-    read->unsure &= ~read->away;
-    read->away = 0;
+    read->transient &= ~read->unavailable;
+    read->unavailable = 0;
     read->retry_ms = NEVER_MS;
 }
 
 static int away_error(const struct stripe_read *read)
 {
-    switch (read->away_rc) {
+    switch (read->transient_rc) {
     case -EHOSTUNREACH:
     case -ENOMEM:
-        return read->away_rc;
+        return read->transient_rc;
     case -ESTALE:
         return -EHOSTUNREACH;
     default:
@@ -518,8 +518,9 @@ void stripe_read_begin(struct stripe_read *read,
     read->phase = STRIPE_READ_FETCHING;
     read->rc = 0;
     read->delivered = read->have = read->running = read->whole = 0;
-    read->slow = read->away = read->lost = read->unsure = read->denied = 0;
-    read->away_rc = 0;
+    read->slow = read->unavailable = read->lost = read->transient =
+        read->absent = 0;
+    read->transient_rc = 0;
     read->begin_ms = now_ms;
     read->retry_ms = NEVER_MS;
     read->pause_ms = RETRY_MS_MIN;

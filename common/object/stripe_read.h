@@ -48,17 +48,17 @@ struct stripe_read {
     uint32_t block_size;     /* of this stripe */
     struct block_range hull; /* of the widened wanted ranges, in a block */
 
-    uint32_t wanted;    /* data blocks that hold wanted bytes */
-    uint32_t delivered; /* wanted bytes are in target */
-    uint32_t have;      /* the hull is at sources[i] */
-    uint32_t running;   /* a transfer is in flight */
-    uint32_t whole;     /* the last transfer started requests the hull */
-    uint32_t slow;      /* the transfer has been running for too long */
-    uint32_t away;      /* every node failed, some transiently */
-    uint32_t lost;      /* every node failed permanently */
-    uint32_t unsure;    /* some node failed transiently */
-    uint32_t denied;    /* the assigned node does not have the block */
-    int away_rc;        /* the last transient error; 0: none yet */
+    uint32_t wanted;      /* data blocks that hold wanted bytes */
+    uint32_t delivered;   /* wanted bytes are in target */
+    uint32_t have;        /* the hull is at sources[i] */
+    uint32_t running;     /* a transfer is in flight */
+    uint32_t whole;       /* the last transfer started requests the hull */
+    uint32_t slow;        /* the transfer has been running for too long */
+    uint32_t unavailable; /* every node failed, some transiently */
+    uint32_t lost;        /* every node failed permanently */
+    uint32_t transient;   /* some node failed transiently */
+    uint32_t absent;      /* the assigned node does not have the block */
+    int transient_rc;     /* the last transient error; 0: none yet */
 
     int64_t begin_ms;
     int64_t slow_ms;  /* when running transfers become slow */

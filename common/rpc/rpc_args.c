@@ -131,7 +131,7 @@ static void log_handshake(const char *message)
     }
     reason = strstr(message, error);
     if (reason != NULL &&
-        log_limit_pass(&limit, HANDSHAKES_PERIOD_MS, &n_more) != 0) {
+        log_limit_allow(&limit, HANDSHAKES_PERIOD_MS, &n_more) != 0) {
         log_warn("audit refused=connection reason=\"%s\" more=%llu",
                  reason + strlen(error), (unsigned long long)n_more);
     }

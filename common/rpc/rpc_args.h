@@ -10,7 +10,7 @@
 
 /* The metadata key with which a server signals that it has accepted a
  * stream. */
-#define RPC_STREAM_WELCOME "gabion-welcome"
+#define RPC_STREAM_ACCEPTED_KEY "gabion-welcome"
 
 /* Initialise gRPC, or add a reference to it. Its log goes to log_debug(). */
 void rpc_grpc_ref(void);

@@ -393,7 +393,7 @@ static void finish(struct rpc_call_impl *impl)
     lock_shared(queue);
     unlink_impl(queue, impl);
     unlock_shared(queue);
-    rpc_peer_note(impl->peer, impl->status);
+    rpc_peer_record_status(impl->peer, impl->status);
     call->rc = status_error(impl);
     if (call->rc == 0) {
         decode_reply(impl);

@@ -147,7 +147,8 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     return 0;
 }
 
-int rpc_client_identify(struct rpc_client *client, struct identity *identity)
+int rpc_client_set_identity(struct rpc_client *client,
+                            struct identity *identity)
 {
     struct identity *old;
     int rc = 0;
@@ -158,7 +159,7 @@ int rpc_client_identify(struct rpc_client *client, struct identity *identity)
     for (struct rpc_peer *peer = client->peers;
          peer != NULL && rc == 0 && !identity_is_same(old, identity);
          peer = peer->next) {
-        rc = rpc_peer_identify(peer, identity);
+        rc = rpc_peer_set_identity(peer, identity);
     }
     (void)pthread_mutex_unlock(&client->lock);
     identity_unref(old);

@@ -39,7 +39,8 @@ MUST_CHECK int rpc_client_new(bool polls, struct rpc_client **ret_client);
  * streams that begin afterwards. Thread-safe.
  *
  * Errors: -ENOMEM  Some peers still see the old identity. */
-int rpc_client_identify(struct rpc_client *client, struct identity *identity);
+int rpc_client_set_identity(struct rpc_client *client,
+                            struct identity *identity);
 
 /* All calls must have finished and all queues be freed. NULL is allowed. */
 void rpc_client_free(struct rpc_client *client);

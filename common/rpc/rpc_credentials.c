@@ -9,8 +9,8 @@
 #include "common/rpc_address.h"
 #include "common/tls/identity.h"
 
-struct rpc_badge {
-    bool is_for_anybody;
+struct rpc_server_identity {
+    bool allows_anonymous;
     pthread_mutex_t lock;      /* guards what follows */
     struct identity *identity; /* counted; NULL: always plain text */
     bool is_changed;           /* gRPC does not have it yet */
@@ -41,62 +41,66 @@ int rpc_credentials_channel(const struct identity *identity,
 
 /* ----------------------------------------------------------------- servers */
 
-int rpc_badge_new(struct identity *identity,
-                  bool is_for_anybody,
-                  struct rpc_badge **ret_badge)
+int rpc_server_identity_new(struct identity *identity,
+                            bool allows_anonymous,
+                            struct rpc_server_identity **ret_server_identity)
 {
-    struct rpc_badge *badge = calloc(1, sizeof *badge);
+    struct rpc_server_identity *server_identity =
+        calloc(1, sizeof *server_identity);
 
-    if (badge == NULL) {
+    if (server_identity == NULL) {
         return -ENOMEM;
     }
-    (void)pthread_mutex_init(&badge->lock, NULL);
-    badge->is_for_anybody = is_for_anybody;
-    badge->identity = identity_ref(identity);
-    badge->is_changed = true;
-    *ret_badge = badge;
+    (void)pthread_mutex_init(&server_identity->lock, NULL);
+    server_identity->allows_anonymous = allows_anonymous;
+    server_identity->identity = identity_ref(identity);
+    server_identity->is_changed = true;
+    *ret_server_identity = server_identity;
     return 0;
 }
 
-void rpc_badge_free(struct rpc_badge *badge)
+void rpc_server_identity_free(struct rpc_server_identity *server_identity)
 {
-    if (badge != NULL) {
-        identity_unref(badge->identity);
-        (void)pthread_mutex_destroy(&badge->lock);
-        free(badge);
+    if (server_identity != NULL) {
+        identity_unref(server_identity->identity);
+        (void)pthread_mutex_destroy(&server_identity->lock);
+        free(server_identity);
     }
 }
 
-bool rpc_badge_is_secure(const struct rpc_badge *badge)
+bool rpc_server_identity_is_secure(
+    const struct rpc_server_identity *server_identity)
 {
-    return badge->identity != NULL;
+    return server_identity->identity != NULL;
 }
 
-void rpc_badge_change(struct rpc_badge *badge, struct identity *identity)
+void rpc_server_identity_change(struct rpc_server_identity *server_identity,
+                                struct identity *identity)
 {
     struct identity *old;
 
-    (void)pthread_mutex_lock(&badge->lock);
-    old = badge->identity;
-    badge->identity = identity_ref(identity);
-    badge->is_changed = true;
-    (void)pthread_mutex_unlock(&badge->lock);
+    (void)pthread_mutex_lock(&server_identity->lock);
+    old = server_identity->identity;
+    server_identity->identity = identity_ref(identity);
+    server_identity->is_changed = true;
+    (void)pthread_mutex_unlock(&server_identity->lock);
     identity_unref(old);
 }
 
 /* A server for anonymous callers also sends the authority's certificate,
  * because they know only its fingerprint. Returns NULL when out of memory. */
 static grpc_ssl_server_certificate_config *make_config(
-    const struct rpc_badge *badge)
+    const struct rpc_server_identity *server_identity)
 {
-    const struct identity *identity = badge->identity;
+    const struct identity *identity = server_identity->identity;
     grpc_ssl_pem_key_cert_pair pair = { identity_key(identity), NULL };
     grpc_ssl_server_certificate_config *config;
     char *chain;
 
     if (asprintf(&chain, "%s%s", identity_certificate(identity),
-                 badge->is_for_anybody ? identity_authorities(identity) : "") <
-        0) {
+                 server_identity->allows_anonymous
+                     ? identity_authorities(identity)
+                     : "") < 0) {
         return NULL;
     }
     pair.cert_chain = chain;
@@ -111,27 +115,27 @@ static grpc_ssl_certificate_config_reload_status fetch_config(
     void *context,
     grpc_ssl_server_certificate_config **ret_config)
 {
-    struct rpc_badge *badge = context;
+    struct rpc_server_identity *server_identity = context;
     grpc_ssl_certificate_config_reload_status status =
         GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
 
-    (void)pthread_mutex_lock(&badge->lock);
-    if (badge->is_changed) {
-        *ret_config = make_config(badge);
-        badge->is_changed = *ret_config == NULL;
+    (void)pthread_mutex_lock(&server_identity->lock);
+    if (server_identity->is_changed) {
+        *ret_config = make_config(server_identity);
+        server_identity->is_changed = *ret_config == NULL;
         status = *ret_config != NULL ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW
                                      : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_FAIL;
     }
-    (void)pthread_mutex_unlock(&badge->lock);
+    (void)pthread_mutex_unlock(&server_identity->lock);
     return status;
 }
 
-int rpc_credentials_server(struct rpc_badge *badge,
+int rpc_credentials_server(struct rpc_server_identity *server_identity,
                            const char *listen,
                            grpc_server_credentials **ret_credentials,
                            struct errmsg *msg)
 {
-    if (badge->identity == NULL) {
+    if (server_identity->identity == NULL) {
         if (!rpc_address_is_loopback(listen)) {
             errmsg_set(msg,
                        "cannot listen on %s without an identity: all data "
@@ -145,9 +149,9 @@ int rpc_credentials_server(struct rpc_badge *badge,
     }
     *ret_credentials = grpc_ssl_server_credentials_create_with_options(
         grpc_ssl_server_credentials_create_options_using_config_fetcher(
-            badge->is_for_anybody
+            server_identity->allows_anonymous
                 ? GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE
                 : GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY,
-            fetch_config, badge));
+            fetch_config, server_identity));
     return 0;
 }

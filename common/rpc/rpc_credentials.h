@@ -24,28 +24,32 @@ MUST_CHECK int rpc_credentials_channel(
     grpc_channel_credentials **ret_credentials);
 
 /* Holds a server's identity, which can be replaced while the server runs. */
-struct rpc_badge;
+struct rpc_server_identity;
 
-/* With `is_for_anybody`, callers need no certificate. Takes a reference to
+/* With `allows_anonymous`, callers need no certificate. Takes a reference to
  * `identity`; NULL selects plain text. Errors: -ENOMEM */
-MUST_CHECK int rpc_badge_new(struct identity *identity,
-                             bool is_for_anybody,
-                             struct rpc_badge **ret_badge);
+MUST_CHECK int rpc_server_identity_new(
+    struct identity *identity,
+    bool allows_anonymous,
+    struct rpc_server_identity **ret_server_identity);
 
 /* Free it after its server has been freed. NULL is allowed. */
-void rpc_badge_free(struct rpc_badge *badge);
+void rpc_server_identity_free(struct rpc_server_identity *server_identity);
 
 /* Whether the server uses TLS. */
-bool rpc_badge_is_secure(const struct rpc_badge *badge);
+bool rpc_server_identity_is_secure(
+    const struct rpc_server_identity *server_identity);
 
 /* Present `identity` on new connections. Thread-safe. */
-void rpc_badge_change(struct rpc_badge *badge, struct identity *identity);
+void rpc_server_identity_change(struct rpc_server_identity *server_identity,
+                                struct identity *identity);
 
 /* Create credentials for serving at `listen`. The caller releases
  * `*ret_credentials`, which must not outlive the first argument.
  *
  * Errors, described in `msg`: -EPERM plain text on a non-loopback address */
-MUST_CHECK int rpc_credentials_server(struct rpc_badge *badge,
-                                      const char *listen,
-                                      grpc_server_credentials **ret_credentials,
-                                      struct errmsg *msg);
+MUST_CHECK int rpc_credentials_server(
+    struct rpc_server_identity *server_identity,
+    const char *listen,
+    grpc_server_credentials **ret_credentials,
+    struct errmsg *msg);

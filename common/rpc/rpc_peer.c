@@ -60,10 +60,10 @@ struct rpc_channels *rpc_peer_take_channels(struct rpc_peer *peer)
     struct rpc_channels *channels;
 
     (void)pthread_mutex_lock(&peer->lock);
-    if (peer->coming != NULL && are_connected(peer->coming)) {
+    if (peer->next_channels != NULL && are_connected(peer->next_channels)) {
         old = peer->channels;
-        peer->channels = peer->coming;
-        peer->coming = NULL;
+        peer->channels = peer->next_channels;
+        peer->next_channels = NULL;
     }
     channels = peer->channels;
     (void)__atomic_add_fetch(&channels->n_refs, 1, __ATOMIC_RELAXED);
@@ -111,14 +111,15 @@ int rpc_peer_new(const struct identity *identity,
 
 void rpc_peer_free(struct rpc_peer *peer)
 {
-    rpc_channels_unref(peer->coming);
+    rpc_channels_unref(peer->next_channels);
     rpc_channels_unref(peer->channels);
     (void)pthread_mutex_destroy(&peer->lock);
     free(peer->address);
     free(peer);
 }
 
-int rpc_peer_identify(struct rpc_peer *peer, const struct identity *identity)
+int rpc_peer_set_identity(struct rpc_peer *peer,
+                          const struct identity *identity)
 {
     struct rpc_channels *channels;
     struct rpc_channels *old;
@@ -128,8 +129,8 @@ int rpc_peer_identify(struct rpc_peer *peer, const struct identity *identity)
         return rc;
     }
     (void)pthread_mutex_lock(&peer->lock);
-    old = peer->coming;
-    peer->coming = channels;
+    old = peer->next_channels;
+    peer->next_channels = channels;
     (void)are_connected(channels);
     (void)pthread_mutex_unlock(&peer->lock);
     rpc_channels_unref(old);
@@ -150,7 +151,7 @@ const char *rpc_peer_address(const struct rpc_peer *peer)
 
 /* A missed deadline does not mean that the peer is down: keepalive detects
  * that. */
-void rpc_peer_note(struct rpc_peer *peer, grpc_status_code status)
+void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status)
 {
     if (status == GRPC_STATUS_UNAVAILABLE) {
         __atomic_store_n(&peer->down_since_ms, clock_mono_ms(),

@@ -25,7 +25,7 @@ struct rpc_peer {
     pthread_mutex_t lock;          /* protects the fields below */
     struct rpc_channels *channels; /* holds a reference */
     /* Replaces `channels` once connected. Holds a reference; may be NULL. */
-    struct rpc_channels *coming;
+    struct rpc_channels *next_channels;
 };
 
 /* Errors: those of rpc_client_peer() */
@@ -38,8 +38,8 @@ void rpc_peer_free(struct rpc_peer *peer);
 /* Use `identity` for new calls as soon as its connections are established, so
  * that no call waits or fails because of the switch. Errors: those of
  * rpc_peer_new() */
-MUST_CHECK int rpc_peer_identify(struct rpc_peer *peer,
-                                 const struct identity *identity);
+MUST_CHECK int rpc_peer_set_identity(struct rpc_peer *peer,
+                                     const struct identity *identity);
 
 /* Return the channels for a new call, with a reference for the caller.
  * Thread-safe. */
@@ -49,4 +49,4 @@ struct rpc_channels *rpc_peer_take_channels(struct rpc_peer *peer);
 void rpc_channels_unref(struct rpc_channels *channels);
 
 /* Update the peer's up/down state from the status of a finished call. */
-void rpc_peer_note(struct rpc_peer *peer, grpc_status_code status);
+void rpc_peer_record_status(struct rpc_peer *peer, grpc_status_code status);

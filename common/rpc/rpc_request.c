@@ -1,7 +1,7 @@
 /* The life cycle of a request. All steps but the handler's run on the poller
  * that owns the completion queue, so the pollers share no state:
  *
- *   arm ──▶ ARMED ──call arrives──▶ SERVING ──rpc_reply, rpc_refuse──▶ ANSWERED
+ *   arm ──▶ ARMED ──call arrives──▶ SERVING ──rpc_reply, rpc_reject──▶ ANSWERED
  *              ▲              (decoded, with its handler)                 │
  *              └───────── recycle ◀──── batch completed ◀─────────────────┘
  *
@@ -236,7 +236,7 @@ static grpc_status_code refusal_status(int error)
     }
 }
 
-void rpc_refuse(struct rpc_request *request, int error, const char *detail)
+void rpc_reject(struct rpc_request *request, int error, const char *detail)
 {
     count_call(request, error);
     start_answer(request, refusal_status(error), detail);
@@ -277,8 +277,8 @@ static void log_garbage(const struct rpc_request *request)
     uint64_t n_dropped;
     char *peer;
 
-    if (log_limit_pass(request->lane->garbage, GARBAGE_PERIOD_MS, &n_dropped) ==
-        0) {
+    if (log_limit_allow(request->lane->malformed_limit, GARBAGE_PERIOD_MS,
+                        &n_dropped) == 0) {
         return;
     }
     peer = grpc_call_get_peer(request->call);
@@ -295,13 +295,13 @@ static void serve(struct rpc_request *request)
     int rc;
 
     if (method == NULL) {
-        rpc_refuse(request, -ENOSYS, "no such method");
+        rpc_reject(request, -ENOSYS, "no such method");
         return;
     }
-    rc = rpc_server_admit(request->lane->server, request->call, method->path,
-                          &why);
+    rc = rpc_server_authorize(request->lane->server, request->call,
+                              method->path, &why);
     if (rc != 0) {
-        rpc_refuse(request, rc, why.text);
+        rpc_reject(request, rc, why.text);
         return;
     }
     if (received == NULL) {
@@ -320,10 +320,10 @@ static void serve(struct rpc_request *request)
     request->received = NULL;
     rc = rpc_message_unpack(method->request_type, received, &request->message);
     if (rc == -ENOMEM) {
-        rpc_refuse(request, rc, "out of memory");
+        rpc_reject(request, rc, "out of memory");
     } else if (rc != 0) {
         log_garbage(request);
-        rpc_refuse(request, -EINVAL, "malformed request");
+        rpc_reject(request, -EINVAL, "malformed request");
     } else {
         method->handler(request, method->context);
     }

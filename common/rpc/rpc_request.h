@@ -11,14 +11,14 @@ struct metric_calls;
 
 /* The state of one method on one poller. Only that poller accesses it. */
 struct request_lane {
-    struct rpc_server *server;       /* borrowed, like the pointers below */
-    grpc_server *grpc;               /* of the server */
-    grpc_completion_queue *cq;       /* of the poller */
-    const struct rpc_method *method; /* NULL: unknown methods */
-    void *handle;                    /* gRPC's handle of the method */
-    struct metric_calls *calls;      /* of the method; may be NULL */
-    struct log_limit *garbage;       /* limits logs of malformed requests */
-    unsigned armed_max;              /* how many requests wait for calls */
+    struct rpc_server *server;         /* borrowed, like the pointers below */
+    grpc_server *grpc;                 /* of the server */
+    grpc_completion_queue *cq;         /* of the poller */
+    const struct rpc_method *method;   /* NULL: unknown methods */
+    void *handle;                      /* gRPC's handle of the method */
+    struct metric_calls *calls;        /* of the method; may be NULL */
+    struct log_limit *malformed_limit; /* limits logs of malformed requests */
+    unsigned armed_max;                /* how many requests wait for calls */
 
     /* Private; zero. */
     unsigned n_armed;

@@ -38,14 +38,14 @@ struct rpc_server {
     struct rpc_server_streams *streams; /* owned */
     struct rpc_method *methods;         /* owned */
     size_t n_methods;
-    struct rpc_guard guard;     /* its identity is the badge's */
-    struct rpc_badge *badge;    /* owned */
-    struct metric_table *calls; /* owned */
-    struct poller *pollers;     /* owned */
+    struct rpc_guard guard; /* its identity is the badge's */
+    struct rpc_server_identity *server_identity; /* owned */
+    struct metric_table *calls;                  /* owned */
+    struct poller *pollers;                      /* owned */
     unsigned n_pollers;
     int port;
     bool is_started;
-    struct log_limit garbage;
+    struct log_limit malformed_limit;
 
     /* Stopping. The count and the flag are atomic, see rpc_server_enter(). */
     size_t n_serving;
@@ -81,15 +81,16 @@ bool rpc_server_enter(struct rpc_server *server)
     return true;
 }
 
-int rpc_server_admit(const struct rpc_server *server,
-                     grpc_call *call,
-                     const char *method,
-                     struct errmsg *why)
+int rpc_server_authorize(const struct rpc_server *server,
+                         grpc_call *call,
+                         const char *method,
+                         struct errmsg *why)
 {
     const struct rpc_guard *guard = &server->guard;
     struct rpc_caller caller;
 
-    if (!rpc_badge_is_secure(server->badge) || guard->admit == NULL) {
+    if (!rpc_server_identity_is_secure(server->server_identity) ||
+        guard->admit == NULL) {
         return 0;
     }
     if (rpc_caller_find(call, &caller) != 0) {
@@ -141,12 +142,13 @@ static int bind_port(struct rpc_server *server,
 {
     char wildcard[RPC_TARGET_SIZE_MAX];
     grpc_server_credentials *credentials;
-    int rc = rpc_credentials_server(server->badge, listen, &credentials, msg);
+    int rc = rpc_credentials_server(server->server_identity, listen,
+                                    &credentials, msg);
 
     if (rc != 0) {
         return rc;
     }
-    if (rpc_badge_is_secure(server->badge)) {
+    if (rpc_server_identity_is_secure(server->server_identity)) {
         rpc_grpc_watch_handshakes();
         listen = rpc_address_reachable(listen, wildcard);
     }
@@ -181,7 +183,7 @@ static void init_lanes(struct rpc_server *server, size_t i, void *handle)
             .method = is_known ? &server->methods[i] : NULL,
             .handle = handle,
             .calls = calls,
-            .garbage = &server->garbage,
+            .malformed_limit = &server->malformed_limit,
             .armed_max = is_known ? ARMED_PER_METHOD : 1,
         };
     }
@@ -263,7 +265,8 @@ int rpc_server_new_guarded(const struct rpc_guard *guard,
         return -ENOMEM;
     }
     server->guard = *guard;
-    rc = rpc_badge_new(guard->identity, guard->admit == NULL, &server->badge);
+    rc = rpc_server_identity_new(guard->identity, guard->admit == NULL,
+                                 &server->server_identity);
     if (rc == 0) {
         rc = rpc_server_streams_new(server, server->grpc, &server->streams);
     }
@@ -354,10 +357,11 @@ int rpc_server_start(struct rpc_server *server)
     return 0;
 }
 
-void rpc_server_identify(struct rpc_server *server, struct identity *identity)
+void rpc_server_set_identity(struct rpc_server *server,
+                             struct identity *identity)
 {
-    if (rpc_badge_is_secure(server->badge)) {
-        rpc_badge_change(server->badge, identity);
+    if (rpc_server_identity_is_secure(server->server_identity)) {
+        rpc_server_identity_change(server->server_identity, identity);
     }
 }
 
@@ -472,7 +476,7 @@ void rpc_server_free(struct rpc_server *server)
     }
     rpc_server_streams_free(server->streams);
     rpc_grpc_unref();
-    rpc_badge_free(server->badge);
+    rpc_server_identity_free(server->server_identity);
     (void)pthread_cond_destroy(&server->idle);
     (void)pthread_mutex_destroy(&server->lock);
     free(server->pollers);

@@ -22,7 +22,7 @@ struct rpc_client;
 struct rpc_queue; /* common/rpc/rpc_client.h */
 struct rpc_server;
 struct rpc_request; /* one call being served; owned by the handler until
-                       rpc_reply() or rpc_refuse() */
+                       rpc_reply() or rpc_reject() */
 
 typedef void rpc_handler(struct rpc_request *request, void *context);
 
@@ -108,7 +108,8 @@ MUST_CHECK int rpc_server_start(struct rpc_server *server);
 
 /* Present `identity` on new connections, if the server already has an identity.
  * Existing connections stay open. Takes a reference. Thread-safe. */
-void rpc_server_identify(struct rpc_server *server, struct identity *identity);
+void rpc_server_set_identity(struct rpc_server *server,
+                             struct identity *identity);
 
 /* The port bound. */
 int rpc_server_port(const struct rpc_server *server);
@@ -168,4 +169,4 @@ void rpc_reply(struct rpc_request *request,
 /* Refuse the call. `error` is -EINVAL, -EACCES, -ENOSYS, -ENOMEM or -EAGAIN;
  * the client sees it as it is, but -EAGAIN for -ENOMEM. `detail` is for the
  * client's debug log. Any thread; consumes the request. */
-void rpc_refuse(struct rpc_request *request, int error, const char *detail);
+void rpc_reject(struct rpc_request *request, int error, const char *detail);

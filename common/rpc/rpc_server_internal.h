@@ -15,7 +15,7 @@ void rpc_server_leave(struct rpc_server *server);
 
 /* Whether the server's guard lets the caller call `method`, a path.
  * Errors: -EACCES, with the reason in `why` */
-MUST_CHECK int rpc_server_admit(const struct rpc_server *server,
-                                grpc_call *call,
-                                const char *method,
-                                struct errmsg *why);
+MUST_CHECK int rpc_server_authorize(const struct rpc_server *server,
+                                    grpc_call *call,
+                                    const char *method,
+                                    struct errmsg *why);

@@ -165,7 +165,7 @@ static void receive(struct server_stream *stream, bool welcome)
     grpc_metadata *metadata = &stream->welcome;
     grpc_op ops[2];
 
-    metadata->key = grpc_slice_from_static_string(RPC_STREAM_WELCOME);
+    metadata->key = grpc_slice_from_static_string(RPC_STREAM_ACCEPTED_KEY);
     metadata->value = grpc_slice_from_static_string("1");
     memset(ops, 0, sizeof ops);
     ops[0].op = GRPC_OP_RECV_MESSAGE;
@@ -269,7 +269,7 @@ static void on_arrival(struct rpc_event *event, bool is_ok)
     lane->n_open++;
     (void)arm(lane);
     await_close(stream);
-    rc = rpc_server_admit(server, stream->call, lane->method.path, &why);
+    rc = rpc_server_authorize(server, stream->call, lane->method.path, &why);
     if (rc == 0) {
         rc = lane->method.opened(lane->method.context, &stream->state);
     }

@@ -296,8 +296,8 @@ static bool is_welcome(const struct rpc_stream *stream)
     const grpc_metadata_array *array = &stream->initial_metadata;
 
     for (size_t i = 0; i < array->count; i++) {
-        if (grpc_slice_str_cmp(array->metadata[i].key, RPC_STREAM_WELCOME) ==
-            0) {
+        if (grpc_slice_str_cmp(array->metadata[i].key,
+                               RPC_STREAM_ACCEPTED_KEY) == 0) {
             return true;
         }
     }

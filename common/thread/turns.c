@@ -1,34 +1,34 @@
 #include "common/thread/turns.h"
 
-void turns_init(struct turns *turns)
+void ticket_lock_init(struct ticket_lock *ticket_lock)
 {
-    *turns = (struct turns){ .n_asked = 0 };
-    (void)pthread_mutex_init(&turns->lock, NULL);
-    (void)pthread_cond_init(&turns->passed, NULL);
+    *ticket_lock = (struct ticket_lock){ .n_issued = 0 };
+    (void)pthread_mutex_init(&ticket_lock->lock, NULL);
+    (void)pthread_cond_init(&ticket_lock->released, NULL);
 }
 
-void turns_close(struct turns *turns)
+void ticket_lock_close(struct ticket_lock *ticket_lock)
 {
-    (void)pthread_cond_destroy(&turns->passed);
-    (void)pthread_mutex_destroy(&turns->lock);
+    (void)pthread_cond_destroy(&ticket_lock->released);
+    (void)pthread_mutex_destroy(&ticket_lock->lock);
 }
 
-void turns_take(struct turns *turns)
+void ticket_lock_acquire(struct ticket_lock *ticket_lock)
 {
     uint64_t n_before;
 
-    (void)pthread_mutex_lock(&turns->lock);
-    n_before = turns->n_asked++;
-    while (turns->n_done != n_before) {
-        (void)pthread_cond_wait(&turns->passed, &turns->lock);
+    (void)pthread_mutex_lock(&ticket_lock->lock);
+    n_before = ticket_lock->n_issued++;
+    while (ticket_lock->n_released != n_before) {
+        (void)pthread_cond_wait(&ticket_lock->released, &ticket_lock->lock);
     }
-    (void)pthread_mutex_unlock(&turns->lock);
+    (void)pthread_mutex_unlock(&ticket_lock->lock);
 }
 
-void turns_pass(struct turns *turns)
+void ticket_lock_release(struct ticket_lock *ticket_lock)
 {
-    (void)pthread_mutex_lock(&turns->lock);
-    turns->n_done++;
-    (void)pthread_cond_broadcast(&turns->passed);
-    (void)pthread_mutex_unlock(&turns->lock);
+    (void)pthread_mutex_lock(&ticket_lock->lock);
+    ticket_lock->n_released++;
+    (void)pthread_cond_broadcast(&ticket_lock->released);
+    (void)pthread_mutex_unlock(&ticket_lock->lock);
 }

@@ -1,24 +1,24 @@
 /* A ticket lock: threads acquire it in the order of their requests, so a thread
  * waits for each other thread at most once. A mutex, in contrast, usually goes
- * to the thread that has just released it. Thread-safe, except for turns_init()
- * and turns_close(). */
+ * to the thread that has just released it. Thread-safe, except for
+ * ticket_lock_init() and ticket_lock_close(). */
 #pragma once
 
 #include <pthread.h>
 #include <stdint.h>
 
-struct turns {
+struct ticket_lock {
     pthread_mutex_t lock; /* protects the fields below */
-    pthread_cond_t passed;
-    uint64_t n_asked; /* tickets issued */
-    uint64_t n_done;  /* tickets released */
+    pthread_cond_t released;
+    uint64_t n_issued;   /* tickets issued */
+    uint64_t n_released; /* tickets released */
 };
 
-void turns_init(struct turns *turns);
-void turns_close(struct turns *turns);
+void ticket_lock_init(struct ticket_lock *ticket_lock);
+void ticket_lock_close(struct ticket_lock *ticket_lock);
 
 /* Acquire the lock. */
-void turns_take(struct turns *turns);
+void ticket_lock_acquire(struct ticket_lock *ticket_lock);
 
 /* Release the lock to the next thread. */
-void turns_pass(struct turns *turns);
+void ticket_lock_release(struct ticket_lock *ticket_lock);

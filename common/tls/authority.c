@@ -274,11 +274,11 @@ static int print_chain(X509 *certificate, X509 *issuer, char **ret_pem)
     return *ret_pem != NULL ? 0 : -ENOMEM;
 }
 
-int authority_certify(const struct authority *authority,
-                      const char *request,
-                      const struct role *role,
-                      int64_t valid_s,
-                      char **ret_pem)
+int authority_sign_request(const struct authority *authority,
+                           const char *request,
+                           const struct role *role,
+                           int64_t valid_s,
+                           char **ret_pem)
 {
     EVP_PKEY *key = NULL;
     X509_REQ *read = read_request(request, &key);
@@ -310,11 +310,11 @@ int authority_fingerprint(const struct authority *authority,
 
 /* The result is an HMAC, so it cannot be mistaken for a signature by the
  * key. */
-int authority_seal(const struct authority *authority,
-                   const uint8_t *data,
-                   size_t size,
-                   uint8_t *seal,
-                   size_t seal_size)
+int authority_mac(const struct authority *authority,
+                  const uint8_t *data,
+                  size_t size,
+                  uint8_t *mac,
+                  size_t mac_size)
 {
     unsigned char digest[EVP_MAX_MD_SIZE];
     unsigned char *key = NULL;
@@ -325,7 +325,7 @@ int authority_seal(const struct authority *authority,
                  : -ENOMEM;
 
     if (rc == 0) {
-        memcpy(seal, digest, seal_size);
+        memcpy(mac, digest, mac_size);
     }
     if (key != NULL) {
         OPENSSL_clear_free(key, (size_t)key_size);
@@ -359,8 +359,8 @@ int authority_load(const char *path,
     return 0;
 }
 
-bool authority_is_among(const struct authority *authority,
-                        const char *authorities)
+bool authority_is_in_bundle(const struct authority *authority,
+                            const char *authorities)
 {
     BIO *text = BIO_new_mem_buf(authorities, -1);
     X509 *other = NULL;

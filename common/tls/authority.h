@@ -28,8 +28,8 @@ void authority_free(struct authority *authority);
 
 /* Whether `authority` is among the certificates in the PEM text
  * `authorities`. */
-bool authority_is_among(const struct authority *authority,
-                        const char *authorities);
+bool authority_is_in_bundle(const struct authority *authority,
+                            const char *authorities);
 
 /* How long identities are valid by default: ten years, in seconds. */
 #define AUTHORITY_VALID_S ((int64_t)3650 * 86400)
@@ -45,7 +45,7 @@ MUST_CHECK int authority_issue(const struct authority *authority,
 
 /* Lifetime of the renewable identities that nodes issue to each other: a year,
  * in seconds. */
-#define AUTHORITY_ROTATED_S ((int64_t)365 * 86400)
+#define AUTHORITY_RENEWABLE_VALID_S ((int64_t)365 * 86400)
 
 /* Issue a certificate for `role` and the key in a signing request
  * (common/tls/key_request.h). `request` may be untrusted input. `*ret_pem`
@@ -54,11 +54,11 @@ MUST_CHECK int authority_issue(const struct authority *authority,
  * Errors: -EINVAL  The request is malformed, its key is weak, or it does not
  *                  prove possession of the key.
  *         -ENOMEM  Out of memory. */
-MUST_CHECK int authority_certify(const struct authority *authority,
-                                 const char *request,
-                                 const struct role *role,
-                                 int64_t valid_s,
-                                 char **ret_pem);
+MUST_CHECK int authority_sign_request(const struct authority *authority,
+                                      const char *request,
+                                      const struct role *role,
+                                      int64_t valid_s,
+                                      char **ret_pem);
 
 #define AUTHORITY_FINGERPRINT_SIZE 32
 
@@ -69,8 +69,8 @@ MUST_CHECK int authority_fingerprint(
 
 /* Compute a MAC of at most 32 bytes over `data`: an HMAC-SHA256 keyed with the
  * authority's private key. Errors: -ENOMEM */
-MUST_CHECK int authority_seal(const struct authority *authority,
-                              const uint8_t *data,
-                              size_t size,
-                              uint8_t *seal,
-                              size_t seal_size);
+MUST_CHECK int authority_mac(const struct authority *authority,
+                             const uint8_t *data,
+                             size_t size,
+                             uint8_t *mac,
+                             size_t mac_size);

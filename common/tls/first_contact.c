@@ -42,7 +42,7 @@ static int trust(X509 *authority, struct identity **ret_identity)
         (void)BIO_free(text);
     }
     if (pem != NULL) {
-        rc = identity_new_nameless(pem, ret_identity);
+        rc = identity_new_anonymous(pem, ret_identity);
     }
     free(pem);
     return rc;
@@ -81,10 +81,10 @@ static int handshake(BIO *bio,
     return trust(authority, ret_identity);
 }
 
-int first_contact(const char *address,
-                  const uint8_t fingerprint[AUTHORITY_FINGERPRINT_SIZE],
-                  struct identity **ret_identity,
-                  struct errmsg *msg)
+int trust_bootstrap(const char *address,
+                    const uint8_t fingerprint[AUTHORITY_FINGERPRINT_SIZE],
+                    struct identity **ret_identity,
+                    struct errmsg *msg)
 {
     static const unsigned char protocols[] = "\2h2"; /* gRPC's */
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());

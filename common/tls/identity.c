@@ -16,7 +16,7 @@
 struct identity {
     unsigned n_refs; /* atomic */
     struct role role;
-    int64_t made_s;    /* since the epoch */
+    int64_t issued_s;  /* since the epoch */
     int64_t expires_s; /* since the epoch */
     char *certificate; /* owned, as what follows */
     char *key;
@@ -192,7 +192,7 @@ static int fill(struct identity *identity,
         rc = check_role(file->certificate, path, &identity->role, msg);
     }
     if (rc == 0) {
-        identity->made_s = to_seconds(X509_get0_notBefore(file->certificate));
+        identity->issued_s = to_seconds(X509_get0_notBefore(file->certificate));
         identity->expires_s = to_seconds(X509_get0_notAfter(file->certificate));
         rc = print_parts(identity, file);
     }
@@ -263,8 +263,8 @@ int identity_load_changed(const char *path,
     return identity_load(path, ret_identity, msg);
 }
 
-int identity_new_nameless(const char *authorities,
-                          struct identity **ret_identity)
+int identity_new_anonymous(const char *authorities,
+                           struct identity **ret_identity)
 {
     struct identity *identity = calloc(1, sizeof *identity);
 
@@ -317,9 +317,9 @@ const struct role *identity_role(const struct identity *identity)
     return identity->certificate != NULL ? &identity->role : NULL;
 }
 
-int64_t identity_made_s(const struct identity *identity)
+int64_t identity_issued_s(const struct identity *identity)
 {
-    return identity->made_s;
+    return identity->issued_s;
 }
 
 int64_t identity_expires_s(const struct identity *identity)

@@ -52,8 +52,8 @@ MUST_CHECK int identity_load_changed(const char *path,
 /* Create an anonymous identity that trusts certificates signed by `authorities`
  * (PEM text). It can call servers that require no client certificate (see
  * rpc_guard). Its role, certificate and key are NULL. Errors: -ENOMEM */
-MUST_CHECK int identity_new_nameless(const char *authorities,
-                                     struct identity **ret_identity);
+MUST_CHECK int identity_new_anonymous(const char *authorities,
+                                      struct identity **ret_identity);
 
 /* identity_ref() and identity_unref() accept NULL. */
 struct identity *identity_ref(struct identity *identity);
@@ -67,7 +67,7 @@ const struct role *identity_role(const struct identity *identity);
 
 /* When the certificate was made and when it expires, in seconds since the
  * epoch. */
-int64_t identity_made_s(const struct identity *identity);
+int64_t identity_issued_s(const struct identity *identity);
 int64_t identity_expires_s(const struct identity *identity);
 
 /* The parts as PEM text. Borrowed; the key is secret. */

@@ -14,10 +14,10 @@
 #include "common/checksum.h"
 #include "common/tls/authority.h"
 
-#define VERSION     1u
-#define SIZE        66u
-#define SEALED_SIZE 47u /* the bytes before the MAC */
-#define SUMMED_SIZE 63u /* the bytes before the checksum */
+#define VERSION        1u
+#define SIZE           66u
+#define MAC_INPUT_SIZE 47u /* the bytes before the MAC */
+#define SUMMED_SIZE    63u /* the bytes before the checksum */
 
 /* How far the issuer's clock may be ahead. */
 #define CLOCK_SKEW_MS 300000
@@ -94,11 +94,11 @@ static bool decode(const char *text, uint8_t bytes[SIZE])
 
 /* ------------------------------------------------------------------- tokens */
 
-int join_token_make(const struct authority *authority,
-                    uint32_t node,
-                    int64_t made_ms,
-                    uint32_t valid_s,
-                    char text[JOIN_TOKEN_SIZE])
+int join_token_issue(const struct authority *authority,
+                     uint32_t node,
+                     int64_t made_ms,
+                     uint32_t valid_s,
+                     char text[JOIN_TOKEN_SIZE])
 {
     struct join_token token = { .node = node,
                                 .made_ms = made_ms,
@@ -108,8 +108,8 @@ int join_token_make(const struct authority *authority,
 
     put_head(&token, bytes);
     if (rc == 0) {
-        rc = authority_seal(authority, bytes, SEALED_SIZE, bytes + SEALED_SIZE,
-                            JOIN_TOKEN_SEAL_SIZE);
+        rc = authority_mac(authority, bytes, MAC_INPUT_SIZE,
+                           bytes + MAC_INPUT_SIZE, JOIN_TOKEN_MAC_SIZE);
     }
     if (rc == 0) {
         (void)put(bytes + SUMMED_SIZE, sum(bytes), SIZE - SUMMED_SIZE);
@@ -143,7 +143,7 @@ int join_token_parse(const char *text,
     token.made_ms = (int64_t)get(&at, 8);
     token.valid_s = (uint32_t)get(&at, 4);
     memcpy(token.fingerprint, at, sizeof token.fingerprint);
-    memcpy(token.seal, at + sizeof token.fingerprint, sizeof token.seal);
+    memcpy(token.mac, at + sizeof token.fingerprint, sizeof token.mac);
     if (token.node == 0 || token.made_ms < 0 || token.made_ms > INT64_MAX / 2 ||
         token.valid_s > JOIN_TOKEN_VALID_S_MAX) {
         errmsg_set(msg, "invalid join token: its node id or validity period is "
@@ -185,18 +185,18 @@ int join_token_check(const struct join_token *token,
                      struct errmsg *msg)
 {
     uint8_t bytes[SIZE];
-    uint8_t seal[JOIN_TOKEN_SEAL_SIZE];
+    uint8_t mac[JOIN_TOKEN_MAC_SIZE];
     uint8_t difference = 0;
     int rc;
 
     put_head(token, bytes);
-    rc = authority_seal(authority, bytes, SEALED_SIZE, seal, sizeof seal);
+    rc = authority_mac(authority, bytes, MAC_INPUT_SIZE, mac, sizeof mac);
     if (rc != 0) {
         return rc;
     }
     /* Compare in constant time. */
-    for (size_t i = 0; i < sizeof seal; i++) {
-        difference = (uint8_t)(difference | (seal[i] ^ token->seal[i]));
+    for (size_t i = 0; i < sizeof mac; i++) {
+        difference = (uint8_t)(difference | (mac[i] ^ token->mac[i]));
     }
     if (difference != 0) {
         errmsg_set(msg, "the join token was not issued by this cluster's "

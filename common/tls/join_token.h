@@ -18,7 +18,7 @@ struct authority;
 /* Buffer size for any token as text, including the NUL. */
 #define JOIN_TOKEN_SIZE 89
 
-#define JOIN_TOKEN_SEAL_SIZE   16
+#define JOIN_TOKEN_MAC_SIZE    16
 #define JOIN_TOKEN_VALID_S_MAX 2592000u /* 30 days */
 
 /* The message for a token that is used or superseded; takes the node id. */
@@ -31,15 +31,15 @@ struct join_token {
     int64_t made_ms;         /* since the epoch */
     uint32_t valid_s;        /* lifetime, from made_ms */
     uint8_t fingerprint[32]; /* of the authority's certificate: SHA-256 */
-    uint8_t seal[JOIN_TOKEN_SEAL_SIZE]; /* MAC over the preceding fields */
+    uint8_t mac[JOIN_TOKEN_MAC_SIZE]; /* MAC over the preceding fields */
 };
 
 /* A token of `authority`, as text. Errors: -ENOMEM */
-MUST_CHECK int join_token_make(const struct authority *authority,
-                               uint32_t node,
-                               int64_t made_ms,
-                               uint32_t valid_s,
-                               char text[JOIN_TOKEN_SIZE]);
+MUST_CHECK int join_token_issue(const struct authority *authority,
+                                uint32_t node,
+                                int64_t made_ms,
+                                uint32_t valid_s,
+                                char text[JOIN_TOKEN_SIZE]);
 
 /* Parse a token from untrusted text. The result may still be forged or expired.
  *

@@ -143,10 +143,10 @@ int key_request_save(const struct key_request *request,
     return rc;
 }
 
-int key_request_identify(const struct key_request *request,
-                         const char *pem,
-                         struct identity **ret_identity,
-                         struct errmsg *msg)
+int key_request_to_identity(const struct key_request *request,
+                            const char *pem,
+                            struct identity **ret_identity,
+                            struct errmsg *msg)
 {
     char *text;
     int rc = combine(request, pem, &text, msg);

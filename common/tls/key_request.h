@@ -13,7 +13,7 @@ MUST_CHECK int key_request_new(struct key_request **ret_request);
 /* NULL is allowed. */
 void key_request_free(struct key_request *request);
 
-/* The signing request as PEM text, for authority_certify(). Borrowed. */
+/* The signing request as PEM text, for authority_sign_request(). Borrowed. */
 const char *key_request_text(const struct key_request *request);
 
 /* Combine the key with the certificates in `pem` (the key's own first) into an
@@ -29,7 +29,7 @@ MUST_CHECK int key_request_save(const struct key_request *request,
 
 /* Like key_request_save(), but builds the identity in memory only. Errors:
  * -EPROTO; those of identity_parse() */
-MUST_CHECK int key_request_identify(const struct key_request *request,
-                                    const char *pem,
-                                    struct identity **ret_identity,
-                                    struct errmsg *msg);
+MUST_CHECK int key_request_to_identity(const struct key_request *request,
+                                       const char *pem,
+                                       struct identity **ret_identity,
+                                       struct errmsg *msg);

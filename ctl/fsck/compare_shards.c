@@ -23,7 +23,7 @@ struct comparison {
 /* -------------------------------------------------------------------- lists */
 
 /* Request the page after `after` of the shard's list. The first request makes
- * the shard build the list. Errors: -EPROTO; those of shard_ask() */
+ * the shard build the list. Errors: -EPROTO; those of shard_call() */
 static int request_page(const struct comparison *comparison,
                         uint32_t shard,
                         uint64_t after,
@@ -38,11 +38,11 @@ static int request_page(const struct comparison *comparison,
     request.shard = shard;
     request.listing = comparison->listing;
     request.after = after;
-    rc = shard_ask(comparison->rpc, comparison->map,
-                   &(struct shard_question){
-                       shard, "/gabion.Meta/ListCrossings", &request.base,
-                       &gabion__list_crossings_reply__descriptor },
-                   &reply, comparison->msg);
+    rc = shard_call(
+        comparison->rpc, comparison->map,
+        &(struct call_spec){ shard, "/gabion.Meta/ListCrossings", &request.base,
+                             &gabion__list_crossings_reply__descriptor },
+        &reply, comparison->msg);
     if (rc != 0) {
         return rc;
     }
@@ -146,11 +146,11 @@ static int take_inode(const struct comparison *comparison, uint64_t ino)
     request.cluster = comparison->map->id;
     request.shard = shard;
     request.ino = ino;
-    rc = shard_ask(comparison->rpc, comparison->map,
-                   &(struct shard_question){ shard, "/gabion.Meta/GetAttr",
-                                             &request.base,
-                                             &gabion__attr_reply__descriptor },
-                   &message, comparison->msg);
+    rc = shard_call(comparison->rpc, comparison->map,
+                    &(struct call_spec){ shard, "/gabion.Meta/GetAttr",
+                                         &request.base,
+                                         &gabion__attr_reply__descriptor },
+                    &message, comparison->msg);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
@@ -194,7 +194,7 @@ static int run_rounds(struct comparison *comparison)
             rc = take_unlisted(comparison);
         }
         if (rc == 0) {
-            rc = crossings_judge(comparison->crossings, &is_final);
+            rc = crossings_end_round(comparison->crossings, &is_final);
         }
     }
     return rc;

@@ -531,7 +531,7 @@ static void end_round(struct crossings *crossings)
     }
 }
 
-int crossings_judge(struct crossings *crossings, bool *ret_is_settled)
+int crossings_end_round(struct crossings *crossings, bool *ret_is_final)
 {
     int rc;
 
@@ -544,10 +544,9 @@ int crossings_judge(struct crossings *crossings, bool *ret_is_settled)
         return rc;
     }
     end_round(crossings);
-    *ret_is_settled = true;
+    *ret_is_final = true;
     for (size_t i = 0; i < crossings->retained.n; i++) {
-        *ret_is_settled =
-            *ret_is_settled && crossings->retained.list[i].is_finding;
+        *ret_is_final = *ret_is_final && crossings->retained.list[i].is_finding;
     }
     return 0;
 }
@@ -559,9 +558,9 @@ size_t crossings_n_findings(const struct crossings *crossings)
     return crossings->retained.n;
 }
 
-void crossings_tell(const struct crossings *crossings,
-                    size_t place,
-                    struct errmsg *ret_text)
+void crossings_describe(const struct crossings *crossings,
+                        size_t place,
+                        struct errmsg *ret_text)
 {
     const struct suspicion *what = &crossings->retained.list[place];
 

@@ -57,14 +57,14 @@ MUST_CHECK int crossings_unlisted(struct crossings *crossings,
 MUST_CHECK int crossings_add_attr(struct crossings *crossings,
                                   const Gabion__Attr *attr);
 
-/* End the round. `*ret_is_settled` is true if every suspicion has been
+/* End the round. `*ret_is_final` is true if every suspicion has been
  * confirmed or cleared; otherwise another round is needed. Errors: -ENOMEM */
-MUST_CHECK int crossings_judge(struct crossings *crossings,
-                               bool *ret_is_settled);
+MUST_CHECK int crossings_end_round(struct crossings *crossings,
+                                   bool *ret_is_final);
 
 /* After the final round: count the findings; describe the one at index
  * `place`. */
 size_t crossings_n_findings(const struct crossings *crossings);
-void crossings_tell(const struct crossings *crossings,
-                    size_t place,
-                    struct errmsg *ret_text);
+void crossings_describe(const struct crossings *crossings,
+                        size_t place,
+                        struct errmsg *ret_text);

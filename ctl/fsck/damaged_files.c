@@ -68,7 +68,7 @@ static void join_ranges(struct damaged_files *files)
     files->n_ranges = n;
 }
 
-int damaged_files_gather(struct damaged_files *files)
+int damaged_files_group(struct damaged_files *files)
 {
     if (files->n_ranges == 0) {
         return 0;
@@ -139,12 +139,12 @@ void damaged_files_clear(struct damaged_files *files)
 /* ------------------------------------------------------------------ printing
  */
 
-const char *data_state_word(enum data_state state)
+const char *data_state_name(enum data_state state)
 {
     static const char *const words[DATA_STATES] = {
-        [DATA_SOUND] = "sound",         [DATA_UNCHECKED] = "unchecked",
-        [DATA_TO_REPAIR] = "to_repair", [DATA_AT_ODDS] = "at_odds",
-        [DATA_AWAY] = "away",           [DATA_LOST] = "lost",
+        [DATA_INTACT] = "sound",       [DATA_UNCHECKED] = "unchecked",
+        [DATA_DEGRADED] = "to_repair", [DATA_PARITY_MISMATCH] = "at_odds",
+        [DATA_UNAVAILABLE] = "away",   [DATA_LOST] = "lost",
     };
 
     return words[state];
@@ -177,11 +177,11 @@ static void print_state(const struct damaged_file *file, FILE *out)
         print_ranges(file, out);
         (void)fputs(" are lost, the rest is readable", out);
         break;
-    case DATA_AWAY:
+    case DATA_UNAVAILABLE:
         print_ranges(file, out);
         (void)fputs(" are unavailable until unreachable nodes return", out);
         break;
-    case DATA_AT_ODDS:
+    case DATA_PARITY_MISMATCH:
         (void)fputs("readable, parity mismatch in ", out);
         print_ranges(file, out);
         break;
@@ -234,10 +234,10 @@ static json_t *file_json(const struct damaged_file *damaged)
         json_append(&ranges,
                     json_pack("{s:o, s:o, s:s}", "from", json_uint(range->from),
                               "end", json_uint(range->end), "state",
-                              data_state_word(range->state)));
+                              data_state_name(range->state)));
     }
     json_put(&object, "inode", json_uint(ino_to_st_ino(damaged->ino)));
-    json_put(&object, "state", json_text(data_state_word(damaged->state)));
+    json_put(&object, "state", json_text(data_state_name(damaged->state)));
     json_put(&object, "paths", paths);
     json_put(&object, "ranges", ranges);
     json_put(&object, "stored_inode", json_uint(damaged->ino));

@@ -10,7 +10,7 @@
 #include "ctl/fsck/object_check.h"
 #include "ctl/util/json.h"
 
-/* A byte range of a file whose state is not DATA_SOUND. */
+/* A byte range of a file whose state is not DATA_INTACT. */
 struct file_range {
     uint64_t ino;
     uint64_t from, end;
@@ -52,7 +52,7 @@ MUST_CHECK int damaged_files_add(struct damaged_files *files,
 
 /* Merge the ranges and group them by file. Call this after the last extent.
  * Errors: -ENOMEM */
-MUST_CHECK int damaged_files_gather(struct damaged_files *files);
+MUST_CHECK int damaged_files_group(struct damaged_files *files);
 
 /* The file, or NULL. */
 struct damaged_file *damaged_files_find(const struct damaged_files *files,
@@ -70,4 +70,4 @@ void damaged_files_print(const struct damaged_files *files, FILE *file);
 json_t *damaged_files_json(const struct damaged_files *files);
 
 /* The state's name in JSON output, such as "to_repair". Static. */
-const char *data_state_word(enum data_state state);
+const char *data_state_name(enum data_state state);

@@ -60,24 +60,24 @@ static int reject_reply(struct finder *finder,
     return -EPROTO;
 }
 
-/* Like shard_ask(), but skips shards that keep timing out. */
+/* Like shard_call(), but skips shards that keep timing out. */
 static int call_shard(struct finder *finder,
-                      const struct shard_question *question,
+                      const struct call_spec *spec,
                       ProtobufCMessage **ret_reply)
 {
     unsigned *n_timeouts;
     int rc = -EHOSTUNREACH;
 
-    if (question->shard >= finder->map->n_shards) {
+    if (spec->shard >= finder->map->n_shards) {
         errmsg_set(&finder->why,
                    "an object id refers to nonexistent shard %" PRIu32,
-                   question->shard);
+                   spec->shard);
         return -EPROTO;
     }
-    n_timeouts = &finder->n_timeouts[question->shard];
+    n_timeouts = &finder->n_timeouts[spec->shard];
     if (*n_timeouts < TIMEOUTS_MAX) {
-        rc = shard_ask(finder->rpc, finder->map, question, ret_reply,
-                       &finder->why);
+        rc =
+            shard_call(finder->rpc, finder->map, spec, ret_reply, &finder->why);
         *n_timeouts = rc == -EHOSTUNREACH ? *n_timeouts + 1 : 0;
     }
     return rc;
@@ -130,7 +130,7 @@ static int find_extents(struct finder *finder,
         const Gabion__FindExtentsReply *reply;
 
         rc = call_shard(finder,
-                        &(struct shard_question){
+                        &(struct call_spec){
                             shard, "/gabion.Meta/FindExtents", &request.base,
                             &gabion__find_extents_reply__descriptor },
                         &message);
@@ -217,9 +217,9 @@ static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
     request.shard = finder->map->slot_shard[ino_slot(ino)];
     request.ino = ino;
     rc = call_shard(finder,
-                    &(struct shard_question){
-                        request.shard, "/gabion.Meta/GetAttr", &request.base,
-                        &gabion__attr_reply__descriptor },
+                    &(struct call_spec){ request.shard, "/gabion.Meta/GetAttr",
+                                         &request.base,
+                                         &gabion__attr_reply__descriptor },
                     &message);
     if (rc != 0) {
         return rc;
@@ -282,7 +282,7 @@ static int get_name(struct finder *finder,
 
         rc =
             call_shard(finder,
-                       &(struct shard_question){
+                       &(struct call_spec){
                            request.shard, "/gabion.Meta/ReadDir", &request.base,
                            &gabion__read_dir_reply__descriptor },
                        &message);
@@ -382,11 +382,11 @@ static int find_names(struct finder *finder,
         const Gabion__FindNamesReply *reply;
         ProtobufCMessage *message;
 
-        rc = call_shard(finder,
-                        &(struct shard_question){
-                            shard, "/gabion.Meta/FindNames", &request.base,
-                            &gabion__find_names_reply__descriptor },
-                        &message);
+        rc = call_shard(
+            finder,
+            &(struct call_spec){ shard, "/gabion.Meta/FindNames", &request.base,
+                                 &gabion__find_names_reply__descriptor },
+            &message);
         if (rc != 0) {
             return rc;
         }
@@ -439,7 +439,7 @@ int find_files(struct rpc_client *rpc,
 
     if (rc == 0) {
         find_all_extents(&finder, objects, n_objects);
-        rc = damaged_files_gather(ret_files);
+        rc = damaged_files_group(ret_files);
     }
     if (rc == 0) {
         find_all_names(&finder);

@@ -32,12 +32,12 @@ static int ask(struct rpc_client *rpc,
     request.cluster = map->id;
     request.shard = shard->id;
     request.check = check;
-    rc = node_ask(rpc, node,
-                  &(struct shard_question){
-                      .method = "/gabion.Meta/CheckShard",
-                      .request = &request.base,
-                      .reply_type = &gabion__check_shard_reply__descriptor },
-                  &reply);
+    rc = node_call(rpc, node,
+                   &(struct call_spec){
+                       .method = "/gabion.Meta/CheckShard",
+                       .request = &request.base,
+                       .reply_type = &gabion__check_shard_reply__descriptor },
+                   &reply);
     *ret_reply = (Gabion__CheckShardReply *)reply;
     return rc;
 }
@@ -77,7 +77,7 @@ static int check_shard(struct rpc_client *rpc,
 
 /* The result of one check. */
 struct outcome {
-    const char *trouble; /* why it was not checked, or NULL */
+    const char *failure; /* why it was not checked, or NULL */
     uint64_t n_findings; /* of which `n_texts` are described */
     char *const *texts;
     size_t n_texts;
@@ -95,9 +95,9 @@ static void print_sanitized(const char *text, FILE *file)
 /* Finish the line that names the check, then print one line per error. */
 static void print_outcome(const struct outcome *outcome, FILE *file)
 {
-    if (outcome->trouble != NULL) {
+    if (outcome->failure != NULL) {
         (void)fputs("not checked, ", file);
-        print_sanitized(outcome->trouble, file);
+        print_sanitized(outcome->failure, file);
         (void)fputc('\n', file);
         return;
     }
@@ -121,9 +121,9 @@ static void put_outcome(const struct outcome *outcome, json_t **object)
 {
     json_t *findings;
 
-    json_put(object, "checked", json_boolean(outcome->trouble == NULL));
-    if (outcome->trouble != NULL) {
-        json_put(object, "error", json_text(outcome->trouble));
+    json_put(object, "checked", json_boolean(outcome->failure == NULL));
+    if (outcome->failure != NULL) {
+        json_put(object, "error", json_text(outcome->failure));
         return;
     }
     findings = json_array();
@@ -136,10 +136,10 @@ static void put_outcome(const struct outcome *outcome, json_t **object)
 
 static enum fsck_result result_of(const struct outcome *outcome)
 {
-    if (outcome->trouble != NULL) {
+    if (outcome->failure != NULL) {
         return FSCK_INCOMPLETE;
     }
-    return outcome->n_findings > 0 ? FSCK_FINDINGS : FSCK_SOUND;
+    return outcome->n_findings > 0 ? FSCK_ERRORS : FSCK_CLEAN;
 }
 
 /* -------------------------------------------------------------- each shard */
@@ -179,15 +179,15 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
                                    FILE *text,
                                    json_t **shards)
 {
-    struct outcome outcome = { .trouble = NULL };
+    struct outcome outcome = { .failure = NULL };
     Gabion__CheckShardReply *reply = NULL;
     uint32_t node = 0;
     int rc = check_any(rpc, map, shard, &node, &reply);
 
     if (rc != 0) {
-        outcome.trouble = err_text(rc);
+        outcome.failure = err_text(rc);
     } else if (reply->error != 0) {
-        outcome.trouble =
+        outcome.failure =
             *reply->detail != '\0' ? reply->detail : err_text(reply->error);
     } else {
         outcome.n_findings = reply->n_findings;
@@ -229,7 +229,7 @@ static void describe_findings(const struct crossings *crossings,
            outcome->n_texts < DESCRIBED_MAX) {
         size_t place = outcome->n_texts++;
 
-        crossings_tell(crossings, place, &words->texts[place]);
+        crossings_describe(crossings, place, &words->texts[place]);
         words->pointers[place] = words->texts[place].text;
     }
 }
@@ -241,12 +241,12 @@ static enum fsck_result fsck_between(struct rpc_client *rpc,
                                      json_t **json)
 {
     struct crossings *crossings = NULL;
-    struct outcome outcome = { .trouble = NULL };
+    struct outcome outcome = { .failure = NULL };
     struct errmsg msg = { "" };
     struct words words;
 
     if (compare_shards(rpc, map, &crossings, &msg) != 0) {
-        outcome.trouble = msg.text;
+        outcome.failure = msg.text;
     } else {
         describe_findings(crossings, &words, &outcome);
     }
@@ -277,7 +277,7 @@ enum fsck_result fsck_run(struct rpc_client *rpc,
                           FILE *file)
 {
     FILE *text = options->json ? NULL : file;
-    enum fsck_result worst = FSCK_SOUND;
+    enum fsck_result worst = FSCK_CLEAN;
     json_t *json = json_object();
     json_t *shards = json_array();
 

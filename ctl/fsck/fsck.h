@@ -8,8 +8,8 @@
 #include "proto/cluster_map.h"
 
 enum fsck_result {
-    FSCK_SOUND,      /* everything was checked, nothing found */
-    FSCK_FINDINGS,   /* something was found */
+    FSCK_CLEAN,      /* everything was checked, nothing found */
+    FSCK_ERRORS,     /* something was found */
     FSCK_INCOMPLETE, /* something could not be checked */
     FSCK_LOST,       /* data is lost */
 };

@@ -107,11 +107,11 @@ static int list_page(struct fsck *fsck,
         object_id_encode(after, id);
         request.after = (ProtobufCBinaryData){ sizeof id, id };
     }
-    rc = shard_ask(fsck->rpc, fsck->map,
-                   &(struct shard_question){
-                       shard, "/gabion.Meta/ListObjects", &request.base,
-                       &gabion__list_objects_reply__descriptor },
-                   &message, &fsck->msg);
+    rc = shard_call(
+        fsck->rpc, fsck->map,
+        &(struct call_spec){ shard, "/gabion.Meta/ListObjects", &request.base,
+                             &gabion__list_objects_reply__descriptor },
+        &message, &fsck->msg);
     if (rc != 0) {
         return rc;
     }
@@ -126,8 +126,8 @@ static int list_page(struct fsck *fsck,
     for (size_t i = 0; i < fsck->n_objects; i++) {
         fsck->objects[i] = (struct checked_object){
             .info = to_info(reply->object[i]),
-            .is_wanted = true,
-            .is_healing = reply->marked[i] != 0,
+            .needs_check = true,
+            .is_marked = reply->marked[i] != 0,
         };
     }
     *ret_is_end = reply->end;
@@ -140,7 +140,7 @@ static int run_checks(struct fsck *fsck, bool is_first)
     struct page_check check = {
         .io = block_client_io(fsck->client),
         .placement = fsck->map->placement,
-        .advanced = is_first ? show_progress : NULL,
+        .on_checked = is_first ? show_progress : NULL,
         .context = fsck,
     };
 
@@ -204,8 +204,9 @@ static int query_states(struct fsck *fsck, uint32_t shard, struct query *query)
     query->request.cluster = fsck->map->id;
     query->request.shard = shard;
     query->request.object = query->pointers;
-    rc = shard_ask(fsck->rpc, fsck->map,
-                   &(struct shard_question){
+    rc =
+        shard_call(fsck->rpc, fsck->map,
+                   &(struct call_spec){
                        shard, "/gabion.Meta/JudgeObjects", &query->request.base,
                        &gabion__judge_objects_reply__descriptor },
                    &message, &fsck->msg);
@@ -213,7 +214,7 @@ static int query_states(struct fsck *fsck, uint32_t shard, struct query *query)
         return rc;
     }
     reply = (const Gabion__JudgeObjectsReply *)message;
-    if (validate_judge_reply(reply, query->request.n_object, &why) != 0) {
+    if (validate_classify_reply(reply, query->request.n_object, &why) != 0) {
         errmsg_set(&fsck->msg, "shard %" PRIu32 ": invalid reply: %s", shard,
                    why.text);
         rc = -EPROTO;
@@ -221,10 +222,10 @@ static int query_states(struct fsck *fsck, uint32_t shard, struct query *query)
     for (size_t i = 0; i < query->request.n_object && rc == 0; i++) {
         struct checked_object *object = query->about[i];
 
-        if (reply->verdict[i] > OBJECT_ASTRAY) { /* deleted */
+        if (reply->verdict[i] > OBJECT_MISPLACED) { /* deleted */
             checked_object_clear(object);
         }
-        object->is_healing = reply->verdict[i] == OBJECT_ASTRAY;
+        object->is_marked = reply->verdict[i] == OBJECT_MISPLACED;
     }
     protobuf_c_message_free_unpacked(message, NULL);
     return rc;
@@ -261,7 +262,7 @@ static int recheck(struct fsck *fsck, uint32_t shard, bool *ret_any)
         (void)nanosleep(&pause, NULL);
         rc = follow_map(fsck);
         for (size_t i = 0; i < fsck->n_objects; i++) {
-            fsck->objects[i].is_wanted = is_suspect(&fsck->objects[i]);
+            fsck->objects[i].needs_check = is_suspect(&fsck->objects[i]);
         }
         if (rc == 0) {
             rc = run_checks(fsck, false);
@@ -293,12 +294,12 @@ static void report_block(const struct fsck *fsck, const struct bad_block *block)
     request.cluster = fsck->map->id;
     request.key = &key;
     if (node != NULL &&
-        node_ask(fsck->rpc, node,
-                 &(struct shard_question){
-                     .method = "/gabion.Block/VerifyBlock",
-                     .request = &request.base,
-                     .reply_type = &gabion__verify_block_reply__descriptor },
-                 &reply) == 0) {
+        node_call(fsck->rpc, node,
+                  &(struct call_spec){
+                      .method = "/gabion.Block/VerifyBlock",
+                      .request = &request.base,
+                      .reply_type = &gabion__verify_block_reply__descriptor },
+                  &reply) == 0) {
         protobuf_c_message_free_unpacked(reply, NULL);
     }
 }
@@ -315,8 +316,8 @@ static int report(struct fsck *fsck, uint32_t shard)
         for (size_t j = 0; j < object->n_bad; j++) {
             report_block(fsck, &object->bad[j]);
         }
-        if (object->n_lacking > 0 && !object->is_healing) {
-            add_object(&query, object, object->n_lacking);
+        if (object->n_missing > 0 && !object->is_marked) {
+            add_object(&query, object, object->n_missing);
         }
     }
     return query_states(fsck, shard, &query);
@@ -351,10 +352,11 @@ static int fsck_page(struct fsck *fsck, uint32_t shard)
     int rc;
 
     if (fsck->options->quick) {
-        survey_objects(fsck->rpc, fsck->map, fsck->objects, fsck->n_objects);
+        quick_check_objects(fsck->rpc, fsck->map, fsck->objects,
+                            fsck->n_objects);
     }
     for (size_t i = 0; i < fsck->n_objects; i++) {
-        if (!fsck->objects[i].is_wanted) {
+        if (!fsck->objects[i].needs_check) {
             show_progress(fsck, 0);
         }
     }
@@ -437,7 +439,7 @@ static int run(struct fsck *fsck)
     if (rc != 0) {
         return rc;
     }
-    block_client_set_keeper(fsck->client);
+    block_client_set_background(fsck->client);
     count_all(fsck);
     for (size_t i = 0; i < fsck->map->n_shards; i++) {
         int shard_rc = fsck_shard(fsck, (uint32_t)i);
@@ -469,21 +471,22 @@ static void print(const struct fsck *fsck, int rc, FILE *file)
     if (rc != 0) {
         (void)fprintf(file, ", check incomplete: %s\n", fsck->msg.text);
     } else {
-        (void)fprintf(file, "%s\n", fsck->n[DATA_SOUND] == n ? ": clean" : ":");
+        (void)fprintf(file, "%s\n",
+                      fsck->n[DATA_INTACT] == n ? ": clean" : ":");
     }
     print_count(fsck->n[DATA_LOST], "lost: too few blocks are left", file);
-    print_count(fsck->n[DATA_AWAY],
+    print_count(fsck->n[DATA_UNAVAILABLE],
                 "unavailable until unreachable nodes return", file);
     print_count(
-        fsck->n[DATA_AT_ODDS],
+        fsck->n[DATA_PARITY_MISMATCH],
         "with a parity mismatch: copy the files and delete the originals",
         file);
-    print_count(fsck->n[DATA_TO_REPAIR],
+    print_count(fsck->n[DATA_DEGRADED],
                 "degraded: readable, being repaired (see gabion repair)", file);
     print_count(fsck->n[DATA_UNCHECKED],
                 "partly checked: some blocks are on unreachable nodes", file);
     damaged_files_print(&fsck->files, file);
-    if (n - fsck->n[DATA_SOUND] - fsck->n[DATA_UNCHECKED] > NAMED_MAX) {
+    if (n - fsck->n[DATA_INTACT] - fsck->n[DATA_UNCHECKED] > NAMED_MAX) {
         (void)fprintf(file,
                       "  only the files of the worst %u objects are listed\n",
                       NAMED_MAX);
@@ -496,7 +499,7 @@ static json_t *result_json(const struct fsck *fsck, int rc)
     json_t *counts = json_object();
 
     for (int i = 0; i < DATA_STATES; i++) {
-        json_put(&counts, data_state_word((enum data_state)i),
+        json_put(&counts, data_state_name((enum data_state)i),
                  json_uint(fsck->n[i]));
     }
     if (rc != 0) {
@@ -530,11 +533,11 @@ static enum fsck_result result_of(const struct fsck *fsck, int rc)
     if (fsck->n[DATA_LOST] > 0) {
         return FSCK_LOST;
     }
-    if (rc != 0 || fsck->n[DATA_AWAY] + fsck->n[DATA_UNCHECKED] > 0) {
+    if (rc != 0 || fsck->n[DATA_UNAVAILABLE] + fsck->n[DATA_UNCHECKED] > 0) {
         return FSCK_INCOMPLETE;
     }
-    return fsck->n[DATA_SOUND] == count_objects(fsck) ? FSCK_SOUND
-                                                      : FSCK_FINDINGS;
+    return fsck->n[DATA_INTACT] == count_objects(fsck) ? FSCK_CLEAN
+                                                       : FSCK_ERRORS;
 }
 
 enum fsck_result fsck_data(struct rpc_client *rpc,

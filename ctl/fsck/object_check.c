@@ -20,9 +20,9 @@ struct stripe {
     uint32_t n;          /* blocks */
     uint32_t block_size; /* of each */
     uint32_t good;
-    uint32_t damaged;   /* found corrupt; another copy is unlikely */
-    uint32_t away;      /* a node that may have it is unreachable */
-    uint32_t n_running; /* transfers */
+    uint32_t damaged;     /* found corrupt; another copy is unlikely */
+    uint32_t unreachable; /* a node that may have it is unreachable */
+    uint32_t n_running;   /* transfers */
     uint32_t places[EC_BLOCKS_MAX]; /* tried so far */
     struct block_op ops[EC_BLOCKS_MAX];
 };
@@ -37,19 +37,20 @@ static uint32_t count(uint32_t mask)
     return (uint32_t)__builtin_popcount(mask);
 }
 
-enum data_state object_check_judge(uint32_t k,
-                                   uint32_t n,
-                                   uint32_t good,
-                                   uint32_t away)
+enum data_state object_check_classify(uint32_t k,
+                                      uint32_t n,
+                                      uint32_t good,
+                                      uint32_t unreachable)
 {
-    away &= ~good;
+    unreachable &= ~good;
     if (good == all_of(n)) {
-        return DATA_SOUND;
+        return DATA_INTACT;
     }
     if (count(good) >= k) {
-        return (good | away) == all_of(n) ? DATA_UNCHECKED : DATA_TO_REPAIR;
+        return (good | unreachable) == all_of(n) ? DATA_UNCHECKED
+                                                 : DATA_DEGRADED;
     }
-    return count(good | away) >= k ? DATA_AWAY : DATA_LOST;
+    return count(good | unreachable) >= k ? DATA_UNAVAILABLE : DATA_LOST;
 }
 
 /* ----------------------------------------------------------------- fetching */
@@ -83,7 +84,7 @@ static bool start(struct object_check *check,
     uint32_t node = next_node(stripe, index);
 
     while (node != 0 && !check->io->is_up(check->io, node)) {
-        stripe->away |= 1u << index;
+        stripe->unreachable |= 1u << index;
         node = next_node(stripe, index);
     }
     if (node == 0) {
@@ -130,7 +131,7 @@ static int take(struct object_check *check,
         return note_bad(check, op);
     }
     if (op->rc != -ENOENT) {
-        stripe->away |= 1u << index;
+        stripe->unreachable |= 1u << index;
     }
     return op->rc == -ENOMEM ? -ENOMEM : 0;
 }
@@ -248,17 +249,19 @@ static int check_stripe(struct object_check *check,
     if (rc != 0) {
         return rc;
     }
-    stripe.away &= ~stripe.damaged;
-    state = object_check_judge(object->k, stripe.n, stripe.good, stripe.away);
-    lacking = count(all_of(stripe.n) & ~(stripe.good | stripe.away));
-    check->n_lacking = lacking > check->n_lacking ? lacking : check->n_lacking;
-    if (state < DATA_AT_ODDS) {
+    stripe.unreachable &= ~stripe.damaged;
+    state = object_check_classify(object->k, stripe.n, stripe.good,
+                                  stripe.unreachable);
+    lacking = count(all_of(stripe.n) & ~(stripe.good | stripe.unreachable));
+    check->n_missing = lacking > check->n_missing ? lacking : check->n_missing;
+    if (state < DATA_PARITY_MISMATCH) {
         rc = compare(check, &stripe, &fits);
     }
-    if (rc != 0 || (state == DATA_SOUND && fits)) {
+    if (rc != 0 || (state == DATA_INTACT && fits)) {
         return rc;
     }
-    return note_damage(check, from, from + length, fits ? state : DATA_AT_ODDS);
+    return note_damage(check, from, from + length,
+                       fits ? state : DATA_PARITY_MISMATCH);
 }
 
 /* Set up the codec and the buffer for the object's policy. */
@@ -291,10 +294,10 @@ int object_check_run(struct object_check *check,
     uint32_t n;
     int rc;
 
-    check->state = DATA_SOUND;
+    check->state = DATA_INTACT;
     check->n_damages = 0;
     check->n_bad = 0;
-    check->n_lacking = 0;
+    check->n_missing = 0;
     if (!stripe_is_valid(object->k, object->unit) || object->size == 0 ||
         object->size > OBJECT_SIZE_MAX) {
         return -EINVAL;

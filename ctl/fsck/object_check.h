@@ -17,17 +17,17 @@
 
 /* The health of data, from best to worst. */
 enum data_state {
-    DATA_SOUND,
-    DATA_UNCHECKED, /* readable; some blocks are on unreachable nodes */
-    DATA_TO_REPAIR, /* readable; some blocks are damaged or missing */
-    DATA_AT_ODDS,   /* readable; blocks with good checksums disagree */
-    DATA_AWAY,      /* unreadable until unreachable nodes return */
-    DATA_LOST,      /* too few blocks are left */
+    DATA_INTACT,
+    DATA_UNCHECKED,       /* readable; some blocks are on unreachable nodes */
+    DATA_DEGRADED,        /* readable; some blocks are damaged or missing */
+    DATA_PARITY_MISMATCH, /* readable; blocks with good checksums disagree */
+    DATA_UNAVAILABLE,     /* unreadable until unreachable nodes return */
+    DATA_LOST,            /* too few blocks are left */
     DATA_STATES
 };
 
 /* A byte range of an object, in whole stripes, whose state is not
- * DATA_SOUND. */
+ * DATA_INTACT. */
 struct data_damage {
     uint64_t from, end;
     enum data_state state;
@@ -50,7 +50,7 @@ struct object_check {
     size_t n_damages;
     struct bad_block *bad; /* owned */
     size_t n_bad;
-    uint32_t n_lacking; /* most blocks of a stripe without an intact copy */
+    uint32_t n_missing; /* most blocks of a stripe without an intact copy */
 
     struct ec *codec; /* owned: of the last coding */
     uint8_t *buf;     /* owned: blocks as read, then as computed */
@@ -67,7 +67,7 @@ void object_check_close(struct object_check *check);
 /* Classify a stripe of `n` blocks, any `k` of which suffice to read it. Bit i
  * of `good`: block i is intact. Bit i of `away`: block i may be on an
  * unreachable node. */
-enum data_state object_check_judge(uint32_t k,
-                                   uint32_t n,
-                                   uint32_t good,
-                                   uint32_t away);
+enum data_state object_check_classify(uint32_t k,
+                                      uint32_t n,
+                                      uint32_t good,
+                                      uint32_t unreachable);

@@ -32,8 +32,8 @@ void checked_object_clear(struct checked_object *object)
     object->bad = NULL;
     object->n_damages = 0;
     object->n_bad = 0;
-    object->n_lacking = 0;
-    object->state = DATA_SOUND;
+    object->n_missing = 0;
+    object->state = DATA_INTACT;
 }
 
 /* The next object to be checked; NULL: there is none, or something failed.
@@ -45,14 +45,14 @@ static struct checked_object *next_object(struct page_work *work,
     struct checked_object *found = NULL;
 
     (void)pthread_mutex_lock(&work->lock);
-    if (last != NULL && work->check->advanced != NULL) {
-        work->check->advanced(work->check->context, last->info.size);
+    if (last != NULL && work->check->on_checked != NULL) {
+        work->check->on_checked(work->check->context, last->info.size);
     }
     work->rc = work->rc != 0 ? work->rc : rc;
     while (work->rc == 0 && found == NULL && work->next < work->n) {
         struct checked_object *object = &work->objects[work->next++];
 
-        found = object->is_wanted ? object : NULL;
+        found = object->needs_check ? object : NULL;
     }
     (void)pthread_mutex_unlock(&work->lock);
     return found;
@@ -62,9 +62,9 @@ static struct checked_object *next_object(struct page_work *work,
 static void take(struct object_check *check, struct checked_object *object)
 {
     checked_object_clear(object);
-    object->is_wanted = false;
+    object->needs_check = false;
     object->state = check->state;
-    object->n_lacking = check->n_lacking;
+    object->n_missing = check->n_missing;
     object->damages = check->damages;
     object->n_damages = check->n_damages;
     object->bad = check->bad;

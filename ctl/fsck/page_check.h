@@ -11,10 +11,10 @@
 /* An object of the page, and what was found. */
 struct checked_object {
     struct object_info info;
-    bool is_wanted;        /* to be checked by the next page_check() */
-    bool is_healing;       /* its shard has marked it for repair */
+    bool needs_check;      /* to be checked by the next page_check() */
+    bool is_marked;        /* its shard has marked it for repair */
     enum data_state state; /* the rest as in struct object_check */
-    uint32_t n_lacking;
+    uint32_t n_missing;
     struct data_damage *damages; /* owned */
     size_t n_damages;
     struct bad_block *bad; /* owned */
@@ -27,7 +27,7 @@ struct page_check {
 
     /* Called after each object with the object's size in bytes. It may run on
      * any of the threads, but calls are serialized. May be NULL. */
-    void (*advanced)(void *context, uint64_t bytes);
+    void (*on_checked)(void *context, uint64_t bytes);
     void *context; /* borrowed, for advanced */
 };
 

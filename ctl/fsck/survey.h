@@ -9,12 +9,12 @@
 #include "proto/cluster_map.h"
 
 /* Maximum number of objects in one survey: the nodes' limit per request. */
-#define SURVEY_MAX 1024u
+#define QUICK_CHECK_MAX 1024u
 
 /* Set each object's `state` from the nodes' indexes. An object keeps
  * `is_wanted`, for a full check, if it lacks blocks that cannot be on an
  * unreachable node. */
-void survey_objects(struct rpc_client *rpc,
-                    const struct cluster_map *map,
-                    struct checked_object *objects,
-                    size_t n);
+void quick_check_objects(struct rpc_client *rpc,
+                         const struct cluster_map *map,
+                         struct checked_object *objects,
+                         size_t n);

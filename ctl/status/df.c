@@ -24,7 +24,7 @@ int df_show(struct rpc_client *rpc,
     struct cluster_space space = { 0 };
     uint64_t total;
     uint64_t available;
-    int rc = cluster_space_ask(rpc, map, &space);
+    int rc = cluster_space_query(rpc, map, &space);
 
     if (rc != 0) {
         errmsg_set(msg, "cannot get the free space of any node: %s",

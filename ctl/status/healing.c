@@ -22,7 +22,7 @@ struct pass_request {
     uint64_t pass; /* see RepairReply */
 };
 
-struct healing {
+struct waiter {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* counted: the newest */
     struct progress progress;
@@ -34,23 +34,23 @@ struct healing {
 
 /* Request a pass, once from each leader. A failed request is retried at the
  * next poll. */
-static void request_pass(struct healing *healing,
+static void request_pass(struct waiter *waiter,
                          const struct shard_status *shard)
 {
-    struct pass_request *pending = &healing->requests[shard->id];
+    struct pass_request *pending = &waiter->requests[shard->id];
     Gabion__RepairRequest request = GABION__REPAIR_REQUEST__INIT;
     ProtobufCMessage *reply;
 
     if (shard->leader == NULL || shard->leader->term == pending->term) {
         return;
     }
-    request.cluster = healing->map->id;
+    request.cluster = waiter->map->id;
     request.shard = shard->id;
-    if (shard_ask(healing->rpc, healing->map,
-                  &(struct shard_question){ shard->id, "/gabion.Meta/Repair",
-                                            &request.base,
-                                            &gabion__repair_reply__descriptor },
-                  &reply, NULL) == 0) {
+    if (shard_call(waiter->rpc, waiter->map,
+                   &(struct call_spec){ shard->id, "/gabion.Meta/Repair",
+                                        &request.base,
+                                        &gabion__repair_reply__descriptor },
+                   &reply, NULL) == 0) {
         *pending =
             (struct pass_request){ shard->leader->term,
                                    ((const Gabion__RepairReply *)reply)->pass };
@@ -59,10 +59,10 @@ static void request_pass(struct healing *healing,
 }
 
 /* Whether the shard's leader has finished the requested pass. */
-static bool is_pass_done(const struct healing *healing,
+static bool is_pass_done(const struct waiter *waiter,
                          const struct shard_status *shard)
 {
-    const struct pass_request *pending = &healing->requests[shard->id];
+    const struct pass_request *pending = &waiter->requests[shard->id];
 
     return pending->term == shard->leader->term &&
            shard->leader->n_passes >= pending->pass;
@@ -83,7 +83,7 @@ static const struct node_status *find_down(const struct cluster_status *status)
 }
 
 /* Whether nothing is left to be done. */
-static bool is_finished(const struct healing *healing,
+static bool is_finished(const struct waiter *waiter,
                         const struct cluster_status *status,
                         bool now)
 {
@@ -94,7 +94,7 @@ static bool is_finished(const struct healing *healing,
 
         if (shard->leader == NULL || shard->leader->layout != layout ||
             shard->leader->n_repair > shard->leader->n_lost ||
-            (now && !is_pass_done(healing, shard))) {
+            (now && !is_pass_done(waiter, shard))) {
             return false;
         }
     }
@@ -102,14 +102,14 @@ static bool is_finished(const struct healing *healing,
            status->repair.n_unverified == 0;
 }
 
-static void show(struct healing *healing, const struct cluster_status *status)
+static void show(struct waiter *waiter, const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
     const struct node_status *down = find_down(status);
     struct errmsg words;
 
-    if (repair->n_objects > healing->n_peak) {
-        healing->n_peak = repair->n_objects;
+    if (repair->n_objects > waiter->n_peak) {
+        waiter->n_peak = repair->n_objects;
     }
     if (repair->n_objects > repair->n_lost &&
         (repair->bytes_per_s > 0 || down == NULL)) {
@@ -120,14 +120,15 @@ static void show(struct healing *healing, const struct cluster_status *status)
             "waiting for node %" PRIu32
             " to return or to be declared dead (gabion node dead %" PRIu32 ")",
             down->id, down->id);
-    } else if (repair->n_wanting > 0) {
+    } else if (repair->n_nodes_needed > 0) {
         errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
-                   repair->n_wanting, repair->n_wanting > 1 ? "s" : "");
+                   repair->n_nodes_needed,
+                   repair->n_nodes_needed > 1 ? "s" : "");
     } else {
         errmsg_set(&words, "checking block locations");
     }
-    progress_show(&healing->progress, healing->n_peak - repair->n_objects,
-                  healing->n_peak + 1, words.text);
+    progress_show(&waiter->progress, waiter->n_peak - repair->n_objects,
+                  waiter->n_peak + 1, words.text);
 }
 
 static void print(const struct cluster_status *status, bool json, FILE *file)
@@ -145,57 +146,57 @@ static void print(const struct cluster_status *status, bool json, FILE *file)
 
 /* Check the state once. Errors: -EAGAIN repair is not finished; those of
  * status_collect() */
-static int poll_once(struct healing *healing,
-                     const struct healing_options *options,
+static int poll_once(struct waiter *waiter,
+                     const struct repair_wait_options *options,
                      FILE *file,
-                     enum healing_result *ret_result)
+                     enum repair_wait_result *ret_result)
 {
     struct cluster_status status;
-    int rc = newest_map(healing->rpc, &healing->map);
+    int rc = newest_map(waiter->rpc, &waiter->map);
 
     if (rc == 0) {
-        rc = status_collect(healing->rpc, healing->map,
+        rc = status_collect(waiter->rpc, waiter->map,
                             clock_mono_ms() + STATS_TIMEOUT_MS, &status);
     }
     if (rc != 0) {
         return rc;
     }
     for (size_t i = 0; i < status.n_shards && options->now; i++) {
-        request_pass(healing, &status.shards[i]);
+        request_pass(waiter, &status.shards[i]);
     }
-    if (is_finished(healing, &status, options->now)) {
-        progress_clear(&healing->progress);
+    if (is_finished(waiter, &status, options->now)) {
+        progress_clear(&waiter->progress);
         print(&status, options->json, file);
         *ret_result =
-            status.repair.n_objects == 0 ? HEALING_WHOLE : HEALING_LOST;
+            status.repair.n_objects == 0 ? REPAIR_WAIT_DONE : REPAIR_WAIT_LOST;
     } else {
-        show(healing, &status);
+        show(waiter, &status);
         rc = -EAGAIN;
     }
     status_clear(&status);
     return rc;
 }
 
-enum healing_result healing_watch(struct rpc_client *rpc,
-                                  struct cluster_map *map,
-                                  const struct healing_options *options,
-                                  FILE *progress,
-                                  FILE *file,
-                                  struct errmsg *msg)
+enum repair_wait_result repair_wait(struct rpc_client *rpc,
+                                    struct cluster_map *map,
+                                    const struct repair_wait_options *options,
+                                    FILE *progress,
+                                    FILE *file,
+                                    struct errmsg *msg)
 {
     const struct timespec pause = { .tv_nsec = POLL_NS };
-    struct healing healing = { .rpc = rpc, .map = cluster_map_ref(map) };
-    enum healing_result result = HEALING_FAILED;
+    struct waiter waiter = { .rpc = rpc, .map = cluster_map_ref(map) };
+    enum repair_wait_result result = REPAIR_WAIT_FAILED;
     int rc;
 
-    progress_init(&healing.progress, progress);
-    while ((rc = poll_once(&healing, options, file, &result)) == -EAGAIN) {
+    progress_init(&waiter.progress, progress);
+    while ((rc = poll_once(&waiter, options, file, &result)) == -EAGAIN) {
         (void)nanosleep(&pause, NULL);
     }
     if (rc != 0) {
-        progress_clear(&healing.progress);
+        progress_clear(&waiter.progress);
         errmsg_set(msg, "%s", err_text(rc));
     }
-    cluster_map_unref(healing.map);
+    cluster_map_unref(waiter.map);
     return result;
 }

@@ -9,13 +9,13 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-enum healing_result {
-    HEALING_WHOLE, /* every block is on its assigned node */
-    HEALING_LOST,  /* done, but some objects lost too many blocks */
-    HEALING_FAILED /* state unknown; see the errmsg */
+enum repair_wait_result {
+    REPAIR_WAIT_DONE,  /* every block is on its assigned node */
+    REPAIR_WAIT_LOST,  /* done, but some objects lost too many blocks */
+    REPAIR_WAIT_FAILED /* state unknown; see the errmsg */
 };
 
-struct healing_options {
+struct repair_wait_options {
     bool now;  /* first make the shards check the blocks of all objects */
     bool json; /* print JSON */
 };
@@ -23,9 +23,9 @@ struct healing_options {
 /* Wait for healing to finish and print the result. There is no time limit, and
  * nodes that are down are waited for. Progress is shown on `progress`, unless
  * that is NULL. */
-enum healing_result healing_watch(struct rpc_client *rpc,
-                                  struct cluster_map *map,
-                                  const struct healing_options *options,
-                                  FILE *progress,
-                                  FILE *file,
-                                  struct errmsg *msg);
+enum repair_wait_result repair_wait(struct rpc_client *rpc,
+                                    struct cluster_map *map,
+                                    const struct repair_wait_options *options,
+                                    FILE *progress,
+                                    FILE *file,
+                                    struct errmsg *msg);

@@ -142,7 +142,7 @@ static int losable_by_blocks(struct hosts *hosts)
         }
     }
     /* The table describes the blocks only if none is missing or misplaced. */
-    if (repair->n_objects > 0 || repair->n_looking > 0 ||
+    if (repair->n_objects > 0 || repair->n_unchecked_shards > 0 ||
         repair->margin < margin) {
         n = losable_by_nodes(hosts, min(margin, repair->margin));
     }

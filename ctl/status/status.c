@@ -33,13 +33,13 @@ struct query {
 /* ------------------------------------------------------------------ replies */
 
 /* Describe an error. `detail` comes from the peer and is sanitized. */
-static void describe_error(struct errmsg *trouble,
+static void describe_error(struct errmsg *failure,
                            int error,
                            const char *detail)
 {
-    errmsg_set(trouble, "%s",
+    errmsg_set(failure, "%s",
                detail != NULL && *detail != '\0' ? detail : err_text(error));
-    for (char *c = trouble->text; *c != '\0'; c++) {
+    for (char *c = failure->text; *c != '\0'; c++) {
         if ((unsigned char)*c < ' ' || (unsigned char)*c > '~') {
             *c = '?';
         }
@@ -52,11 +52,11 @@ static void take_node(struct node_status *node,
                       const Gabion__NodeStatsReply *reply)
 {
     if (reply->error != 0) {
-        describe_error(&node->trouble, reply->error, reply->detail);
+        describe_error(&node->failure, reply->error, reply->detail);
         return;
     }
     if (reply->node != node->id) {
-        errmsg_set(&node->trouble, "address is in use by node %" PRIu32,
+        errmsg_set(&node->failure, "address is in use by node %" PRIu32,
                    reply->node);
         return;
     }
@@ -86,9 +86,9 @@ static void take_clock(struct node_status *node,
     }
     node->certificate_ends_s = reply->certificate_ends_s;
     node->has_clock = reply->now_ns > 0 && half_ns >= 0;
-    node->ahead_ms =
+    node->clock_offset_ms =
         node->has_clock ? (reply->now_ns - sent_ns - half_ns) / 1000000 : 0;
-    node->ahead_error_ms = half_ns / 1000000;
+    node->clock_error_ms = half_ns / 1000000;
 }
 
 /* Without memory nothing counts as verified. */
@@ -110,11 +110,11 @@ static void take_replica(struct replica_status *replica,
                          const Gabion__ShardStatsReply *reply)
 {
     if (reply->error == EREMCHG) { /* the node runs no such replica */
-        errmsg_set(&replica->trouble, "not running");
+        errmsg_set(&replica->failure, "not running");
         return;
     }
     if (reply->error != 0) {
-        describe_error(&replica->trouble, reply->error, reply->detail);
+        describe_error(&replica->failure, reply->error, reply->detail);
         return;
     }
     replica->up = true;
@@ -157,8 +157,8 @@ static void take_reply(struct rpc_call *call)
 
     --*query->n_open;
     if (call->rc != 0) {
-        describe_error(query->node != NULL ? &query->node->trouble
-                                           : &query->replica->trouble,
+        describe_error(query->node != NULL ? &query->node->failure
+                                           : &query->replica->failure,
                        call->rc, NULL);
     } else if (query->node != NULL) {
         take_node(query->node, query->place,
@@ -298,7 +298,7 @@ static void exclude_non_members(struct shard_status *shard,
 
         if (replica->up && !is_member(shard->leader, place->replica_ids[i])) {
             replica->up = false;
-            errmsg_set(&replica->trouble, "joining the Raft group");
+            errmsg_set(&replica->failure, "joining the Raft group");
         }
     }
 }
@@ -324,7 +324,7 @@ static void assess_shard(struct shard_status *shard,
 
         if (shard->leader != NULL && replica->up && replica->is_catching_up) {
             replica->up = false;
-            errmsg_set(&replica->trouble, "catching up with the leader");
+            errmsg_set(&replica->failure, "catching up with the leader");
         }
         shard->n_up += replica->up;
     }
@@ -366,7 +366,7 @@ static void find_unverified(struct cluster_status *status)
 static enum status_health assess_blocks(const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
-    bool is_whole = repair->n_looking == 0 && repair->n_absent == 0 &&
+    bool is_whole = repair->n_unchecked_shards == 0 && repair->n_absent == 0 &&
                     repair->margin >= repair->margin_max;
     bool has_alarm = false;
 
@@ -472,11 +472,11 @@ static bool has_election(const struct cluster_status *status)
     return false;
 }
 
-int status_collect_settled(struct rpc_client *rpc,
-                           struct cluster_map *map,
-                           int64_t timeout_ms,
-                           int64_t patience_ms,
-                           struct cluster_status *ret_status)
+int status_collect_stable(struct rpc_client *rpc,
+                          struct cluster_map *map,
+                          int64_t timeout_ms,
+                          int64_t patience_ms,
+                          struct cluster_status *ret_status)
 {
     int64_t until_ms = clock_mono_ms() + patience_ms;
 

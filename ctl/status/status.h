@@ -23,7 +23,7 @@ struct node_status {
     bool is_unverified;    /* up, but some shard has not checked its blocks
                               since it started */
     bool has_clock;        /* it reported its time */
-    struct errmsg trouble; /* why it is not up */
+    struct errmsg failure; /* why it is not up */
     uint64_t total;        /* bytes of its filesystem */
     uint64_t available;    /* bytes that may still be stored */
     uint64_t used;         /* bytes on the disk */
@@ -33,8 +33,8 @@ struct node_status {
     uint64_t put_bytes;         /* block bytes stored by this process */
     uint64_t get_bytes;         /* block bytes read by this process */
     uint64_t n_held_orphans;    /* by a mass-deletion alarm; 0: no alarm */
-    int64_t ahead_ms;           /* its clock minus the local clock */
-    int64_t ahead_error_ms;     /* uncertainty of ahead_ms */
+    int64_t clock_offset_ms;    /* its clock minus the local clock */
+    int64_t clock_error_ms;     /* uncertainty of clock_offset_ms */
     int64_t certificate_ends_s; /* since the epoch; 0: not known, or none */
 };
 
@@ -43,7 +43,7 @@ struct replica_status {
     uint32_t node;
     bool is_catching_up;   /* its log or database is behind the leader's */
     bool up;               /* it replied */
-    struct errmsg trouble; /* why it is not up */
+    struct errmsg failure; /* why it is not up */
     bool leads;            /* it considers itself the leader */
     uint64_t term;
     uint64_t applied;   /* index of the last entry */
@@ -90,13 +90,13 @@ struct repair_status {
     uint64_t bytes_per_s;  /* recent restore rate */
     uint64_t left_s;       /* estimated; 0: not known */
     /* Shards that have no leader or have not finished checking their blocks. */
-    size_t n_looking;
+    size_t n_unchecked_shards;
     size_t n_unverified; /* nodes with is_unverified */
     /* The most assigned nodes of one stripe that are unreachable or have lost
      * all their blocks. */
     int n_absent;
-    int n_wanting; /* additional nodes needed to hold a full stripe */
-    int margin;    /* fewest further block losses that a stripe tolerates */
+    int n_nodes_needed; /* additional nodes needed to hold a full stripe */
+    int margin; /* fewest further block losses that a stripe tolerates */
     /* `margin` when no block is missing. Files may have a policy that tolerates
      * fewer losses than the default one. */
     int margin_max;
@@ -132,11 +132,11 @@ MUST_CHECK int status_collect(struct rpc_client *rpc,
  * quickly. All nodes are queried repeatedly until then, for at most
  * `patience_ms`. Each round has `timeout_ms` to complete. Errors: those of
  * status_collect() */
-MUST_CHECK int status_collect_settled(struct rpc_client *rpc,
-                                      struct cluster_map *map,
-                                      int64_t timeout_ms,
-                                      int64_t patience_ms,
-                                      struct cluster_status *ret_status);
+MUST_CHECK int status_collect_stable(struct rpc_client *rpc,
+                                     struct cluster_map *map,
+                                     int64_t timeout_ms,
+                                     int64_t patience_ms,
+                                     struct cluster_status *ret_status);
 
 void status_clear(struct cluster_status *status);
 

@@ -44,7 +44,8 @@ static void print_health(const struct cluster_status *status, FILE *file)
         [REPAIR] = { 0, "object", "to repair" },
         [ABSENT] = { (uint64_t)repair->n_absent, "block",
                      "per stripe missing" },
-        [UNCHECKED] = { repair->n_looking, "shard", "with unchecked blocks" },
+        [UNCHECKED] = { repair->n_unchecked_shards, "shard",
+                        "with unchecked blocks" },
         [UNVERIFIED] = { repair->n_unverified, "node", "not yet verified" },
         [ALARM] = { 0, "node", "with a mass-deletion alarm" },
     };
@@ -125,7 +126,7 @@ static void print_node(const struct cluster_status *status,
     (void)fprintf(file, "%-5" PRIu32 " %-*s %-8s ", node->id, address_width,
                   node->address, node_state(status, i));
     if (!node->up) {
-        (void)fprintf(file, "%s\n", node->trouble.text);
+        (void)fprintf(file, "%s\n", node->failure.text);
         return;
     }
     (void)fprintf(file, "%10s %10s %9" PRIu64 "\n", size_text(node->used).text,
@@ -170,7 +171,7 @@ static void print_replicas(const struct cluster_status *status,
         }
         if (!replica->up) {
             (void)fprintf(file, "  replica on node %" PRIu32 ": down, %s\n",
-                          replica->node, replica->trouble.text);
+                          replica->node, replica->failure.text);
         } else if (lag > LAG_MAX) {
             (void)fprintf(file,
                           "  replica on node %" PRIu32 ": %" PRIu64
@@ -253,7 +254,7 @@ static json_t *node_json(const struct cluster_status *status, size_t i)
         json_put(&object, "blocks", json_uint(node->n_blocks));
         json_put(&object, "block_bytes", json_uint(node->block_bytes));
     } else {
-        json_put(&object, "error", json_text(node->trouble.text));
+        json_put(&object, "error", json_text(node->failure.text));
     }
     return object;
 }
@@ -271,7 +272,7 @@ static json_t *replica_json(const struct shard_status *shard,
         json_put(&object, "applied", json_uint(replica->applied));
         json_put(&object, "lag", json_uint(status_lag(shard, replica)));
     } else {
-        json_put(&object, "error", json_text(replica->trouble.text));
+        json_put(&object, "error", json_text(replica->failure.text));
     }
     return object;
 }

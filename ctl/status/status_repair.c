@@ -11,9 +11,9 @@ static bool has_blocks(const struct node_status *node)
     return node->up && !node->is_new;
 }
 
-/* The largest number of nodes, among the first `n_homes` of any partition, that
- * are unreachable or have lost all their blocks. */
-static int count_down(const struct cluster_status *status, uint32_t n_homes)
+/* The largest number of nodes, among the first `n_assigned` of any partition,
+ * that are unreachable or have lost all their blocks. */
+static int count_down(const struct cluster_status *status, uint32_t n_assigned)
 {
     const struct cluster_map *map = status->map;
     const uint32_t *table = placement_table(map->placement);
@@ -23,7 +23,7 @@ static int count_down(const struct cluster_status *status, uint32_t n_homes)
     for (uint32_t i = 0; i < PLACEMENT_PARTITIONS; i++) {
         int n = 0;
 
-        for (uint32_t j = 0; j < width && j < n_homes; j++) {
+        for (uint32_t j = 0; j < width && j < n_assigned; j++) {
             const struct cluster_node *node =
                 cluster_map_node(map, table[i * width + j]);
 
@@ -69,8 +69,8 @@ static void add_policy(const struct cluster_status *status,
     int n_absent = count_down(status, k + m);
 
     repair->n_absent = larger(repair->n_absent, n_absent);
-    repair->n_wanting =
-        larger(repair->n_wanting, (int)(k + m) - count_usable(status));
+    repair->n_nodes_needed =
+        larger(repair->n_nodes_needed, (int)(k + m) - count_usable(status));
     repair->margin_max = smaller(repair->margin_max, (int)m);
     repair->margin = smaller(repair->margin, (int)m - n_absent);
 }
@@ -120,7 +120,7 @@ static void discount_unverified(const struct cluster_status *status,
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         repair->n_unverified += status->nodes[i].is_unverified;
     }
-    known = repair->n_looking > 0
+    known = repair->n_unchecked_shards > 0
                 ? 0
                 : larger(repair->margin - (int)repair->n_unverified, 0);
     repair->n_losable = smaller(repair->n_losable, known);
@@ -129,7 +129,7 @@ static void discount_unverified(const struct cluster_status *status,
 struct repair_status status_repair(const struct cluster_status *status)
 {
     uint64_t layout = cluster_map_layout(status->map);
-    int n_down = count_down(status, status->map->n_homes);
+    int n_down = count_down(status, status->map->n_assigned);
     struct repair_status repair = {
         .margin = INT_MAX,
         .margin_max = INT_MAX,
@@ -142,7 +142,7 @@ struct repair_status status_repair(const struct cluster_status *status)
         const struct replica_status *leader = shard->leader;
 
         if (leader == NULL || leader->layout != layout) {
-            repair.n_looking++;
+            repair.n_unchecked_shards++;
         }
         if (leader != NULL && leader->n_repair > 0) {
             uint64_t left_s = leader->repair_objects_per_hour > 0
@@ -179,9 +179,10 @@ static void describe_time_left(const struct repair_status *repair,
 {
     uint64_t left_s = repair->left_s;
 
-    if (repair->n_wanting > 0) {
-        errmsg_set(ret_text, ", waiting for %d more node%s", repair->n_wanting,
-                   repair->n_wanting > 1 ? "s" : "");
+    if (repair->n_nodes_needed > 0) {
+        errmsg_set(ret_text, ", waiting for %d more node%s",
+                   repair->n_nodes_needed,
+                   repair->n_nodes_needed > 1 ? "s" : "");
     } else if (left_s >= 7200) {
         errmsg_set(ret_text, ", about %" PRIu64 " hours left", left_s / 3600);
     } else if (left_s >= 120) {
@@ -213,7 +214,7 @@ static void print_redundancy(const struct repair_status *repair, FILE *file)
                     "blocks are missing\n",
                     file);
     } else if (repair->n_losable == 0 &&
-               repair->n_looking + repair->n_unverified > 0) {
+               repair->n_unchecked_shards + repair->n_unverified > 0) {
         (void)fputs(
             "unverified, no node may fail until the blocks have been checked\n",
             file);
@@ -244,10 +245,10 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
 {
     const struct repair_status *repair = &status->repair;
 
-    if (repair->n_looking > 0) {
+    if (repair->n_unchecked_shards > 0) {
         (void)fprintf(file,
                       "blocks: location check pending in %zu of %zu shards\n",
-                      repair->n_looking, status->n_shards);
+                      repair->n_unchecked_shards, status->n_shards);
     }
     if (repair->n_unverified > 0) {
         print_unverified(status, file);
@@ -270,7 +271,7 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
         (void)fprintf(file,
                       "blocks: up to %d per stripe on unavailable nodes%s\n",
                       repair->n_absent, time.text);
-    } else if (repair->n_looking == 0 && repair->n_unverified == 0 &&
+    } else if (repair->n_unchecked_shards == 0 && repair->n_unverified == 0 &&
                repair->n_lost == 0) {
         (void)fputs("blocks: none missing or misplaced\n", file);
     }
@@ -294,9 +295,9 @@ void status_put_repair(const struct repair_status *repair, json_t **object)
     json_put(&state, "lost", json_uint(repair->n_lost));
     json_put(&state, "bytes_per_s", json_uint(repair->bytes_per_s));
     json_put(&state, "left_s", json_uint(repair->left_s));
-    json_put(&state, "shards_looking", json_uint(repair->n_looking));
+    json_put(&state, "shards_looking", json_uint(repair->n_unchecked_shards));
     json_put(&state, "absent", json_integer(repair->n_absent));
-    json_put(&state, "wanting_nodes", json_integer(repair->n_wanting));
+    json_put(&state, "wanting_nodes", json_integer(repair->n_nodes_needed));
     json_put(&state, "losable_nodes", json_integer(repair->n_losable));
     json_put(&state, "unverified_nodes", json_uint(repair->n_unverified));
     json_put(&rewrite, "waiting", json_uint(repair->n_rewrite));

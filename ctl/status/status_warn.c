@@ -25,14 +25,14 @@ static int compare(const void *a, const void *b)
 
 /* The median offset of the nodes' clocks from the local one. `offsets` is
  * scratch space; if it is NULL, the result is 0. */
-static int64_t median_ahead(const struct cluster_status *status,
-                            int64_t *offsets)
+static int64_t median_offset(const struct cluster_status *status,
+                             int64_t *offsets)
 {
     size_t n = 0;
 
     for (size_t i = 0; offsets != NULL && i < status->map->n_nodes; i++) {
         if (status->nodes[i].has_clock) {
-            offsets[n++] = status->nodes[i].ahead_ms;
+            offsets[n++] = status->nodes[i].clock_offset_ms;
         }
     }
     if (n == 0) {
@@ -47,18 +47,18 @@ static void check_clock(const struct node_status *node,
                         status_warning_cb *report,
                         void *context)
 {
-    int64_t ahead_ms = node->ahead_ms - median_ms;
+    int64_t clock_offset_ms = node->clock_offset_ms - median_ms;
     struct errmsg warning;
 
     if (!node->has_clock ||
-        llabs(ahead_ms) <= SKEW_MS_MAX + node->ahead_error_ms) {
+        llabs(clock_offset_ms) <= SKEW_MS_MAX + node->clock_error_ms) {
         return;
     }
     errmsg_set(&warning,
                "node %" PRIu32 ": clock skew: %lld s %s the other nodes, so "
-                               "file times will be wrong: check NTP",
-               node->id, (llabs(ahead_ms) + 500) / 1000,
-               ahead_ms > 0 ? "ahead of" : "behind");
+               "file times will be wrong: check NTP",
+               node->id, (llabs(clock_offset_ms) + 500) / 1000,
+               clock_offset_ms > 0 ? "ahead of" : "behind");
     report(warning.text, context);
 }
 
@@ -105,7 +105,7 @@ void status_find_warnings(const struct cluster_status *status,
                           void *context)
 {
     int64_t *offsets = calloc(status->map->n_nodes, sizeof *offsets);
-    int64_t median_ms = median_ahead(status, offsets);
+    int64_t median_ms = median_offset(status, offsets);
     int64_t now_s = clock_real_ns() / 1000000000;
 
     free(offsets);

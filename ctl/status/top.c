@@ -61,7 +61,7 @@ static void print_node(const struct cluster_status *before,
 
     if (!node->up) {
         (void)fprintf(file, "%-5" PRIu32 " down: %s\n", node->id,
-                      node->trouble.text);
+                      node->failure.text);
         return;
     }
     (void)fprintf(

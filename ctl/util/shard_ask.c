@@ -9,47 +9,47 @@
 /* Longer than an election. */
 #define CALL_TIMEOUT_MS 10000
 
-int shard_ask(struct rpc_client *rpc,
-              const struct cluster_map *map,
-              const struct shard_question *question,
-              ProtobufCMessage **ret_reply,
-              struct errmsg *msg)
+int shard_call(struct rpc_client *rpc,
+               const struct cluster_map *map,
+               const struct call_spec *spec,
+               ProtobufCMessage **ret_reply,
+               struct errmsg *msg)
 {
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
-                                .shard = question->shard,
-                                .method = question->method,
-                                .request = question->request,
-                                .reply_type = question->reply_type,
+                                .shard = spec->shard,
+                                .method = spec->method,
+                                .request = spec->request,
+                                .reply_type = spec->reply_type,
                                 .deadline_ms =
                                     clock_mono_ms() + CALL_TIMEOUT_MS };
     const char *detail;
     int rc = leader_call_run(&call, ret_reply);
 
     if (rc != 0) {
-        errmsg_set(msg, "shard %" PRIu32 ": %s", question->shard,
+        errmsg_set(msg, "shard %" PRIu32 ": %s", spec->shard,
                    rc == -EHOSTUNREACH ? "no leader is reachable"
                                        : err_text(rc));
         return rc;
     }
     rc = -leader_call_error(*ret_reply, &detail);
     if (rc != 0) {
-        errmsg_set(msg, "shard %" PRIu32 ": %s", question->shard,
+        errmsg_set(msg, "shard %" PRIu32 ": %s", spec->shard,
                    *detail != '\0' ? detail : err_text(rc));
         protobuf_c_message_free_unpacked(*ret_reply, NULL);
     }
     return rc;
 }
 
-int node_ask(struct rpc_client *rpc,
-             const struct cluster_node *node,
-             const struct shard_question *question,
-             ProtobufCMessage **ret_reply)
+int node_call(struct rpc_client *rpc,
+              const struct cluster_node *node,
+              const struct call_spec *spec,
+              ProtobufCMessage **ret_reply)
 {
-    struct rpc_call call = { .method = question->method,
+    struct rpc_call call = { .method = spec->method,
                              .lane = RPC_CONTROL,
-                             .request = question->request,
-                             .reply_type = question->reply_type,
+                             .request = spec->request,
+                             .reply_type = spec->reply_type,
                              .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS };
     struct rpc_peer *peer;
     int rc = rpc_client_peer(rpc, node->address, &peer);

@@ -7,8 +7,8 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-struct shard_question {
-    uint32_t shard; /* node_ask() does not need it */
+struct call_spec {
+    uint32_t shard; /* node_call() does not need it */
     const char *method;
     const ProtobufCMessage *request; /* borrowed, with cluster and shard */
     const ProtobufCMessageDescriptor *reply_type;
@@ -19,16 +19,16 @@ struct shard_question {
  *
  * Errors, described in `msg` with the shard's number: -EHOSTUNREACH no leader
  * replies; -ENOMEM; the error in the leader's reply */
-MUST_CHECK int shard_ask(struct rpc_client *rpc,
-                         const struct cluster_map *map,
-                         const struct shard_question *question,
-                         ProtobufCMessage **ret_reply,
-                         struct errmsg *msg);
+MUST_CHECK int shard_call(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          const struct call_spec *spec,
+                          ProtobufCMessage **ret_reply,
+                          struct errmsg *msg);
 
 /* Call one node. On success `*ret_reply` may itself report an error, and the
  * caller frees it with protobuf_c_message_free_unpacked(). Errors: those of
  * rpc_client_peer() and rpc_call_sync() */
-MUST_CHECK int node_ask(struct rpc_client *rpc,
-                        const struct cluster_node *node,
-                        const struct shard_question *question,
-                        ProtobufCMessage **ret_reply);
+MUST_CHECK int node_call(struct rpc_client *rpc,
+                         const struct cluster_node *node,
+                         const struct call_spec *spec,
+                         ProtobufCMessage **ret_reply);

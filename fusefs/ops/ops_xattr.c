@@ -58,7 +58,7 @@ static void flush_for_unmount(fuse_req_t req,
         struct stat namespace = { 0 };
 
         (void)stat("/proc/self/ns/pid", &namespace);
-        errmsg_set(&text, SAVED_ANSWER, (int)getpid(),
+        errmsg_set(&text, FLUSH_REPLY_FORMAT, (int)getpid(),
                    (unsigned long long)namespace.st_ino);
     }
     reply_value(req, 0, text.text, strlen(text.text), size);
@@ -74,7 +74,7 @@ void ops_getxattr(fuse_req_t req,
     size_t length = 0;
     int rc;
 
-    if (strcmp(name, SAVED_XATTR) == 0) {
+    if (strcmp(name, FLUSH_REQUEST_XATTR) == 0) {
         flush_for_unmount(req, caller.client, size);
         return;
     }

@@ -13,10 +13,10 @@
 #define REFUSALS_PERIOD_MS 1000
 
 enum level {
-    LEVEL_NODES,  /* nodes only; the default for unlisted methods */
-    LEVEL_ADMINS, /* administrators: does not change the cluster */
-    LEVEL_ACTS,   /* administrators: changes it, and is logged */
-    LEVEL_MOUNTS, /* for clients and administrators */
+    LEVEL_NODES,   /* nodes only; the default for unlisted methods */
+    LEVEL_ADMINS,  /* administrators: does not change the cluster */
+    LEVEL_CHANGES, /* administrators: changes it, and is logged */
+    LEVEL_MOUNTS,  /* for clients and administrators */
 };
 
 /* The most frequent methods come first. Nodes may call all methods, because
@@ -60,10 +60,10 @@ static const struct rule {
     { "/gabion.Meta/Pause", LEVEL_ADMINS },
     { "/gabion.Raft/FetchDatabase", LEVEL_ADMINS },
 
-    { "/gabion.Cluster/AddNode", LEVEL_ACTS },
-    { "/gabion.Cluster/ChangeClient", LEVEL_ACTS },
-    { "/gabion.Cluster/ChangeNode", LEVEL_ACTS },
-    { "/gabion.Cluster/DeclareDead", LEVEL_ACTS },
+    { "/gabion.Cluster/AddNode", LEVEL_CHANGES },
+    { "/gabion.Cluster/ChangeClient", LEVEL_CHANGES },
+    { "/gabion.Cluster/ChangeNode", LEVEL_CHANGES },
+    { "/gabion.Cluster/DeclareDead", LEVEL_CHANGES },
 };
 
 static enum level find_level(const char *method)
@@ -89,7 +89,8 @@ static const char *find_client_denial(const struct cluster_map *map,
                                       const struct role *role,
                                       enum level level)
 {
-    const struct cluster_mounter *client = cluster_map_client(map, role->id);
+    const struct cluster_client_entry *client =
+        cluster_map_client(map, role->id);
 
     if (client != NULL && client->is_removed) {
         return "it has been removed";
@@ -98,7 +99,7 @@ static const char *find_client_denial(const struct cluster_map *map,
         (role->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS) {
         return "this node's cluster map does not list the client yet";
     }
-    return level == LEVEL_ADMINS || level == LEVEL_ACTS
+    return level == LEVEL_ADMINS || level == LEVEL_CHANGES
                ? "only administrators may do that"
                : NULL;
 }
@@ -108,7 +109,7 @@ static const char *find_denial(const struct access *access,
                                const struct role *role,
                                enum level level)
 {
-    struct cluster_map *map = map_keeper_get(access->maps);
+    struct cluster_map *map = map_tracker_get(access->maps);
     const char *fault = NULL;
 
     if (role->kind == ROLE_NODE) {
@@ -136,7 +137,7 @@ static void refuse(struct access *access,
 
     role_print(&caller->role, name);
     errmsg_set(why, "the cluster refuses %s: %s", name, fault);
-    if (log_limit_pass(&access->refusals, REFUSALS_PERIOD_MS, &n_more) != 0) {
+    if (log_limit_allow(&access->refusals, REFUSALS_PERIOD_MS, &n_more) != 0) {
         rpc_caller_address(caller, address);
         log_warn("audit refused=%s who=%s from=%s reason=\"%s\" more=%llu",
                  method, name, address, fault, (unsigned long long)n_more);
@@ -160,7 +161,7 @@ int access_admit(void *context,
 
 /* Return the map's entry for the calling client. Returns NULL if the caller is
  * not a listed client, or if no client is confined or limited. */
-static const struct cluster_mounter *find_client(
+static const struct cluster_client_entry *find_client(
     const struct cluster_map *map,
     const struct rpc_request *request,
     struct rpc_caller *ret_caller)
@@ -175,16 +176,18 @@ static const struct cluster_mounter *find_client(
 /* Authorize the content of a client's request. Errors: -EACCES, with `why` */
 static int check_request(struct access *access,
                          const struct cluster_map *map,
-                         const struct cluster_mounter *client,
+                         const struct cluster_client_entry *client,
                          const struct rpc_caller *caller,
                          struct rpc_request *request,
                          struct errmsg *why)
 {
-    const struct fence fence = { .map = map, .confines = &client->confines };
+    const struct authorizer authorizer = { .map = map,
+                                           .confines = &client->confines };
     struct errmsg fault = { "" };
 
     if (client->confines.number == 0 ||
-        fence_check(&fence, rpc_request_message(request), &fault) == 0) {
+        authorize_request(&authorizer, rpc_request_message(request), &fault) ==
+            0) {
         return 0;
     }
     refuse(access, caller, rpc_request_method(request), fault.text, why);
@@ -195,51 +198,53 @@ static int check_request(struct access *access,
  * list. */
 static void authorize_and_throttle(struct rpc_request *request, void *context)
 {
-    const struct access_gate *gate = context;
-    struct cluster_map *map = map_keeper_get(gate->access->maps);
+    const struct access_wrapper *wrapper = context;
+    struct cluster_map *map = map_tracker_get(wrapper->access->maps);
     struct throttle_call call = { .k = map->policy.k,
                                   .request = request,
-                                  .handler = gate->handler,
-                                  .context = gate->context };
+                                  .handler = wrapper->handler,
+                                  .context = wrapper->context };
     struct errmsg why = { "" };
     struct rpc_caller caller;
-    const struct cluster_mounter *client = find_client(map, request, &caller);
+    const struct cluster_client_entry *client =
+        find_client(map, request, &caller);
     int rc = 0;
 
     if (client != NULL) {
         call.client = client->id;
         call.limits = client->limits;
-        rc = check_request(gate->access, map, client, &caller, request, &why);
+        rc =
+            check_request(wrapper->access, map, client, &caller, request, &why);
     }
     cluster_map_unref(map);
     if (rc != 0) {
-        rpc_refuse(request, rc, why.text);
+        rpc_reject(request, rc, why.text);
     } else {
-        throttle_pass(gate->access->throttle, &call);
+        throttle_submit(wrapper->access->throttle, &call);
     }
 }
 
-void access_fence(struct access *access,
-                  struct rpc_method *method,
-                  struct access_gate *ret_gate)
+void access_wrap_method(struct access *access,
+                        struct rpc_method *method,
+                        struct access_wrapper *ret_wrapper)
 {
     if (find_level(method->path) != LEVEL_MOUNTS) {
         return;
     }
-    *ret_gate =
-        (struct access_gate){ access, method->handler, method->context };
+    *ret_wrapper =
+        (struct access_wrapper){ access, method->handler, method->context };
     method->handler = authorize_and_throttle;
-    method->context = ret_gate;
+    method->context = ret_wrapper;
 }
 
-void access_log_act(const struct rpc_request *request)
+void access_log_change(const struct rpc_request *request)
 {
     const char *method = rpc_request_method(request);
     char address[RPC_CALLER_ADDRESS_SIZE];
     char name[ROLE_TEXT_SIZE] = "anybody";
     struct rpc_caller caller;
 
-    if (find_level(method) != LEVEL_ACTS) {
+    if (find_level(method) != LEVEL_CHANGES) {
         return;
     }
     if (rpc_request_caller(request, &caller) == 0) {

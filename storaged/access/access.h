@@ -6,11 +6,11 @@
 #include "common/log.h"
 #include "common/rpc/rpc_server.h"
 
-struct map_keeper;
+struct map_tracker;
 struct throttle;
 
 struct access {
-    struct map_keeper *maps;   /* borrowed */
+    struct map_tracker *maps;  /* borrowed */
     struct throttle *throttle; /* borrowed */
     struct log_limit refusals; /* zero-initialize */
 };
@@ -22,7 +22,7 @@ MUST_CHECK int access_admit(void *context,
                             struct errmsg *why);
 
 /* Wraps the handler of a method. */
-struct access_gate {
+struct access_wrapper {
     struct access *access; /* borrowed, as is `context` */
     rpc_handler *handler;
     void *context;
@@ -31,12 +31,12 @@ struct access_gate {
 /* Wrap the handler of `method`. Each request is first authorized against its
  * client's confinement (storaged/access/fence.h),
  * then delayed if the client has rate limits (storaged/access/throttle.h). For
- * servers that have an identity. `ret_gate` must live as long as the method; it
- * is unused for methods that no client may call. */
-void access_fence(struct access *access,
-                  struct rpc_method *method,
-                  struct access_gate *ret_gate);
+ * servers that have an identity. `ret_wrapper` must live as long as the method;
+ * it is unused for methods that no client may call. */
+void access_wrap_method(struct access *access,
+                        struct rpc_method *method,
+                        struct access_wrapper *ret_wrapper);
 
 /* If the request would change the cluster, log its caller. The handler calls
  * this just before it makes the change, and logs the outcome next. */
-void access_log_act(const struct rpc_request *request);
+void access_log_change(const struct rpc_request *request);

@@ -8,14 +8,14 @@ static int64_t later(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
-int64_t allowance_wait_ns(const struct allowance *allowance,
-                          const struct call_price *price,
-                          int64_t now_ns)
+int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
+                             const struct call_cost *cost,
+                             int64_t now_ns)
 {
-    int64_t full_ns = allowance->ops_full_ns;
+    int64_t full_ns = token_bucket->ops_full_ns;
 
-    if (price->bytes > 0) {
-        full_ns = later(full_ns, allowance->bytes_full_ns);
+    if (cost->bytes > 0) {
+        full_ns = later(full_ns, token_bucket->bytes_full_ns);
     }
     return later(full_ns - BURST_NS - now_ns, 0);
 }
@@ -33,13 +33,13 @@ static int64_t take(int64_t full_ns,
            (cost_ns < (double)COST_NS_MAX ? (int64_t)cost_ns : COST_NS_MAX);
 }
 
-void allowance_take(struct allowance *allowance,
-                    const struct cluster_limits *limits,
-                    const struct call_price *price,
-                    int64_t now_ns)
+void token_bucket_take(struct token_bucket *token_bucket,
+                       const struct cluster_limits *limits,
+                       const struct call_cost *cost,
+                       int64_t now_ns)
 {
-    allowance->ops_full_ns =
-        take(allowance->ops_full_ns, price->ops, limits->ops, now_ns);
-    allowance->bytes_full_ns =
-        take(allowance->bytes_full_ns, price->bytes, limits->bytes, now_ns);
+    token_bucket->ops_full_ns =
+        take(token_bucket->ops_full_ns, cost->ops, limits->ops, now_ns);
+    token_bucket->bytes_full_ns =
+        take(token_bucket->bytes_full_ns, cost->bytes, limits->bytes, now_ns);
 }

@@ -10,21 +10,21 @@
 #include "storaged/access/call_price.h"
 
 /* When zero-initialized, both buckets are full. */
-struct allowance {
+struct token_bucket {
     int64_t ops_full_ns; /* when the bucket will be full again */
     int64_t bytes_full_ns;
 };
 
 /* Return how long a call with this cost must wait; 0: no wait. A call without
  * bytes does not wait for the byte bucket. */
-int64_t allowance_wait_ns(const struct allowance *allowance,
-                          const struct call_price *price,
-                          int64_t now_ns);
+int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
+                             const struct call_cost *cost,
+                             int64_t now_ns);
 
 /* Charge the cost of a call, whether or not the call must wait. The charge is
  * capped at four seconds' worth of the limit, because mounts time out after 30
  * seconds. */
-void allowance_take(struct allowance *allowance,
-                    const struct cluster_limits *limits,
-                    const struct call_price *price,
-                    int64_t now_ns);
+void token_bucket_take(struct token_bucket *token_bucket,
+                       const struct cluster_limits *limits,
+                       const struct call_cost *cost,
+                       int64_t now_ns);

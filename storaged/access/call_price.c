@@ -30,21 +30,21 @@ static uint64_t count_inline(const Gabion__CommitWrites *writes)
     return n;
 }
 
-static struct call_price price_of_submit(const Gabion__SubmitRequest *request)
+static struct call_cost cost_of_submit(const Gabion__SubmitRequest *request)
 {
-    struct call_price price = { .kind = CALL_NAMES };
+    struct call_cost cost = { .kind = CALL_METADATA };
 
     for (size_t i = 0; i < request->n_op; i++) {
         const Gabion__Op *op = request->op[i];
 
         if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
-            price.ops += op->commit_writes->n_file;
-            price.bytes += count_inline(op->commit_writes);
+            cost.ops += op->commit_writes->n_file;
+            cost.bytes += count_inline(op->commit_writes);
         } else {
-            price.ops += !is_free(op);
+            cost.ops += !is_free(op);
         }
     }
-    return price;
+    return cost;
 }
 
 static bool is_query(const ProtobufCMessageDescriptor *type)
@@ -68,31 +68,31 @@ static bool is_query(const ProtobufCMessageDescriptor *type)
     return false;
 }
 
-struct call_price call_price_of(const ProtobufCMessage *request,
-                                uint64_t payload_size,
-                                uint32_t k)
+struct call_cost call_cost_of(const ProtobufCMessage *request,
+                              uint64_t payload_size,
+                              uint32_t k)
 {
     const ProtobufCMessageDescriptor *type = request->descriptor;
 
     if (type == &gabion__submit_request__descriptor) {
-        return price_of_submit((const Gabion__SubmitRequest *)request);
+        return cost_of_submit((const Gabion__SubmitRequest *)request);
     }
     if (type == &gabion__put_block_request__descriptor) {
-        return (struct call_price){ CALL_WRITE, 1, payload_size * k };
+        return (struct call_cost){ CALL_WRITE, 1, payload_size * k };
     }
     if (type == &gabion__sync_blocks_request__descriptor) {
-        return (struct call_price){ CALL_WRITE, 1, 0 };
+        return (struct call_cost){ CALL_WRITE, 1, 0 };
     }
     if (type == &gabion__get_block_request__descriptor) {
         const Gabion__GetBlockRequest *get =
             (const Gabion__GetBlockRequest *)request;
 
-        return (struct call_price){ CALL_READ, 1, (uint64_t)get->length * k };
+        return (struct call_cost){ CALL_READ, 1, (uint64_t)get->length * k };
     }
     if (type == &gabion__get_layout_request__descriptor) {
         size_t n_also = ((const Gabion__GetLayoutRequest *)request)->n_also;
 
-        return (struct call_price){ CALL_NAMES, 1 + n_also, 0 };
+        return (struct call_cost){ CALL_METADATA, 1 + n_also, 0 };
     }
-    return (struct call_price){ CALL_NAMES, is_query(type), 0 };
+    return (struct call_cost){ CALL_METADATA, is_query(type), 0 };
 }

@@ -8,13 +8,13 @@
 /* Each kind has its own token buckets, so that a client that writes at its
  * limit can still read. */
 enum call_kind {
-    CALL_NAMES, /* names, attributes, locks, small files */
-    CALL_READ,  /* blocks */
+    CALL_METADATA, /* names, attributes, locks, small files */
+    CALL_READ,     /* blocks */
     CALL_WRITE,
     N_CALL_KINDS
 };
 
-struct call_price {
+struct call_cost {
     enum call_kind kind;
     uint64_t ops; /* 0: the call is free, and `kind` is unused */
     uint64_t bytes;
@@ -26,6 +26,6 @@ struct call_price {
  *
  * `k` is the number of data blocks per stripe. A node sees one block of each
  * stripe, so a block is charged as k times its size. */
-struct call_price call_price_of(const ProtobufCMessage *request,
-                                uint64_t payload_size,
-                                uint32_t k);
+struct call_cost call_cost_of(const ProtobufCMessage *request,
+                              uint64_t payload_size,
+                              uint32_t k);

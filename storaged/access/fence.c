@@ -18,32 +18,32 @@
 
 /* ---------------------------------------------------------------- ownership */
 
-static bool is_unconfined(const struct fence *fence)
+static bool is_unconfined(const struct authorizer *authorizer)
 {
-    return fence->confines->path[0] == '\0';
+    return authorizer->confines->path[0] == '\0';
 }
 
-static bool has_realm(const struct fence *fence, uint32_t realm)
+static bool has_realm(const struct authorizer *authorizer, uint32_t realm)
 {
-    uint32_t own = ino_realm(fence->confines->root);
+    uint32_t own = ino_realm(authorizer->confines->root);
 
-    return is_unconfined(fence) ||
-           (own != 0 && cluster_map_is_within(fence->map, realm, own));
+    return is_unconfined(authorizer) ||
+           (own != 0 && cluster_map_is_within(authorizer->map, realm, own));
 }
 
-static int check_ino(const struct fence *fence,
+static int check_ino(const struct authorizer *authorizer,
                      uint64_t ino,
                      struct errmsg *why)
 {
-    if (has_realm(fence, ino_realm(ino))) {
+    if (has_realm(authorizer, ino_realm(ino))) {
         return 0;
     }
     errmsg_set(why, "inode %" PRIu64 " is not in %s", ino,
-               fence->confines->path);
+               authorizer->confines->path);
     return -EACCES;
 }
 
-static int check_inos(const struct fence *fence,
+static int check_inos(const struct authorizer *authorizer,
                       const uint64_t *inos,
                       size_t n,
                       struct errmsg *why)
@@ -51,26 +51,26 @@ static int check_inos(const struct fence *fence,
     int rc = 0;
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        rc = check_ino(fence, inos[i], why);
+        rc = check_ino(authorizer, inos[i], why);
     }
     return rc;
 }
 
-static int check_session(const struct fence *fence,
+static int check_session(const struct authorizer *authorizer,
                          uint64_t session,
                          struct errmsg *why)
 {
     if (session == 0 ||
-        session_number_client(session) == fence->confines->number) {
+        session_number_client(session) == authorizer->confines->number) {
         return 0;
     }
     errmsg_set(why, "session %" PRIx64 " belongs to another client", session);
     return -EACCES;
 }
 
-static int check_writer(const struct fence *fence, struct errmsg *why)
+static int check_writer(const struct authorizer *authorizer, struct errmsg *why)
 {
-    if (!fence->confines->is_read_only) {
+    if (!authorizer->confines->is_read_only) {
         return 0;
     }
     errmsg_set(why, "the client is read-only");
@@ -79,7 +79,7 @@ static int check_writer(const struct fence *fence, struct errmsg *why)
 
 /* Check that the client may read the object or, with `is_new`, create it. A
  * malformed id is left for the service to reject. */
-static int check_object(const struct fence *fence,
+static int check_object(const struct authorizer *authorizer,
                         const ProtobufCBinaryData *bytes,
                         bool is_new,
                         struct errmsg *why)
@@ -90,19 +90,19 @@ static int check_object(const struct fence *fence,
         return 0;
     }
     object_id_decode(bytes->data, &id);
-    if (!has_realm(fence, object_id_realm(&id))) {
+    if (!has_realm(authorizer, object_id_realm(&id))) {
         errmsg_set(why, "object %016" PRIx64 "%016" PRIx64 " is not in %s",
-                   id.session, id.serial, fence->confines->path);
+                   id.session, id.serial, authorizer->confines->path);
         return -EACCES;
     }
-    return is_new ? check_session(fence, object_id_session(&id), why) : 0;
+    return is_new ? check_session(authorizer, object_id_session(&id), why) : 0;
 }
 
 /* ---------------------------------------------------------------------- ops */
 
-static uint32_t squash(const struct fence *fence, uint32_t owner)
+static uint32_t squash(const struct authorizer *authorizer, uint32_t owner)
 {
-    switch (fence->confines->squash) {
+    switch (authorizer->confines->squash) {
     case GABION__SQUASH__SQUASH_ALL:
         return NOBODY;
     case GABION__SQUASH__SQUASH_ROOT:
@@ -113,23 +113,24 @@ static uint32_t squash(const struct fence *fence, uint32_t owner)
 }
 
 /* A squashed client may not create setuid files. */
-static uint32_t squash_mode(const struct fence *fence, uint32_t mode)
+static uint32_t squash_mode(const struct authorizer *authorizer, uint32_t mode)
 {
-    return fence->confines->squash != GABION__SQUASH__SQUASH_NONE
+    return authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE
                ? mode & ~(uint32_t)S_ISUID
                : mode;
 }
 
-static void squash_attr(const struct fence *fence, Gabion__SetAttr *set)
+static void squash_attr(const struct authorizer *authorizer,
+                        Gabion__SetAttr *set)
 {
     if ((set->valid & VALID_UID) != 0) {
-        set->uid = squash(fence, set->uid);
+        set->uid = squash(authorizer, set->uid);
     }
     if ((set->valid & VALID_GID) != 0) {
-        set->gid = squash(fence, set->gid);
+        set->gid = squash(authorizer, set->gid);
     }
     if ((set->valid & VALID_MODE) != 0) {
-        set->mode = squash_mode(fence, set->mode);
+        set->mode = squash_mode(authorizer, set->mode);
     }
 }
 
@@ -147,46 +148,46 @@ static bool is_root_only(const Gabion__Op *op)
 }
 
 /* Only administrators may create a realm. */
-static int check_create(const struct fence *fence,
+static int check_create(const struct authorizer *authorizer,
                         Gabion__Create *create,
                         struct errmsg *why)
 {
-    int rc = check_ino(fence, create->parent, why);
+    int rc = check_ino(authorizer, create->parent, why);
 
     if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
         errmsg_set(why, "only administrators may create client directories");
         rc = -EACCES;
     }
-    create->uid = squash(fence, create->uid);
-    create->gid = squash(fence, create->gid);
-    create->mode = squash_mode(fence, create->mode);
+    create->uid = squash(authorizer, create->uid);
+    create->gid = squash(authorizer, create->gid);
+    create->mode = squash_mode(authorizer, create->mode);
     return rc;
 }
 
-static int check_commit(const struct fence *fence,
+static int check_commit(const struct authorizer *authorizer,
                         const Gabion__CommitWrites *commit,
                         struct errmsg *why)
 {
     int rc = 0;
 
     for (size_t i = 0; i < commit->n_object && rc == 0; i++) {
-        rc = check_object(fence, &commit->object[i]->id, true, why);
+        rc = check_object(authorizer, &commit->object[i]->id, true, why);
     }
     for (size_t i = 0; i < commit->n_file && rc == 0; i++) {
-        rc = check_ino(fence, commit->file[i]->ino, why);
+        rc = check_ino(authorizer, commit->file[i]->ino, why);
         if (commit->file[i]->set != NULL) {
-            squash_attr(fence, commit->file[i]->set);
+            squash_attr(authorizer, commit->file[i]->set);
         }
     }
     return rc;
 }
 
 /* Inode numbers are finite, so a client gets one range at a time. */
-static int check_reserve(const struct fence *fence,
+static int check_reserve(const struct authorizer *authorizer,
                          const Gabion__ReserveInodes *reserve,
                          struct errmsg *why)
 {
-    int rc = check_writer(fence, why);
+    int rc = check_writer(authorizer, why);
 
     if (rc == 0 && reserve->count > INO_RANGE) {
         errmsg_set(why, "too many inode numbers requested");
@@ -196,37 +197,37 @@ static int check_reserve(const struct fence *fence,
 }
 
 /* Updating access times requires write access. */
-static int check_reads(const struct fence *fence,
+static int check_reads(const struct authorizer *authorizer,
                        const Gabion__NoteReads *reads,
                        struct errmsg *why)
 {
-    int rc = check_writer(fence, why);
+    int rc = check_writer(authorizer, why);
 
-    return rc != 0 ? rc : check_inos(fence, reads->ino, reads->n_ino, why);
+    return rc != 0 ? rc : check_inos(authorizer, reads->ino, reads->n_ino, why);
 }
 
 /* Ops that change no file. Read-only clients may take locks too. */
-static int check_other_op(const struct fence *fence,
+static int check_other_op(const struct authorizer *authorizer,
                           const Gabion__Op *op,
                           struct errmsg *why)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_OPEN_SESSION:
-        op->open_session->client = fence->confines->number;
+        op->open_session->client = authorizer->confines->number;
         return 0;
     case GABION__OP__BODY_CLOSE_SESSION:
         return 0;
     case GABION__OP__BODY_RESERVE_INODES:
-        return check_reserve(fence, op->reserve_inodes, why);
+        return check_reserve(authorizer, op->reserve_inodes, why);
     case GABION__OP__BODY_TAKE_LEASE:
-        return check_ino(fence, op->take_lease->ino, why);
+        return check_ino(authorizer, op->take_lease->ino, why);
     case GABION__OP__BODY_GIVE_LEASES:
-        return check_inos(fence, op->give_leases->ino, op->give_leases->n_ino,
-                          why);
+        return check_inos(authorizer, op->give_leases->ino,
+                          op->give_leases->n_ino, why);
     case GABION__OP__BODY_NOTE_READS:
-        return check_reads(fence, op->note_reads, why);
+        return check_reads(authorizer, op->note_reads, why);
     case GABION__OP__BODY_LOCK_FILE:
-        return check_ino(fence, op->lock_file->ino, why);
+        return check_ino(authorizer, op->lock_file->ino, why);
     default:
         errmsg_set(why, "only nodes may do that");
         return -EACCES;
@@ -269,7 +270,7 @@ static bool find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
     }
 }
 
-static int check_op(const struct fence *fence,
+static int check_op(const struct authorizer *authorizer,
                     const Gabion__Op *op,
                     struct errmsg *why)
 {
@@ -279,32 +280,32 @@ static int check_op(const struct fence *fence,
     int rc;
 
     if (!is_create && !is_commit && !find_inos(op, inos)) {
-        return check_other_op(fence, op, why);
+        return check_other_op(authorizer, op, why);
     }
-    rc = check_writer(fence, why);
+    rc = check_writer(authorizer, why);
     if (rc != 0) {
         return rc;
     }
-    if (fence->confines->squash != GABION__SQUASH__SQUASH_NONE &&
+    if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE &&
         is_root_only(op)) {
         errmsg_set(why, "root is squashed, and may not create device files or "
                         "set file capabilities");
         return -EACCES;
     }
     if (is_create) {
-        return check_create(fence, op->create, why);
+        return check_create(authorizer, op->create, why);
     }
     if (is_commit) {
-        return check_commit(fence, op->commit_writes, why);
+        return check_commit(authorizer, op->commit_writes, why);
     }
     if (op->body_case == GABION__OP__BODY_SET_ATTR) {
-        squash_attr(fence, op->set_attr);
+        squash_attr(authorizer, op->set_attr);
     }
-    return check_inos(fence, inos, 2, why);
+    return check_inos(authorizer, inos, 2, why);
 }
 
 /* The request is validated first, so that its ops are safe to inspect. */
-static int check_submit(const struct fence *fence,
+static int check_submit(const struct authorizer *authorizer,
                         const ProtobufCMessage *message,
                         struct errmsg *why)
 {
@@ -322,9 +323,9 @@ static int check_submit(const struct fence *fence,
         /* Shard 0 assigns the session number, and ignores the request's. */
         rc = is_first && request->shard == 0
                  ? 0
-                 : check_session(fence, op->session, why);
+                 : check_session(authorizer, op->session, why);
         if (rc == 0) {
-            rc = check_op(fence, op, why);
+            rc = check_op(authorizer, op, why);
         }
     }
     return rc;
@@ -332,7 +333,7 @@ static int check_submit(const struct fence *fence,
 
 /* ------------------------------------------------------------------ queries */
 
-static int check_lookup(const struct fence *fence,
+static int check_lookup(const struct authorizer *authorizer,
                         const ProtobufCMessage *message,
                         struct errmsg *why)
 {
@@ -340,119 +341,123 @@ static int check_lookup(const struct fence *fence,
         (const Gabion__LookupRequest *)message;
     bool is_up =
         request->name.len == 2 && memcmp(request->name.data, "..", 2) == 0;
-    int rc = check_session(fence, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
 
     if (rc == 0) {
-        rc = check_ino(fence, request->parent, why);
+        rc = check_ino(authorizer, request->parent, why);
     }
-    if (rc == 0 && is_up && request->parent == fence->confines->root) {
+    if (rc == 0 && is_up && request->parent == authorizer->confines->root) {
         errmsg_set(why, "the client may not access the parent of %s",
-                   fence->confines->path);
+                   authorizer->confines->path);
         rc = -EACCES;
     }
     return rc;
 }
 
-static int check_get_attr(const struct fence *fence,
+static int check_get_attr(const struct authorizer *authorizer,
                           const ProtobufCMessage *message,
                           struct errmsg *why)
 {
     const Gabion__GetAttrRequest *request =
         (const Gabion__GetAttrRequest *)message;
-    int rc = check_session(fence, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
 
-    return rc != 0 ? rc : check_ino(fence, request->ino, why);
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 
-static int check_read_dir(const struct fence *fence,
+static int check_read_dir(const struct authorizer *authorizer,
                           const ProtobufCMessage *message,
                           struct errmsg *why)
 {
     const Gabion__ReadDirRequest *request =
         (const Gabion__ReadDirRequest *)message;
-    int rc = check_session(fence, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
 
-    return rc != 0 ? rc : check_ino(fence, request->ino, why);
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 
-static int check_read_link(const struct fence *fence,
+static int check_read_link(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
-    return check_ino(fence, ((const Gabion__ReadLinkRequest *)message)->ino,
-                     why);
+    return check_ino(authorizer,
+                     ((const Gabion__ReadLinkRequest *)message)->ino, why);
 }
 
-static int check_get_xattr(const struct fence *fence,
+static int check_get_xattr(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
     const Gabion__GetXattrRequest *request =
         (const Gabion__GetXattrRequest *)message;
-    int rc = check_session(fence, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
 
-    return rc != 0 ? rc : check_ino(fence, request->ino, why);
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 
-static int check_get_layout(const struct fence *fence,
+static int check_get_layout(const struct authorizer *authorizer,
                             const ProtobufCMessage *message,
                             struct errmsg *why)
 {
     const Gabion__GetLayoutRequest *request =
         (const Gabion__GetLayoutRequest *)message;
-    int rc = check_ino(fence, request->ino, why);
+    int rc = check_ino(authorizer, request->ino, why);
 
     if (rc == 0 && request->session != 0) {
-        rc = check_session(fence, request->session, why);
+        rc = check_session(authorizer, request->session, why);
     }
-    return rc != 0 ? rc
-                   : check_inos(fence, request->also, request->n_also, why);
+    return rc != 0
+               ? rc
+               : check_inos(authorizer, request->also, request->n_also, why);
 }
 
-static int check_find_lock(const struct fence *fence,
+static int check_find_lock(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
     const Gabion__FindLockRequest *request =
         (const Gabion__FindLockRequest *)message;
-    int rc = check_session(fence, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
 
     return rc != 0 || request->lock == NULL
                ? rc
-               : check_ino(fence, request->lock->ino, why);
+               : check_ino(authorizer, request->lock->ino, why);
 }
 
-static int check_heartbeat(const struct fence *fence,
+static int check_heartbeat(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
     const Gabion__HeartbeatRequest *request =
         (const Gabion__HeartbeatRequest *)message;
-    int rc = check_session(fence, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
 
-    return rc != 0 ? rc
-                   : check_inos(fence, request->held, request->n_held, why);
+    return rc != 0
+               ? rc
+               : check_inos(authorizer, request->held, request->n_held, why);
 }
 
-static int check_await(const struct fence *fence,
+static int check_await(const struct authorizer *authorizer,
                        const ProtobufCMessage *message,
                        struct errmsg *why)
 {
-    return check_session(
-        fence, ((const Gabion__AwaitRecallRequest *)message)->session, why);
+    return check_session(authorizer,
+                         ((const Gabion__AwaitRecallRequest *)message)->session,
+                         why);
 }
 
-static int check_renew_shares(const struct fence *fence,
+static int check_renew_shares(const struct authorizer *authorizer,
                               const ProtobufCMessage *message,
                               struct errmsg *why)
 {
-    return check_session(
-        fence, ((const Gabion__RenewSharesRequest *)message)->session, why);
+    return check_session(authorizer,
+                         ((const Gabion__RenewSharesRequest *)message)->session,
+                         why);
 }
 
 /* ------------------------------------------------------------------- blocks */
 
-static int check_get_block(const struct fence *fence,
+static int check_get_block(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
@@ -461,16 +466,16 @@ static int check_get_block(const struct fence *fence,
 
     return request->key == NULL
                ? 0
-               : check_object(fence, &request->key->object, false, why);
+               : check_object(authorizer, &request->key->object, false, why);
 }
 
-static int check_put_block(const struct fence *fence,
+static int check_put_block(const struct authorizer *authorizer,
                            const ProtobufCMessage *message,
                            struct errmsg *why)
 {
     const Gabion__PutBlockRequest *request =
         (const Gabion__PutBlockRequest *)message;
-    int rc = check_writer(fence, why);
+    int rc = check_writer(authorizer, why);
 
     if (rc == 0 && request->makes_room) {
         errmsg_set(why, "only nodes may use the reserved disk space");
@@ -478,39 +483,39 @@ static int check_put_block(const struct fence *fence,
     }
     return rc != 0 || request->key == NULL
                ? rc
-               : check_object(fence, &request->key->object, true, why);
+               : check_object(authorizer, &request->key->object, true, why);
 }
 
-static int check_admit_policy(const struct fence *fence,
+static int check_admit_policy(const struct authorizer *authorizer,
                               const ProtobufCMessage *message,
                               struct errmsg *why)
 {
     (void)message;
-    return check_writer(fence, why);
+    return check_writer(authorizer, why);
 }
 
-static int check_get_key(const struct fence *fence,
+static int check_get_key(const struct authorizer *authorizer,
                          const ProtobufCMessage *message,
                          struct errmsg *why)
 {
     uint32_t realm = ((const Gabion__GetKeyRequest *)message)->realm;
 
-    if (has_realm(fence, realm)) {
+    if (has_realm(authorizer, realm)) {
         return 0;
     }
     errmsg_set(why,
                "the key of realm %" PRIu32
                " is not available to a client confined to %s",
-               realm, fence->confines->path);
+               realm, authorizer->confines->path);
     return -EACCES;
 }
 
 /* For requests that reveal nothing about files. */
-static int check_nothing(const struct fence *fence,
+static int check_nothing(const struct authorizer *authorizer,
                          const ProtobufCMessage *message,
                          struct errmsg *why)
 {
-    (void)fence;
+    (void)authorizer;
     (void)message;
     (void)why;
     return 0;
@@ -519,7 +524,7 @@ static int check_nothing(const struct fence *fence,
 /* All request types that mounts send. */
 static const struct {
     const ProtobufCMessageDescriptor *type;
-    int (*check)(const struct fence *fence,
+    int (*check)(const struct authorizer *authorizer,
                  const ProtobufCMessage *message,
                  struct errmsg *why);
 } checks[] = {
@@ -545,13 +550,13 @@ static const struct {
     { &gabion__get_key_request__descriptor, check_get_key },
 };
 
-int fence_check(const struct fence *fence,
-                const ProtobufCMessage *request,
-                struct errmsg *why)
+int authorize_request(const struct authorizer *authorizer,
+                      const ProtobufCMessage *request,
+                      struct errmsg *why)
 {
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         if (checks[i].type == request->descriptor) {
-            return checks[i].check(fence, request, why);
+            return checks[i].check(authorizer, request, why);
         }
     }
     errmsg_set(why, "this request type is not allowed for confined clients");

@@ -9,15 +9,15 @@
 #include "common/err.h"
 #include "proto/cluster_map.h"
 
-struct fence {
-    const struct cluster_map *map;           /* borrowed */
-    const struct cluster_confines *confines; /* borrowed: of the client */
+struct authorizer {
+    const struct cluster_map *map;               /* borrowed */
+    const struct cluster_restrictions *confines; /* borrowed: of the client */
 };
 
 /* Authorize a request to a method that mounts call. Modifies the request: file
  * owners that the client may not assign are replaced, and a new session is
  * bound to the client.
  * Errors: -EACCES with the reason in `why` */
-MUST_CHECK int fence_check(const struct fence *fence,
-                           const ProtobufCMessage *request,
-                           struct errmsg *why);
+MUST_CHECK int authorize_request(const struct authorizer *authorizer,
+                                 const ProtobufCMessage *request,
+                                 struct errmsg *why);

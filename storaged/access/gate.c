@@ -31,7 +31,7 @@ struct connection {
 /* The state is process-wide, like the descriptors. The lock guards all of it.
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct connection connections[GATE_CONNECTIONS_MAX];
+static struct connection connections[CONNECTION_LIMIT_TOTAL];
 static size_t n_connections;
 static int64_t next_sweep_ms;
 static int spare_fd = -1; /* owned: closed to make room at EMFILE */
@@ -90,10 +90,10 @@ static const char *check_limits_locked(const struct in6_addr *host)
         n_of_host += memcmp(connections[i].host.s6_addr, host->s6_addr,
                             sizeof *host) == 0;
     }
-    if (n_of_host >= MIN(limit.rlim_cur / 4, GATE_HOST_CONNECTIONS_MAX)) {
+    if (n_of_host >= MIN(limit.rlim_cur / 4, CONNECTION_LIMIT_PER_HOST)) {
         return "too many connections from this address";
     }
-    if (n_connections >= MIN(limit.rlim_cur / 2, GATE_CONNECTIONS_MAX)) {
+    if (n_connections >= MIN(limit.rlim_cur / 2, CONNECTION_LIMIT_TOTAL)) {
         return "too many connections in total";
     }
     return NULL;
@@ -109,7 +109,7 @@ static const char *admit_locked(int fd, const struct sockaddr_storage *address)
     why = check_limits_locked(&connection.host);
     if (why != NULL && clock_mono_ms() >= next_sweep_ms) {
         sweep_locked(fd, true);
-        next_sweep_ms = clock_mono_ms() + GATE_SWEEP_MS;
+        next_sweep_ms = clock_mono_ms() + CONNECTION_LIMIT_SWEEP_MS;
         why = check_limits_locked(&connection.host);
     }
     if (why == NULL) {
@@ -146,7 +146,7 @@ static void refuse(int fd, const struct caller *caller, const char *why)
     uint64_t n_more;
 
     (void)close(fd);
-    if (log_limit_pass(&limit, LOG_PERIOD_MS, &n_more) != 0) {
+    if (log_limit_allow(&limit, LOG_PERIOD_MS, &n_more) != 0) {
         (void)inet_ntop(is_v4 ? AF_INET : AF_INET6,
                         &host.s6_addr32[is_v4 ? 3 : 0], from, sizeof from);
         log_warn("audit refused=connection from=%s reason=\"%s\" more=%" PRIu64,
@@ -186,10 +186,10 @@ static int accept_one_locked(int listener, int flags, struct caller *ret_caller)
     return fd;
 }
 
-int gate_accept(int listener,
-                struct sockaddr *ret_address,
-                socklen_t *address_size,
-                int flags)
+int connection_limit_accept(int listener,
+                            struct sockaddr *ret_address,
+                            socklen_t *address_size,
+                            int flags)
 {
     struct caller caller;
     int fd;

@@ -10,18 +10,18 @@
 #include "common/err.h"
 
 /* Upper limits regardless of RLIMIT_NOFILE. A mount uses two connections. */
-#define GATE_CONNECTIONS_MAX      16384u
-#define GATE_HOST_CONNECTIONS_MAX 1024u
+#define CONNECTION_LIMIT_TOTAL    16384u
+#define CONNECTION_LIMIT_PER_HOST 1024u
 
 /* A closed connection may still count against the limits for this long. */
-#define GATE_SWEEP_MS 100
+#define CONNECTION_LIMIT_SWEEP_MS 100
 
 /* Like accept4(2) on a non-blocking `listener`: return the descriptor of the
  * next connection that is within the limits. The caller owns it and releases it
  * with a plain close(2).
  * Errors: -EAGAIN no connection is pending, or no descriptor or memory is
  *         available for it; the others of accept4(2) */
-MUST_CHECK int gate_accept(int listener,
-                           struct sockaddr *ret_address,
-                           socklen_t *address_size,
-                           int flags);
+MUST_CHECK int connection_limit_accept(int listener,
+                                       struct sockaddr *ret_address,
+                                       socklen_t *address_size,
+                                       int flags);

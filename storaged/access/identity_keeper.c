@@ -23,8 +23,8 @@ enum {
     N_FILES
 };
 
-struct identity_keeper {
-    struct identity_keeper_config config;
+struct identity_renewer {
+    struct identity_renewer_config config;
     char *own; /* owned: path of the file in the data directory */
     struct worker worker;
 
@@ -46,7 +46,7 @@ static bool belongs_to_node(const struct identity *identity, uint64_t id)
 static struct identity *choose_newer(struct identity *a, struct identity *b)
 {
     bool is_b =
-        a == NULL || (b != NULL && identity_made_s(b) > identity_made_s(a));
+        a == NULL || (b != NULL && identity_issued_s(b) > identity_issued_s(a));
 
     identity_unref(is_b ? a : b);
     return is_b ? b : a;
@@ -80,11 +80,11 @@ static struct identity *load_own(const char *dir, uint32_t id)
     return NULL;
 }
 
-int identity_keeper_load(const char *path,
-                         const char *dir,
-                         uint32_t id,
-                         struct identity **ret_identity,
-                         struct errmsg *msg)
+int identity_renewer_load(const char *path,
+                          const char *dir,
+                          uint32_t id,
+                          struct identity **ret_identity,
+                          struct errmsg *msg)
 {
     struct identity *configured = NULL;
     struct identity *own;
@@ -115,34 +115,34 @@ int identity_keeper_load(const char *path,
 /* ------------------------------------------------------------------- reload */
 
 /* Use another identity from now on. Takes over the reference. */
-static void switch_identity(struct identity_keeper *keeper,
+static void switch_identity(struct identity_renewer *renewer,
                             struct identity *identity)
 {
-    identity_unref(keeper->config.identity);
-    keeper->config.identity = identity;
-    keeper->config.changed(keeper->config.context, identity);
+    identity_unref(renewer->config.identity);
+    renewer->config.identity = identity;
+    renewer->config.changed(renewer->config.context, identity);
     log_info("a new certificate is in use days_left=%" PRId64,
              (identity_expires_s(identity) - clock_real_ns() / 1000000000) /
                  86400);
 }
 
-static void reload_files(struct identity_keeper *keeper)
+static void reload_files(struct identity_renewer *renewer)
 {
     const char *const paths[] = {
-        [CONFIGURED] = keeper->config.path, [OWN] = keeper->own
+        [CONFIGURED] = renewer->config.path, [OWN] = renewer->own
     };
-    uint64_t id = identity_role(keeper->config.identity)->id;
+    uint64_t id = identity_role(renewer->config.identity)->id;
 
     for (size_t i = 0; i < N_FILES; i++) {
-        struct identity *current = keeper->config.identity;
+        struct identity *current = renewer->config.identity;
         struct identity *found = NULL;
         struct errmsg msg = { "out of memory" };
         int rc =
-            identity_load_changed(paths[i], &keeper->stamps[i], &found, &msg);
+            identity_load_changed(paths[i], &renewer->stamps[i], &found, &msg);
 
         if (rc == 0 && belongs_to_node(found, id) &&
-            identity_made_s(found) > identity_made_s(current)) {
-            switch_identity(keeper, found);
+            identity_issued_s(found) > identity_issued_s(current)) {
+            switch_identity(renewer, found);
             continue;
         }
         identity_unref(found);
@@ -161,9 +161,9 @@ static int save(void *context,
                 const struct key_request *key,
                 const char *certificates)
 {
-    struct identity_keeper *keeper = context;
+    struct identity_renewer *renewer = context;
     struct errmsg msg = { "out of memory" };
-    int rc = key_request_save(key, certificates, keeper->own, &msg);
+    int rc = key_request_save(key, certificates, renewer->own, &msg);
 
     if (rc != 0) {
         log_warn("cannot save the renewed certificate error=\"%s\"", msg.text);
@@ -171,20 +171,20 @@ static int save(void *context,
     return rc;
 }
 
-/* renewal.is_over */
-static bool is_over(void *context)
+/* renewal.should_abort */
+static bool should_abort(void *context)
 {
-    const struct identity_keeper *keeper = context;
+    const struct identity_renewer *renewer = context;
 
-    return worker_is_stopping(&keeper->worker);
+    return worker_is_stopping(&renewer->worker);
 }
 
-static void renew(struct identity_keeper *keeper)
+static void renew(struct identity_renewer *renewer)
 {
-    struct cluster_map *map = map_keeper_get(keeper->config.maps);
+    struct cluster_map *map = map_tracker_get(renewer->config.maps);
 
-    if (renewal_step(&keeper->renewal, keeper->config.identity, map) == 0) {
-        reload_files(keeper);
+    if (renewal_step(&renewer->renewal, renewer->config.identity, map) == 0) {
+        reload_files(renewer);
     }
     cluster_map_unref(map);
 }
@@ -192,56 +192,57 @@ static void renew(struct identity_keeper *keeper)
 /* worker_step */
 static int64_t step(void *context)
 {
-    struct identity_keeper *keeper = context;
+    struct identity_renewer *renewer = context;
 
-    reload_files(keeper);
-    renew(keeper);
+    reload_files(renewer);
+    renew(renewer);
     return POLL_MS;
 }
 
 /* --------------------------------------------------------------- life cycle */
 
-int identity_keeper_new(const struct identity_keeper_config *config,
-                        struct identity_keeper **ret_keeper)
+int identity_renewer_new(const struct identity_renewer_config *config,
+                         struct identity_renewer **ret_renewer)
 {
-    struct identity_keeper *keeper = calloc(1, sizeof *keeper);
+    struct identity_renewer *renewer = calloc(1, sizeof *renewer);
 
-    if (keeper == NULL) {
+    if (renewer == NULL) {
         return -ENOMEM;
     }
-    keeper->config = *config;
-    keeper->config.identity = identity_ref(config->identity);
-    keeper->renewal = (struct renewal){
-        .rpc = config->rpc, .is_over = is_over, .keep = save, .context = keeper
-    };
-    if (asprintf(&keeper->own, "%s/" NAME, config->dir) < 0) {
-        keeper->own = NULL;
-        identity_keeper_free(keeper);
+    renewer->config = *config;
+    renewer->config.identity = identity_ref(config->identity);
+    renewer->renewal = (struct renewal){ .rpc = config->rpc,
+                                         .should_abort = should_abort,
+                                         .keep = save,
+                                         .context = renewer };
+    if (asprintf(&renewer->own, "%s/" NAME, config->dir) < 0) {
+        renewer->own = NULL;
+        identity_renewer_free(renewer);
         return -ENOMEM;
     }
-    *ret_keeper = keeper;
+    *ret_renewer = renewer;
     return 0;
 }
 
-void identity_keeper_free(struct identity_keeper *keeper)
+void identity_renewer_free(struct identity_renewer *renewer)
 {
-    if (keeper != NULL) {
-        identity_unref(keeper->config.identity);
-        free(keeper->own);
-        free(keeper);
+    if (renewer != NULL) {
+        identity_unref(renewer->config.identity);
+        free(renewer->own);
+        free(renewer);
     }
 }
 
-int identity_keeper_start(struct identity_keeper *keeper)
+int identity_renewer_start(struct identity_renewer *renewer)
 {
-    return keeper != NULL
-               ? worker_start(&keeper->worker, "identity", step, keeper, 0)
+    return renewer != NULL
+               ? worker_start(&renewer->worker, "identity", step, renewer, 0)
                : 0;
 }
 
-void identity_keeper_stop(struct identity_keeper *keeper)
+void identity_renewer_stop(struct identity_renewer *renewer)
 {
-    if (keeper != NULL) {
-        worker_stop(&keeper->worker);
+    if (renewer != NULL) {
+        worker_stop(&renewer->worker);
     }
 }

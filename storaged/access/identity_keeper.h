@@ -15,17 +15,17 @@
 #include "common/rpc/rpc_client.h"
 #include "common/tls/identity.h"
 
-struct identity_keeper;
-struct map_keeper;
+struct identity_renewer;
+struct map_tracker;
 
-struct identity_keeper_config {
+struct identity_renewer_config {
     const char *path; /* borrowed: the configured file */
-    const char *dir;  /* borrowed by identity_keeper_new(): the data
+    const char *dir;  /* borrowed by identity_renewer_new(): the data
                          directory */
-    /* counted reference: the result of identity_keeper_load() */
+    /* counted reference: the result of identity_renewer_load() */
     struct identity *identity;
-    struct map_keeper *maps; /* borrowed */
-    struct rpc_client *rpc;  /* borrowed */
+    struct map_tracker *maps; /* borrowed */
+    struct rpc_client *rpc;   /* borrowed */
 
     /* Called on the background thread when a new identity takes effect.
      * `identity` is borrowed. */
@@ -37,20 +37,21 @@ struct identity_keeper_config {
  * directory.
  * Errors, described in `msg`: those of identity_load() for the configured file;
  * -EINVAL the identity is not that of node `id` */
-MUST_CHECK int identity_keeper_load(const char *path,
-                                    const char *dir,
-                                    uint32_t id,
-                                    struct identity **ret_identity,
-                                    struct errmsg *msg);
+MUST_CHECK int identity_renewer_load(const char *path,
+                                     const char *dir,
+                                     uint32_t id,
+                                     struct identity **ret_identity,
+                                     struct errmsg *msg);
 
 /* Errors: -ENOMEM */
-MUST_CHECK int identity_keeper_new(const struct identity_keeper_config *config,
-                                   struct identity_keeper **ret_keeper);
+MUST_CHECK int identity_renewer_new(
+    const struct identity_renewer_config *config,
+    struct identity_renewer **ret_renewer);
 
 /* The thread must be stopped or never started. NULL is allowed. */
-void identity_keeper_free(struct identity_keeper *keeper);
+void identity_renewer_free(struct identity_renewer *renewer);
 
 /* Start and stop the thread. Both functions accept NULL.
  * Errors: -EAGAIN no thread could be created */
-MUST_CHECK int identity_keeper_start(struct identity_keeper *keeper);
-void identity_keeper_stop(struct identity_keeper *keeper);
+MUST_CHECK int identity_renewer_start(struct identity_renewer *renewer);
+void identity_renewer_stop(struct identity_renewer *renewer);

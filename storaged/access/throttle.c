@@ -15,7 +15,7 @@
 /* The rate limit state of one client. The cluster map bounds their number. */
 struct account {
     struct hash_link link; /* by client id */
-    struct allowance allowances[N_CALL_KINDS];
+    struct token_bucket buckets[N_CALL_KINDS];
     unsigned n_held;
 };
 
@@ -83,22 +83,22 @@ static int hold_locked(struct throttle *throttle,
  * that it was queued to be served later. Errors: as hold_locked() */
 static int charge_locked(struct throttle *throttle,
                          const struct throttle_call *call,
-                         const struct call_price *price,
+                         const struct call_cost *cost,
                          bool *ret_is_held)
 {
     int64_t now_ns = clock_mono_ns();
     struct account *account = find_account_locked(throttle, call->client);
     int64_t wait_ms_max =
-        price->kind == CALL_WRITE ? THROTTLE_WRITE_MS : THROTTLE_MS;
-    struct allowance *allowance;
+        cost->kind == CALL_WRITE ? THROTTLE_WRITE_MS : THROTTLE_MS;
+    struct token_bucket *token_bucket;
     int64_t wait_ns;
     int rc = 0;
 
     if (account == NULL) {
         return -ENOMEM;
     }
-    allowance = &account->allowances[price->kind];
-    wait_ns = allowance_wait_ns(allowance, price, now_ns);
+    token_bucket = &account->buckets[cost->kind];
+    wait_ns = token_bucket_wait_ns(token_bucket, cost, now_ns);
     if (wait_ns > wait_ms_max * MS_NS) {
         return -EAGAIN;
     }
@@ -108,32 +108,33 @@ static int charge_locked(struct throttle *throttle,
         *ret_is_held = rc == 0;
     }
     if (rc == 0) {
-        allowance_take(allowance, &call->limits, price, now_ns);
+        token_bucket_take(token_bucket, &call->limits, cost, now_ns);
     }
     return rc;
 }
 
-void throttle_pass(struct throttle *throttle, const struct throttle_call *call)
+void throttle_submit(struct throttle *throttle,
+                     const struct throttle_call *call)
 {
-    struct call_price price = { .ops = 0 };
+    struct call_cost cost = { .ops = 0 };
     bool is_held = false;
     int rc = 0;
 
     if (call->limits.ops != 0 || call->limits.bytes != 0) {
-        price = call_price_of(rpc_request_message(call->request),
-                              rpc_request_payload_size(call->request), call->k);
+        cost = call_cost_of(rpc_request_message(call->request),
+                            rpc_request_payload_size(call->request), call->k);
     }
-    if (price.ops != 0) {
+    if (cost.ops != 0) {
         (void)pthread_mutex_lock(&throttle->lock);
         rc = throttle->is_stopped
                  ? 0
-                 : charge_locked(throttle, call, &price, &is_held);
+                 : charge_locked(throttle, call, &cost, &is_held);
         (void)pthread_mutex_unlock(&throttle->lock);
     }
     if (is_held) {
         worker_wake(&throttle->worker);
     } else if (rc != 0) {
-        rpc_refuse(call->request, rc, "the client's rate limit is exceeded");
+        rpc_reject(call->request, rc, "the client's rate limit is exceeded");
     } else {
         call->handler(call->request, call->context);
     }
@@ -205,8 +206,7 @@ void throttle_free(struct throttle *throttle)
     if (throttle == NULL) {
         return;
     }
-    HASH_TABLE_FOR_EACH(link, &throttle->accounts)
-    {
+    HASH_TABLE_FOR_EACH (link, &throttle->accounts) {
         free(HASH_ENTRY(link, struct account, link));
     }
     hash_table_close(&throttle->accounts);

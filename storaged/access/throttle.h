@@ -53,4 +53,5 @@ struct throttle_call {
 
 /* Pass the call to its handler once the limits allow it. Takes ownership of the
  * request. */
-void throttle_pass(struct throttle *throttle, const struct throttle_call *call);
+void throttle_submit(struct throttle *throttle,
+                     const struct throttle_call *call);

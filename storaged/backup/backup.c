@@ -96,7 +96,7 @@ static int fetch(struct shard_job *job)
         .rpc = backup->rpc,
         .peers = &peer,
         .n_peers = 1,
-        .patience_ms = COPY_TIMEOUT_MS,
+        .stall_timeout_ms = COPY_TIMEOUT_MS,
         .progress = note_progress,
         .context = job,
     };
@@ -191,7 +191,7 @@ static int check_and_checkpoint(struct backup_run *run, struct shard_copy *copy)
                               : -EBADMSG;
 
     if (rc == 0) {
-        run->result->n_found += findings.n;
+        run->result->n_inconsistencies += findings.n;
         meta_findings_clear(&findings);
         meta_reader_close(copy->reader);
         copy->reader = NULL;
@@ -245,7 +245,7 @@ static int verify(struct backup_run *run, size_t i, Gabion__BackupShard *entry)
         rc = file_copy_sync(path);
     }
     if (rc == 0) {
-        rc = backup_list_sum(path, &entry->size, &entry->checksum);
+        rc = backup_manifest_checksum(path, &entry->size, &entry->checksum);
     }
     entry->first_slot = shard->first_slot;
     entry->last_slot = shard->last_slot;
@@ -270,7 +270,7 @@ static int write_list(struct backup_run *run)
         list.taken_ns = run->result->taken_ns;
         list.n_shard = run->n_shards;
         list.shard = pointers;
-        rc = backup_list_save(run->dir, &list);
+        rc = backup_manifest_save(run->dir, &list);
     }
     return fail(run, rc, run->dir);
 }
@@ -285,7 +285,7 @@ static void remove_partial(const struct backup_run *run)
     char *list = NULL;
 
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
-        char *path = backup_list_path(run->dir, i);
+        char *path = backup_manifest_shard_path(run->dir, i);
 
         if (path != NULL) {
             file_copy_remove(path);
@@ -358,7 +358,7 @@ static int begin(struct backup_run *run)
 
         job->run = run;
         job->shard = i;
-        job->path = backup_list_path(run->dir, i);
+        job->path = backup_manifest_shard_path(run->dir, i);
         if (job->path == NULL) {
             return -ENOMEM;
         }

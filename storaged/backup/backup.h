@@ -17,9 +17,9 @@ struct backup {
 
 /* Describes a completed backup. */
 struct backup_result {
-    int64_t taken_ns; /* its point in time, since the epoch */
-    uint64_t size;    /* bytes */
-    uint64_t n_found; /* metadata inconsistencies: see gabion fsck */
+    int64_t taken_ns;           /* its point in time, since the epoch */
+    uint64_t size;              /* bytes */
+    uint64_t n_inconsistencies; /* metadata inconsistencies: see gabion fsck */
 };
 
 /* Take a backup atomically. The directory is named `dir`.partial until the

@@ -15,7 +15,7 @@
 
 #define NAME "backup"
 
-char *backup_list_path(const char *dir, uint32_t shard)
+char *backup_manifest_shard_path(const char *dir, uint32_t shard)
 {
     char *path;
 
@@ -58,9 +58,9 @@ static int sum(int fd, uint64_t *ret_size, uint32_t *ret_checksum)
     return rc;
 }
 
-int backup_list_sum(const char *path,
-                    uint64_t *ret_size,
-                    uint32_t *ret_checksum)
+int backup_manifest_checksum(const char *path,
+                             uint64_t *ret_size,
+                             uint32_t *ret_checksum)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     int rc = fd >= 0 ? sum(fd, ret_size, ret_checksum) : -errno;
@@ -73,7 +73,7 @@ int backup_list_sum(const char *path,
 
 /* --------------------------------------------------------------------- list */
 
-int backup_list_save(const char *dir, const Gabion__Backup *list)
+int backup_manifest_save(const char *dir, const Gabion__Backup *list)
 {
     return state_file_save_in(dir, NAME, &list->base);
 }
@@ -84,9 +84,9 @@ static bool is_valid(const Gabion__Backup *list)
            list->n_shard <= SHARDS_MAX;
 }
 
-int backup_list_load(const char *dir,
-                     Gabion__Backup **ret_list,
-                     struct errmsg *msg)
+int backup_manifest_load(const char *dir,
+                         Gabion__Backup **ret_list,
+                         struct errmsg *msg)
 {
     ProtobufCMessage *message = NULL;
     struct errmsg why = { "" };

@@ -14,21 +14,22 @@
 
 /* Return the path of a shard's database in `dir`, a backup or a data directory.
  * The caller frees it. Returns NULL when out of memory. */
-char *backup_list_path(const char *dir, uint32_t shard);
+char *backup_manifest_shard_path(const char *dir, uint32_t shard);
 
 /* Read a whole file and return its size and checksum.
  * Errors: -EIO and others of open(2); -ENOMEM */
-MUST_CHECK int backup_list_sum(const char *path,
-                               uint64_t *ret_size,
-                               uint32_t *ret_checksum);
+MUST_CHECK int backup_manifest_checksum(const char *path,
+                                        uint64_t *ret_size,
+                                        uint32_t *ret_checksum);
 
 /* Write the manifest durably. Errors: those of open(2) and state_file_save() */
-MUST_CHECK int backup_list_save(const char *dir, const Gabion__Backup *list);
+MUST_CHECK int backup_manifest_save(const char *dir,
+                                    const Gabion__Backup *list);
 
 /* Read and validate the manifest. The caller frees it with
  * gabion__backup__free_unpacked().
  * Errors, described in `msg`: -ENOENT `dir` is not a backup; those of
  * state_file_load() */
-MUST_CHECK int backup_list_load(const char *dir,
-                                Gabion__Backup **ret_list,
-                                struct errmsg *msg);
+MUST_CHECK int backup_manifest_load(const char *dir,
+                                    Gabion__Backup **ret_list,
+                                    struct errmsg *msg);

@@ -69,7 +69,7 @@ static void remove_entry(const char *dir, const char *name)
 static void remove_new(const struct work *work)
 {
     for (uint32_t i = 0; i < work->list->n_shard; i++) {
-        char *path = backup_list_path(work->dir, i);
+        char *path = backup_manifest_shard_path(work->dir, i);
 
         if (path != NULL) {
             file_copy_remove(path);
@@ -284,7 +284,7 @@ static int check_copy(struct work *work, uint32_t shard, const char *path)
     const Gabion__BackupShard *entry = work->list->shard[shard];
     uint64_t size = 0;
     uint32_t checksum = 0;
-    int rc = backup_list_sum(path, &size, &checksum);
+    int rc = backup_manifest_checksum(path, &size, &checksum);
 
     if (rc == 0 && (size != entry->size || checksum != entry->checksum)) {
         errmsg_set(work->msg,
@@ -331,8 +331,8 @@ static int adapt(struct work *work,
 
 static int copy_shard(struct work *work, uint32_t shard, uint64_t *ret_applied)
 {
-    char *from = backup_list_path(work->restore->backup, shard);
-    char *to = backup_list_path(work->dir, shard);
+    char *from = backup_manifest_shard_path(work->restore->backup, shard);
+    char *to = backup_manifest_shard_path(work->dir, shard);
     int rc =
         from != NULL && to != NULL ? file_copy_database(from, to) : -ENOMEM;
 
@@ -365,9 +365,9 @@ static int add_replica(struct work *work,
 {
     const Gabion__Shard *place = work->map->shard[shard];
     struct raft_saved first = { .term = TERM };
-    struct raft_pointer snapshot = { .index = applied,
-                                     .term = TERM,
-                                     .members_index = applied };
+    struct raft_snapshot_ref snapshot = { .index = applied,
+                                          .term = TERM,
+                                          .members_index = applied };
     struct raft_write write = { .serial = 1, .snapshot = &snapshot };
     int rc;
 
@@ -415,7 +415,7 @@ static int make_log(struct work *work, const uint64_t *applied)
 static int begin(struct work *work)
 {
     const struct restore *restore = work->restore;
-    int rc = backup_list_load(restore->backup, &work->list, work->msg);
+    int rc = backup_manifest_load(restore->backup, &work->list, work->msg);
 
     if (rc == 0 && work->list->cluster != restore->cluster) {
         errmsg_set(work->msg,

@@ -31,7 +31,7 @@ int block_store_check(struct block_store *store, const struct block_info *block)
     drop_cached(segment, &row);
     segment_set_release(&store->set, segment);
     if (rc == -EBADMSG || rc == -EIO) {
-        rc = block_get_explain(store, &row, rc);
+        rc = block_get_classify_error(store, &row, rc);
     }
     return rc == -EAGAIN ? -ENOENT : rc;
 }
@@ -47,7 +47,7 @@ static int mark(struct block_store *store,
     rc = index_tx_begin(store, &tx);
     if (rc == 0) {
         rc = block_index_mark_damaged(store->index, place, damage);
-        rc = index_tx_end(&tx, block_store_check_index(store, rc));
+        rc = index_tx_end(&tx, block_store_index_result(store, rc));
     }
     (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
@@ -87,26 +87,28 @@ int block_store_verify(struct block_store *store, const struct block_key *key)
     return mark_rc != 0 ? mark_rc : rc;
 }
 
-int block_store_put_note(struct block_store *store, uint32_t id, uint64_t value)
+int block_store_set_variable(struct block_store *store,
+                             uint32_t id,
+                             uint64_t value)
 {
     int rc;
 
     (void)pthread_mutex_lock(&store->index_lock);
-    rc = block_store_check_index(store,
-                                 block_index_put_note(store->index, id, value));
+    rc = block_store_index_result(
+        store, block_index_set_variable(store->index, id, value));
     (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
 }
 
-int block_store_get_note(struct block_store *store,
-                         uint32_t id,
-                         uint64_t *ret_value)
+int block_store_get_variable(struct block_store *store,
+                             uint32_t id,
+                             uint64_t *ret_value)
 {
     int rc;
 
     (void)pthread_mutex_lock(&store->index_lock);
-    rc = block_store_check_index(
-        store, block_index_get_note(store->index, id, ret_value));
+    rc = block_store_index_result(
+        store, block_index_get_variable(store->index, id, ret_value));
     (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
 }

@@ -37,7 +37,8 @@ static uint64_t gain_of(struct block_store *store, struct segment *segment)
     uint64_t live = live_size(segment);
     uint64_t allocated;
 
-    if (!segment->is_sealed || segment->is_stuck || segment->n_live == 0) {
+    if (!segment->is_sealed || segment->has_only_damaged ||
+        segment->n_live == 0) {
         return 0;
     }
     allocated = segment_set_measure(&store->set, segment);
@@ -134,7 +135,7 @@ static int move_block(struct block_store *store,
     }
     (void)pending_release(&store->pending, &old->key, rc == 0 ? &row : NULL);
     if (rc == 0) {
-        (void)segment_set_settle(&store->set, &reservation, true);
+        (void)segment_set_complete(&store->set, &reservation, true);
         row_cache_put(&store->rows, &row);
         *bytes += row.length;
     }
@@ -155,7 +156,7 @@ static int move_some_locked(struct block_store *store,
 
     *ret_end = false;
     while (rc == 0 && !*ret_end && *bytes < STEP_SIZE) {
-        rc = block_store_check_index(
+        rc = block_store_index_result(
             store,
             block_index_walk(store->index, after, false, STEP_ROWS, rows, &n));
         *ret_end = n < STEP_ROWS;
@@ -169,7 +170,7 @@ static int move_some_locked(struct block_store *store,
                      ? 0
                      : move_block(store, &rows[i], bytes);
             if (rc == -EBADMSG) {
-                rc = block_store_check_index(
+                rc = block_store_index_result(
                     store, block_index_mark_damaged(store->index, after,
                                                     DAMAGE_FOUND));
             }
@@ -201,7 +202,7 @@ static int compact_locked(struct block_store *store, uint64_t *ret_bytes)
     }
     rc = move_some_locked(store, segment->number, &is_end, ret_bytes);
     if (rc == 0 && is_end && *ret_bytes == 0) {
-        segment->is_stuck = true;
+        segment->has_only_damaged = true;
     }
     if (*ret_bytes > 0) {
         int commit_rc = commit_locked(store);

@@ -25,7 +25,7 @@ static int append_record(struct block_store *store,
     checksum_compute(entries, length, record.checksums);
     rc = block_store_append(store, &record, &payload, &reservation);
     if (rc == 0) {
-        (void)segment_set_settle(&store->set, &reservation, true);
+        (void)segment_set_complete(&store->set, &reservation, true);
     }
     return rc;
 }
@@ -235,12 +235,12 @@ int block_store_delete_surplus(struct block_store *store,
     return rc;
 }
 
-void block_store_hold(struct block_store *store)
+void block_store_lock_placement(struct block_store *store)
 {
     (void)pthread_rwlock_rdlock(&store->placement_lock);
 }
 
-void block_store_let_go(struct block_store *store)
+void block_store_unlock_placement(struct block_store *store)
 {
     (void)pthread_rwlock_unlock(&store->placement_lock);
 }
@@ -286,7 +286,7 @@ static int remove_empty_locked(struct block_store *store)
             segment->delta_live == 0 &&
             segment->covered == segment->completed) {
             empty[n_empty++] = segment;
-            rc = block_store_check_index(
+            rc = block_store_index_result(
                 store,
                 block_index_remove_segment(store->index, segment->number));
         }
@@ -320,7 +320,7 @@ int block_delete_empty_segments(struct block_store *store)
         return rc;
     }
     (void)pthread_mutex_lock(&store->index_lock);
-    rc = block_store_check_index(store, block_index_sync(store->index));
+    rc = block_store_index_result(store, block_index_sync(store->index));
     if (rc == 0) {
         rc = remove_empty_locked(store);
     }

@@ -16,7 +16,7 @@ static int look_up_row(struct block_store *store,
     int rc = pending_find(&store->pending, key, ret_row);
 
     if (rc == -ENOENT) {
-        rc = block_store_check_index(
+        rc = block_store_index_result(
             store, block_index_lookup(store->index, key, ret_row));
     }
     if (rc == 0) {
@@ -68,7 +68,7 @@ static void report_damage(struct block_store *store,
                           int error)
 {
     if ((error == -EBADMSG || error == -EIO || error == -ENOENT) &&
-        block_store_may_report(store, row->place)) {
+        block_store_should_log(store, row->place)) {
         log_warn("damaged block object=%016" PRIx64 "-%" PRIx64
                  " stripe=%u index=%u segment=%" PRIx64 " offset=%u error=%s",
                  row->key.object.session, row->key.object.serial,
@@ -97,11 +97,11 @@ static ssize_t read_parts(struct block_store *store,
         return segment_read(disk, segment, offset, iov, 2, flags);
     }
     if (flags == 0) {
-        disk->expect(disk, segment->fd, (off_t)data_at, piece->length);
+        disk->prefetch(disk, segment->fd, (off_t)data_at, piece->length);
     }
     n = segment_read(disk, segment, offset, iov, 1, flags);
     if (n == -EAGAIN) {
-        disk->expect(disk, segment->fd, (off_t)data_at, piece->length);
+        disk->prefetch(disk, segment->fd, (off_t)data_at, piece->length);
     }
     if (n < 0) {
         return n;
@@ -176,11 +176,11 @@ static int plan_piece(const struct index_row *row,
 
 /* The erased places are consulted before the index: a place that is no longer
  * listed there belongs to a transaction that has ended. */
-int block_get_explain(struct block_store *store,
-                      const struct index_row *row,
-                      int error)
+int block_get_classify_error(struct block_store *store,
+                             const struct index_row *row,
+                             int error)
 {
-    bool is_erased = erasure_has(&store->erasure, row->place);
+    bool is_erased = erase_tracker_contains(&store->erase_tracker, row->place);
     struct index_row now;
     int rc = look_up_row(store, &row->key, &now);
 
@@ -204,7 +204,7 @@ static int get_once(struct block_store *store,
                     int flags,
                     struct block_piece *ret_piece)
 {
-    uint64_t generation = erasure_generation(&store->erasure);
+    uint64_t generation = erase_tracker_generation(&store->erase_tracker);
     int rc = plan_piece(row, offset, length, ret_piece);
 
     if (rc < 0) {
@@ -216,7 +216,8 @@ static int get_once(struct block_store *store,
     }
     rc = read_piece(store, row, flags, ret_piece);
     /* The payload may have been erased after the header was read. */
-    if (rc == 0 && erasure_has_run(&store->erasure, generation) &&
+    if (rc == 0 &&
+        erase_tracker_has_changed(&store->erase_tracker, generation) &&
         checksum_verify(ret_piece->buf->data, ret_piece->length,
                         ret_piece->checksums) >= 0) {
         rc = -EBADMSG;
@@ -262,7 +263,7 @@ static int get_blocking(struct block_store *store,
         if (rc == 0 || rc == -ENOMEM) {
             return rc;
         }
-        rc = block_get_explain(store, &row, rc);
+        rc = block_get_classify_error(store, &row, rc);
     } while (rc == -EAGAIN);
     return rc;
 }

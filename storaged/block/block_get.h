@@ -16,6 +16,6 @@ MUST_CHECK int block_get_verify_row(struct block_store *store,
 /* Classify `error`, with which reading the block at `row` has failed. Returns
  * -EAGAIN the block has moved; -ENOENT it was deleted, or is being deleted; an
  * error of the index; otherwise `error`, and damage is logged once. */
-MUST_CHECK int block_get_explain(struct block_store *store,
-                                 const struct index_row *row,
-                                 int error);
+MUST_CHECK int block_get_classify_error(struct block_store *store,
+                                        const struct index_row *row,
+                                        int error);

@@ -57,7 +57,7 @@ static int walk_object(struct walk *walk)
     walk->n_stripes =
         stripe_count(walk->object->size, walk->object->k, walk->object->unit);
     do {
-        int rc = block_store_check_index(
+        int rc = block_store_index_result(
             walk->store,
             block_index_list(walk->store->index, &after, ROWS, rows, &n));
 
@@ -83,10 +83,10 @@ static void count_block(struct walk *walk, const struct block_key *key)
     walk->counts[key->index]++;
 }
 
-int block_held(struct block_store *store,
-               const struct object_info *objects,
-               size_t n,
-               uint32_t *ret_held)
+int block_presence(struct block_store *store,
+                   const struct object_info *objects,
+                   size_t n,
+                   uint32_t *ret_present)
 {
     int rc = index_tx_flush(store);
 
@@ -98,9 +98,9 @@ int block_held(struct block_store *store,
                              .counts = counts };
 
         rc = walk_object(&walk);
-        ret_held[i] = 0;
+        ret_present[i] = 0;
         for (uint32_t j = 0; j < EC_BLOCKS_MAX; j++) {
-            ret_held[i] |= counts[j] == walk.n_stripes ? 1u << j : 0;
+            ret_present[i] |= counts[j] == walk.n_stripes ? 1u << j : 0;
         }
     }
     return rc;
@@ -113,10 +113,10 @@ static void mark_stripe(struct walk *walk, const struct block_key *key)
     }
 }
 
-int block_held_stripes(struct block_store *store,
-                       const struct object_info *object,
-                       uint32_t index,
-                       uint64_t *ret_stripes)
+int block_presence_stripes(struct block_store *store,
+                           const struct object_info *object,
+                           uint32_t index,
+                           uint64_t *ret_stripes)
 {
     struct walk walk = { .store = store,
                          .object = object,

@@ -7,19 +7,19 @@
 #include "common/object/objio.h"
 #include "storaged/block/block_store.h"
 
-/* Set bit j of `ret_held[i]` if the store has block j of every stripe of object
- * i, with the expected length. Consults only the index and reads no block. The
- * objects' sizes and codings must be valid.
- * Errors: -EIO, -ENOSPC, -ENOMEM */
-MUST_CHECK int block_held(struct block_store *store,
-                          const struct object_info *objects,
-                          size_t n,
-                          uint32_t *ret_held);
+/* Set bit j of `ret_present[i]` if the store has block j of every stripe of
+ * object i, with the expected length. Consults only the index and reads no
+ * block. The objects' sizes and codings must be valid. Errors: -EIO, -ENOSPC,
+ * -ENOMEM */
+MUST_CHECK int block_presence(struct block_store *store,
+                              const struct object_info *objects,
+                              size_t n,
+                              uint32_t *ret_present);
 
 /* Set the bit of each stripe whose block `index` is in the store. `ret_stripes`
  * has one bit per stripe, starting at bit 0 of ret_stripes[0].
  * Errors: -EIO, -ENOSPC, -ENOMEM */
-MUST_CHECK int block_held_stripes(struct block_store *store,
-                                  const struct object_info *object,
-                                  uint32_t index,
-                                  uint64_t *ret_stripes);
+MUST_CHECK int block_presence_stripes(struct block_store *store,
+                                      const struct object_info *object,
+                                      uint32_t index,
+                                      uint64_t *ret_stripes);

@@ -64,8 +64,8 @@ static const char *const statement_text[INDEX_STATEMENTS] = {
     [INDEX_PUT_SEGMENT] =
         "INSERT OR REPLACE INTO segment VALUES(?1,?2,?3,?4,?5)",
     [INDEX_REMOVE_SEGMENT] = "DELETE FROM segment WHERE number=?1",
-    [INDEX_PUT_NOTE] = "INSERT OR REPLACE INTO note VALUES(?1,?2)",
-    [INDEX_GET_NOTE] = "SELECT value FROM note WHERE id=?1",
+    [INDEX_SET_VARIABLE] = "INSERT OR REPLACE INTO note VALUES(?1,?2)",
+    [INDEX_GET_VARIABLE] = "SELECT value FROM note WHERE id=?1",
     [INDEX_SEGMENTS] =
         "SELECT number,salt,covered,n_live,live_bytes FROM segment"
         " ORDER BY number",
@@ -485,18 +485,20 @@ int block_index_mark_damaged(struct block_index *index,
     return run(index, INDEX_MARK);
 }
 
-int block_index_put_note(struct block_index *index, uint32_t id, uint64_t value)
+int block_index_set_variable(struct block_index *index,
+                             uint32_t id,
+                             uint64_t value)
 {
-    index_bind_number(index->statements[INDEX_PUT_NOTE], 1, id);
-    index_bind_number(index->statements[INDEX_PUT_NOTE], 2, value);
-    return run(index, INDEX_PUT_NOTE);
+    index_bind_number(index->statements[INDEX_SET_VARIABLE], 1, id);
+    index_bind_number(index->statements[INDEX_SET_VARIABLE], 2, value);
+    return run(index, INDEX_SET_VARIABLE);
 }
 
-int block_index_get_note(struct block_index *index,
-                         uint32_t id,
-                         uint64_t *ret_value)
+int block_index_get_variable(struct block_index *index,
+                             uint32_t id,
+                             uint64_t *ret_value)
 {
-    sqlite3_stmt *statement = index->statements[INDEX_GET_NOTE];
+    sqlite3_stmt *statement = index->statements[INDEX_GET_VARIABLE];
     int step;
 
     index_bind_number(statement, 1, id);

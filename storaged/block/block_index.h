@@ -93,12 +93,12 @@ MUST_CHECK int block_index_mark_damaged(struct block_index *index,
 
 /* Set and read a variable: a number that is meant to be lost when the index is
  * lost. A variable that was never set reads as 0. */
-MUST_CHECK int block_index_put_note(struct block_index *index,
-                                    uint32_t id,
-                                    uint64_t value);
-MUST_CHECK int block_index_get_note(struct block_index *index,
-                                    uint32_t id,
-                                    uint64_t *ret_value);
+MUST_CHECK int block_index_set_variable(struct block_index *index,
+                                        uint32_t id,
+                                        uint64_t value);
+MUST_CHECK int block_index_get_variable(struct block_index *index,
+                                        uint32_t id,
+                                        uint64_t *ret_value);
 
 /* Remove the rows with places from..end-1. */
 MUST_CHECK int block_index_remove_range(struct block_index *index,

@@ -107,8 +107,8 @@ int block_store_append(struct block_store *store,
         rc = write_checked(store, ret_reservation, record, payload);
         if (rc < 0) {
             /* Cancelling the reservation would also change the file's size. */
-            (void)segment_set_settle(&store->set, ret_reservation,
-                                     rc == -ESTALE);
+            (void)segment_set_complete(&store->set, ret_reservation,
+                                       rc == -ESTALE);
         }
     }
     switch (rc) {
@@ -151,7 +151,7 @@ static int compare_stored(struct block_store *store,
     if (rc == -ENOMEM) {
         return rc;
     }
-    rc = block_get_explain(store, row, rc);
+    rc = block_get_classify_error(store, row, rc);
     return rc == -ENOMEM ? rc : -ENOENT;
 }
 
@@ -171,7 +171,7 @@ static int put_claimed(struct block_store *store,
     int rc = 0;
 
     if (row->place == 0) {
-        rc = block_store_check_index(
+        rc = block_store_index_result(
             store, block_index_lookup(store->index, &key, row));
     }
     if (rc == 0) {
@@ -223,10 +223,11 @@ static int put(struct block_store *store,
     is_new = rc == 0 && reservation.segment != NULL;
     n_rows = pending_release(&store->pending, key, is_new ? &row : NULL);
     if (is_new) {
-        uint32_t backlog = segment_set_settle(&store->set, &reservation, true);
+        uint32_t backlog =
+            segment_set_complete(&store->set, &reservation, true);
 
         row_cache_put(&store->rows, &row);
-        index_keeper_note(store, n_rows, backlog);
+        block_flusher_notify(store, n_rows, backlog);
     }
     if (rc == 0) {
         (void)__atomic_add_fetch(&store->counts.puts, 1, __ATOMIC_RELAXED);
@@ -243,9 +244,9 @@ int block_store_put(struct block_store *store,
     return put(store, key, payload, false);
 }
 
-int block_store_put_for_room(struct block_store *store,
-                             const struct block_key *key,
-                             const struct block_payload *payload)
+int block_store_put_using_reserve(struct block_store *store,
+                                  const struct block_key *key,
+                                  const struct block_payload *payload)
 {
     return put(store, key, payload, true);
 }

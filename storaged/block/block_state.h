@@ -8,7 +8,7 @@
  *   block_files    detecting files that were removed, replaced or truncated
  *   erasure        the places that the last transaction has erased
  *   index_tx       index transactions, erasing of the records they delete
- *   index_keeper   the thread that writes the index and starts writeback
+ *   block_flusher   the thread that writes the index and starts writeback
  *   recovery       start-up recovery */
 #pragma once
 
@@ -35,29 +35,29 @@
  * flusher, set, pending, erasure and space. No other lock is taken while one of
  * the last five is held. */
 struct block_store {
-    int dir_fd;                      /* owned: the data directory */
-    char *index_path;                /* owned */
-    struct disk *disk;               /* borrowed */
-    struct segment_set set;          /* the segments */
-    struct pending pending;          /* blocks not yet in the index */
-    struct row_cache rows;           /* places of recently used blocks */
-    struct erasure erasure;          /* what is being erased */
-    struct space space;              /* free disk space */
-    struct group_sync sync;          /* runs segment_set_sync() */
-    struct index_keeper flusher;     /* the background thread */
-    pthread_rwlock_t placement_lock; /* see block_store_hold() */
-    pthread_mutex_t index_lock;      /* serializes writers of the index */
-    struct block_index *index;       /* owned */
-    uint64_t instance;               /* random id, new for each open */
-    uint64_t previous;               /* see block_store_previous_instance() */
-    bool has_lost;                   /* recovery found blocks missing */
-    uint64_t filesystem;             /* see space_identity() */
-    uint64_t n_calls;                /* atomic: puts and gets so far */
-    struct block_counts counts;      /* each member is atomic */
-    struct metric_calls syncs;       /* of the segments */
-    int failure;       /* atomic: the negative errno that has stopped
-                          all writing, or 0 */
-    bool index_broken; /* atomic: to be rebuilt at the next start */
+    int dir_fd;                         /* owned: the data directory */
+    char *index_path;                   /* owned */
+    struct disk *disk;                  /* borrowed */
+    struct segment_set set;             /* the segments */
+    struct pending pending;             /* blocks not yet in the index */
+    struct row_cache rows;              /* places of recently used blocks */
+    struct erase_tracker erase_tracker; /* what is being erased */
+    struct space space;                 /* free disk space */
+    struct group_sync sync;             /* runs segment_set_sync() */
+    struct block_flusher flusher;       /* the background thread */
+    pthread_rwlock_t placement_lock;    /* see block_store_lock_placement() */
+    pthread_mutex_t index_lock;         /* serializes writers of the index */
+    struct block_index *index;          /* owned */
+    uint64_t instance;                  /* random id, new for each open */
+    uint64_t previous;          /* see block_store_previous_instance() */
+    bool has_lost_blocks;       /* recovery found blocks missing */
+    uint64_t filesystem;        /* see space_identity() */
+    uint64_t n_calls;           /* atomic: puts and gets so far */
+    struct block_counts counts; /* each member is atomic */
+    struct metric_calls syncs;  /* of the segments */
+    int failure;                /* atomic: the negative errno that has stopped
+                                   all writing, or 0 */
+    bool index_broken;          /* atomic: to be rebuilt at the next start */
     /* limits log messages about failed index writes */
     struct log_limit flush_limit;
     /* atomic: places for which a warning was logged */
@@ -73,13 +73,13 @@ bool block_store_has_failed(const struct block_store *store);
  * or unreadable, the store stops writing and the next start rebuilds the index.
  * Returns -EIO in those cases and for -EMFILE, which is transient and does not
  * stop the store. Otherwise returns `rc`. */
-int block_store_check_index(struct block_store *store, int rc);
+int block_store_index_result(struct block_store *store, int rc);
 
 /* Whether to log a warning about the block at `place`; true only once. */
-bool block_store_may_report(struct block_store *store, uint64_t place);
+bool block_store_should_log(struct block_store *store, uint64_t place);
 
 /* Append a record to the log, ignoring the space reserve. On success the caller
- * completes the reservation with segment_set_settle().
+ * completes the reservation with segment_set_complete().
  * Errors: -ENOSPC, -EIO, -ENOMEM */
 MUST_CHECK int block_store_append(struct block_store *store,
                                   const struct record *record,

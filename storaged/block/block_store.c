@@ -19,7 +19,7 @@
 #include "storaged/block/recovery.h"
 
 /* The index variable that holds the instance after a clean close. */
-#define NOTE_CLOSED UINT32_MAX
+#define VAR_CLOSED UINT32_MAX
 
 /* Failures. */
 
@@ -40,7 +40,7 @@ void block_store_fail(struct block_store *store, const char *what, int error)
     }
 }
 
-int block_store_check_index(struct block_store *store, int rc)
+int block_store_index_result(struct block_store *store, int rc)
 {
     if (rc == -EMFILE) {
         return -EIO;
@@ -57,7 +57,7 @@ int block_store_check_index(struct block_store *store, int rc)
     return -EIO;
 }
 
-bool block_store_may_report(struct block_store *store, uint64_t place)
+bool block_store_should_log(struct block_store *store, uint64_t place)
 {
     uint64_t *slot = &store->reported[place % REPORTED_SLOTS];
 
@@ -94,7 +94,7 @@ static void init_parts(struct block_store *store,
     store->disk = options->disk != NULL ? options->disk : disk_system();
     segment_set_init(&store->set, segments_fd, size, store->disk);
     pending_init(&store->pending);
-    erasure_init(&store->erasure);
+    erase_tracker_init(&store->erase_tracker);
     group_sync_init(&store->sync, sync_segments, store);
     (void)pthread_rwlock_init(&store->placement_lock, NULL);
     (void)pthread_mutex_init(&store->index_lock, NULL);
@@ -103,7 +103,7 @@ static void init_parts(struct block_store *store,
 static void close_parts(struct block_store *store)
 {
     group_sync_close(&store->sync);
-    erasure_close(&store->erasure);
+    erase_tracker_close(&store->erase_tracker);
     pending_close(&store->pending);
     segment_set_close(&store->set);
     row_cache_close(&store->rows);
@@ -200,16 +200,16 @@ static int open_index(struct block_store *store, struct errmsg *msg)
 static int load_previous_instance(struct block_store *store, struct errmsg *msg)
 {
     uint64_t closed = 0;
-    int rc = block_store_get_note(store, NOTE_CLOSED, &closed);
+    int rc = block_store_get_variable(store, VAR_CLOSED, &closed);
 
     if (rc == 0 && closed != 0) {
-        rc = block_store_put_note(store, NOTE_CLOSED, 0);
+        rc = block_store_set_variable(store, VAR_CLOSED, 0);
     }
     if (rc != 0) {
         errmsg_set(msg, "cannot update the block index %s: %s",
                    store->index_path, err_text(rc));
     }
-    store->previous = store->has_lost ? 0 : closed;
+    store->previous = store->has_lost_blocks ? 0 : closed;
     return rc;
 }
 
@@ -283,7 +283,7 @@ int block_store_open(const struct block_store_options *options,
         rc = block_delete_empty_segments(store);
     }
     if (rc == 0) {
-        rc = index_keeper_start(store);
+        rc = block_flusher_start(store);
     }
     if (rc < 0) {
         close_parts(store);
@@ -295,7 +295,7 @@ int block_store_open(const struct block_store_options *options,
     return 0;
 }
 
-void block_store_abandon(struct block_store *store)
+void block_store_prepare_exit(struct block_store *store)
 {
     int rc = __atomic_load_n(&store->index_broken, __ATOMIC_ACQUIRE)
                  ? block_index_discard(store->index_path, true)
@@ -316,11 +316,11 @@ void block_store_close(struct block_store *store)
     }
     worker_stop(&store->flusher.worker);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
-            block_store_put_note(store, NOTE_CLOSED, store->instance) == 0 &&
+            block_store_set_variable(store, VAR_CLOSED, store->instance) == 0 &&
             block_index_sync(store->index) == 0;
     close_parts(store);
     block_index_close(store->index, clean);
-    block_store_abandon(store);
+    block_store_prepare_exit(store);
     store_free(store);
 }
 
@@ -382,7 +382,7 @@ static int list_range(struct block_store *store,
     } else if (rc == 0) {
         rc = block_index_list(store->index, range->after_key, limit, rows, &n);
     }
-    rc = block_store_check_index(store, rc);
+    rc = block_store_index_result(store, rc);
     for (size_t i = 0; i < n; i++) {
         ret_blocks[i] = (struct block_info){ rows[i].key, rows[i].place,
                                              rows[i].length, rows[i].damage };
@@ -472,7 +472,7 @@ static int count_blocks(struct block_store *store,
 int block_store_stats(struct block_store *store,
                       struct block_store_stats *ret_stats)
 {
-    struct space_figures space;
+    struct space_usage space;
     int rc = space_measure(&store->space, &space);
 
     if (rc < 0) {

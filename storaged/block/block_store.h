@@ -73,9 +73,10 @@ MUST_CHECK int block_store_put(struct block_store *store,
 
 /* Like block_store_put(), for a block whose write allows more data to be
  * deleted. It may use part of the reserve (see space_take()). */
-MUST_CHECK int block_store_put_for_room(struct block_store *store,
-                                        const struct block_key *key,
-                                        const struct block_payload *payload);
+MUST_CHECK int block_store_put_using_reserve(
+    struct block_store *store,
+    const struct block_key *key,
+    const struct block_payload *payload);
 
 /* A range of a block. `buf` starts with the block's bytes `offset`..`offset +
  * length - 1`. */
@@ -175,8 +176,8 @@ MUST_CHECK int block_store_delete_blocks(struct block_store *store,
 
 /* Like block_store_delete_blocks(), for copies that are surplus under a
  * placement that may change. Waits until no thread holds the store
- * (block_store_hold()), then calls `is_allowed` to confirm that the placement
- * still applies. Returns -EAGAIN if `is_allowed` returns false. */
+ * (block_store_lock_placement()), then calls `is_allowed` to confirm that the
+ * placement still applies. Returns -EAGAIN if `is_allowed` returns false. */
 MUST_CHECK int block_store_delete_surplus(struct block_store *store,
                                           const struct block_info *blocks,
                                           size_t n,
@@ -188,8 +189,8 @@ MUST_CHECK int block_store_delete_surplus(struct block_store *store,
  * thread that reports blocks as present to other nodes, which will rely on them
  * under a newer placement, holds the lock from before it reads the placement
  * until it has checked the blocks. */
-void block_store_hold(struct block_store *store);
-void block_store_let_go(struct block_store *store);
+void block_store_lock_placement(struct block_store *store);
+void block_store_unlock_placement(struct block_store *store);
 
 /* Read a block from the disk and verify it. The block is dropped from the page
  * cache before and after the read, so that it neither comes from memory nor
@@ -226,12 +227,12 @@ MUST_CHECK int block_store_compact(struct block_store *store,
 /* Set and read a variable: a number that, like the marks of damaged blocks, is
  * kept until the index is lost. A variable that was never set reads as 0. The
  * caller chooses `id`, below UINT32_MAX. Errors: -EIO, -ENOSPC, -ENOMEM */
-MUST_CHECK int block_store_put_note(struct block_store *store,
-                                    uint32_t id,
-                                    uint64_t value);
-MUST_CHECK int block_store_get_note(struct block_store *store,
-                                    uint32_t id,
-                                    uint64_t *ret_value);
+MUST_CHECK int block_store_set_variable(struct block_store *store,
+                                        uint32_t id,
+                                        uint64_t value);
+MUST_CHECK int block_store_get_variable(struct block_store *store,
+                                        uint32_t id,
+                                        uint64_t *ret_value);
 
 /* Counters since the store was opened. */
 struct block_counts {
@@ -283,4 +284,4 @@ MUST_CHECK int block_store_check_files(struct block_store *store,
 
 /* Prepare a failed store for the process to end without closing it: a damaged
  * index is moved aside, so that the next start rebuilds it. */
-void block_store_abandon(struct block_store *store);
+void block_store_prepare_exit(struct block_store *store);

@@ -12,28 +12,32 @@
 
 #include "storaged/block/block_index.h"
 
-struct erasure {
+struct erase_tracker {
     uint64_t generation;    /* atomic: odd while records are being erased */
     pthread_mutex_t lock;   /* guards what follows */
     struct index_row *rows; /* owned: sorted by place */
     size_t n_rows;
 };
 
-void erasure_init(struct erasure *erasure);
-void erasure_close(struct erasure *erasure);
+void erase_tracker_init(struct erase_tracker *erase_tracker);
+void erase_tracker_close(struct erase_tracker *erase_tracker);
 
 /* Call before and after erasing `rows`, which are sorted by place; the caller
  * holds the index lock. Takes ownership of `rows`, which stay valid and listed
- * until the next erasure_begin(). */
-void erasure_begin(struct erasure *erasure, struct index_row *rows, size_t n);
-void erasure_end(struct erasure *erasure);
+ * until the next erase_tracker_begin(). */
+void erase_tracker_begin(struct erase_tracker *erase_tracker,
+                         struct index_row *rows,
+                         size_t n);
+void erase_tracker_end(struct erase_tracker *erase_tracker);
 
 /* Whether the latest erasure includes `place`. */
-bool erasure_has(struct erasure *erasure, uint64_t place);
+bool erase_tracker_contains(struct erase_tracker *erase_tracker,
+                            uint64_t place);
 
-/* A value for erasure_has_run(). Takes no lock. */
-uint64_t erasure_generation(const struct erasure *erasure);
+/* A value for erase_tracker_has_changed(). Takes no lock. */
+uint64_t erase_tracker_generation(const struct erase_tracker *erase_tracker);
 
-/* Whether anything may have been erased since erasure_generation() returned
- * `generation`. Takes no lock. */
-bool erasure_has_run(const struct erasure *erasure, uint64_t generation);
+/* Whether anything may have been erased since erase_tracker_generation()
+ * returned `generation`. Takes no lock. */
+bool erase_tracker_has_changed(const struct erase_tracker *erase_tracker,
+                               uint64_t generation);

@@ -15,16 +15,16 @@
 #define SYNC_MS 10000
 
 /* Bytes that a stream of puts may write before writeback starts. */
-#define WRITE_OUT_SIZE (8u << 20)
+#define WRITEBACK_SIZE (8u << 20)
 
 /* Delay while there is no work. */
 #define IDLE_MS 3600000
 
-void index_keeper_note(struct block_store *store,
-                       size_t n_rows,
-                       uint32_t backlog)
+void block_flusher_notify(struct block_store *store,
+                          size_t n_rows,
+                          uint32_t backlog)
 {
-    if (n_rows == 1 || n_rows % FLUSH_ROWS == 0 || backlog >= WRITE_OUT_SIZE) {
+    if (n_rows == 1 || n_rows % FLUSH_ROWS == 0 || backlog >= WRITEBACK_SIZE) {
         worker_wake(&store->flusher.worker);
     }
 }
@@ -52,7 +52,7 @@ static int64_t step(void *context)
     size_t n_rows = pending_count(&store->pending);
     bool is_due = clock_mono_ms() >= store->flusher.flush_ms;
 
-    segment_set_write_out(&store->set, WRITE_OUT_SIZE);
+    segment_set_start_writeback(&store->set, WRITEBACK_SIZE);
     if (segment_set_dirty_ms(&store->set) >= SYNC_MS &&
         !block_store_has_failed(store) && block_store_sync(store) == 0) {
         (void)index_tx_flush(store);
@@ -66,7 +66,7 @@ static int64_t step(void *context)
     return next_delay_ms(store);
 }
 
-int index_keeper_start(struct block_store *store)
+int block_flusher_start(struct block_store *store)
 {
     return worker_start(&store->flusher.worker, "block-flush", step, store, 0);
 }

@@ -12,16 +12,16 @@
 struct block_store;
 
 /* Zero-initialize it. Stop it with worker_stop(). */
-struct index_keeper {
+struct block_flusher {
     struct worker worker;
     int64_t flush_ms; /* earliest time to index a small batch of rows */
 };
 
 /* Errors: -EAGAIN no thread could be created. */
-MUST_CHECK int index_keeper_start(struct block_store *store);
+MUST_CHECK int block_flusher_start(struct block_store *store);
 
 /* Report a completed put: `n_rows` rows are waiting for the index, and
  * `backlog` bytes for writeback. Cheap and thread-safe. */
-void index_keeper_note(struct block_store *store,
-                       size_t n_rows,
-                       uint32_t backlog);
+void block_flusher_notify(struct block_store *store,
+                          size_t n_rows,
+                          uint32_t backlog);

@@ -51,7 +51,7 @@ int index_tx_begin(struct block_store *store, struct index_tx *tx)
     *tx = (struct index_tx){ .store = store };
     rc = tx_load(tx);
     if (rc == 0) {
-        rc = block_store_check_index(store, block_index_begin(store->index));
+        rc = block_store_index_result(store, block_index_begin(store->index));
     }
     for (size_t i = 0; i < tx->n_pending && rc == 0; i++) {
         rc = index_tx_insert(tx, &tx->pending[i]);
@@ -94,7 +94,7 @@ static int queue_erase(struct index_tx *tx, const struct index_row *row)
 int index_tx_insert(struct index_tx *tx, const struct index_row *row)
 {
     struct index_row old;
-    int rc = block_store_check_index(
+    int rc = block_store_index_result(
         tx->store, block_index_insert(tx->store->index, row, &old));
 
     if (rc == 0) {
@@ -112,7 +112,7 @@ int index_tx_remove_object(struct index_tx *tx,
 {
     struct index_row *rows = NULL;
     size_t n = 0;
-    int rc = block_store_check_index(
+    int rc = block_store_index_result(
         tx->store,
         block_index_remove_object(tx->store->index, object, &rows, &n));
 
@@ -127,7 +127,7 @@ int index_tx_remove_object(struct index_tx *tx,
 int index_tx_remove_place(struct index_tx *tx, uint64_t place, bool *ret_found)
 {
     struct index_row row = { .place = 0 };
-    int rc = block_store_check_index(
+    int rc = block_store_index_result(
         tx->store, block_index_remove_place(tx->store->index, place, &row));
 
     if (rc == 0 && row.place != 0) {
@@ -139,9 +139,9 @@ int index_tx_remove_place(struct index_tx *tx, uint64_t place, bool *ret_found)
     return rc;
 }
 
-int index_tx_forget(struct index_tx *tx,
-                    struct segment *segment,
-                    uint32_t offset)
+int index_tx_remove_tail(struct index_tx *tx,
+                         struct segment *segment,
+                         uint32_t offset)
 {
     struct block_index *index = tx->store->index;
     uint64_t from = place_make(segment, offset);
@@ -155,7 +155,7 @@ int index_tx_forget(struct index_tx *tx,
     }
     segment->delta_live -= (int64_t)n;
     segment->delta_bytes -= (int64_t)bytes;
-    return block_store_check_index(tx->store, rc);
+    return block_store_index_result(tx->store, rc);
 }
 
 /* A run of adjacent dead records, and the wider range that is erased with it.
@@ -243,7 +243,7 @@ static int erase_run(struct index_tx *tx,
     struct index_row below;
     struct index_row above;
     struct segment *segment;
-    int rc = block_store_check_index(
+    int rc = block_store_index_result(
         store,
         block_index_neighbours(store->index, rows[0].place, &below, &above));
 
@@ -261,7 +261,7 @@ static int erase_run(struct index_tx *tx,
         rc = segment_set_erase(&store->set, segment, span.wide_from,
                                span.wide_end);
     } else {
-        rc = block_store_check_index(store, -EBADMSG);
+        rc = block_store_index_result(store, -EBADMSG);
     }
     segment_set_release(&store->set, segment);
     return rc;
@@ -286,7 +286,7 @@ static int erase_dead(struct index_tx *tx)
         return rc;
     }
     qsort(rows, tx->n_dead, sizeof *rows, index_row_compare_places);
-    erasure_begin(&tx->store->erasure, rows, tx->n_dead);
+    erase_tracker_begin(&tx->store->erase_tracker, rows, tx->n_dead);
     tx->dead = NULL;
     for (size_t i = 1; i <= tx->n_dead && rc == 0; i++) {
         if (i == tx->n_dead || !is_next(&rows[i - 1], &rows[i])) {
@@ -294,7 +294,7 @@ static int erase_dead(struct index_tx *tx)
             start = i;
         }
     }
-    erasure_end(&tx->store->erasure);
+    erase_tracker_end(&tx->store->erase_tracker);
     if (rc == -EIO) {
         block_store_fail(tx->store, "erase", rc);
     }
@@ -327,7 +327,7 @@ static int write_segments(struct index_tx *tx)
             rc = block_index_put_segment(tx->store->index, &row);
         }
     }
-    return block_store_check_index(tx->store, rc);
+    return block_store_index_result(tx->store, rc);
 }
 
 int index_tx_end(struct index_tx *tx, int rc)
@@ -341,7 +341,7 @@ int index_tx_end(struct index_tx *tx, int rc)
         rc = write_segments(tx);
     }
     if (rc == 0) {
-        rc = block_store_check_index(store, block_index_commit(store->index));
+        rc = block_store_index_result(store, block_index_commit(store->index));
     }
     if (rc < 0) {
         tx_abort(tx);
@@ -373,7 +373,8 @@ int index_tx_flush(struct block_store *store)
         rc = index_tx_end(&tx, 0);
     }
     (void)pthread_mutex_unlock(&store->index_lock);
-    if (rc < 0 && log_limit_pass(&store->flush_limit, 60000, &n_dropped) != 0) {
+    if (rc < 0 &&
+        log_limit_allow(&store->flush_limit, 60000, &n_dropped) != 0) {
         log_warn("cannot write the block index, retrying error=%s",
                  err_text(rc));
     }

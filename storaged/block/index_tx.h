@@ -62,9 +62,9 @@ MUST_CHECK int index_tx_remove_place(struct index_tx *tx,
                                      bool *ret_found);
 
 /* Remove the rows of a segment from `offset` on, without erasing. */
-MUST_CHECK int index_tx_forget(struct index_tx *tx,
-                               struct segment *segment,
-                               uint32_t offset);
+MUST_CHECK int index_tx_remove_tail(struct index_tx *tx,
+                                    struct segment *segment,
+                                    uint32_t offset);
 
 /* Run a transaction that only inserts the pending rows. Takes the index
  * lock. */

@@ -156,7 +156,7 @@ static int match_segment(struct recovery *recovery,
         return 0;
     }
     if (known->n_live > 0) {
-        recovery->store->has_lost = true;
+        recovery->store->has_lost_blocks = true;
     }
     /* A power failure may take a segment that was never synced. */
     if (known->n_live > 0 && known->covered > 0) {
@@ -165,9 +165,9 @@ static int match_segment(struct recovery *recovery,
             " blocks=%" PRIu64,
             known->number, known->n_live);
     }
-    rc = index_tx_forget(&recovery->tx, &lost, 0);
+    rc = index_tx_remove_tail(&recovery->tx, &lost, 0);
     if (rc == 0) {
-        rc = block_store_check_index(
+        rc = block_store_index_result(
             recovery->store,
             block_index_remove_segment(recovery->store->index, known->number));
     }
@@ -178,7 +178,7 @@ static int match_segments(struct recovery *recovery)
 {
     struct index_segment *list = NULL;
     size_t n = 0;
-    int rc = block_store_check_index(
+    int rc = block_store_index_result(
         recovery->store,
         block_index_segments(recovery->store->index, &list, &n));
 
@@ -310,7 +310,7 @@ static int drop_record(struct scan *scan, uint32_t offset, uint32_t end)
     struct block_store *store = scan->recovery->store;
 
     scan->recovery->n_dropped++;
-    store->has_lost = true;
+    store->has_lost_blocks = true;
     log_warn("dropping an incomplete block segment=%" PRIx64 " offset=%u",
              scan->segment->number, offset);
     return segment_set_erase(&store->set, scan->segment, offset, end);
@@ -369,7 +369,7 @@ static int truncate_tail(struct scan *scan)
                  " offset=%u bytes=%u",
                  scan->segment->number, scan->end, scan->size - scan->end);
     }
-    return segment_set_cut(&store->set, scan->segment, scan->end);
+    return segment_set_truncate(&store->set, scan->segment, scan->end);
 }
 
 /* Leave the segment unchanged, because it may be readable at the next start. */
@@ -378,7 +378,7 @@ static void keep_unreadable(struct scan *scan)
     log_error("parts of a segment are unreadable, the next start retries: "
               "check the disk segment=%" PRIx64 " failed_reads=%" PRIu64,
               scan->segment->number, scan->watch.n_failed);
-    scan->recovery->store->has_lost = true;
+    scan->recovery->store->has_lost_blocks = true;
     segment_set_mark_unreadable(&scan->recovery->store->set, scan->segment);
 }
 
@@ -424,7 +424,7 @@ static int recover_segment(struct recovery *recovery,
     struct stat status;
     /* The index may have outlived unsynced records in a power failure. Above
      * `covered` only the scan counts, even if there is nothing to scan. */
-    int rc = index_tx_forget(&recovery->tx, segment, segment->covered);
+    int rc = index_tx_remove_tail(&recovery->tx, segment, segment->covered);
 
     if (rc < 0) {
         return rc;
@@ -482,12 +482,12 @@ static int mark_truncated(struct block_store *store,
         }
         segment_set_seal(&store->set);
         if (row.damage == DAMAGE_NONE) {
-            store->has_lost = true;
+            store->has_lost_blocks = true;
             rc =
                 block_index_mark_damaged(store->index, row.place, DAMAGE_FOUND);
         }
     }
-    return block_store_check_index(store, rc);
+    return block_store_index_result(store, rc);
 }
 
 static int recover_all(struct recovery *recovery)

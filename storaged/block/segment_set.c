@@ -105,7 +105,7 @@ int segment_set_add(struct segment_set *set,
     if (rc == 0) {
         segment->file_size = size;
         segment->tail = tail;
-        segment->written_out = tail;
+        segment->writeback_end = tail;
         set->dir_dirty = true;
         set->active = tail < set->size_max ? segment : NULL;
     }
@@ -301,9 +301,9 @@ static void cancel_locked(struct segment_set *set,
     }
 }
 
-uint32_t segment_set_settle(struct segment_set *set,
-                            struct reservation *reservation,
-                            bool stored)
+uint32_t segment_set_complete(struct segment_set *set,
+                              struct reservation *reservation,
+                              bool stored)
 {
     struct segment *segment = reservation->segment;
     uint32_t backlog;
@@ -314,7 +314,7 @@ uint32_t segment_set_settle(struct segment_set *set,
     }
     TAILQ_REMOVE(&set->reservations, reservation, link);
     mark_dirty_locked(set, segment);
-    backlog = segment->tail - segment->written_out;
+    backlog = segment->tail - segment->writeback_end;
     release_locked(set, segment);
     (void)pthread_mutex_unlock(&set->lock);
     return backlog;
@@ -385,9 +385,9 @@ int segment_set_list(struct segment_set *set,
     return rc;
 }
 
-int segment_set_cut(struct segment_set *set,
-                    struct segment *segment,
-                    uint32_t tail)
+int segment_set_truncate(struct segment_set *set,
+                         struct segment *segment,
+                         uint32_t tail)
 {
     int rc = 0;
 
@@ -397,7 +397,7 @@ int segment_set_cut(struct segment_set *set,
     } else {
         segment->file_size = tail;
         segment->tail = tail;
-        segment->written_out = tail;
+        segment->writeback_end = tail;
     }
     (void)pthread_mutex_unlock(&set->lock);
     return rc;
@@ -533,7 +533,7 @@ int64_t segment_set_dirty_ms(struct segment_set *set)
     return since != 0 ? clock_mono_ms() - since + 1 : 0;
 }
 
-void segment_set_write_out(struct segment_set *set, uint32_t size)
+void segment_set_start_writeback(struct segment_set *set, uint32_t size)
 {
     struct segment *active;
     uint32_t from = 0;
@@ -542,13 +542,13 @@ void segment_set_write_out(struct segment_set *set, uint32_t size)
     (void)pthread_mutex_lock(&set->lock);
     active = set->active;
     end = active != NULL ? completed_locked(set, active) : 0;
-    if (active == NULL || end < size || active->written_out > end - size ||
+    if (active == NULL || end < size || active->writeback_end > end - size ||
         use_locked(set, active) < 0) {
         (void)pthread_mutex_unlock(&set->lock);
         return;
     }
-    from = active->written_out;
-    active->written_out = end;
+    from = active->writeback_end;
+    active->writeback_end = end;
     (void)pthread_mutex_unlock(&set->lock);
     (void)sync_file_range(active->fd, (off_t)from, (off_t)(end - from),
                           SYNC_FILE_RANGE_WRITE);

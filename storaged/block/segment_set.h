@@ -91,10 +91,10 @@ uint64_t segment_set_next_place(struct segment_set *set);
 /* Complete a reservation after writing. If the record was not `stored`, its
  * place is reclaimed and nothing of the record remains. Returns the number of
  * written bytes for which writeback has not been started: see
- * segment_set_write_out(). */
-uint32_t segment_set_settle(struct segment_set *set,
-                            struct reservation *reservation,
-                            bool stored);
+ * segment_set_start_writeback(). */
+uint32_t segment_set_complete(struct segment_set *set,
+                              struct reservation *reservation,
+                              bool stored);
 
 /* Record each segment's current progress in its `completed`, `stable` and
  * `is_sealed` fields. The caller holds the index lock. */
@@ -114,9 +114,9 @@ struct segment *segment_list_find(struct segment *const *list,
 
 /* Truncate a segment that was added at start-up to `tail` bytes.
  * Errors: those of ftruncate(2). */
-MUST_CHECK int segment_set_cut(struct segment_set *set,
-                               struct segment *segment,
-                               uint32_t tail);
+MUST_CHECK int segment_set_truncate(struct segment_set *set,
+                                    struct segment *segment,
+                                    uint32_t tail);
 
 /* Record that the whole segment is on stable storage. Start-up only. */
 void segment_set_mark_synced(struct segment_set *set, struct segment *segment);
@@ -143,7 +143,7 @@ MUST_CHECK int segment_set_sync(struct segment_set *set);
 /* Start kernel writeback of the active segment if at least `size` bytes have
  * been written to it since the last writeback. This bounds the work of the next
  * sync. */
-void segment_set_write_out(struct segment_set *set, uint32_t size);
+void segment_set_start_writeback(struct segment_set *set, uint32_t size);
 
 /* Milliseconds since the oldest change that no sync has covered; 0: there is
  * none. */

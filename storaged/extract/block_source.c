@@ -347,10 +347,10 @@ static int find_block(struct block_source *source,
     return use_segment(source, segment) == 0 ? 0 : -EIO;
 }
 
-void block_source_expect(struct block_source *source,
-                         const struct block_key *key,
-                         uint32_t offset,
-                         uint32_t length)
+void block_source_prefetch(struct block_source *source,
+                           const struct block_key *key,
+                           uint32_t offset,
+                           uint32_t length)
 {
     struct disk *disk = disk_system();
     struct index_row row;
@@ -359,8 +359,8 @@ void block_source_expect(struct block_source *source,
         uint32_t start = place_offset(row.place);
         uint32_t header = record_header_size(row.length);
 
-        disk->expect(disk, source->open.fd, start, header);
-        disk->expect(disk, source->open.fd, (off_t)start + header + offset,
+        disk->prefetch(disk, source->open.fd, start, header);
+        disk->prefetch(disk, source->open.fd, (off_t)start + header + offset,
                      length);
     }
 }

@@ -36,10 +36,10 @@ MUST_CHECK int block_source_get(struct block_source *source,
 
 /* Start readahead for a block_source_get() with the same arguments, so that
  * several disks can read in parallel. */
-void block_source_expect(struct block_source *source,
-                         const struct block_key *key,
-                         uint32_t offset,
-                         uint32_t length);
+void block_source_prefetch(struct block_source *source,
+                           const struct block_key *key,
+                           uint32_t offset,
+                           uint32_t length);
 
 /* Return the number of blocks known in this directory. */
 uint64_t block_source_count(const struct block_source *source);

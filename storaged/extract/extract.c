@@ -116,8 +116,8 @@ static int lock_sources(struct extract *extract)
         return -ENOMEM;
     }
     for (size_t i = 0; i < options->n_dirs; i++) {
-        int rc = superblock_keep_out(options->dirs[i], &extract->locks[i],
-                                     extract->msg);
+        int rc = superblock_lock_shared(options->dirs[i], &extract->locks[i],
+                                        extract->msg);
 
         if (rc != 0) {
             return rc;
@@ -279,18 +279,18 @@ static void print_summary(const struct extract *extract)
                     "that end in -wal.\n",
                     extract->report);
     }
-    if (copy->n_part + copy->n_whole > 0) {
+    if (copy->n_incomplete + copy->n_missing > 0) {
         (void)fprintf(extract->report,
                       "%" PRIu64 " files are incomplete, %" PRIu64
                       " names are missing\n",
-                      copy->n_part, copy->n_whole);
+                      copy->n_incomplete, copy->n_missing);
     }
-    if (copy->n_bare > 0) {
+    if (copy->n_without_attrs > 0) {
         (void)fprintf(extract->report,
                       "%" PRIu64
                       " files lack their owner, mode, times or extended "
                       "attributes:\nthe filesystem of %s rejected them\n",
-                      copy->n_bare, extract->options->to);
+                      copy->n_without_attrs, extract->options->to);
     }
     if (extract->shards.n_undecided > 0) {
         (void)fprintf(extract->report,
@@ -302,8 +302,8 @@ static void print_summary(const struct extract *extract)
 
 static bool is_incomplete(const struct extract *extract)
 {
-    return extract->copy.n_part > 0 || extract->copy.n_whole > 0 ||
-           extract->copy.n_bare > 0 || extract->n_damaged > 0 ||
+    return extract->copy.n_incomplete > 0 || extract->copy.n_missing > 0 ||
+           extract->copy.n_without_attrs > 0 || extract->n_damaged > 0 ||
            is_older_than_blocks(extract);
 }
 
@@ -365,7 +365,7 @@ enum extract_result extract_run(const struct extract_options *options,
         errmsg_set(msg, "%s: %s", options->to, err_text(rc));
     }
     result = rc != 0                  ? EXTRACT_FAILED
-             : is_incomplete(extract) ? EXTRACT_PART
+             : is_incomplete(extract) ? EXTRACT_INCOMPLETE
                                       : EXTRACT_ALL;
     clean_up(extract);
     free(extract);

@@ -21,8 +21,8 @@ struct extract_options {
 
 enum extract_result {
     EXTRACT_ALL,
-    EXTRACT_PART,  /* some data is missing and was reported */
-    EXTRACT_FAILED /* aborted; `msg` has the reason */
+    EXTRACT_INCOMPLETE, /* some data is missing and was reported */
+    EXTRACT_FAILED      /* aborted; `msg` has the reason */
 };
 
 /* Extract the files. Missing items and a final summary are printed to `report`.

@@ -30,7 +30,7 @@ static int check_key(const struct key_file *file,
     if ((file->present & 1u << expected->number) == 0) {
         return 0; /* files that need it are reported later */
     }
-    rc = cipher_check(&file->keys[expected->number], &check);
+    rc = cipher_key_check_value(&file->keys[expected->number], &check);
     if (rc == 0 && check != expected->check) {
         errmsg_set(msg, "%s: key %" PRIu32 " does not belong to this cluster",
                    path, expected->number);

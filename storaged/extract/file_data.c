@@ -80,7 +80,8 @@ static int copy_inline(const struct file_data *data,
                        int fd,
                        struct file_outcome *outcome)
 {
-    const struct inline_place place = { extent->stream, extent->object_offset };
+    const struct inline_position place = { extent->stream,
+                                           extent->object_offset };
     int rc = inline_decrypt(data->keys, ino_realm(ino), &place,
                             extent->data.data, extent->data.len, data->buf);
 

@@ -42,7 +42,7 @@ static void start(struct block_io *base,
     (void)queue;
     for (size_t i = 0;
          i < io->n_sources && op->type == BLOCK_GET && is_home(op); i++) {
-        block_source_expect(io->sources[i], &op->key, op->offset, op->length);
+        block_source_prefetch(io->sources[i], &op->key, op->offset, op->length);
     }
     op->impl = NULL;
     *io->last = op;

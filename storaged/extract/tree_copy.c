@@ -44,7 +44,7 @@ static void report_missing(struct tree_copy *copy,
                            const char *path,
                            const char *why)
 {
-    copy->n_whole++;
+    copy->n_missing++;
     begin_line(copy, path);
     (void)fprintf(copy->report, "missing: %s\n", why);
 }
@@ -158,7 +158,7 @@ static void set_attributes(struct tree_copy *copy,
     if (utimensat(place->dir, place->name, times, AT_SYMLINK_NOFOLLOW) != 0) {
         is_rejected = true;
     }
-    copy->n_bare += is_rejected;
+    copy->n_without_attrs += is_rejected;
 }
 
 /* --------------------------------------------------------------------- files
@@ -201,7 +201,7 @@ static int mark_partial(struct tree_copy *copy,
     if (renameat(place->dir, place->name, place->dir, name) != 0) {
         return -errno;
     }
-    copy->n_part++;
+    copy->n_incomplete++;
     begin_line(copy, place->path);
     (void)fprintf(copy->report,
                   "%" PRIu64 " of %" PRIu64

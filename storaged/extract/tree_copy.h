@@ -36,12 +36,12 @@ struct tree_copy {
     struct timespec times[2];
     struct hash_table seen; /* owned: directories and hard-linked files */
     uint64_t n_directories, n_files;
-    uint64_t bytes;   /* copied */
-    uint64_t n_part;  /* files with some data missing */
-    uint64_t n_whole; /* names that are missing entirely */
+    uint64_t bytes;        /* copied */
+    uint64_t n_incomplete; /* files with some data missing */
+    uint64_t n_missing;    /* names that are missing entirely */
     /* names whose owner, mode, times or extended attributes the target
      * rejected */
-    uint64_t n_bare;
+    uint64_t n_without_attrs;
 };
 
 /* Copy the tree. Data missing from the sources is not an error.

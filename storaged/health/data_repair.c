@@ -172,8 +172,8 @@ static int repair_files(struct superblock *superblock,
     if (rc == 0 && evidence->has_log) {
         rc = remove_if_damaged(dir, JOINS, &gabion__join_log__descriptor);
     }
-    if (rc == 0 && metadata_lost_has_damaged_mark(superblock)) {
-        rc = metadata_lost_beware(superblock, NULL);
+    if (rc == 0 && metadata_lost_has_damaged_marker(superblock)) {
+        rc = metadata_lost_write_marker(superblock, NULL);
     }
     if (rc == 0) {
         rc = reconcile(superblock, evidence, node);

@@ -127,7 +127,7 @@ static const char *check_state_files(struct data_watch *watch)
         }
         watch->versions[i] = version;
     }
-    if (metadata_lost_has_damaged_mark(watch->superblock)) {
+    if (metadata_lost_has_damaged_marker(watch->superblock)) {
         return "founded";
     }
     return superblock_has_changed(watch->superblock) ? "superblock" : NULL;
@@ -232,7 +232,7 @@ enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
         fault = DATA_FAULT_PERMISSION;
     }
     if (fault != DATA_FAULT_NONE) {
-        block_store_abandon(watch->store);
+        block_store_prepare_exit(watch->store);
     }
     return fault;
 }

@@ -27,7 +27,7 @@ void data_watch_free(struct data_watch *watch); /* NULL is allowed */
 
 /* Check the files and, every other second, the disks. Blocks for as long as a
  * disk does. After a fault, which `msg` describes, the store is abandoned
- * (block_store_abandon()) and the process must end or restart. */
+ * (block_store_prepare_exit()) and the process must end or restart. */
 enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg);
 
 /* Probe the disks of the data directory `dir`, which no node uses. Errors,

@@ -287,9 +287,9 @@ static enum problem classify_reply(struct formation *formation,
     const Gabion__Founder *self = reply->self;
 
     if (reply->error != 0 || self == NULL ||
-        !formation_is_list(&reply->self, 1) ||
+        !formation_is_valid_list(&reply->self, 1) ||
         (reply->n_chosen > 0 &&
-         !formation_is_list(reply->chosen, reply->n_chosen))) {
+         !formation_is_valid_list(reply->chosen, reply->n_chosen))) {
         return FOREIGN;
     }
     if (self->node != peer->node) {

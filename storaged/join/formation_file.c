@@ -101,7 +101,7 @@ Gabion__Formation *formation_copy(const Gabion__Formation *formation)
     return copy;
 }
 
-bool formation_is_list(Gabion__Founder *const *list, size_t n)
+bool formation_is_valid_list(Gabion__Founder *const *list, size_t n)
 {
     bool is_list = n > 0 && n <= PLACEMENT_NODES_MAX;
 
@@ -214,7 +214,7 @@ static bool is_map_of(const Gabion__Formation *choice)
 
 static bool is_valid(const Gabion__Formation *choice)
 {
-    return formation_is_list(choice->founder, choice->n_founder) &&
+    return formation_is_valid_list(choice->founder, choice->n_founder) &&
            is_map_of(choice);
 }
 

@@ -33,7 +33,7 @@ Gabion__Formation *formation_copy(const Gabion__Formation *formation);
 bool formation_may_join(const Gabion__Formation *formation, uint64_t cluster);
 
 /* Whether a list received from a peer is valid: founders with ascending ids. */
-bool formation_is_list(Gabion__Founder *const *list, size_t n);
+bool formation_is_valid_list(Gabion__Founder *const *list, size_t n);
 
 /* Whether `list` equals the list in `choice`. */
 bool formation_is_same(const Gabion__Formation *choice,

@@ -53,7 +53,7 @@ static bool has_blocks(const struct superblock *superblock)
 
 /* The order matters: after a crash in between, the next start repeats it all.
  */
-int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
+int metadata_lost_check(struct superblock *superblock, struct errmsg *msg)
 {
     int rc;
 
@@ -74,7 +74,7 @@ int metadata_lost_heed(struct superblock *superblock, struct errmsg *msg)
     return 0;
 }
 
-bool metadata_lost_has_damaged_mark(const struct superblock *superblock)
+bool metadata_lost_has_damaged_marker(const struct superblock *superblock)
 {
     int fd =
         openat(superblock_directory(superblock), MARK, O_RDONLY | O_CLOEXEC);
@@ -89,14 +89,14 @@ bool metadata_lost_has_damaged_mark(const struct superblock *superblock)
     return n != (ssize_t)strlen(text) || memcmp(found, text, sizeof text) != 0;
 }
 
-int metadata_lost_beware(const struct superblock *superblock,
-                         struct errmsg *msg)
+int metadata_lost_write_marker(const struct superblock *superblock,
+                               struct errmsg *msg)
 {
-    int rc =
-        exists(superblock, MARK) && !metadata_lost_has_damaged_mark(superblock)
-            ? 0
-            : fd_replace_file(superblock_directory(superblock), MARK, text,
-                              strlen(text));
+    int rc = exists(superblock, MARK) &&
+                     !metadata_lost_has_damaged_marker(superblock)
+                 ? 0
+                 : fd_replace_file(superblock_directory(superblock), MARK, text,
+                                   strlen(text));
 
     if (rc != 0) {
         errmsg_set(msg, "cannot write the file '%s' in the data directory: %s",

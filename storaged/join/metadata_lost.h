@@ -16,15 +16,15 @@
  * and make it join as a late node. Call before the incarnation is sent to any
  * peer.
  * Errors, described in `msg`: those of the disk */
-MUST_CHECK int metadata_lost_heed(struct superblock *superblock,
-                                  struct errmsg *msg);
+MUST_CHECK int metadata_lost_check(struct superblock *superblock,
+                                   struct errmsg *msg);
 
 /* Write a marker file recording that metadata exists. From then on, missing
  * metadata counts as lost.
  * Errors, described in `msg`: those of the disk */
-MUST_CHECK int metadata_lost_beware(const struct superblock *superblock,
-                                    struct errmsg *msg);
+MUST_CHECK int metadata_lost_write_marker(const struct superblock *superblock,
+                                          struct errmsg *msg);
 
 /* Whether the marker file exists but has the wrong content. Such a marker still
- * counts, and metadata_lost_beware() rewrites it. */
-bool metadata_lost_has_damaged_mark(const struct superblock *superblock);
+ * counts, and metadata_lost_write_marker() rewrites it. */
+bool metadata_lost_has_damaged_marker(const struct superblock *superblock);

@@ -34,7 +34,7 @@ struct registrar {
     struct cluster_map *first;   /* counted: built from `conf` */
     struct identity *identity;   /* counted */
     struct formation *formation; /* borrowed, as what follows */
-    struct map_keeper *maps;
+    struct map_tracker *maps;
     struct rpc_client *rpc;
     struct rpc_server *server; /* owned: the join server; NULL: none */
     struct join_log *log;      /* owned; of the server's poller */
@@ -45,7 +45,7 @@ struct registrar {
 
 /* ------------------------------------------------------------ using a token */
 
-/* leader_call.is_over */
+/* leader_call.should_abort */
 static bool is_stopping(void *context)
 {
     const struct registrar *registrar = context;
@@ -59,7 +59,7 @@ static int record_in_cluster(struct registrar *registrar,
                              struct errmsg *msg)
 {
     Gabion__AdmitJoinRequest request = GABION__ADMIT_JOIN_REQUEST__INIT;
-    struct cluster_map *map = map_keeper_get(registrar->maps);
+    struct cluster_map *map = map_tracker_get(registrar->maps);
     struct leader_call call = {
         .rpc = registrar->rpc,
         .map = map,
@@ -67,7 +67,7 @@ static int record_in_cluster(struct registrar *registrar,
         .request = &request.base,
         .reply_type = &gabion__admit_join_reply__descriptor,
         .deadline_ms = clock_mono_ms() + CALL_MS,
-        .is_over = is_stopping,
+        .should_abort = is_stopping,
         .context = registrar,
     };
     ProtobufCMessage *reply = NULL;
@@ -132,7 +132,7 @@ static int use_token(struct registrar *registrar,
  */
 static int print_conf(struct registrar *registrar, uint32_t id, char **ret_conf)
 {
-    struct cluster_map *map = map_keeper_get(registrar->maps);
+    struct cluster_map *map = map_tracker_get(registrar->maps);
     const struct cluster_node *node = cluster_map_node(map, id);
     int rc = node != NULL ? 0 : -ENOENT;
 
@@ -219,9 +219,9 @@ static int join(struct registrar *registrar,
     }
     if (rc == 0) {
         role.id = ret_token->node;
-        rc =
-            authority_certify(registrar->authority, request->certificate, &role,
-                              AUTHORITY_ROTATED_S, &credentials->certificates);
+        rc = authority_sign_request(registrar->authority, request->certificate,
+                                    &role, AUTHORITY_RENEWABLE_VALID_S,
+                                    &credentials->certificates);
     }
     return rc == 0 ? use_token(registrar, ret_token, msg) : rc;
 }
@@ -240,8 +240,8 @@ static void log_join(struct registrar *registrar,
     rpc_caller_address(&caller, address);
     if (rc == 0) {
         log_info("audit joined=node/%" PRIu32 " from=%s", node, address);
-    } else if (log_limit_pass(&registrar->refusals, REFUSALS_PERIOD_MS,
-                              &n_more) != 0) {
+    } else if (log_limit_allow(&registrar->refusals, REFUSALS_PERIOD_MS,
+                               &n_more) != 0) {
         log_warn("audit refused=join who=node/%" PRIu32
                  " from=%s reason=\"%s\" more=%" PRIu64,
                  node, address, msg->text[0] != '\0' ? msg->text : err_text(rc),
@@ -285,7 +285,7 @@ static void serve_join(struct rpc_request *rpc, void *context)
 /* -------------------------------------------------------------------- renew */
 
 /* A client's certificate is long-lived, because the client may be offline for
- * years. Errors: those of authority_certify(); -EACCES the caller is an
+ * years. Errors: those of authority_sign_request(); -EACCES the caller is an
  * administrator, whose access could otherwise never expire */
 static int renew(const struct registrar *registrar,
                  const struct role *role,
@@ -294,10 +294,11 @@ static int renew(const struct registrar *registrar,
 {
     return role->kind == ROLE_ADMIN
                ? -EACCES
-               : authority_certify(registrar->authority, request, role,
-                                   role->kind == ROLE_NODE ? AUTHORITY_ROTATED_S
-                                                           : AUTHORITY_VALID_S,
-                                   ret_certificates);
+               : authority_sign_request(registrar->authority, request, role,
+                                        role->kind == ROLE_NODE
+                                            ? AUTHORITY_RENEWABLE_VALID_S
+                                            : AUTHORITY_VALID_S,
+                                        ret_certificates);
 }
 
 static void serve_renew(struct rpc_request *rpc, void *context)
@@ -350,8 +351,8 @@ int registrar_new(const struct registrar_config *config,
     };
     rc = authority_load(config->authority, &registrar->authority, msg);
     if (rc == 0 &&
-        !authority_is_among(registrar->authority,
-                            identity_authorities(config->identity))) {
+        !authority_is_in_bundle(registrar->authority,
+                                identity_authorities(config->identity))) {
         errmsg_set(
             msg,
             "%s: the identity of this node was issued by another authority",
@@ -427,7 +428,7 @@ void registrar_stop(struct registrar *registrar)
 void registrar_identify(struct registrar *registrar, struct identity *identity)
 {
     if (registrar != NULL && registrar->server != NULL) {
-        rpc_server_identify(registrar->server, identity);
+        rpc_server_set_identity(registrar->server, identity);
     }
 }
 

@@ -19,7 +19,7 @@
 #include "common/tls/identity.h"
 
 struct formation;
-struct map_keeper;
+struct map_tracker;
 struct registrar;
 
 struct registrar_config {
@@ -34,7 +34,7 @@ struct registrar_config {
     struct identity *identity;   /* counted reference: the node's */
     struct cluster_map *map;     /* counted reference: built from `conf` */
     struct formation *formation; /* borrowed */
-    struct map_keeper *maps;     /* borrowed */
+    struct map_tracker *maps;    /* borrowed */
     struct rpc_client *rpc;      /* borrowed */
 };
 

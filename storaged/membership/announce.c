@@ -25,10 +25,10 @@ static bool is_registered(const struct announce *announce,
 
 static void log_once(struct announce *announce, int error, const char *detail)
 {
-    if (error == announce->told) {
+    if (error == announce->last_error) {
         return;
     }
-    announce->told = error;
+    announce->last_error = error;
     log_error(
         "cannot register this node with the cluster, retrying node=%" PRIu32
         " error=\"%s\"",
@@ -47,7 +47,7 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
                                 .reply_type =
                                     &gabion__announce_reply__descriptor,
                                 .deadline_ms = clock_mono_ms() + CALL_MS,
-                                .is_over = announce->is_over,
+                                .should_abort = announce->should_abort,
                                 .context = announce->context };
     ProtobufCMessage *reply = NULL;
     char address[256];
@@ -115,7 +115,7 @@ static void search_newer_map(const struct announce *announce,
     struct cluster_map *newer = NULL;
 
     for (size_t i = 0; i < map->n_nodes && newer == NULL &&
-                       !announce->is_over(announce->context);
+                       !announce->should_abort(announce->context);
          i++) {
         if (map->nodes[i].id != announce->node) {
             newer = get_newer_map(announce->rpc, &map->nodes[i], map);
@@ -133,7 +133,7 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
     int rc;
 
     if (is_registered(announce, map)) {
-        announce->told = 0;
+        announce->last_error = 0;
         return false;
     }
     if (node != NULL && node->incarnation != announce->incarnation &&

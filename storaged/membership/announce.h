@@ -16,13 +16,13 @@ struct announce {
     /* the cluster was bootstrapped without this directory, which may replace
      * another one */
     bool joins;
-    struct rpc_client *rpc;         /* borrowed */
-    bool (*is_over)(void *context); /* as in struct leader_call */
-    void *context;                  /* borrowed, for is_over */
+    struct rpc_client *rpc;              /* borrowed */
+    bool (*should_abort)(void *context); /* as in struct leader_call */
+    void *context;                       /* borrowed, for should_abort */
     /* Receives a newer map, borrowed, that another node has. May be NULL. */
     void (*offer_map)(void *context, struct cluster_map *map);
     void *offer_context; /* borrowed, for offer_map */
-    int told;            /* private: the last error logged; 0: none */
+    int last_error;      /* private: the last error logged; 0: none */
 };
 
 /* Announce the node unless the map lists it as alive, with its current

@@ -50,17 +50,17 @@ bool group_step_is_done(const struct raft_members *members,
 
 /* Whether a majority of the voters is up to date after the member at `place` is
  * promoted (`becomes`) or removed. */
-static bool is_safe(const struct group_facts *facts, size_t place, bool becomes)
+static bool is_safe(const struct group_view *view, size_t place, bool becomes)
 {
     size_t n_voters = 0;
     size_t n_good = 0;
 
-    for (size_t i = 0; i < facts->members.n; i++) {
-        bool votes = i == place ? becomes
-                                : facts->members.member[i].role == MEMBER_VOTER;
+    for (size_t i = 0; i < view->members.n; i++) {
+        bool votes =
+            i == place ? becomes : view->members.member[i].role == MEMBER_VOTER;
 
         n_voters += votes;
-        n_good += votes && facts->keeps_up[i];
+        n_good += votes && view->is_caught_up[i];
     }
     return n_good > n_voters / 2;
 }
@@ -77,18 +77,18 @@ static struct group_step step(enum group_step_kind kind,
 
 /* Transfer leadership to an up-to-date voter, if there is one. Voters that the
  * map lists are preferred, in the map's order. */
-static struct group_step hand_over(const struct group_facts *facts,
+static struct group_step hand_over(const struct group_view *view,
                                    const struct cluster_shard *shard)
 {
     const struct raft_member *best = NULL;
     size_t best_rank = SIZE_MAX;
 
-    for (size_t i = 0; i < facts->members.n; i++) {
-        const struct raft_member *member = &facts->members.member[i];
+    for (size_t i = 0; i < view->members.n; i++) {
+        const struct raft_member *member = &view->members.member[i];
         size_t rank = 0;
 
-        if (member->id == facts->self || member->role != MEMBER_VOTER ||
-            !facts->keeps_up[i]) {
+        if (member->id == view->self || member->role != MEMBER_VOTER ||
+            !view->is_caught_up[i]) {
             continue;
         }
         while (rank < shard->n_replicas &&
@@ -105,21 +105,21 @@ static struct group_step hand_over(const struct group_facts *facts,
 
 /* Remove an unlisted member that is not a voter, is unresponsive, or has been
  * replaced by another replica on its node. */
-static struct group_step remove_lost(const struct group_facts *facts,
+static struct group_step remove_lost(const struct group_view *view,
                                      const struct cluster_shard *shard)
 {
-    for (size_t i = 0; i < facts->members.n; i++) {
-        const struct raft_member *member = &facts->members.member[i];
+    for (size_t i = 0; i < view->members.n; i++) {
+        const struct raft_member *member = &view->members.member[i];
         bool is_voter = member->role == MEMBER_VOTER;
-        bool is_lost = is_replaced(shard, member) || !facts->keeps_up[i];
+        bool is_lost = is_replaced(shard, member) || !view->is_caught_up[i];
 
         if (is_listed(shard, member->id) || (is_voter && !is_lost)) {
             continue;
         }
-        if (member->id == facts->self) {
-            return hand_over(facts, shard);
+        if (member->id == view->self) {
+            return hand_over(view, shard);
         }
-        if (!is_voter || is_safe(facts, i, false)) {
+        if (!is_voter || is_safe(view, i, false)) {
             return step(GROUP_STEP_REMOVE, member);
         }
     }
@@ -127,7 +127,7 @@ static struct group_step remove_lost(const struct group_facts *facts,
 }
 
 /* Add a listed replica that is not a member, if its node is up. */
-static struct group_step add(const struct group_facts *facts,
+static struct group_step add(const struct group_view *view,
                              const struct cluster_shard *shard)
 {
     for (size_t i = 0; i < shard->n_replicas; i++) {
@@ -135,8 +135,8 @@ static struct group_step add(const struct group_facts *facts,
                                       .node = shard->replicas[i],
                                       .role = MEMBER_STANDBY };
 
-        if (facts->is_up[i] && facts->members.n < RAFT_MEMBERS_MAX &&
-            raft_members_find(&facts->members, member.id) == NULL) {
+        if (view->is_up[i] && view->members.n < RAFT_MEMBERS_MAX &&
+            raft_members_find(&view->members, member.id) == NULL) {
             return step(GROUP_STEP_ADD, &member);
         }
     }
@@ -144,14 +144,14 @@ static struct group_step add(const struct group_facts *facts,
 }
 
 /* Promote a listed standby that has caught up. */
-static struct group_step promote(const struct group_facts *facts,
+static struct group_step promote(const struct group_view *view,
                                  const struct cluster_shard *shard)
 {
-    for (size_t i = 0; i < facts->members.n; i++) {
-        struct raft_member member = facts->members.member[i];
+    for (size_t i = 0; i < view->members.n; i++) {
+        struct raft_member member = view->members.member[i];
 
-        if (member.role != MEMBER_VOTER && facts->keeps_up[i] &&
-            is_listed(shard, member.id) && is_safe(facts, i, true)) {
+        if (member.role != MEMBER_VOTER && view->is_caught_up[i] &&
+            is_listed(shard, member.id) && is_safe(view, i, true)) {
             member.role = MEMBER_VOTER;
             return step(GROUP_STEP_PROMOTE, &member);
         }
@@ -161,37 +161,37 @@ static struct group_step promote(const struct group_facts *facts,
 
 /* Once all listed replicas are voters, remove the other members, this one last.
  */
-static struct group_step remove_rest(const struct group_facts *facts,
+static struct group_step remove_rest(const struct group_view *view,
                                      const struct cluster_shard *shard)
 {
-    if (!are_listed_all_voters(&facts->members, shard)) {
+    if (!are_listed_all_voters(&view->members, shard)) {
         return none;
     }
-    for (size_t i = 0; i < facts->members.n; i++) {
-        const struct raft_member *member = &facts->members.member[i];
+    for (size_t i = 0; i < view->members.n; i++) {
+        const struct raft_member *member = &view->members.member[i];
 
-        if (!is_listed(shard, member->id) && member->id != facts->self &&
-            is_safe(facts, i, false)) {
+        if (!is_listed(shard, member->id) && member->id != view->self &&
+            is_safe(view, i, false)) {
             return step(GROUP_STEP_REMOVE, member);
         }
     }
-    return is_listed(shard, facts->self) ? none : hand_over(facts, shard);
+    return is_listed(shard, view->self) ? none : hand_over(view, shard);
 }
 
-struct group_step group_step_next(const struct group_facts *facts,
+struct group_step group_step_next(const struct group_view *view,
                                   const struct cluster_shard *shard)
 {
-    struct group_step next = remove_lost(facts, shard);
+    struct group_step next = remove_lost(view, shard);
 
     assert(cluster_shard_has_ids(shard));
     if (next.kind == GROUP_STEP_NONE) {
-        next = add(facts, shard);
+        next = add(view, shard);
     }
     if (next.kind == GROUP_STEP_NONE) {
-        next = promote(facts, shard);
+        next = promote(view, shard);
     }
     if (next.kind == GROUP_STEP_NONE) {
-        next = remove_rest(facts, shard);
+        next = remove_rest(view, shard);
     }
     return next;
 }

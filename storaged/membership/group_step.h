@@ -18,11 +18,11 @@
 #include "storaged/raft/raft_types.h"
 
 /* The leader's view of the group. */
-struct group_facts {
+struct group_view {
     uint64_t self;               /* the leader: a voter */
     struct raft_members members; /* committed */
     /* by index in `members`: the member is up and has nearly the whole log */
-    bool keeps_up[RAFT_MEMBERS_MAX];
+    bool is_caught_up[RAFT_MEMBERS_MAX];
     bool is_up[15]; /* by index in the map's list: the node is connected */
 };
 
@@ -41,7 +41,7 @@ struct group_step {
 };
 
 /* Return the next step. `shard` must include the ids of its replicas. */
-struct group_step group_step_next(const struct group_facts *facts,
+struct group_step group_step_next(const struct group_view *view,
                                   const struct cluster_shard *shard);
 
 /* Whether the members are those that the map lists, all of them voters. */

@@ -125,7 +125,7 @@ int map_edit_drain(Gabion__ClusterMap *map, uint32_t node, bool drains)
     return 0;
 }
 
-int map_edit_weigh(Gabion__ClusterMap *map, uint32_t node, uint32_t weight)
+int map_edit_set_weight(Gabion__ClusterMap *map, uint32_t node, uint32_t weight)
 {
     Gabion__Node *found = find_node(map, node);
 

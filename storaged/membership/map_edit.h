@@ -48,9 +48,9 @@ MUST_CHECK int map_edit_drain(Gabion__ClusterMap *map,
                               bool drains);
 
 /* Set a node's weight, which must be valid. Errors: -ENOENT; -EALREADY */
-MUST_CHECK int map_edit_weigh(Gabion__ClusterMap *map,
-                              uint32_t node,
-                              uint32_t weight);
+MUST_CHECK int map_edit_set_weight(Gabion__ClusterMap *map,
+                                   uint32_t node,
+                                   uint32_t weight);
 
 /* Remove a node. Its id is never reused. The placement may still refer to it,
  * so call map_place() next.

@@ -30,29 +30,29 @@ size_t map_place_count_usable(const Gabion__ClusterMap *map)
 static uint32_t count_homes(const Gabion__ClusterMap *map)
 {
     uint32_t n_least = map->policy->k + map->policy->m;
-    uint32_t n_homes = cluster_map_count_homes(map);
+    uint32_t n_assigned = cluster_map_count_assigned(map);
     size_t n_usable = map_place_count_usable(map);
 
-    n_homes = n_usable < n_homes ? (uint32_t)n_usable : n_homes;
-    return n_homes > n_least ? n_homes : n_least;
+    n_assigned = n_usable < n_assigned ? (uint32_t)n_usable : n_assigned;
+    return n_assigned > n_least ? n_assigned : n_least;
 }
 
-bool map_place_is_due(const Gabion__ClusterMap *map)
+bool map_place_is_stale(const Gabion__ClusterMap *map)
 {
     bool is_home[UINT16_MAX + 1] = { false };
     uint32_t width = map->placement_width;
-    uint32_t n_homes = count_homes(map);
+    uint32_t n_assigned = count_homes(map);
     bool is_due = false;
 
     for (size_t i = 0; i < map->n_placement; i++) {
-        if (i % width < n_homes) {
+        if (i % width < n_assigned) {
             is_home[map->placement[i]] = true;
         }
     }
     for (size_t i = 0; i < map->n_node; i++) {
         is_due = is_due || is_usable(map->node[i]) != is_home[map->node[i]->id];
     }
-    return is_due && map_place_count_usable(map) >= n_homes;
+    return is_due && map_place_count_usable(map) >= n_assigned;
 }
 
 /* List all nodes that may store blocks, for the placement. */
@@ -134,9 +134,9 @@ int map_place_by_host(Gabion__ClusterMap *map)
     return failure_domain_is_spread(map) ? -EALREADY : place(map, true);
 }
 
-int map_place_admit(Gabion__ClusterMap *map,
-                    uint32_t policy,
-                    struct errmsg *msg)
+int map_place_add_policy(Gabion__ClusterMap *map,
+                         uint32_t policy,
+                         struct errmsg *msg)
 {
     uint32_t n_blocks = policy_k(policy) + policy_m(policy);
     size_t n_usable = map_place_count_usable(map);
@@ -148,7 +148,7 @@ int map_place_admit(Gabion__ClusterMap *map,
         errmsg_set(msg, "this node does not support the policy: upgrade it");
         return -EINVAL;
     }
-    if (n_blocks <= cluster_map_count_homes(map)) {
+    if (n_blocks <= cluster_map_count_assigned(map)) {
         return -EALREADY;
     }
     if (n_blocks > n_usable) {
@@ -169,7 +169,7 @@ int map_place_admit(Gabion__ClusterMap *map,
 int map_rearrange(Gabion__ClusterMap *map)
 {
     uint64_t version = map->version + 1;
-    int placed = map_place_is_due(map) ? map_place(map) : -EALREADY;
+    int placed = map_place_is_stale(map) ? map_place(map) : -EALREADY;
     int spread;
 
     if (placed != 0 && placed != -EALREADY) {

@@ -8,7 +8,7 @@
 
 /* Whether the placement is out of date: an eligible node is the home of no
  * block, or an ineligible node is a home. */
-bool map_place_is_due(const Gabion__ClusterMap *map);
+bool map_place_is_stale(const Gabion__ClusterMap *map);
 
 /* Return the number of nodes that are eligible for blocks. */
 size_t map_place_count_usable(const Gabion__ClusterMap *map);
@@ -37,9 +37,9 @@ MUST_CHECK int map_place_by_host(Gabion__ClusterMap *map);
  * Increments the map's version.
  * Errors: -ENOSPC too few nodes, and -EINVAL no such policy, both described in
  *         `msg`; -EALREADY there are enough homes; -ENOMEM */
-MUST_CHECK int map_place_admit(Gabion__ClusterMap *map,
-                               uint32_t policy,
-                               struct errmsg *msg);
+MUST_CHECK int map_place_add_policy(Gabion__ClusterMap *map,
+                                    uint32_t policy,
+                                    struct errmsg *msg);
 
 /* Update the block placement, if it is out of date and there are enough nodes,
  * and the replica assignment (map_spread.h). Increments the map's version once.

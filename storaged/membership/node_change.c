@@ -12,7 +12,7 @@
 static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
 {
     const Gabion__Policy *policy = map->policy;
-    uint32_t n_homes = cluster_map_count_homes(map);
+    uint32_t n_assigned = cluster_map_count_assigned(map);
     size_t n_usable = map_place_count_usable(map);
 
     if (n_usable < policy->k + policy->m) {
@@ -22,11 +22,11 @@ static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
                    policy->k, policy->m, policy->k + policy->m, n_usable);
         return -ENOSPC;
     }
-    if (n_usable < n_homes) {
+    if (n_usable < n_assigned) {
         errmsg_set(msg,
                    "a policy that files use or have used needs %" PRIu32
                    " nodes, and %zu would be left: add one first",
-                   n_homes, n_usable);
+                   n_assigned, n_usable);
         return -ENOSPC;
     }
     for (size_t i = 0; i < map->n_shard; i++) {
@@ -69,7 +69,7 @@ static int weigh(Gabion__ClusterMap *map,
         errmsg_set(msg, "the weight must be in the range 1..%u", WEIGHT_MAX);
         return -EINVAL;
     }
-    rc = map_edit_weigh(map, node, weight);
+    rc = map_edit_set_weight(map, node, weight);
     return rc == 0 ? map_place(map) : rc;
 }
 
@@ -78,7 +78,7 @@ static bool is_home(const Gabion__ClusterMap *map, uint32_t node)
 {
     for (size_t i = 0; i < map->n_placement; i++) {
         if (map->placement[i] == node &&
-            i % map->placement_width < cluster_map_count_homes(map)) {
+            i % map->placement_width < cluster_map_count_assigned(map)) {
             return true;
         }
     }

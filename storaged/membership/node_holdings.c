@@ -11,7 +11,7 @@
 static int count_blocks(struct rpc_client *rpc,
                         struct rpc_peer *peer,
                         uint64_t cluster,
-                        struct node_holdings *holdings)
+                        struct node_usage *usage)
 {
     Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
     struct rpc_call call = { .method = "/gabion.Block/NodeStats",
@@ -29,7 +29,7 @@ static int count_blocks(struct rpc_client *rpc,
             (const Gabion__NodeStatsReply *)call.reply;
 
         rc = -reply->error;
-        holdings->n_blocks = reply->n_blocks;
+        usage->n_blocks = reply->n_blocks;
     }
     rpc_call_clear(&call);
     return rc;
@@ -64,13 +64,13 @@ static int count_replica(struct rpc_client *rpc,
                          struct rpc_peer *peer,
                          uint64_t cluster,
                          uint32_t shard,
-                         struct node_holdings *holdings)
+                         struct node_usage *usage)
 {
     struct rpc_call call;
     int rc = query_replica(rpc, peer, cluster, shard, &call);
 
     rpc_call_clear(&call);
-    holdings->n_replicas += rc == 0;
+    usage->n_replicas += rc == 0;
     return rc == -EREMCHG ? 0 : rc;
 }
 
@@ -100,8 +100,8 @@ static bool reports_all_placed(struct rpc_client *rpc,
     return is_home;
 }
 
-bool node_holdings_all_is_home(struct rpc_client *rpc,
-                               const struct cluster_map *map)
+bool node_usage_all_placed(struct rpc_client *rpc,
+                           const struct cluster_map *map)
 {
     bool is_home = true;
 
@@ -117,20 +117,20 @@ bool node_holdings_all_is_home(struct rpc_client *rpc,
     return is_home;
 }
 
-int node_holdings_ask(struct rpc_client *rpc,
-                      const struct cluster_map *map,
-                      const struct cluster_node *node,
-                      struct node_holdings *ret_holdings)
+int node_usage_query(struct rpc_client *rpc,
+                     const struct cluster_map *map,
+                     const struct cluster_node *node,
+                     struct node_usage *ret_usage)
 {
     struct rpc_peer *peer;
     int rc = rpc_client_peer(rpc, node->address, &peer);
 
-    *ret_holdings = (struct node_holdings){ 0 };
+    *ret_usage = (struct node_usage){ 0 };
     if (rc == 0) {
-        rc = count_blocks(rpc, peer, map->id, ret_holdings);
+        rc = count_blocks(rpc, peer, map->id, ret_usage);
     }
     for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
-        rc = count_replica(rpc, peer, map->id, map->shards[i].id, ret_holdings);
+        rc = count_replica(rpc, peer, map->id, map->shards[i].id, ret_usage);
     }
     return rc;
 }

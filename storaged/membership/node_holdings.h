@@ -8,7 +8,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/cluster_map.h"
 
-struct node_holdings {
+struct node_usage {
     uint64_t n_blocks;
     uint32_t n_replicas; /* of metadata shards */
 };
@@ -16,13 +16,13 @@ struct node_holdings {
 /* Query the node. May block for a few seconds.
  * Errors: -EHOSTUNREACH, -ETIMEDOUT and others of rpc_call_sync(); those that
  *         the node returns; -EINVAL its address is invalid */
-MUST_CHECK int node_holdings_ask(struct rpc_client *rpc,
-                                 const struct cluster_map *map,
-                                 const struct cluster_node *node,
-                                 struct node_holdings *ret_holdings);
+MUST_CHECK int node_usage_query(struct rpc_client *rpc,
+                                const struct cluster_map *map,
+                                const struct cluster_node *node,
+                                struct node_usage *ret_usage);
 
 /* Whether all shard leaders report that every block of every object is on its
  * assigned node ("home"), so that copies on other nodes are not needed. May
  * block for a few seconds. */
-bool node_holdings_all_is_home(struct rpc_client *rpc,
-                               const struct cluster_map *map);
+bool node_usage_all_placed(struct rpc_client *rpc,
+                           const struct cluster_map *map);

@@ -34,17 +34,17 @@ static void assess_member(const struct raft_group *group,
                           const struct raft_group_status *status,
                           struct attempt *attempt,
                           size_t place,
-                          struct group_facts *facts)
+                          struct group_view *facts)
 {
     const struct reconciler_config *config = &attempt->reconciler->config;
     const struct raft_member *member = &status->members.member[place];
     uint64_t match = 0;
 
     if (member->id == status->replica) {
-        facts->keeps_up[place] = true;
+        facts->is_caught_up[place] = true;
         return;
     }
-    facts->keeps_up[place] =
+    facts->is_caught_up[place] =
         config->is_up(config->context, member->node) &&
         raft_group_get_match(group, member->id, &match) == 0 && match > 0 &&
         match + LAG_MAX >= status->last;
@@ -79,10 +79,10 @@ static int take_step(struct raft_group *group, uint64_t now_ms, void *context)
 {
     struct attempt *attempt = context;
     struct raft_group_status status;
-    struct group_facts facts = { 0 };
+    struct group_view facts = { 0 };
 
     raft_group_get_status(group, &status);
-    if (!status.are_settled || raft_group_is_transferring(group)) {
+    if (!status.can_change_members || raft_group_is_transferring(group)) {
         return -EBUSY;
     }
     facts.self = status.replica;

@@ -17,31 +17,31 @@
 
 #define RECLAIM_MS 3000
 
-struct replica_keeper {
-    struct replica_keeper_config config;
+struct replica_manager {
+    struct replica_manager_config config;
     struct worker worker;
 };
 
-/* announce.is_over */
-static bool is_over(void *context)
+/* announce.should_abort */
+static bool should_abort(void *context)
 {
-    const struct replica_keeper *keeper = context;
+    const struct replica_manager *manager = context;
 
-    return worker_is_stopping(&keeper->worker);
+    return worker_is_stopping(&manager->worker);
 }
 
 /* --------------------------------------------------------- removed replicas */
 
 /* Whether the node leads the group and confirms that the replica is not a
  * member. A leader with an older term than the replica's does not count. */
-static bool confirms_removal(struct replica_keeper *keeper,
+static bool confirms_removal(struct replica_manager *manager,
                              const struct cluster_map *map,
                              uint32_t node,
                              uint32_t shard,
                              const struct raft_view *view)
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    struct rpc_client *rpc = keeper->config.announce.rpc;
+    struct rpc_client *rpc = manager->config.announce.rpc;
     struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
                              .lane = RPC_CONTROL,
                              .request = &request.base,
@@ -70,14 +70,14 @@ static bool confirms_removal(struct replica_keeper *keeper,
     return is_removed;
 }
 
-static bool is_removed(struct replica_keeper *keeper,
+static bool is_removed(struct replica_manager *manager,
                        const struct cluster_map *map,
                        const struct cluster_shard *shard,
                        const struct raft_view *view)
 {
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        if (shard->replicas[i] != keeper->config.announce.node &&
-            confirms_removal(keeper, map, shard->replicas[i], shard->id,
+        if (shard->replicas[i] != manager->config.announce.node &&
+            confirms_removal(manager, map, shard->replicas[i], shard->id,
                              view)) {
             return true;
         }
@@ -89,12 +89,12 @@ static bool is_removed(struct replica_keeper *keeper,
 
 /* Request that the map list a recovered replica, and replace the shard's other
  * replicas. */
-static void reclaim(struct replica_keeper *keeper,
+static void reclaim(struct replica_manager *manager,
                     const struct cluster_map *map,
                     uint32_t shard,
                     uint64_t replica)
 {
-    const struct announce *announce = &keeper->config.announce;
+    const struct announce *announce = &manager->config.announce;
     Gabion__ReclaimRequest request = GABION__RECLAIM_REQUEST__INIT;
     struct leader_call call = { .rpc = announce->rpc,
                                 .map = map,
@@ -103,8 +103,8 @@ static void reclaim(struct replica_keeper *keeper,
                                 .reply_type =
                                     &gabion__reclaim_reply__descriptor,
                                 .deadline_ms = clock_mono_ms() + RECLAIM_MS,
-                                .is_over = is_over,
-                                .context = keeper };
+                                .should_abort = should_abort,
+                                .context = manager };
     ProtobufCMessage *reply = NULL;
     int rc;
 
@@ -128,12 +128,12 @@ static void reclaim(struct replica_keeper *keeper,
 
 /* Create or delete the shard's replica to match the map. Returns whether to
  * retry soon. */
-static bool reconcile_shard(struct replica_keeper *keeper,
+static bool reconcile_shard(struct replica_manager *manager,
                             const struct cluster_map *map,
                             const struct cluster_shard *shard,
                             uint64_t wanted)
 {
-    const struct replica_keeper_config *config = &keeper->config;
+    const struct replica_manager_config *config = &manager->config;
     struct raft_view view;
 
     if (config->has(config->context, shard->id)) {
@@ -148,10 +148,10 @@ static bool reconcile_shard(struct replica_keeper *keeper,
             return false;
         }
         if (view.replica == config->recovered(config->context, shard->id)) {
-            reclaim(keeper, map, shard->id, view.replica);
+            reclaim(manager, map, shard->id, view.replica);
             return true;
         }
-        if (!is_removed(keeper, map, shard, &view)) {
+        if (!is_removed(manager, map, shard, &view)) {
             return true;
         }
         log_info("deleting a replica that is no longer assigned to this node "
@@ -172,8 +172,8 @@ static bool reconcile_shard(struct replica_keeper *keeper,
  * this node must not be used. */
 static int64_t reconcile_all(void *context)
 {
-    struct replica_keeper *keeper = context;
-    struct replica_keeper_config *config = &keeper->config;
+    struct replica_manager *manager = context;
+    struct replica_manager_config *config = &manager->config;
     struct cluster_map *map = config->map(config->context);
     const struct cluster_node *node =
         cluster_map_node(map, config->announce.node);
@@ -185,11 +185,11 @@ static int64_t reconcile_all(void *context)
         const struct cluster_shard *shard = &map->shards[i];
 
         if (cluster_shard_has_ids(shard) &&
-            !worker_is_stopping(&keeper->worker)) {
+            !worker_is_stopping(&manager->worker)) {
             uint64_t wanted =
                 is_own ? cluster_shard_replica_on(shard, node->id) : 0;
 
-            is_busy = reconcile_shard(keeper, map, shard, wanted) || is_busy;
+            is_busy = reconcile_shard(manager, map, shard, wanted) || is_busy;
         }
     }
     is_busy = announce_run(&config->announce, map) || is_busy;
@@ -199,37 +199,37 @@ static int64_t reconcile_all(void *context)
 
 /* --------------------------------------------------------------- life cycle */
 
-int replica_keeper_new(const struct replica_keeper_config *config,
-                       struct replica_keeper **ret_keeper)
+int replica_manager_new(const struct replica_manager_config *config,
+                        struct replica_manager **ret_manager)
 {
-    struct replica_keeper *keeper = calloc(1, sizeof *keeper);
+    struct replica_manager *manager = calloc(1, sizeof *manager);
     int rc;
 
-    if (keeper == NULL) {
+    if (manager == NULL) {
         return -ENOMEM;
     }
-    keeper->config = *config;
-    keeper->config.announce.is_over = is_over;
-    keeper->config.announce.context = keeper;
-    rc = worker_start(&keeper->worker, "replicas", reconcile_all, keeper,
+    manager->config = *config;
+    manager->config.announce.should_abort = should_abort;
+    manager->config.announce.context = manager;
+    rc = worker_start(&manager->worker, "replicas", reconcile_all, manager,
                       REST_MS);
     if (rc != 0) {
-        free(keeper);
+        free(manager);
         return rc;
     }
-    *ret_keeper = keeper;
+    *ret_manager = manager;
     return 0;
 }
 
-void replica_keeper_free(struct replica_keeper *keeper)
+void replica_manager_free(struct replica_manager *manager)
 {
-    if (keeper != NULL) {
-        worker_stop(&keeper->worker);
-        free(keeper);
+    if (manager != NULL) {
+        worker_stop(&manager->worker);
+        free(manager);
     }
 }
 
-void replica_keeper_wake(struct replica_keeper *keeper)
+void replica_manager_wake(struct replica_manager *manager)
 {
-    worker_wake(&keeper->worker);
+    worker_wake(&manager->worker);
 }

@@ -18,10 +18,10 @@
 #include "storaged/membership/announce.h"
 #include "storaged/raft/raft_node.h"
 
-struct replica_keeper;
+struct replica_manager;
 
-struct replica_keeper_config {
-    struct announce announce; /* set all but is_over and its context */
+struct replica_manager_config {
+    struct announce announce; /* set all but should_abort and its context */
     struct raft_node *raft;   /* borrowed; started */
 
     /* Return a new reference to the newest map. */
@@ -47,11 +47,11 @@ struct replica_keeper_config {
 };
 
 /* Starts its thread. Errors: -ENOMEM, -EAGAIN */
-MUST_CHECK int replica_keeper_new(const struct replica_keeper_config *config,
-                                  struct replica_keeper **ret_keeper);
+MUST_CHECK int replica_manager_new(const struct replica_manager_config *config,
+                                   struct replica_manager **ret_manager);
 
 /* Call before the replicas are stopped. NULL is allowed. */
-void replica_keeper_free(struct replica_keeper *keeper);
+void replica_manager_free(struct replica_manager *manager);
 
 /* Notify the thread of a new map. Callable from any thread. */
-void replica_keeper_wake(struct replica_keeper *keeper);
+void replica_manager_wake(struct replica_manager *manager);

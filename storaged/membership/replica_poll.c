@@ -13,7 +13,7 @@ struct round {
     struct rpc_call calls[REPLICA_POLL_MAX];
     bool is_in_flight[REPLICA_POLL_MAX];
     size_t n_in_flight;
-    bool is_over; /* further replies are ignored */
+    bool should_abort; /* further replies are ignored */
 };
 
 static void call_done(struct rpc_call *call)
@@ -21,8 +21,8 @@ static void call_done(struct rpc_call *call)
     struct round *round = call->context;
     size_t place = (size_t)(call - round->calls);
 
-    if (!round->is_over) {
-        round->is_over =
+    if (!round->should_abort) {
+        round->should_abort =
             round->poll->receive(round->poll->context, place, call);
     }
     round->is_in_flight[place] = false;
@@ -72,8 +72,9 @@ int replica_poll_run(const struct replica_set *set,
     }
     while (round.n_in_flight > 0) {
         (void)rpc_queue_wait(queue, clock_mono_ms() + STOP_CHECK_MS);
-        round.is_over = round.is_over || set->is_stopping(set->context);
-        for (size_t i = 0; round.is_over && i < n; i++) {
+        round.should_abort =
+            round.should_abort || set->is_stopping(set->context);
+        for (size_t i = 0; round.should_abort && i < n; i++) {
             if (round.is_in_flight[i]) {
                 rpc_call_cancel(&round.calls[i]);
             }

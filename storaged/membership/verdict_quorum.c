@@ -19,13 +19,13 @@ struct ballot {
     size_t n;
     size_t n_unconfirmed;
     size_t n_replicas;
-    unsigned abstentions;               /* mask: replicas without the method */
-    unsigned votes[JUDGED_OBJECTS_MAX]; /* masks: replicas that agree */
+    unsigned abstentions; /* mask: replicas without the method */
+    unsigned votes[CLASSIFY_OBJECTS_MAX]; /* masks: replicas that agree */
 
     Gabion__JudgeObjectsRequest request;
-    Gabion__HeldObject objects[JUDGED_OBJECTS_MAX];
-    Gabion__HeldObject *pointers[JUDGED_OBJECTS_MAX];
-    uint8_t ids[JUDGED_OBJECTS_MAX][OBJECT_ID_SIZE];
+    Gabion__HeldObject objects[CLASSIFY_OBJECTS_MAX];
+    Gabion__HeldObject *pointers[CLASSIFY_OBJECTS_MAX];
+    uint8_t ids[CLASSIFY_OBJECTS_MAX][OBJECT_ID_SIZE];
 };
 
 static void fill_request(struct ballot *ballot, const struct replica_set *set)
@@ -51,14 +51,14 @@ static void add_votes(struct ballot *ballot,
     struct errmsg msg;
 
     if (reply->error != 0 ||
-        validate_judge_reply(reply, ballot->n, &msg) != 0) {
+        validate_classify_reply(reply, ballot->n, &msg) != 0) {
         return;
     }
     for (size_t i = 0; i < ballot->n; i++) {
         const struct verdict_claim *claim = &ballot->claims[i];
 
         if (reply->verdict[i] == claim->verdict &&
-            (claim->verdict != OBJECT_SETTLED ||
+            (claim->verdict != OBJECT_HEALTHY ||
              reply->layout == claim->layout)) {
             ballot->votes[i] |= 1u << place;
         }
@@ -127,7 +127,7 @@ int verdict_quorum_confirm(const struct replica_set *set,
     uint64_t n_dropped;
     int rc = 0;
 
-    assert(n <= JUDGED_OBJECTS_MAX);
+    assert(n <= CLASSIFY_OBJECTS_MAX);
     if (ballot == NULL) {
         return -ENOMEM;
     }
@@ -140,7 +140,7 @@ int verdict_quorum_confirm(const struct replica_set *set,
         rc = hold_ballot(ballot, set);
     }
     if (rc == 0 && ballot->n_unconfirmed > 0 &&
-        log_limit_pass(&limit, LOG_PERIOD_MS, &n_dropped)) {
+        log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
         log_info("deletion postponed until a majority of the replicas confirms "
                  "it shard=%" PRIu32 " objects=%zu",
                  set->shard, ballot->n_unconfirmed);

@@ -23,12 +23,12 @@
 /* A verdict of the leader. */
 struct verdict_claim {
     struct object_id id;
-    enum object_verdict verdict;
-    uint64_t layout;   /* compared for OBJECT_SETTLED only */
+    enum object_state verdict;
+    uint64_t layout;   /* compared for OBJECT_HEALTHY only */
     bool is_confirmed; /* the result */
 };
 
-/* Set `is_confirmed` of `n` claims, at most JUDGED_OBJECTS_MAX, on objects of
+/* Set `is_confirmed` of `n` claims, at most CLASSIFY_OBJECTS_MAX, on objects of
  * the shard. Followers apply entries later than the leader, so the function
  * retries for about a second while a claim is unconfirmed.
  *

@@ -24,8 +24,8 @@ void group_members(const struct raft_group *group,
 /* ------------------------------------------------------------------- members
  */
 
-bool group_is_lone(const struct raft_group *group,
-                   const struct raft_members *members)
+bool group_is_sole_voter(const struct raft_group *group,
+                         const struct raft_members *members)
 {
     const struct raft_member *self = raft_members_find(members, group->replica);
 
@@ -64,7 +64,7 @@ static int check_changeable(const struct raft_group *group)
     return 0;
 }
 
-bool group_is_settled(const struct raft_group *group)
+bool group_can_change_members(const struct raft_group *group)
 {
     return check_changeable(group) == 0 &&
            group->raft.configuration_uncommitted_index == 0;

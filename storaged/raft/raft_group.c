@@ -111,7 +111,7 @@ static bool starts_alone(const struct raft_group *group,
             0) {
         return false;
     }
-    return group_is_lone(group, &members) && GUARD(G17);
+    return group_is_sole_voter(group, &members) && GUARD(G17);
 }
 
 /* The RAFT_START event. */
@@ -212,7 +212,7 @@ int raft_group_new(const struct raft_group_config *config,
     set_defaults(&group->config);
     group->replica = saved->replica;
     group->snapshot = saved->snapshot;
-    group->settled = saved->snapshot.index;
+    group->committed_change = saved->snapshot.index;
     group->delivered = applied;
     group->catch_up_index = UINT64_MAX;
     group->now_ms = now_ms;
@@ -309,7 +309,7 @@ static void enter_next_term(struct raft_group *group)
     struct raft_members members;
 
     group_members(group, &members);
-    if (!group_is_lone(group, &members) || group->installing ||
+    if (!group_is_sole_voter(group, &members) || group->installing ||
         raft->last_stored < entry_list_last(&group->log) || !GUARD(G17)) {
         return;
     }
@@ -358,7 +358,7 @@ static uint64_t stored_here(const struct raft_group *group)
 /* The record of an installed snapshot is on the disk. */
 static int finish_install(struct raft_group *group)
 {
-    struct raft_pointer *install = &group->install;
+    struct raft_snapshot_ref *install = &group->install;
     struct raft_event event = { .type = RAFT_PERSISTED_SNAPSHOT };
     struct raft_snapshot_metadata *metadata =
         &event.persisted_snapshot.metadata;
@@ -372,7 +372,7 @@ static int finish_install(struct raft_group *group)
     metadata->configuration_index = install->members_index;
     event.persisted_snapshot.last = true;
     group->snapshot = *install;
-    group->settled = install->index;
+    group->committed_change = install->index;
     if (group->delivered < group->install_applied) {
         group->delivered = group->install_applied;
     }
@@ -443,7 +443,7 @@ static uint64_t trailing_of(const struct raft_group *group, uint64_t index)
  * may not be the newest. */
 static int make_pointer(const struct raft_group *group,
                         uint64_t index,
-                        struct raft_pointer *ret_pointer)
+                        struct raft_snapshot_ref *ret_pointer)
 {
     const struct log_entry *change = entry_list_change(&group->log, index);
 
@@ -464,7 +464,7 @@ static int take_snapshot(struct raft_group *group, uint64_t index)
     struct raft_event event = { .type = RAFT_SNAPSHOT };
     struct raft_snapshot_metadata *metadata = &event.snapshot.metadata;
     struct raft_write write = { .serial = group->serial + 1 };
-    struct raft_pointer pointer;
+    struct raft_snapshot_ref pointer;
     int rc = make_pointer(group, index, &pointer);
 
     if (rc == 0) {
@@ -595,6 +595,6 @@ void raft_group_get_status(const struct raft_group *group,
     group_members(group, &status.members);
     self = raft_members_find(&status.members, group->replica);
     status.is_voter = self != NULL && self->role == MEMBER_VOTER;
-    status.are_settled = group_is_settled(group);
+    status.can_change_members = group_can_change_members(group);
     *ret_status = status;
 }

@@ -64,7 +64,7 @@ struct raft_group_ops {
      * is applied in the meantime. An installation cannot be aborted: the callee
      * must retry or restart the replica. */
     void (*install)(void *context,
-                    const struct raft_pointer *snapshot,
+                    const struct raft_snapshot_ref *snapshot,
                     uint64_t from,
                     uint32_t node);
 
@@ -182,7 +182,7 @@ struct raft_group_status {
     struct raft_members members; /* the newest, maybe not yet committed */
     /* leaders only: the membership and the term's first entry are committed, so
      * the membership may be changed */
-    bool are_settled;
+    bool can_change_members;
 };
 void raft_group_get_status(const struct raft_group *group,
                            struct raft_group_status *ret_status);

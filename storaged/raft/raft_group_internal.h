@@ -91,17 +91,17 @@ struct held {
 };
 
 /* A follower that the leader has sent a snapshot and that has not caught up. */
-struct laggard {
-    uint64_t replica;  /* 0: the slot is free */
-    uint64_t heard_ms; /* when it last replied */
+struct lagging_follower {
+    uint64_t replica;    /* 0: the slot is free */
+    uint64_t replied_ms; /* when it last replied */
 };
 
 struct raft_group {
     struct raft raft; /* libraft's */
     struct raft_group_config config;
     uint64_t replica;
-    struct entry_list log;        /* mirrors libraft's view of the log */
-    struct raft_pointer snapshot; /* index 0: none */
+    struct entry_list log;             /* mirrors libraft's view of the log */
+    struct raft_snapshot_ref snapshot; /* index 0: none */
 
     uint64_t serial;      /* of the last write */
     uint64_t persisted;   /* all up to here are durable */
@@ -111,20 +111,21 @@ struct raft_group {
     size_t held_capacity;
 
     bool installing;
-    struct raft_pointer install; /* what is being installed */
-    uint64_t install_applied;    /* applied index of the installed copy */
-    uint64_t install_serial;     /* of the write that records it; 0: none yet */
+    struct raft_snapshot_ref install; /* what is being installed */
+    uint64_t install_applied;         /* applied index of the installed copy */
+    uint64_t install_serial; /* of the write that records it; 0: none yet */
 
-    struct laggard laggards[RAFT_MEMBERS_MAX]; /* of the present leadership */
-    uint64_t catch_up_index; /* as in struct raft_group_status */
+    struct lagging_follower
+        lagging[RAFT_MEMBERS_MAX]; /* of the present leadership */
+    uint64_t catch_up_index;       /* as in struct raft_group_status */
 
     /* libraft knows that changes up to here are committed */
-    uint64_t settled;
+    uint64_t committed_change;
     uint64_t delivered;    /* entries up to here have been given to apply */
     uint64_t floor;        /* last index when leadership began */
     bool wants_noop;       /* G5 */
-    bool answers_stale;    /* G12: the current message is of a lower term */
-    bool is_asked_to_vote; /* G13: the current message requests a vote */
+    bool is_stale_message; /* G12: the current message is of a lower term */
+    bool is_vote_request;  /* G13: the current message requests a vote */
 
     struct buf *submitting; /* borrowed: data of the entry being submitted */
     uint64_t now_ms;
@@ -132,7 +133,7 @@ struct raft_group {
     bool is_busy;       /* inside a function: callbacks must not call */
     int failed;         /* negative errno, 0: no */
     struct errmsg why;  /* reason for the failure */
-    struct log_limit complaints;
+    struct log_limit warning_limit;
 };
 
 /* Convert a libraft error code to an errno. */
@@ -154,7 +155,7 @@ MUST_CHECK int group_step(struct raft_group *group,
 
 /* Report to libraft that the membership change at `index`, which must be in the
  * log, is committed. */
-MUST_CHECK int group_settle(struct raft_group *group, uint64_t index);
+MUST_CHECK int group_commit_change(struct raft_group *group, uint64_t index);
 
 /* Do the work that earlier steps have deferred, each item in further steps. */
 MUST_CHECK int group_follow_up(struct raft_group *group);
@@ -169,11 +170,11 @@ MUST_CHECK int group_append(struct raft_group *group,
 void group_release_held(struct raft_group *group);
 
 /* Whether the newest membership is committed and may be changed. */
-bool group_is_settled(const struct raft_group *group);
+bool group_can_change_members(const struct raft_group *group);
 
 /* Whether this replica is the only voter among `members`. */
-bool group_is_lone(const struct raft_group *group,
-                   const struct raft_members *members);
+bool group_is_sole_voter(const struct raft_group *group,
+                         const struct raft_members *members);
 
 /* Return the membership that libraft uses: the newest in the log or
  * snapshot. */

@@ -15,11 +15,12 @@
 /* Long enough for a follower whose disk is busy with the copy. */
 #define UNRESPONSIVE_MS 30000u
 
-static struct laggard *find_laggard(struct raft_group *group, uint64_t replica)
+static struct lagging_follower *find_laggard(struct raft_group *group,
+                                             uint64_t replica)
 {
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        if (group->laggards[i].replica == replica) {
-            return &group->laggards[i];
+        if (group->lagging[i].replica == replica) {
+            return &group->lagging[i];
         }
     }
     return NULL;
@@ -27,13 +28,13 @@ static struct laggard *find_laggard(struct raft_group *group, uint64_t replica)
 
 /* A free slot, or else that of the follower that replied longest ago, which has
  * left the group. */
-static struct laggard *find_slot(struct raft_group *group)
+static struct lagging_follower *find_slot(struct raft_group *group)
 {
-    struct laggard *oldest = &group->laggards[0];
+    struct lagging_follower *oldest = &group->lagging[0];
 
     for (size_t i = 1; i < RAFT_MEMBERS_MAX; i++) {
-        if (group->laggards[i].heard_ms < oldest->heard_ms) {
-            oldest = &group->laggards[i];
+        if (group->lagging[i].replied_ms < oldest->replied_ms) {
+            oldest = &group->lagging[i];
         }
     }
     return oldest;
@@ -42,22 +43,22 @@ static struct laggard *find_slot(struct raft_group *group)
 void group_note_offer(struct raft_group *group, uint64_t replica)
 {
     if (find_laggard(group, replica) == NULL) {
-        *find_slot(group) = (struct laggard){ replica, group->now_ms };
+        *find_slot(group) = (struct lagging_follower){ replica, group->now_ms };
     }
 }
 
 static void note_reply(struct raft_group *group, uint64_t replica)
 {
-    struct laggard *laggard = find_laggard(group, replica);
+    struct lagging_follower *lagging_follower = find_laggard(group, replica);
     uint64_t match;
 
-    if (laggard == NULL) {
+    if (lagging_follower == NULL) {
         return;
     }
-    laggard->heard_ms = group->now_ms;
+    lagging_follower->replied_ms = group->now_ms;
     if (raft_group_get_match(group, replica, &match) != 0 ||
         match >= raft_commit_index(&group->raft)) {
-        *laggard = (struct laggard){ 0 };
+        *lagging_follower = (struct lagging_follower){ 0 };
     }
 }
 
@@ -92,12 +93,13 @@ uint64_t group_retained_index(const struct raft_group *group)
         return UINT64_MAX;
     }
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        const struct laggard *laggard = &group->laggards[i];
+        const struct lagging_follower *lagging_follower = &group->lagging[i];
         uint64_t match;
 
-        if (laggard->replica != 0 &&
-            group->now_ms - laggard->heard_ms < UNRESPONSIVE_MS &&
-            raft_group_get_match(group, laggard->replica, &match) == 0 &&
+        if (lagging_follower->replica != 0 &&
+            group->now_ms - lagging_follower->replied_ms < UNRESPONSIVE_MS &&
+            raft_group_get_match(group, lagging_follower->replica, &match) ==
+                0 &&
             match < lowest) {
             lowest = match;
         }

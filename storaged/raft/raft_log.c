@@ -247,29 +247,29 @@ static int fail(struct raft_log *log, int rc)
 
 int raft_log_begin(struct raft_log *log)
 {
-    assert(!log->in_turn);
+    assert(!log->in_transaction);
     if (log->failed) {
         return -EIO;
     }
-    log->in_turn = true;
+    log->in_transaction = true;
     return fail(log, meta_sql_run(log_statement(log, LOG_BEGIN)));
 }
 
 int raft_log_commit(struct raft_log *log)
 {
-    assert(log->in_turn);
+    assert(log->in_transaction);
     if (log->failed) {
         return -EIO;
     }
-    log->in_turn = false;
+    log->in_transaction = false;
     return fail(log, meta_sql_run(log_statement(log, LOG_COMMIT)));
 }
 
-int raft_log_tidy(struct raft_log *log)
+int raft_log_checkpoint(struct raft_log *log)
 {
     int code;
 
-    assert(!log->in_turn || log->failed);
+    assert(!log->in_transaction || log->failed);
     if (log->failed || log->wal_pages < WAL_PAGES_MAX) {
         return log->failed ? -EIO : 0;
     }
@@ -377,7 +377,7 @@ static int append(struct raft_log *log,
 
 static int put_snapshot(struct raft_log *log,
                         uint32_t group,
-                        const struct raft_pointer *snapshot)
+                        const struct raft_snapshot_ref *snapshot)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_SNAPSHOT_PUT);
     int64_t row[5] = { group, (int64_t)snapshot->index, (int64_t)snapshot->term,
@@ -434,7 +434,7 @@ int raft_log_write(struct raft_log *log,
                    uint32_t group,
                    const struct raft_write *write)
 {
-    assert(log->in_turn);
+    assert(log->in_transaction);
     return log->failed ? -EIO : fail(log, write_parts(log, group, write));
 }
 
@@ -447,7 +447,7 @@ int raft_log_add(struct raft_log *log,
     int64_t id = 0;
     int rc;
 
-    assert(log->in_turn && saved->snapshot.index == 0);
+    assert(log->in_transaction && saved->snapshot.index == 0);
     if (log->failed) {
         return -EIO;
     }
@@ -466,7 +466,7 @@ int raft_log_remove(struct raft_log *log, uint32_t group)
 {
     int rc;
 
-    assert(log->in_turn);
+    assert(log->in_transaction);
     if (log->failed) {
         return -EIO;
     }
@@ -489,7 +489,7 @@ int raft_log_renumber(struct raft_log *log,
     int64_t id = 0;
     int rc;
 
-    assert(log->in_turn);
+    assert(log->in_transaction);
     rc = log->failed ? -EIO : get_replica(log, group, &id);
     if (rc == 0) {
         rc = run_with(log, LOG_REPLICA_DELETE, group, 0);

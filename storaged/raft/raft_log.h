@@ -91,4 +91,4 @@ MUST_CHECK int raft_log_commit(struct raft_log *log);
 
 /* Checkpoint SQLite's write-ahead log when it has grown, so that commits need
  * not. Call after the result of a commit has been reported. */
-MUST_CHECK int raft_log_tidy(struct raft_log *log);
+MUST_CHECK int raft_log_checkpoint(struct raft_log *log);

@@ -28,7 +28,7 @@ enum log_statement {
 struct raft_log {
     struct meta_sql sql; /* owned */
     bool failed;         /* never reset */
-    bool in_turn;
+    bool in_transaction;
     int wal_pages; /* in SQLite's log, after the last commit */
 };
 

@@ -90,7 +90,7 @@ static int load_snapshot(struct raft_log *log,
                          struct errmsg *msg)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_SNAPSHOT_GET);
-    struct raft_pointer *snapshot = &saved->snapshot;
+    struct raft_snapshot_ref *snapshot = &saved->snapshot;
     int64_t key = group;
     int rc;
 
@@ -177,7 +177,7 @@ int raft_log_load(struct raft_log *log,
     struct errmsg why = { "" };
     int rc;
 
-    if (log->failed || log->in_turn) {
+    if (log->failed || log->in_transaction) {
         return -EIO;
     }
     rc = load_replica(log, group, &saved, &why);

@@ -144,7 +144,7 @@ static int encode_install_snapshot(const struct raft_sender *sender,
                                    const struct raft_install_snapshot *in,
                                    Gabion__RaftMessage *out)
 {
-    const struct raft_pointer *snapshot = sender->snapshot;
+    const struct raft_snapshot_ref *snapshot = sender->snapshot;
     Gabion__RaftInstallSnapshot *body;
     struct buf *members;
 

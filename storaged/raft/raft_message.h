@@ -22,8 +22,8 @@ struct raft_sender {
     uint32_t group;
     uint64_t replica;
     uint32_t node;
-    const struct entry_list *log;        /* borrowed */
-    const struct raft_pointer *snapshot; /* borrowed */
+    const struct entry_list *log;             /* borrowed */
+    const struct raft_snapshot_ref *snapshot; /* borrowed */
 };
 
 /* Encode a message that libraft wants to send. libraft omits the entries of

@@ -31,7 +31,7 @@ void node_wake_locked(struct raft_node *node)
     }
 }
 
-void node_tell_log_failed(struct raft_node *node)
+void node_notify_log_failed(struct raft_node *node)
 {
     (void)pthread_mutex_lock(&node->inbox.lock);
     node->inbox.input.log_failed = true;
@@ -390,7 +390,7 @@ static void cancel_all(struct raft_node *node)
         replica_halt(replica);
     }
     node_cancel_input(node);
-    node_tell_finished(node);
+    node_notify_finished(node);
 }
 
 void raft_node_stop(struct raft_node *node)
@@ -436,8 +436,8 @@ void raft_node_free(struct raft_node *node)
         free(node->peers[i].messages);
     }
     free(node->peers);
-    log_turn_free(&node->gathering);
-    log_turn_free(&node->writer.turn);
+    log_batch_free(&node->gathering);
+    log_batch_free(&node->writer.batch);
     raft_log_close(node->log);
     (void)pthread_mutex_destroy(&node->inbox.lock);
     (void)pthread_cond_destroy(&node->inbox.wake);

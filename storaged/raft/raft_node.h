@@ -51,7 +51,7 @@ struct raft_machine {
     /* apply, install and role work as in struct raft_group_ops. */
     void (*apply)(void *context, const struct log_entry *entries, size_t n);
     void (*install)(void *context,
-                    const struct raft_pointer *snapshot,
+                    const struct raft_snapshot_ref *snapshot,
                     uint64_t from,
                     uint32_t node);
     void (*role)(void *context, enum group_role role, uint64_t term);
@@ -185,7 +185,7 @@ struct raft_view {
     size_t n_needed;
     struct raft_members members; /* the newest, of all roles */
     uint64_t catch_up_index;     /* as in struct raft_group_status */
-    bool are_settled;            /* as in struct raft_group_status */
+    bool can_change_members;     /* as in struct raft_group_status */
 };
 
 /* Return the group's published view. Callable from any thread.

@@ -51,17 +51,17 @@ struct node_job {
 struct log_item {
     enum log_item_kind kind;
     uint32_t group;
-    uint64_t life; /* of the replica, for LOG_ITEM_WRITE */
+    uint64_t start_id; /* of the replica, for LOG_ITEM_WRITE */
     /* borrowed: the job waiting for this item, or NULL */
     struct node_job *job;
-    struct raft_write write;      /* its pointers are not used */
-    struct log_entry *entries;    /* owned, write.n_entries, with their data */
-    size_t capacity;              /* of entries */
-    struct raft_pointer *pointer; /* owned: write.snapshot; or NULL */
+    struct raft_write write;   /* its pointers are not used */
+    struct log_entry *entries; /* owned, write.n_entries, with their data */
+    size_t capacity;           /* of entries */
+    struct raft_snapshot_ref *pointer; /* owned: write.snapshot; or NULL */
 };
 
 /* The items that one transaction writes. */
-struct log_turn {
+struct log_batch {
     struct log_item *items; /* owned */
     size_t n_items;
     size_t capacity;
@@ -72,8 +72,8 @@ struct log_writer {
     struct worker worker;
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t idle;
-    bool has_turn; /* the log thread owns `turn` */
-    struct log_turn turn;
+    bool has_batch; /* the log thread owns `turn` */
+    struct log_batch batch;
     struct metric_calls syncs; /* atomic: turns that have written */
 };
 
@@ -97,10 +97,10 @@ enum handover_kind {
  * yet. */
 struct handover {
     enum handover_kind kind;
-    size_t n_entries;             /* apply: the next ones of `entries` */
-    struct raft_pointer *pointer; /* install: owned */
-    uint64_t from;                /* install */
-    uint32_t node;                /* install */
+    size_t n_entries;                  /* apply: the next ones of `entries` */
+    struct raft_snapshot_ref *pointer; /* install: owned */
+    uint64_t from;                     /* install */
+    uint32_t node;                     /* install */
     enum group_role role;
     uint64_t term; /* of the role */
 };
@@ -112,7 +112,7 @@ struct node_replica {
     void *context;                      /* borrowed, for machine */
     enum replica_state state;
     struct raft_group *raft; /* owned; when it runs */
-    uint64_t life;           /* id of this start; unique on the node */
+    uint64_t start_id;       /* id of this start; unique on the node */
     /* running: time of the next tick; failed: of the restart */
     uint64_t due_ms;
     /* failed: the turn that must complete before the restart */
@@ -137,8 +137,8 @@ struct node_replica {
     bool wants_fail;        /* guarded by table_lock */
     struct errmsg fail_why; /* guarded by table_lock */
 
-    struct errmsg complaint; /* what was logged last */
-    struct log_limit complaints;
+    struct errmsg last_logged; /* what was logged last */
+    struct log_limit warning_limit;
 
     /* The restart thread owns these members while the replica restarts. */
     struct node_job restarted; /* its `rc` is that of the restart */
@@ -180,7 +180,7 @@ struct node_input {
     struct node_job *jobs; /* borrowed */
     struct node_job **jobs_end;
     bool has_failures; /* some replica has wants_fail set */
-    bool has_turn;     /* the log thread is done */
+    bool has_batch;    /* the log thread is done */
     bool log_failed;   /* another thread has seen the log fail */
 };
 
@@ -225,17 +225,17 @@ struct raft_node {
     pthread_t thread;
     uint64_t now_ms;
     uint64_t next_due_ms; /* lower bound of all replicas' due_ms */
-    uint64_t next_life;
-    uint64_t n_turns; /* handed to the log thread */
-    bool is_writing;  /* the last of them is not done yet */
+    uint64_t next_start_id;
+    uint64_t n_batches; /* handed to the log thread */
+    bool is_writing;    /* the last of them is not done yet */
     /* all replicas are stopped until the log is reopened */
     bool log_failed;
     uint64_t log_due_ms;      /* when to reopen the log; 0: not scheduled */
     struct node_job reopened; /* its rc is that of the opening */
-    struct log_limit log_complaints;
-    struct log_limit open_complaints; /* used by the restart thread */
-    struct log_turn gathering;        /* for the next turn of the log thread */
-    struct node_peer *peers;          /* owned */
+    struct log_limit failure_log_limit;
+    struct log_limit reopen_log_limit; /* used by the restart thread */
+    struct log_batch gathering;        /* for the next turn of the log thread */
+    struct node_peer *peers;           /* owned */
     size_t n_peers;
     /* jobs to report as done at the end of the turn */
     struct node_job *finished;
@@ -260,7 +260,7 @@ void node_job_done(struct raft_node *node, struct node_job *job, int rc);
 void node_wake_locked(struct raft_node *node);
 /* Notify the raft thread that the log has failed. The caller holds log_lock, so
  * the notification arrives before the log is reopened. */
-void node_tell_log_failed(struct raft_node *node);
+void node_notify_log_failed(struct raft_node *node);
 void node_input_init(struct node_input *input);
 
 /* raft_turn.c */
@@ -270,7 +270,7 @@ void node_queue_message(struct raft_node *node,
                         uint32_t peer,
                         Gabion__RaftMessage *message);
 /* Wake the threads that wait for finished jobs. */
-void node_tell_finished(struct raft_node *node);
+void node_notify_finished(struct raft_node *node);
 /* Finish the pending writes. The raft thread must have exited. */
 void node_finish_writing(struct raft_node *node);
 /* Fail all input in the inbox with -ECANCELED. The raft thread must have
@@ -293,7 +293,7 @@ MUST_CHECK int replica_begin(struct node_replica *replica,
  * refusal (raft_group.h) fails the replica. */
 void replica_after(struct node_replica *replica, int rc);
 /* Publish the view and deliver the queued callbacks to the state machine. */
-void replica_hand_over(struct node_replica *replica);
+void replica_deliver(struct node_replica *replica);
 /* Stop the replica after a failure. It will be restarted. */
 void replica_fail(struct node_replica *replica, const char *why);
 /* Mark a replica that is not running as failed, log the reason, and schedule
@@ -314,13 +314,13 @@ MUST_CHECK int writer_add_job(struct raft_node *node,
                               enum log_item_kind kind,
                               struct node_job *job);
 /* Drop a replica's writes that have not been passed to the log thread yet. */
-void writer_purge(struct raft_node *node, uint64_t life);
+void writer_purge(struct raft_node *node, uint64_t start_id);
 /* Pass the gathered turn to the log thread, unless that thread is busy. */
-void writer_hand_over(struct raft_node *node);
+void writer_submit(struct raft_node *node);
 /* Take back the finished turn, writer.turn. The caller must clear it. */
 void writer_take(struct raft_node *node);
-void log_turn_clear(struct log_turn *turn);
-void log_turn_free(struct log_turn *turn);
+void log_batch_clear(struct log_batch *batch);
+void log_batch_free(struct log_batch *batch);
 
 /* raft_restart.c */
 MUST_CHECK int restarter_start(struct raft_node *node);

@@ -115,7 +115,7 @@ static void send_frame(struct raft_peers *peers,
         buf_unref(frame);
     }
     if (rc == -EMSGSIZE &&
-        log_limit_pass(&peers->too_long, LOG_PERIOD_MS, &n_dropped) != 0) {
+        log_limit_allow(&peers->too_long, LOG_PERIOD_MS, &n_dropped) != 0) {
         log_error("raft message too long node=%" PRIu32 " more=%" PRIu64,
                   target->node, n_dropped);
     }
@@ -415,7 +415,7 @@ static void log_refusal(struct raft_peers *peers,
 {
     uint64_t n_dropped;
 
-    if (log_limit_pass(&peers->garbage, LOG_PERIOD_MS, &n_dropped) == 0) {
+    if (log_limit_allow(&peers->garbage, LOG_PERIOD_MS, &n_dropped) == 0) {
         return;
     }
     if (sender == NULL) {

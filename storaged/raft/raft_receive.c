@@ -37,7 +37,7 @@ static int settle_before(struct raft_group *group,
         entry_list_get(&group->log, pending) == NULL) {
         return 0;
     }
-    return group_settle(group, pending);
+    return group_commit_change(group, pending);
 }
 
 /* G15: whether a refusal of entries may be true. What a follower has stored in
@@ -186,7 +186,8 @@ static void complain_of_leader(struct raft_group *group,
 {
     uint64_t n_dropped;
 
-    if (log_limit_pass(&group->complaints, COMPLAINT_PERIOD_MS, &n_dropped)) {
+    if (log_limit_allow(&group->warning_limit, COMPLAINT_PERIOD_MS,
+                        &n_dropped)) {
         log_warn("two Raft leaders in one term group=%" PRIu32 " term=%" PRIu64
                  " other=%016" PRIx64 " node=%" PRIu32 " more=%" PRIu64,
                  group->config.group, term, message->from, message->from_node,
@@ -216,7 +217,7 @@ static int receive(struct raft_group *group, const Gabion__RaftMessage *message)
         struct raft_members members;
 
         group_members(group, &members);
-        if (group_is_lone(group, &members)) {
+        if (group_is_sole_voter(group, &members)) {
             return 0; /* G17: its own timeout does better */
         }
     }
@@ -226,16 +227,16 @@ static int receive(struct raft_group *group, const Gabion__RaftMessage *message)
         return group_fail(group, -ENOTRECOVERABLE, /* G18 */
                           "its log lacks entries that it has acknowledged");
     }
-    group->answers_stale = term != 0 && term < current;
-    group->is_asked_to_vote =
+    group->is_stale_message = term != 0 && term < current;
+    group->is_vote_request =
         message->body_case == GABION__RAFT_MESSAGE__BODY_REQUEST_VOTE;
     if (message->body_case == GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES) {
         rc = receive_entries(group, message);
     } else {
         rc = deliver(group, message, 0, 0);
     }
-    group->answers_stale = false;
-    group->is_asked_to_vote = false;
+    group->is_stale_message = false;
+    group->is_vote_request = false;
     group_note_progress(group, message);
     return rc;
 }

@@ -97,7 +97,7 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
 }
 
 static void on_install(void *context,
-                       const struct raft_pointer *snapshot,
+                       const struct raft_snapshot_ref *snapshot,
                        uint64_t from,
                        uint32_t node)
 {
@@ -153,7 +153,7 @@ static void make_view(const struct node_replica *replica,
     ret_view->catch_up_index = status.catch_up_index;
     ret_view->read_index = read.index;
     ret_view->leader_node = status.leader_node;
-    ret_view->are_settled = status.are_settled;
+    ret_view->can_change_members = status.can_change_members;
     ret_view->members.n = status.members.n;
     for (size_t i = 0; i < status.members.n; i++) {
         const struct raft_member *member = &status.members.member[i];
@@ -201,7 +201,7 @@ static void drop_handovers(struct node_replica *replica)
     replica->n_entries = 0;
 }
 
-void replica_hand_over(struct node_replica *replica)
+void replica_deliver(struct node_replica *replica)
 {
     const struct raft_machine *machine = replica->machine;
     const struct log_entry *entries = replica->entries;
@@ -239,7 +239,7 @@ static unsigned make_seed(const struct node_replica *replica)
     unsigned seed;
 
     if (getrandom(&seed, sizeof seed, 0) != sizeof seed) {
-        seed = (unsigned)replica->life ^ replica->group ^
+        seed = (unsigned)replica->start_id ^ replica->group ^
                replica->node->config.node << 16;
     }
     return seed;
@@ -275,7 +275,7 @@ int replica_begin(struct node_replica *replica,
     };
     int rc;
 
-    replica->life = ++node->next_life;
+    replica->start_id = ++node->next_start_id;
     replica->stored = replica->persisted = 0;
     replica->broken = 0;
     rc = raft_group_new(&config, saved, applied, node->now_ms, &replica->raft);
@@ -306,7 +306,7 @@ void replica_after(struct node_replica *replica, int rc)
         rc = replica->broken;
     }
     if (raft_group_is_rolled_back(replica->raft)) {
-        (void)page_scrub_condemn(node->path, why);
+        (void)page_scrub_mark_damaged(node->path, why);
     }
     if (why[0] != '\0' || rc != 0) {
         replica_fail(replica, why[0] != '\0' ? why : err_text(rc));
@@ -323,7 +323,7 @@ void replica_after(struct node_replica *replica, int rc)
 void replica_halt(struct node_replica *replica)
 {
     withdraw(replica);
-    writer_purge(replica->node, replica->life);
+    writer_purge(replica->node, replica->start_id);
     raft_group_free(replica->raft);
     replica->raft = NULL;
     replica->is_touched = false;
@@ -333,15 +333,16 @@ void replica_halt(struct node_replica *replica)
 /* Say why it has failed, unless that has just been said. */
 static void complain(struct node_replica *replica, const char *why)
 {
-    bool is_new = strcmp(why, replica->complaint.text) != 0;
+    bool is_new = strcmp(why, replica->last_logged.text) != 0;
     uint64_t n_dropped;
 
     if (strcmp(why, NODE_LOG_HAS_FAILED) == 0) {
         return;
     }
-    if (log_limit_pass(&replica->complaints, COMPLAINT_PERIOD_MS, &n_dropped) ||
+    if (log_limit_allow(&replica->warning_limit, COMPLAINT_PERIOD_MS,
+                        &n_dropped) ||
         is_new) {
-        errmsg_set(&replica->complaint, "%s", why);
+        errmsg_set(&replica->last_logged, "%s", why);
         log_error("Raft replica is out of service and will be restarted"
                   " group=%" PRIu32 " error=\"%s\"",
                   replica->group, why);
@@ -355,7 +356,7 @@ void replica_wait(struct node_replica *replica, const char *why)
     replica->state = REPLICA_FAILED;
     replica->due_ms = node->now_ms + node->config.restart_ms;
     /* It must not be loaded while something of it is still being written. */
-    replica->barrier = node->is_writing ? node->n_turns : 0;
+    replica->barrier = node->is_writing ? node->n_batches : 0;
     node_note_due(replica);
     complain(replica, why);
 }

@@ -42,7 +42,7 @@ static int load_locked(struct raft_node *node,
         rc = raft_log_commit(log);
     }
     if (rc != 0) {
-        node_tell_log_failed(node);
+        node_notify_log_failed(node);
         return rc;
     }
     return raft_log_load(log, group, ret_saved, msg);
@@ -396,8 +396,8 @@ static int open_again(struct raft_node *node)
     node->log = NULL;
     rc = raft_log_open(node->path, node->config.cluster, &node->log, &msg);
     (void)pthread_mutex_unlock(&node->log_lock);
-    if (rc != 0 && log_limit_pass(&node->open_complaints, COMPLAINT_PERIOD_MS,
-                                  &n_dropped)) {
+    if (rc != 0 && log_limit_allow(&node->reopen_log_limit, COMPLAINT_PERIOD_MS,
+                                   &n_dropped)) {
         log_error("cannot reopen the Raft log error=\"%s\"", msg.text);
     }
     return rc;

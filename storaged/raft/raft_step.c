@@ -176,7 +176,7 @@ static int send_one(struct raft_group *group, struct raft_message *message)
         message->append_entries.n_entries > 0) {
         return send_entries(group, message);
     }
-    if (group->answers_stale &&
+    if (group->is_stale_message &&
         message->type == RAFT_APPEND_ENTRIES_RESULT) { /* G12 */
         message->append_entries_result.last_log_index = 0;
     }
@@ -264,7 +264,7 @@ static int start_install(struct raft_group *group, struct raft_update *update)
 {
     struct raft_snapshot_metadata *metadata = &update->snapshot.metadata;
     struct raft_buffer encoded = { NULL, 0 };
-    struct raft_pointer *install = &group->install;
+    struct raft_snapshot_ref *install = &group->install;
     int code = raft_configuration_encode(&metadata->configuration, &encoded);
     raft_id leader = 0;
     const char *address = NULL;
@@ -315,7 +315,7 @@ static void change_role(struct raft_group *group)
     }
     if (role != GROUP_LEADER) {
         group->wants_noop = false;
-        memset(group->laggards, 0, sizeof group->laggards);
+        memset(group->lagging, 0, sizeof group->lagging);
     }
     group->config.ops->role(group->config.context, role,
                             raft_current_term(&group->raft));
@@ -383,7 +383,7 @@ static int handle_update(struct raft_group *group, struct raft_update *update)
 static bool is_unwitting_voter(struct raft_group *group,
                                const struct raft_event *event)
 {
-    return event->type == RAFT_RECEIVE && group->is_asked_to_vote &&
+    return event->type == RAFT_RECEIVE && group->is_vote_request &&
            raft_state(&group->raft) == RAFT_FOLLOWER &&
            raft_role(&group->raft) != RAFT_VOTER && GUARD(G13);
 }
@@ -427,7 +427,7 @@ static int step_once(struct raft_group *group,
     return handle_update(group, &update);
 }
 
-int group_settle(struct raft_group *group, uint64_t index)
+int group_commit_change(struct raft_group *group, uint64_t index)
 {
     const struct log_entry *entry = entry_list_get(&group->log, index);
     struct raft_event event = { .type = RAFT_CONFIGURATION };
@@ -452,13 +452,13 @@ static int settle_all(struct raft_group *group)
     uint64_t end = committed_here(group);
     int rc = 0;
 
-    while (rc == 0 && !group->installing && group->settled < end) {
+    while (rc == 0 && !group->installing && group->committed_change < end) {
         const struct log_entry *entry =
-            entry_list_get(&group->log, group->settled + 1);
+            entry_list_get(&group->log, group->committed_change + 1);
 
-        group->settled++;
+        group->committed_change++;
         if (entry != NULL && entry->kind == ENTRY_CHANGE) {
-            rc = group_settle(group, group->settled);
+            rc = group_commit_change(group, group->committed_change);
             end = committed_here(group);
         }
     }

@@ -131,7 +131,7 @@ static void submit(struct raft_node *node, struct raft_submission *submission)
         return;
     }
     /* What was said of the leadership until now does not concern it. */
-    replica_hand_over(replica);
+    replica_deliver(replica);
     submission->rc =
         raft_group_submit(replica->raft, node->now_ms, submission->data,
                           &submission->index, &submission->term);
@@ -187,19 +187,19 @@ static void do_failures(struct raft_node *node)
 /* --------------------------------------------------------------------- turns
  */
 
-static void finish_items(struct raft_node *node, const struct log_turn *turn)
+static void finish_items(struct raft_node *node, const struct log_batch *batch)
 {
-    for (size_t i = 0; i < turn->n_items; i++) {
-        const struct log_item *item = &turn->items[i];
+    for (size_t i = 0; i < batch->n_items; i++) {
+        const struct log_item *item = &batch->items[i];
 
         if (item->job != NULL) {
             node_job_done(node, item->job,
-                          item->kind == LOG_ITEM_FORGET ? turn->rc : 0);
-        } else if (turn->rc == 0) {
+                          item->kind == LOG_ITEM_FORGET ? batch->rc : 0);
+        } else if (batch->rc == 0) {
             struct node_replica *replica = node_find(node, item->group);
 
             if (replica != NULL && replica->state == REPLICA_RUNNING &&
-                replica->life == item->life) {
+                replica->start_id == item->start_id) {
                 replica->stored = item->write.serial;
             }
         }
@@ -209,7 +209,7 @@ static void finish_items(struct raft_node *node, const struct log_turn *turn)
 /* Stop all replicas and schedule the reopening of the log. */
 static void node_log_failed(struct raft_node *node)
 {
-    struct log_turn gathered;
+    struct log_batch gathered;
     uint64_t n_dropped;
 
     if (node->log_failed) {
@@ -220,8 +220,8 @@ static void node_log_failed(struct raft_node *node)
     if (node->log_due_ms < node->next_due_ms) {
         node->next_due_ms = node->log_due_ms;
     }
-    if (log_limit_pass(&node->log_complaints, COMPLAINT_PERIOD_MS,
-                       &n_dropped)) {
+    if (log_limit_allow(&node->failure_log_limit, COMPLAINT_PERIOD_MS,
+                        &n_dropped)) {
         log_error("Raft log has failed, stopping all replicas until it is "
                   "reopened file=%s",
                   node->path);
@@ -234,21 +234,21 @@ static void node_log_failed(struct raft_node *node)
     gathered = node->gathering;
     gathered.rc = -EIO;
     finish_items(node, &gathered);
-    log_turn_clear(&node->gathering);
+    log_batch_clear(&node->gathering);
 }
 
 /* Process the turn that the log thread has finished, and notify its replicas
  * and jobs. */
-static void node_take_turn(struct raft_node *node)
+static void node_finish_batch(struct raft_node *node)
 {
-    struct log_turn *turn = &node->writer.turn;
+    struct log_batch *batch = &node->writer.batch;
 
     writer_take(node);
-    finish_items(node, turn);
-    if (turn->rc != 0) {
+    finish_items(node, batch);
+    if (batch->rc != 0) {
         node_log_failed(node);
     }
-    log_turn_clear(turn);
+    log_batch_clear(batch);
     for (size_t i = 0; i < node->n_replicas; i++) {
         struct node_replica *replica = node->replicas[i];
 
@@ -267,10 +267,10 @@ void node_finish_writing(struct raft_node *node)
     for (int i = 0; i < 2; i++) {
         if (node->is_writing) {
             writer_take(node);
-            finish_items(node, &node->writer.turn);
-            log_turn_clear(&node->writer.turn);
+            finish_items(node, &node->writer.batch);
+            log_batch_clear(&node->writer.batch);
         }
-        writer_hand_over(node); /* the second time there is nothing left */
+        writer_submit(node); /* the second time there is nothing left */
     }
 }
 
@@ -285,7 +285,7 @@ static void fire(struct node_replica *replica)
         replica_after(replica, raft_group_tick(replica->raft, node->now_ms));
     } else if (replica->state == REPLICA_FAILED) {
         if (node->log_failed ||
-            (node->is_writing && replica->barrier == node->n_turns)) {
+            (node->is_writing && replica->barrier == node->n_batches)) {
             replica->due_ms = node->now_ms + node->leader_grid_ms;
         } else {
             restarter_restart(replica);
@@ -343,7 +343,7 @@ static void do_timers(struct raft_node *node)
 /* -------------------------------------------------------------------- thread
  */
 
-void node_tell_finished(struct raft_node *node)
+void node_notify_finished(struct raft_node *node)
 {
     if (node->finished == NULL) {
         return;
@@ -388,21 +388,21 @@ void node_cancel_input(struct raft_node *node)
 
 static void finish_turn(struct raft_node *node)
 {
-    writer_hand_over(node);
+    writer_submit(node);
     for (size_t i = 0; i < node->n_replicas; i++) {
         if (node->replicas[i]->is_touched) {
-            replica_hand_over(node->replicas[i]);
+            replica_deliver(node->replicas[i]);
         }
     }
     send_all(node);
-    node_tell_finished(node);
+    node_notify_finished(node);
 }
 
 static void do_turn(struct raft_node *node, const struct node_input *input)
 {
     node->now_ms = (uint64_t)clock_mono_ms();
-    if (input->has_turn) {
-        node_take_turn(node);
+    if (input->has_batch) {
+        node_finish_batch(node);
     }
     if (input->log_failed) {
         node_log_failed(node);
@@ -420,7 +420,7 @@ static void do_turn(struct raft_node *node, const struct node_input *input)
 static bool is_empty(const struct node_input *input)
 {
     return input->frames == NULL && input->submissions == NULL &&
-           input->jobs == NULL && !input->has_failures && !input->has_turn &&
+           input->jobs == NULL && !input->has_failures && !input->has_batch &&
            !input->log_failed;
 }
 

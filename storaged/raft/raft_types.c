@@ -36,7 +36,7 @@ static int check_entry(const struct log_entry *entry,
 
 static int check_snapshot(const struct raft_saved *saved, struct errmsg *msg)
 {
-    const struct raft_pointer *snapshot = &saved->snapshot;
+    const struct raft_snapshot_ref *snapshot = &saved->snapshot;
     uint64_t first = saved->n_entries > 0 ? saved->entries[0].index : 0;
 
     if (snapshot->index == 0) {

@@ -52,7 +52,7 @@ struct raft_members {
 
 /* A snapshot is only a pointer: the state machine's own database is durable up
  * to and including `index`. */
-struct raft_pointer {
+struct raft_snapshot_ref {
     uint64_t index; /* 0: there is none */
     uint64_t term;  /* of the entry `index` */
     uint64_t members_index;
@@ -67,7 +67,7 @@ struct raft_saved {
     uint64_t replica;
     uint64_t term; /* 0: nothing has happened yet */
     uint64_t vote; /* replica voted for in `term`, 0: none */
-    struct raft_pointer snapshot;
+    struct raft_snapshot_ref snapshot;
     struct log_entry *entries; /* owned, n_entries; each holds its data */
     size_t n_entries;
 };
@@ -85,7 +85,7 @@ struct raft_write {
     uint64_t from;                   /* not 0: drop stored entries >= from */
     const struct log_entry *entries; /* then append these; borrowed */
     size_t n_entries;
-    const struct raft_pointer *snapshot; /* not NULL: replace; borrowed */
+    const struct raft_snapshot_ref *snapshot; /* not NULL: replace; borrowed */
     uint64_t drop_to; /* with a snapshot: drop entries <= drop_to */
 };
 

@@ -20,33 +20,34 @@ static void free_entries(struct log_item *item)
     free(item->pointer);
 }
 
-void log_turn_clear(struct log_turn *turn)
+void log_batch_clear(struct log_batch *batch)
 {
-    for (size_t i = 0; i < turn->n_items; i++) {
-        free_entries(&turn->items[i]);
+    for (size_t i = 0; i < batch->n_items; i++) {
+        free_entries(&batch->items[i]);
     }
-    turn->n_items = 0;
-    turn->rc = 0;
+    batch->n_items = 0;
+    batch->rc = 0;
 }
 
-void log_turn_free(struct log_turn *turn)
+void log_batch_free(struct log_batch *batch)
 {
-    log_turn_clear(turn);
-    free(turn->items);
-    *turn = (struct log_turn){ 0 };
+    log_batch_clear(batch);
+    free(batch->items);
+    *batch = (struct log_batch){ 0 };
 }
 
 static struct log_item *add_item(struct raft_node *node,
                                  enum log_item_kind kind,
                                  uint32_t group)
 {
-    struct log_turn *turn = &node->gathering;
+    struct log_batch *batch = &node->gathering;
     struct log_item *item;
 
-    if (ARRAY_RESERVE(&turn->items, &turn->capacity, turn->n_items + 1) != 0) {
+    if (ARRAY_RESERVE(&batch->items, &batch->capacity, batch->n_items + 1) !=
+        0) {
         return NULL;
     }
-    item = &turn->items[turn->n_items++];
+    item = &batch->items[batch->n_items++];
     *item = (struct log_item){ .kind = kind, .group = group };
     return item;
 }
@@ -73,26 +74,26 @@ static bool continues(const struct log_item *item,
                       const struct node_replica *replica,
                       const struct raft_write *write)
 {
-    return item->kind == LOG_ITEM_WRITE && item->life == replica->life &&
-           item->pointer == NULL && !write->has_vote && write->from == 0 &&
-           write->snapshot == NULL;
+    return item->kind == LOG_ITEM_WRITE &&
+           item->start_id == replica->start_id && item->pointer == NULL &&
+           !write->has_vote && write->from == 0 && write->snapshot == NULL;
 }
 
 int writer_add(struct node_replica *replica, const struct raft_write *write)
 {
-    struct log_turn *turn = &replica->node->gathering;
+    struct log_batch *batch = &replica->node->gathering;
     struct log_item *item;
     int rc;
 
-    if (turn->n_items > 0 &&
-        continues(&turn->items[turn->n_items - 1], replica, write)) {
-        item = &turn->items[turn->n_items - 1];
+    if (batch->n_items > 0 &&
+        continues(&batch->items[batch->n_items - 1], replica, write)) {
+        item = &batch->items[batch->n_items - 1];
     } else {
         item = add_item(replica->node, LOG_ITEM_WRITE, replica->group);
         if (item == NULL) {
             return -ENOMEM;
         }
-        item->life = replica->life;
+        item->start_id = replica->start_id;
         item->write = *write;
         item->write.n_entries = 0;
         item->write.entries = NULL;
@@ -123,21 +124,21 @@ int writer_add_job(struct raft_node *node,
     return 0;
 }
 
-void writer_purge(struct raft_node *node, uint64_t life)
+void writer_purge(struct raft_node *node, uint64_t start_id)
 {
-    struct log_turn *turn = &node->gathering;
+    struct log_batch *batch = &node->gathering;
     size_t n = 0;
 
-    for (size_t i = 0; i < turn->n_items; i++) {
-        struct log_item *item = &turn->items[i];
+    for (size_t i = 0; i < batch->n_items; i++) {
+        struct log_item *item = &batch->items[i];
 
-        if (item->kind == LOG_ITEM_WRITE && item->life == life) {
+        if (item->kind == LOG_ITEM_WRITE && item->start_id == start_id) {
             free_entries(item);
         } else {
-            turn->items[n++] = *item;
+            batch->items[n++] = *item;
         }
     }
-    turn->n_items = n;
+    batch->n_items = n;
 }
 
 /* -------------------------------------------------------------------- thread
@@ -155,30 +156,30 @@ static int write_item(struct raft_log *log, const struct log_item *item)
     return raft_log_write(log, item->group, &write);
 }
 
-static bool has_writes(const struct log_turn *turn)
+static bool has_writes(const struct log_batch *batch)
 {
-    for (size_t i = 0; i < turn->n_items; i++) {
-        if (turn->items[i].kind != LOG_ITEM_NOTHING) {
+    for (size_t i = 0; i < batch->n_items; i++) {
+        if (batch->items[i].kind != LOG_ITEM_NOTHING) {
             return true;
         }
     }
     return false;
 }
 
-static int write_turn(struct raft_log *log, const struct log_turn *turn)
+static int write_turn(struct raft_log *log, const struct log_batch *batch)
 {
     int rc;
 
-    if (!has_writes(turn)) {
+    if (!has_writes(batch)) {
         return 0;
     }
     if (log == NULL) {
         return -EIO;
     }
     rc = raft_log_begin(log);
-    for (size_t i = 0; i < turn->n_items && rc == 0; i++) {
-        if (turn->items[i].kind != LOG_ITEM_NOTHING) {
-            rc = write_item(log, &turn->items[i]);
+    for (size_t i = 0; i < batch->n_items && rc == 0; i++) {
+        if (batch->items[i].kind != LOG_ITEM_NOTHING) {
+            rc = write_item(log, &batch->items[i]);
         }
     }
     return rc == 0 ? raft_log_commit(log) : rc;
@@ -195,26 +196,26 @@ static void do_turn(struct raft_node *node)
     int64_t begin_ns = clock_mono_ns();
 
     (void)pthread_mutex_lock(&node->log_lock);
-    writer->turn.rc = write_turn(node->log, &writer->turn);
+    writer->batch.rc = write_turn(node->log, &writer->batch);
     (void)pthread_mutex_unlock(&node->log_lock);
-    if (has_writes(&writer->turn)) {
-        metric_calls_add(&writer->syncs, writer->turn.rc,
+    if (has_writes(&writer->batch)) {
+        metric_calls_add(&writer->syncs, writer->batch.rc,
                          clock_mono_ns() - begin_ns);
     }
 
     (void)pthread_mutex_lock(&writer->lock);
-    writer->has_turn = false;
+    writer->has_batch = false;
     (void)pthread_cond_signal(&writer->idle);
     (void)pthread_mutex_unlock(&writer->lock);
 
     (void)pthread_mutex_lock(&node->inbox.lock);
-    node->inbox.input.has_turn = true;
+    node->inbox.input.has_batch = true;
     node_wake_locked(node);
     (void)pthread_mutex_unlock(&node->inbox.lock);
 
     (void)pthread_mutex_lock(&node->log_lock);
-    if (node->log != NULL && raft_log_tidy(node->log) != 0) {
-        node_tell_log_failed(node);
+    if (node->log != NULL && raft_log_checkpoint(node->log) != 0) {
+        node_notify_log_failed(node);
     }
     (void)pthread_mutex_unlock(&node->log_lock);
 }
@@ -223,30 +224,30 @@ static void do_turn(struct raft_node *node)
 static int64_t write_pending_turn(void *context)
 {
     struct raft_node *node = context;
-    bool has_turn;
+    bool has_batch;
 
     (void)pthread_mutex_lock(&node->writer.lock);
-    has_turn = node->writer.has_turn;
+    has_batch = node->writer.has_batch;
     (void)pthread_mutex_unlock(&node->writer.lock);
-    if (has_turn) {
+    if (has_batch) {
         do_turn(node);
     }
     return WORKER_NO_TIMER;
 }
 
-void writer_hand_over(struct raft_node *node)
+void writer_submit(struct raft_node *node)
 {
     struct log_writer *writer = &node->writer;
-    struct log_turn empty = writer->turn;
+    struct log_batch empty = writer->batch;
 
     if (node->is_writing || node->gathering.n_items == 0) {
         return;
     }
     node->is_writing = true;
-    node->n_turns++;
+    node->n_batches++;
     (void)pthread_mutex_lock(&writer->lock);
-    writer->turn = node->gathering;
-    writer->has_turn = true;
+    writer->batch = node->gathering;
+    writer->has_batch = true;
     (void)pthread_mutex_unlock(&writer->lock);
     worker_wake(&writer->worker);
     node->gathering = empty;
@@ -257,7 +258,7 @@ void writer_take(struct raft_node *node)
     struct log_writer *writer = &node->writer;
 
     (void)pthread_mutex_lock(&writer->lock);
-    while (writer->has_turn) {
+    while (writer->has_batch) {
         (void)pthread_cond_wait(&writer->idle, &writer->lock);
     }
     (void)pthread_mutex_unlock(&writer->lock);

@@ -203,7 +203,7 @@ static bool choose_one_locked(struct read_check *check,
         struct node *node;
         uint64_t node_rank;
 
-        if (((request->chosen | request->heard) & bit(i)) != 0) {
+        if (((request->chosen | request->replied) & bit(i)) != 0) {
             continue;
         }
         node = find_node_locked(check, request->view.voters[i].node);
@@ -227,7 +227,7 @@ static void choose_locked(struct read_check *check,
                           struct read_request *request,
                           size_t n)
 {
-    uint16_t open = (uint16_t)(request->chosen & ~request->heard);
+    uint16_t open = (uint16_t)(request->chosen & ~request->replied);
     size_t n_expected = request->n_confirmed + (size_t)__builtin_popcount(open);
 
     request->chosen_ms = clock_mono_ms();
@@ -246,7 +246,7 @@ static size_t find_voter(const struct read_request *request, uint32_t node)
 
     while (i < request->view.n_voters &&
            (request->view.voters[i].node != node ||
-            (request->heard & bit(i)) != 0)) {
+            (request->replied & bit(i)) != 0)) {
         i++;
     }
     return i;
@@ -380,7 +380,7 @@ static bool count_reply(struct read_request *request,
     const struct raft_view *view = &request->view;
     size_t n_left;
 
-    request->heard |= bit(i);
+    request->replied |= bit(i);
     if (replica == view->voters[i].id) {
         if (term > view->term) {
             *ret_rc = -EREMCHG;
@@ -392,7 +392,7 @@ static bool count_reply(struct read_request *request,
         *ret_rc = 0;
         return true;
     }
-    n_left = view->n_voters - (size_t)__builtin_popcount(request->heard);
+    n_left = view->n_voters - (size_t)__builtin_popcount(request->replied);
     *ret_rc = -EREMCHG;
     return request->n_confirmed + n_left < n_needed(view);
 }
@@ -558,7 +558,7 @@ void read_check_submit(struct read_check *check, struct read_request *request)
 
     request->next = NULL;
     request->chosen = 0;
-    request->heard = 0;
+    request->replied = 0;
     request->n_confirmed = 0;
     request->submitted_ms = clock_mono_ms();
     if (rc != 0 || !view->is_leader) {
@@ -609,7 +609,7 @@ static void handle_term_check(struct rpc_request *rpc, void *context)
     struct errmsg msg = { "" };
 
     if (validate_term_check(request, &msg) != 0) {
-        rpc_refuse(rpc, -EINVAL, msg.text);
+        rpc_reject(rpc, -EINVAL, msg.text);
         return;
     }
     gabion__term_check_reply__init(&reply);

@@ -92,7 +92,7 @@ struct read_request {
     int64_t chosen_ms;     /* when voters were last chosen */
     struct raft_view view; /* at the submission */
     uint16_t chosen;       /* voters to query: bits by index in view.voters */
-    uint16_t heard;        /* voters that have replied */
+    uint16_t replied;      /* voters that have replied */
     size_t n_confirmed;    /* replies that confirm the leadership */
 };
 

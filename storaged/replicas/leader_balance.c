@@ -151,12 +151,13 @@ static bool find_move(struct leader_balance *balance,
         return false;
     }
     if (bytes == 0) {
-        ret_move->room = LEADER_BALANCE_ROOM_BACK;
+        ret_move->room = LEADER_BALANCE_SPACE_RETURN;
         ret_move->nodes[ret_move->n_nodes++] = map->shards[shard].replicas[0];
         return ret_move->nodes[0] != balance->config.node;
     }
     ret_move->n_with_room = view.n_needed + 1; /* a majority without us */
-    ret_move->room = bytes > LEADER_BALANCE_ROOM ? bytes : LEADER_BALANCE_ROOM;
+    ret_move->room =
+        bytes > LEADER_BALANCE_SPACE_MIN ? bytes : LEADER_BALANCE_SPACE_MIN;
     for (size_t i = 0; i < view.n_voters; i++) {
         /* Each shard starts at another voter, to spread the leaders. */
         ret_move->nodes[ret_move->n_nodes++] =
@@ -195,7 +196,8 @@ static void query_rooms(struct leader_balance *balance,
         }
     }
     if (rooms->n > 0) {
-        config->ask_room(config->context, rooms->nodes, rooms->n, rooms->bytes);
+        config->query_space(config->context, rooms->nodes, rooms->n,
+                            rooms->bytes);
     }
 }
 
@@ -203,7 +205,7 @@ static uint64_t room_of(const struct rooms *rooms, uint32_t node)
 {
     size_t i = find_room(rooms, node);
 
-    return i < rooms->n ? rooms->bytes[i] : META_ROOM_UNKNOWN;
+    return i < rooms->n ? rooms->bytes[i] : META_SPACE_UNKNOWN;
 }
 
 struct hand_over {
@@ -244,7 +246,7 @@ static bool has_room(const struct rooms *rooms,
 {
     uint64_t room = room_of(rooms, node);
 
-    return room != META_ROOM_UNKNOWN && room >= move->room;
+    return room != META_SPACE_UNKNOWN && room >= move->room;
 }
 
 /* Count the candidates that have enough space, and those whose space is
@@ -258,7 +260,7 @@ static size_t count_rooms(const struct rooms *rooms,
     *ret_n_unknown = 0;
     for (size_t i = 0; i < move->n_nodes; i++) {
         n += has_room(rooms, move, move->nodes[i]);
-        *ret_n_unknown += room_of(rooms, move->nodes[i]) == META_ROOM_UNKNOWN;
+        *ret_n_unknown += room_of(rooms, move->nodes[i]) == META_SPACE_UNKNOWN;
     }
     return n;
 }

@@ -22,8 +22,8 @@
  * (SPACE_MIN), and to regain leadership as the preferred replica
  * (SPACE_RETURN). The second is larger, so that leadership does not flap when a
  * disk is nearly full. */
-#define LEADER_BALANCE_ROOM      ((uint64_t)1 << 20)
-#define LEADER_BALANCE_ROOM_BACK ((uint64_t)4 << 20)
+#define LEADER_BALANCE_SPACE_MIN    ((uint64_t)1 << 20)
+#define LEADER_BALANCE_SPACE_RETURN ((uint64_t)4 << 20)
 
 /* RESIGN_MS: how long to wait for a transfer caused by lack of space.
  * REFUSE_MS: how long to cache the result that too few replicas have space. */
@@ -42,11 +42,11 @@ struct leader_balance_config {
     bool (*is_up)(void *context, uint32_t node);
 
     /* Query how many more bytes of metadata each node can store;
-     * META_ROOM_UNKNOWN if that is unknown. May block briefly. */
-    void (*ask_room)(void *context,
-                     const uint32_t *nodes,
-                     size_t n,
-                     uint64_t *ret_bytes);
+     * META_SPACE_UNKNOWN if that is unknown. May block briefly. */
+    void (*query_space)(void *context,
+                        const uint32_t *nodes,
+                        size_t n,
+                        uint64_t *ret_bytes);
     void *context; /* borrowed, for the callbacks */
 };
 

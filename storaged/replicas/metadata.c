@@ -162,14 +162,14 @@ static int txns_new(struct metadata *metadata)
 
 static int room_new(struct metadata *metadata)
 {
-    struct meta_room_config config = { .dir = metadata->config.dir,
-                                       .cluster = metadata->config.map->id,
-                                       .reserve = metadata->config.reserve,
-                                       .rpc = metadata->config.rpc,
-                                       .peer = metadata_find_peer,
-                                       .context = metadata };
+    struct meta_space_config config = { .dir = metadata->config.dir,
+                                        .cluster = metadata->config.map->id,
+                                        .reserve = metadata->config.reserve,
+                                        .rpc = metadata->config.rpc,
+                                        .peer = metadata_find_peer,
+                                        .context = metadata };
 
-    return meta_room_new(&config, &metadata->room);
+    return meta_space_new(&config, &metadata->room);
 }
 
 static int parts_new(struct metadata *metadata, struct errmsg *msg)
@@ -196,7 +196,7 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
         rc = thread_pool_new("apply", APPLIERS, &metadata->appliers);
     }
     if (rc == 0) {
-        rc = thread_pool_new("checkpoint", KEEPERS, &metadata->keepers);
+        rc = thread_pool_new("checkpoint", KEEPERS, &metadata->checkpointers);
     }
     if (rc == 0) {
         rc = thread_pool_new("install", INSTALLERS, &metadata->installers);
@@ -249,7 +249,7 @@ int metadata_new(const struct metadata_config *config,
     add_methods(metadata, read_check_method(metadata->reads), 1);
     method = copy_source_method(metadata->copies);
     add_methods(metadata, &method, 1);
-    method = meta_room_method(metadata->room);
+    method = meta_space_method(metadata->room);
     add_methods(metadata, &method, 1);
     *ret_metadata = metadata;
     return 0;
@@ -262,10 +262,10 @@ void metadata_free(struct metadata *metadata)
     }
     assert(metadata->raft == NULL);
     thread_pool_free(metadata->installers);
-    thread_pool_free(metadata->keepers);
+    thread_pool_free(metadata->checkpointers);
     thread_pool_free(metadata->appliers);
     instance_poll_free(metadata->instances);
-    meta_room_free(metadata->room);
+    meta_space_free(metadata->room);
     txn_runner_free(metadata->txns);
     copy_source_free(metadata->copies);
     read_check_free(metadata->reads);
@@ -326,21 +326,21 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
         metadata->host = (struct shard_host){ raft,
                                               metadata->reads,
                                               metadata->appliers,
-                                              metadata->keepers,
+                                              metadata->checkpointers,
                                               metadata->installers,
                                               metadata->copies };
     }
     return rc;
 }
 
-static void ask_room(void *context,
-                     const uint32_t *nodes,
-                     size_t n,
-                     uint64_t *ret_bytes)
+static void query_space(void *context,
+                        const uint32_t *nodes,
+                        size_t n,
+                        uint64_t *ret_bytes)
 {
     struct metadata *metadata = context;
 
-    meta_room_ask(metadata->room, nodes, n, ret_bytes);
+    meta_space_query(metadata->room, nodes, n, ret_bytes);
 }
 
 static int balance_new(struct metadata *metadata)
@@ -349,7 +349,7 @@ static int balance_new(struct metadata *metadata)
                                             .node = metadata->config.node,
                                             .map = current_map,
                                             .is_up = is_up,
-                                            .ask_room = ask_room,
+                                            .query_space = query_space,
                                             .context = metadata };
 
     return leader_balance_new(&config, &metadata->balance);
@@ -369,43 +369,43 @@ static int members_new(struct metadata *metadata,
 }
 
 static int replicas_new(struct metadata *metadata,
-                        struct replica_keeper **ret_keeper)
+                        struct replica_manager **ret_manager)
 {
-    struct replica_keeper_config config = {
+    struct replica_manager_config config = {
         .announce = { .node = metadata->config.node,
                       .incarnation = metadata->config.incarnation,
                       .address = metadata->address,
-                      .joins = metadata->founding.joins,
+                      .joins = metadata->bootstrap.joins,
                       .offer_map = metadata->config.map_news,
                       .offer_context = metadata->config.news_context,
                       .rpc = metadata->config.rpc },
         .raft = metadata->raft,
         .map = current_map,
         .has = metadata_replica_has,
-        .create = metadata_replica_make,
-        .destroy = metadata_replica_forget,
+        .create = metadata_replica_create,
+        .destroy = metadata_replica_delete,
         .migrate = metadata_replica_migrate,
         .recovered = metadata_replica_recovered,
         .reclaimed = metadata_replica_reclaimed,
         .context = metadata
     };
 
-    return replica_keeper_new(&config, ret_keeper);
+    return replica_manager_new(&config, ret_manager);
 }
 
 /* The threads that act on the map. */
 static int followers_new(struct metadata *metadata)
 {
     struct reconciler *reconciler = NULL;
-    struct replica_keeper *keeper = NULL;
+    struct replica_manager *manager = NULL;
     int rc = members_new(metadata, &reconciler);
 
     if (rc == 0 && metadata->config.incarnation != 0) {
-        rc = replicas_new(metadata, &keeper);
+        rc = replicas_new(metadata, &manager);
     }
     (void)pthread_mutex_lock(&metadata->lock);
     metadata->reconciler = reconciler;
-    metadata->replica_keeper = keeper;
+    metadata->replica_manager = manager;
     (void)pthread_mutex_unlock(&metadata->lock);
     return rc;
 }
@@ -413,13 +413,13 @@ static int followers_new(struct metadata *metadata)
 static void followers_free(struct metadata *metadata)
 {
     struct reconciler *reconciler = metadata->reconciler;
-    struct replica_keeper *keeper = metadata->replica_keeper;
+    struct replica_manager *manager = metadata->replica_manager;
 
     (void)pthread_mutex_lock(&metadata->lock);
     metadata->reconciler = NULL;
-    metadata->replica_keeper = NULL;
+    metadata->replica_manager = NULL;
     (void)pthread_mutex_unlock(&metadata->lock);
-    replica_keeper_free(keeper);
+    replica_manager_free(manager);
     reconciler_free(reconciler);
 }
 
@@ -442,22 +442,22 @@ void metadata_set_map(struct metadata *metadata, struct cluster_map *map)
     if (metadata->reconciler != NULL) {
         reconciler_wake(metadata->reconciler);
     }
-    if (metadata->replica_keeper != NULL) {
-        replica_keeper_wake(metadata->replica_keeper);
+    if (metadata->replica_manager != NULL) {
+        replica_manager_wake(metadata->replica_manager);
     }
     (void)pthread_mutex_unlock(&metadata->lock);
 }
 
 int metadata_open(struct metadata *metadata,
-                  const struct metadata_founding *founding,
+                  const struct metadata_bootstrap_info *bootstrap,
                   struct errmsg *msg)
 {
-    int rc = metadata_found(metadata->config.dir, metadata->config.node,
-                            founding, msg);
+    int rc = metadata_bootstrap(metadata->config.dir, metadata->config.node,
+                                bootstrap, msg);
 
     if (rc == 0) {
-        metadata->founding = *founding;
-        (void)cluster_map_ref(founding->map);
+        metadata->bootstrap = *bootstrap;
+        (void)cluster_map_ref(bootstrap->map);
         rc = raft_open(metadata, msg);
     }
     if (rc == 0) {
@@ -507,6 +507,6 @@ void metadata_close(struct metadata *metadata)
         __atomic_store_n(&metadata->raft, NULL, __ATOMIC_RELEASE);
         raft_node_free(raft);
     }
-    cluster_map_unref(metadata->founding.map);
-    metadata->founding.map = NULL;
+    cluster_map_unref(metadata->bootstrap.map);
+    metadata->bootstrap.map = NULL;
 }

@@ -76,7 +76,7 @@ MUST_CHECK int metadata_start(struct metadata *metadata,
 
 /* The result of the cluster bootstrap, which a node needs to open
  * its replicas. */
-struct metadata_founding {
+struct metadata_bootstrap_info {
     /* borrowed: the cluster's first map, with the incarnations of all nodes
      * that have replicas */
     struct cluster_map *map;
@@ -90,7 +90,7 @@ struct metadata_founding {
  * node joins. Creation is atomic, even if the process is killed.
  * Errors, described in `msg`: those of raft_node_new(), shard_start() */
 MUST_CHECK int metadata_open(struct metadata *metadata,
-                             const struct metadata_founding *founding,
+                             const struct metadata_bootstrap_info *bootstrap,
                              struct errmsg *msg);
 
 /* Apply a new map: create newly assigned replicas, delete unassigned ones, and

@@ -61,11 +61,11 @@ static int bootstrap_replica(struct raft_log *log,
 
 static int fill(const char *path,
                 uint32_t node,
-                const struct metadata_founding *founding,
+                const struct metadata_bootstrap_info *bootstrap,
                 struct errmsg *msg)
 {
-    const struct cluster_map *map = founding->map;
-    size_t n_shards = founding->joins ? 0 : map->n_shards;
+    const struct cluster_map *map = bootstrap->map;
+    size_t n_shards = bootstrap->joins ? 0 : map->n_shards;
     struct raft_log *log = NULL;
     int rc = raft_log_create(path, map->id, msg);
 
@@ -85,10 +85,10 @@ static int fill(const char *path,
     return rc;
 }
 
-int metadata_found(const char *dir,
-                   uint32_t node,
-                   const struct metadata_founding *founding,
-                   struct errmsg *msg)
+int metadata_bootstrap(const char *dir,
+                       uint32_t node,
+                       const struct metadata_bootstrap_info *bootstrap,
+                       struct errmsg *msg)
 {
     char *path = metadata_log_path(dir);
     char *temporary = NULL;
@@ -100,7 +100,7 @@ int metadata_found(const char *dir,
     }
     if (access(path, F_OK) != 0) {
         meta_create_remove(temporary);
-        rc = fill(temporary, node, founding, msg);
+        rc = fill(temporary, node, bootstrap, msg);
         if (rc == 0) { /* closing the log has left no write-ahead log */
             rc = rename(temporary, path) == 0 ? fd_sync_parent(path) : -errno;
         }

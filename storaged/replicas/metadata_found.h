@@ -15,7 +15,8 @@ char *metadata_log_path(const char *dir);
  * replica must never be bootstrapped twice, because it may have voted. A
  * joining node gets an empty log.
  * Errors, described in `msg`: those of raft_log_create() and raft_log_add() */
-MUST_CHECK int metadata_found(const char *dir,
-                              uint32_t node,
-                              const struct metadata_founding *founding,
-                              struct errmsg *msg);
+MUST_CHECK int metadata_bootstrap(
+    const char *dir,
+    uint32_t node,
+    const struct metadata_bootstrap_info *bootstrap,
+    struct errmsg *msg);

@@ -20,7 +20,7 @@
 #define METADATA_METHODS_MAX 48u
 
 /* The replica of one shard. metadata_open() and metadata_close() modify it;
- * between them, only the replica_keeper thread does. */
+ * between them, only the replica_manager thread does. */
 struct metadata_replica {
     struct meta_service *service; /* owned; NULL: there is none */
     /* atomic: the id that recovery gave it (recover.h); 0: none */
@@ -42,17 +42,18 @@ struct metadata {
     struct read_check *reads;   /* owned */
     struct copy_source *copies; /* owned */
     struct txn_runner *txns;    /* owned */
-    struct meta_room *room;     /* owned */
+    struct meta_space *room;    /* owned */
 
-    struct instance_poll *instances; /* owned: shared by the healers */
-    struct thread_pool *appliers;    /* owned */
-    struct thread_pool *keepers;     /* owned */
-    struct thread_pool *installers;  /* owned */
+    struct instance_poll *instances;   /* owned: shared by the healers */
+    struct thread_pool *appliers;      /* owned */
+    struct thread_pool *checkpointers; /* owned */
+    struct thread_pool *installers;    /* owned */
     /* owned; atomic: set once it accepts frames */
     struct raft_node *raft;
     struct leader_balance *balance; /* owned; when open */
     struct shard_host host;
-    struct metadata_founding founding; /* holds a map reference; when open */
+    struct metadata_bootstrap_info
+        bootstrap; /* holds a map reference; when open */
     struct metadata_replica replicas[META_SHARDS_MAX];
     struct cluster_view view; /* for the planner */
     bool is_started;          /* `peers` and `reads` are started */
@@ -61,10 +62,10 @@ struct metadata {
 
     pthread_mutex_t lock;    /* guards what follows */
     struct cluster_map *map; /* counted reference: the newest map */
-    /* owned; it and replica_keeper exist only when open */
+    /* owned; it and replica_manager exist only when open */
     struct reconciler *reconciler;
-    struct replica_keeper
-        *replica_keeper; /* owned; NULL: without incarnation */
+    struct replica_manager
+        *replica_manager; /* owned; NULL: without incarnation */
 };
 
 /* Return a new reference to the newest map. */
@@ -80,11 +81,11 @@ MUST_CHECK int metadata_replicas_open(struct metadata *metadata,
                                       struct errmsg *msg);
 void metadata_replicas_close(struct metadata *metadata);
 
-/* The callbacks of struct replica_keeper_config; the context is the
+/* The callbacks of struct replica_manager_config; the context is the
  * metadata. */
 bool metadata_replica_has(void *context, uint32_t shard);
-void metadata_replica_make(void *context, uint32_t shard, uint64_t id);
-void metadata_replica_forget(void *context, uint32_t shard);
+void metadata_replica_create(void *context, uint32_t shard, uint64_t id);
+void metadata_replica_delete(void *context, uint32_t shard);
 void metadata_replica_migrate(void *context,
                               uint32_t shard,
                               uint32_t feature_level);

@@ -106,15 +106,15 @@ static char *database_path(const struct metadata *metadata, uint32_t shard)
 static struct meta_service_config service_config(struct metadata *metadata,
                                                  uint32_t shard)
 {
-    const struct metadata_founding *founding = &metadata->founding;
-    const struct cluster_shard *place = &founding->map->shards[shard];
+    const struct metadata_bootstrap_info *bootstrap = &metadata->bootstrap;
+    const struct cluster_shard *place = &bootstrap->map->shards[shard];
 
     return (struct meta_service_config){
         .shard = { .host = &metadata->host,
-                   .cluster = founding->map->id,
+                   .cluster = bootstrap->map->id,
                    .id = { shard, place->first_slot, place->last_slot },
-                   .created_ns = founding->created_ns,
-                   .map = founding->map,
+                   .created_ns = bootstrap->created_ns,
+                   .map = bootstrap->map,
                    .wal_pages_max = metadata->config.wal_pages_max,
                    .snapshot_entries = metadata->config.snapshot_entries,
                    .fetch = fetch_copy,
@@ -176,7 +176,7 @@ int metadata_replicas_open(struct metadata *metadata, struct errmsg *msg)
     int rc = raft_node_groups(metadata->raft, &groups, &n);
 
     for (size_t i = 0; i < n && rc == 0; i++) {
-        if (groups[i] >= metadata->founding.map->n_shards) {
+        if (groups[i] >= metadata->bootstrap.map->n_shards) {
             errmsg_set(msg,
                        "%s: contains a replica of a shard that does not exist "
                        "in the cluster",
@@ -216,7 +216,7 @@ bool metadata_replica_has(void *context, uint32_t shard)
     return metadata->replicas[shard].service != NULL;
 }
 
-void metadata_replica_make(void *context, uint32_t shard, uint64_t id)
+void metadata_replica_create(void *context, uint32_t shard, uint64_t id)
 {
     struct metadata *metadata = context;
     struct metadata_replica *replica = &metadata->replicas[shard];
@@ -233,12 +233,12 @@ void metadata_replica_make(void *context, uint32_t shard, uint64_t id)
                   " error=\"%s\"",
                   shard, msg.text[0] != '\0' ? msg.text : err_text(rc));
         if (replica->service != NULL) {
-            metadata_replica_forget(metadata, shard);
+            metadata_replica_delete(metadata, shard);
         }
     }
 }
 
-void metadata_replica_forget(void *context, uint32_t shard)
+void metadata_replica_delete(void *context, uint32_t shard)
 {
     struct metadata *metadata = context;
     struct metadata_replica *replica = &metadata->replicas[shard];
@@ -266,7 +266,7 @@ static bool needs_migration(struct shard *shard, uint32_t feature_level)
     bool is_behind = db != NULL && meta_db_feature_level(db) < feature_level;
 
     if (db != NULL) {
-        shard_let_go(shard);
+        shard_release(shard);
     }
     return is_behind;
 }

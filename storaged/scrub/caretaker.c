@@ -5,8 +5,8 @@
 
 #include "proto/block.pb-c.h"
 
-struct caretaker {
-    struct map_keeper *maps;       /* borrowed */
+struct scrub_service {
+    struct map_tracker *maps;      /* borrowed */
     struct db_scrubber *databases; /* borrowed or NULL */
     uint64_t cluster;
     struct cluster_view view;
@@ -18,60 +18,60 @@ struct caretaker {
 /* cluster_view.map */
 static struct cluster_map *newest_map(void *context)
 {
-    struct caretaker *caretaker = context;
+    struct scrub_service *scrub_service = context;
 
-    return map_keeper_get(caretaker->maps);
+    return map_tracker_get(scrub_service->maps);
 }
 
 /* scrubber_config.found */
 static void found_damage(void *context)
 {
-    struct caretaker *caretaker = context;
+    struct scrub_service *scrub_service = context;
 
-    inventory_wake(caretaker->inventory);
+    inventory_wake(scrub_service->inventory);
 }
 
-void caretaker_get_stats(struct caretaker *caretaker,
-                         struct scrub_state *ret_scrub,
-                         struct inventory_stats *ret_inventory)
+void scrub_service_get_stats(struct scrub_service *scrub_service,
+                             struct scrub_state *ret_scrub,
+                             struct inventory_stats *ret_inventory)
 {
-    scrubber_get_state(caretaker->scrubber, ret_scrub);
-    inventory_get_stats(caretaker->inventory, ret_inventory);
+    scrubber_get_state(scrub_service->scrubber, ret_scrub);
+    inventory_get_stats(scrub_service->inventory, ret_inventory);
 }
 
 static void handle_scrub(struct rpc_request *rpc, void *context)
 {
     const Gabion__ScrubRequest *request =
         (const Gabion__ScrubRequest *)rpc_request_message(rpc);
-    struct caretaker *caretaker = context;
+    struct scrub_service *scrub_service = context;
     static char other_cluster[] = "this node belongs to another cluster";
     struct inventory_stats stats;
     struct scrub_state state;
     Gabion__ScrubReply reply;
 
     gabion__scrub_reply__init(&reply);
-    if (request->cluster != caretaker->cluster) {
+    if (request->cluster != scrub_service->cluster) {
         reply.error = ESTALE;
         reply.detail = other_cluster;
         rpc_reply(rpc, &reply.base, NULL, 0, 0);
         return;
     }
     if (request->begin) {
-        scrubber_hurry(caretaker->scrubber);
+        scrubber_request_pass(scrub_service->scrubber);
     }
     if (request->allow_deletion) {
-        inventory_allow_deletion(caretaker->inventory);
+        inventory_allow_deletion(scrub_service->inventory);
     }
-    if (request->begin && caretaker->databases != NULL) {
-        db_scrubber_hurry(caretaker->databases);
+    if (request->begin && scrub_service->databases != NULL) {
+        db_scrubber_request_pass(scrub_service->databases);
     }
-    caretaker_get_stats(caretaker, &state, &stats);
-    if (caretaker->databases != NULL &&
-        db_scrubber_is_hurried(caretaker->databases)) {
-        state.is_running = state.is_hurried = true;
+    scrub_service_get_stats(scrub_service, &state, &stats);
+    if (scrub_service->databases != NULL &&
+        db_scrubber_has_request(scrub_service->databases)) {
+        state.is_running = state.is_manual = true;
     }
     reply.running = state.is_running;
-    reply.hurried = state.is_hurried;
+    reply.hurried = state.is_manual;
     reply.total = state.total;
     reply.done = state.done;
     reply.started_s = state.started_s;
@@ -83,76 +83,77 @@ static void handle_scrub(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-int caretaker_new(const struct caretaker_config *config,
-                  struct caretaker **ret_caretaker)
+int scrub_service_new(const struct scrub_service_config *config,
+                      struct scrub_service **ret_service)
 {
-    struct caretaker *caretaker = calloc(1, sizeof *caretaker);
+    struct scrub_service *scrub_service = calloc(1, sizeof *scrub_service);
     struct inventory_config inventory = { config->store, config->rpc,
                                           config->node, NULL };
     struct scrubber_config scrubber = { config->store, NULL, found_damage,
-                                        caretaker };
+                                        scrub_service };
     int rc;
 
-    if (caretaker == NULL) {
+    if (scrub_service == NULL) {
         return -ENOMEM;
     }
-    caretaker->maps = config->maps;
-    caretaker->databases = config->databases;
-    caretaker->cluster = config->cluster;
-    caretaker->view.map = newest_map;
-    caretaker->view.context = caretaker;
-    caretaker->method =
+    scrub_service->maps = config->maps;
+    scrub_service->databases = config->databases;
+    scrub_service->cluster = config->cluster;
+    scrub_service->view.map = newest_map;
+    scrub_service->view.context = scrub_service;
+    scrub_service->method =
         (struct rpc_method){ .path = "/gabion.Block/Scrub",
                              .request_type = &gabion__scrub_request__descriptor,
                              .handler = handle_scrub,
-                             .context = caretaker };
-    inventory.view = scrubber.view = &caretaker->view;
-    rc = inventory_new(&inventory, &caretaker->inventory);
+                             .context = scrub_service };
+    inventory.view = scrubber.view = &scrub_service->view;
+    rc = inventory_new(&inventory, &scrub_service->inventory);
     if (rc == 0) {
-        rc = scrubber_new(&scrubber, &caretaker->scrubber);
+        rc = scrubber_new(&scrubber, &scrub_service->scrubber);
     }
     if (rc != 0) {
-        caretaker_free(caretaker);
+        scrub_service_free(scrub_service);
         return rc;
     }
-    block_service_report_alarm(config->blocks,
-                               inventory_held_orphans(caretaker->inventory));
-    block_service_on_damage(config->blocks, found_damage, caretaker);
-    *ret_caretaker = caretaker;
+    block_service_report_alarm(
+        config->blocks, inventory_held_orphans(scrub_service->inventory));
+    block_service_on_damage(config->blocks, found_damage, scrub_service);
+    *ret_service = scrub_service;
     return 0;
 }
 
-void caretaker_free(struct caretaker *caretaker)
+void scrub_service_free(struct scrub_service *scrub_service)
 {
-    if (caretaker != NULL) {
-        scrubber_free(caretaker->scrubber);
-        inventory_free(caretaker->inventory);
-        free(caretaker);
+    if (scrub_service != NULL) {
+        scrubber_free(scrub_service->scrubber);
+        inventory_free(scrub_service->inventory);
+        free(scrub_service);
     }
 }
 
-int caretaker_start(struct caretaker *caretaker)
+int scrub_service_start(struct scrub_service *scrub_service)
 {
-    int rc = inventory_start(caretaker->inventory);
+    int rc = inventory_start(scrub_service->inventory);
 
-    if (rc == 0 && caretaker->databases != NULL) {
-        rc = db_scrubber_start(caretaker->databases, &caretaker->view);
+    if (rc == 0 && scrub_service->databases != NULL) {
+        rc = db_scrubber_start(scrub_service->databases, &scrub_service->view);
     }
-    return rc != 0 ? rc : scrubber_start(caretaker->scrubber);
+    return rc != 0 ? rc : scrubber_start(scrub_service->scrubber);
 }
 
-void caretaker_stop(struct caretaker *caretaker)
+void scrub_service_stop(struct scrub_service *scrub_service)
 {
-    scrubber_stop(caretaker->scrubber);
-    if (caretaker->databases != NULL) {
-        db_scrubber_stop(caretaker->databases);
+    scrubber_stop(scrub_service->scrubber);
+    if (scrub_service->databases != NULL) {
+        db_scrubber_stop(scrub_service->databases);
     }
-    inventory_stop(caretaker->inventory);
+    inventory_stop(scrub_service->inventory);
 }
 
-const struct rpc_method *caretaker_methods(struct caretaker *caretaker,
-                                           size_t *ret_n)
+const struct rpc_method *scrub_service_methods(
+    struct scrub_service *scrub_service,
+    size_t *ret_n)
 {
     *ret_n = 1;
-    return &caretaker->method;
+    return &scrub_service->method;
 }

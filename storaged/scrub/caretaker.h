@@ -16,39 +16,40 @@
 #include "storaged/scrub/scrubber.h"
 #include "storaged/state/map_keeper.h"
 
-struct caretaker;
+struct scrub_service;
 
-struct caretaker_config {
+struct scrub_service_config {
     struct block_store *store;     /* borrowed */
     struct block_service *blocks;  /* borrowed: reports the alarm */
     struct rpc_client *rpc;        /* borrowed */
-    struct map_keeper *maps;       /* borrowed */
+    struct map_tracker *maps;      /* borrowed */
     uint64_t cluster;              /* id */
     uint32_t node;                 /* this node's id */
     struct db_scrubber *databases; /* borrowed or NULL: started here */
 };
 
 /* Errors: -ENOMEM */
-MUST_CHECK int caretaker_new(const struct caretaker_config *config,
-                             struct caretaker **ret_caretaker);
+MUST_CHECK int scrub_service_new(const struct scrub_service_config *config,
+                                 struct scrub_service **ret_service);
 
 /* The service must be stopped or never started, and no request may be in
  * progress. NULL is allowed. */
-void caretaker_free(struct caretaker *caretaker);
+void scrub_service_free(struct scrub_service *scrub_service);
 
-/* After a failure, call caretaker_stop().
+/* After a failure, call scrub_service_stop().
  * Errors: -EAGAIN no thread could be created */
-MUST_CHECK int caretaker_start(struct caretaker *caretaker);
+MUST_CHECK int scrub_service_start(struct scrub_service *scrub_service);
 
 /* Does nothing when not started. */
-void caretaker_stop(struct caretaker *caretaker);
+void scrub_service_stop(struct scrub_service *scrub_service);
 
 /* Return the statistics of the scrubber and the inventory. Callable from any
  * thread. */
-void caretaker_get_stats(struct caretaker *caretaker,
-                         struct scrub_state *ret_scrub,
-                         struct inventory_stats *ret_inventory);
+void scrub_service_get_stats(struct scrub_service *scrub_service,
+                             struct scrub_state *ret_scrub,
+                             struct inventory_stats *ret_inventory);
 
 /* Return the RPC methods for rpc_server_new(); the array is borrowed. */
-const struct rpc_method *caretaker_methods(struct caretaker *caretaker,
-                                           size_t *ret_n);
+const struct rpc_method *scrub_service_methods(
+    struct scrub_service *scrub_service,
+    size_t *ret_n);

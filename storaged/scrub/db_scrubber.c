@@ -26,7 +26,7 @@ struct db_scrubber {
     struct worker worker;
     const struct cluster_view *view; /* borrowed */
     atomic_bool needs_restart;
-    atomic_uint n_requested; /* calls of db_scrubber_hurry() */
+    atomic_uint n_requested; /* calls of db_scrubber_request_pass() */
     atomic_uint n_served;    /* of them, those whose pass has finished */
 
     /* The rest belongs to the thread. */
@@ -55,7 +55,7 @@ static void log_failure(const char *path, int rc)
     uint64_t n_dropped;
 
     if (rc != 0 && rc != -ENOENT && rc != -EBADMSG &&
-        log_limit_pass(&limit, 60000, &n_dropped)) {
+        log_limit_allow(&limit, 60000, &n_dropped)) {
         log_warn("cannot check a database file=%s error=\"%s\"", path,
                  err_text(rc));
     }
@@ -96,7 +96,7 @@ static int64_t continue_pass(struct db_scrubber *scrubber)
         scrubber->path_index++;
         scrubber->scrub = (struct page_scrub){ 0 };
     }
-    return (clock_mono_ms() - start_ms + 1) * (db_scrubber_is_hurried(scrubber)
+    return (clock_mono_ms() - start_ms + 1) * (db_scrubber_has_request(scrubber)
                                                    ? MANUAL_PAUSE_FACTOR
                                                    : PAUSE_FACTOR);
 }
@@ -187,13 +187,13 @@ void db_scrubber_stop(struct db_scrubber *scrubber)
     worker_stop(&scrubber->worker);
 }
 
-void db_scrubber_hurry(struct db_scrubber *scrubber)
+void db_scrubber_request_pass(struct db_scrubber *scrubber)
 {
     (void)atomic_fetch_add(&scrubber->n_requested, 1);
     worker_wake(&scrubber->worker);
 }
 
-bool db_scrubber_is_hurried(struct db_scrubber *scrubber)
+bool db_scrubber_has_request(struct db_scrubber *scrubber)
 {
     return atomic_load(&scrubber->n_served) !=
            atomic_load(&scrubber->n_requested);

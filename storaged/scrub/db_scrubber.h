@@ -30,10 +30,11 @@ MUST_CHECK int db_scrubber_start(struct db_scrubber *scrubber,
 void db_scrubber_stop(struct db_scrubber *scrubber);
 
 /* Start a new pass now. Any thread, like the functions below. */
-void db_scrubber_hurry(struct db_scrubber *scrubber);
+void db_scrubber_request_pass(struct db_scrubber *scrubber);
 
-/* Whether a pass that db_scrubber_hurry() has requested is unfinished. */
-bool db_scrubber_is_hurried(struct db_scrubber *scrubber);
+/* Whether a pass that db_scrubber_request_pass() has requested is unfinished.
+ */
+bool db_scrubber_has_request(struct db_scrubber *scrubber);
 
 /* Whether the Raft log or the block index is damaged. */
 bool db_scrubber_needs_restart(struct db_scrubber *scrubber);

@@ -10,19 +10,20 @@
 
 /* The objects of one call of deletion_guard_filter(). */
 struct batch {
-    struct judged *objects; /* borrowed */
+    struct queried_object *objects; /* borrowed */
     size_t n;
     uint32_t
-        n_deletable[JUDGED_OBJECTS_MAX]; /* blocks that the verdict deletes */
-    struct verdict_claim claims[JUDGED_OBJECTS_MAX]; /* of one shard */
-    struct judged *claimed[JUDGED_OBJECTS_MAX];      /* borrowed, by claim */
+        n_deletable[CLASSIFY_OBJECTS_MAX]; /* blocks that the verdict deletes */
+    struct verdict_claim claims[CLASSIFY_OBJECTS_MAX]; /* of one shard */
+    struct queried_object
+        *claimed[CLASSIFY_OBJECTS_MAX]; /* borrowed, by claim */
 };
 
 /* ------------------------------------------------------------------- quorum */
 
 static int compare_with_id(const void *id, const void *object)
 {
-    return object_id_compare(id, &((const struct judged *)object)->id);
+    return object_id_compare(id, &((const struct queried_object *)object)->id);
 }
 
 bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
@@ -39,29 +40,30 @@ static void count_deletable(struct batch *batch,
                             const struct block_key *key,
                             const struct deletion_guard *guard)
 {
-    const struct judged *object =
+    const struct queried_object *object =
         bsearch(&key->object, batch->objects, batch->n, sizeof *object,
                 compare_with_id);
 
     assert(object != NULL);
     if (object->verdict == OBJECT_REFUSED ||
-        (object->verdict == OBJECT_SETTLED && object->layout == map->layout &&
+        (object->verdict == OBJECT_HEALTHY && object->layout == map->layout &&
          deletion_guard_is_misplaced(guard, map, key))) {
         batch->n_deletable[object - batch->objects]++;
     }
 }
 
 static int confirm_shard(struct batch *batch,
-                         const struct judge *judge,
+                         const struct object_query *object_query,
                          uint32_t shard)
 {
-    const struct replica_set set = { judge->rpc, judge->map, shard,
-                                     judge->is_over, judge->context };
+    const struct replica_set set = { object_query->rpc, object_query->map,
+                                     shard, object_query->should_abort,
+                                     object_query->context };
     size_t n = 0;
     int rc;
 
     for (size_t i = 0; i < batch->n; i++) {
-        struct judged *object = &batch->objects[i];
+        struct queried_object *object = &batch->objects[i];
 
         if (batch->n_deletable[i] > 0 &&
             object_id_shard(&object->id) == shard) {
@@ -127,31 +129,32 @@ void deletion_guard_begin_pass(struct deletion_guard *guard)
 }
 
 int deletion_guard_filter(struct deletion_guard *guard,
-                          const struct judge *judge,
+                          const struct object_query *object_query,
                           const struct block_info *blocks,
                           size_t n_blocks,
-                          struct judged *objects,
+                          struct queried_object *objects,
                           size_t n_objects)
 {
     struct batch *batch = calloc(1, sizeof *batch);
     int rc = 0;
 
-    assert(n_objects <= JUDGED_OBJECTS_MAX);
+    assert(n_objects <= CLASSIFY_OBJECTS_MAX);
     if (batch == NULL) {
         return -ENOMEM;
     }
     batch->objects = objects;
     batch->n = n_objects;
     for (size_t i = 0; i < n_blocks; i++) {
-        count_deletable(batch, judge->map, &blocks[i].key, guard);
+        count_deletable(batch, object_query->map, &blocks[i].key, guard);
     }
-    for (uint32_t shard = 0; shard < judge->map->n_shards && rc == 0; shard++) {
-        rc = confirm_shard(batch, judge, shard);
+    for (uint32_t shard = 0; shard < object_query->map->n_shards && rc == 0;
+         shard++) {
+        rc = confirm_shard(batch, object_query, shard);
     }
     for (size_t i = 0; i < n_objects && rc == 0; i++) {
         if (objects[i].verdict == 0) {
             guard->is_incomplete |=
-                object_id_shard(&objects[i].id) < judge->map->n_shards;
+                object_id_shard(&objects[i].id) < object_query->map->n_shards;
         } else if (objects[i].verdict == OBJECT_REFUSED &&
                    !admit_orphans(guard, batch->n_deletable[i])) {
             objects[i].verdict = 0;

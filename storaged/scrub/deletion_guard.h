@@ -52,14 +52,14 @@ void deletion_guard_begin_pass(struct deletion_guard *guard);
 
 /* Reset to 0 the verdicts that would delete some of `blocks` and must not be
  * acted on yet. `objects` are the objects of the blocks, at most
- * JUDGED_OBJECTS_MAX, in the order of object_id_compare().
+ * CLASSIFY_OBJECTS_MAX, in the order of object_id_compare().
  *
  * Errors: -ECANCELED, -ENOMEM  No verdict may be acted on. */
 MUST_CHECK int deletion_guard_filter(struct deletion_guard *guard,
-                                     const struct judge *judge,
+                                     const struct object_query *object_query,
                                      const struct block_info *blocks,
                                      size_t n_blocks,
-                                     struct judged *objects,
+                                     struct queried_object *objects,
                                      size_t n_objects);
 
 /* End a pass that has reached the last block. The node stores `n_blocks`;

@@ -8,7 +8,7 @@
  *   healthy under L, and M is still its newest map at the deletion
  *   (is_map_current()). A shard can only count the copy under another layout N,
  *   after this node has reported the block as present. The node does that only
- *   while N is the layout of its newest map, under block_store_hold()
+ *   while N is the layout of its newest map, under block_store_lock_placement()
  *   (has_layout() in restore_service.c). There are three cases:
  *     - It reported after the deletion: impossible, as the block was absent.
  *     - It reported while M was its newest map: impossible, as N is not L.
@@ -137,14 +137,14 @@ struct batch {
     struct cluster_map *map; /* counted: the newest map before the query */
     struct block_info blocks[BATCH_BLOCKS];
     size_t n_blocks;
-    struct judged objects[BATCH_BLOCKS]; /* sorted by id */
+    struct queried_object objects[BATCH_BLOCKS]; /* sorted by id */
     size_t n_objects;
 };
 
 static int compare_objects(const void *a, const void *b)
 {
-    return object_id_compare(&((const struct judged *)a)->id,
-                             &((const struct judged *)b)->id);
+    return object_id_compare(&((const struct queried_object *)a)->id,
+                             &((const struct queried_object *)b)->id);
 }
 
 /* List the distinct objects of the blocks. Damaged blocks with the same index
@@ -155,7 +155,7 @@ static void list_objects(struct batch *batch, bool is_old, bool are_damaged)
     size_t n = 0;
 
     for (size_t i = 0; i < batch->n_blocks; i++) {
-        batch->objects[i] = (struct judged){
+        batch->objects[i] = (struct queried_object){
             .id = batch->blocks[i].key.object,
             .is_old = is_old,
             .damaged = are_damaged ? 1u << batch->blocks[i].key.index % 32 : 0
@@ -191,9 +191,9 @@ static bool is_over(void *context)
 /* Query the states of the listed objects. */
 static int query_shards(struct inventory *inventory, struct batch *batch)
 {
-    const struct judge judge = { inventory->config.rpc, batch->map, is_over,
-                                 inventory };
-    int rc = judge_objects(&judge, batch->objects, batch->n_objects);
+    const struct object_query object_query = { inventory->config.rpc,
+                                               batch->map, is_over, inventory };
+    int rc = object_query_run(&object_query, batch->objects, batch->n_objects);
 
     if (rc == 0 && batch->n_objects > 0) {
         qsort(batch->objects, batch->n_objects, sizeof batch->objects[0],
@@ -202,11 +202,11 @@ static int query_shards(struct inventory *inventory, struct batch *batch)
     return rc;
 }
 
-static const struct judged *object_of(const struct batch *batch,
-                                      const struct block_info *block)
+static const struct queried_object *object_of(const struct batch *batch,
+                                              const struct block_info *block)
 {
-    const struct judged wanted = { .id = block->key.object };
-    const struct judged *found =
+    const struct queried_object wanted = { .id = block->key.object };
+    const struct queried_object *found =
         bsearch(&wanted, batch->objects, batch->n_objects,
                 sizeof batch->objects[0], compare_objects);
 
@@ -220,9 +220,9 @@ static bool is_surplus(const struct inventory *inventory,
                        const struct batch *batch,
                        const struct block_info *block)
 {
-    const struct judged *object = object_of(batch, block);
+    const struct queried_object *object = object_of(batch, block);
 
-    return object->verdict == OBJECT_SETTLED &&
+    return object->verdict == OBJECT_HEALTHY &&
            object->layout == batch->map->layout &&
            deletion_guard_is_misplaced(&inventory->guard, batch->map,
                                        &block->key);
@@ -290,13 +290,13 @@ static int delete_unneeded(struct inventory *inventory,
     *ret_final = batch->n_blocks;
     for (size_t i = 0; i < batch->n_blocks && rc == 0; i++) {
         const struct block_info *block = &batch->blocks[i];
-        const struct judged *object = object_of(batch, block);
+        const struct queried_object *object = object_of(batch, block);
 
         if (object->verdict == OBJECT_REFUSED) {
             orphans[n_orphans++] = *block;
         } else if (is_surplus(inventory, batch, block)) {
             surplus[n_surplus++] = *block;
-        } else if (object->verdict != OBJECT_SETTLED ||
+        } else if (object->verdict != OBJECT_HEALTHY ||
                    object->layout != batch->map->layout) {
             *ret_final = *ret_final < i ? *ret_final : i;
         }
@@ -334,12 +334,13 @@ static int check_batch(struct inventory *inventory, struct batch *batch)
     list_objects(batch, batch->map->orphan_after_s > 0, false);
     rc = query_shards(inventory, batch);
     if (rc == 0) {
-        const struct judge judge = { inventory->config.rpc, batch->map, is_over,
-                                     inventory };
+        const struct object_query object_query = { inventory->config.rpc,
+                                                   batch->map, is_over,
+                                                   inventory };
 
-        rc = deletion_guard_filter(&inventory->guard, &judge, batch->blocks,
-                                   batch->n_blocks, batch->objects,
-                                   batch->n_objects);
+        rc = deletion_guard_filter(&inventory->guard, &object_query,
+                                   batch->blocks, batch->n_blocks,
+                                   batch->objects, batch->n_objects);
     }
     if (rc == 0) {
         rc = delete_unneeded(inventory, batch, &n_final);
@@ -362,11 +363,12 @@ static int classify_damage(struct inventory *inventory,
                            bool *ret_must_report)
 {
     struct block_store *store = inventory->config.store;
-    enum object_verdict verdict = object_of(batch, block)->verdict;
-    bool is_needed = (verdict == OBJECT_SETTLED || verdict == OBJECT_ASTRAY) &&
-                     !is_surplus(inventory, batch, block);
+    enum object_state verdict = object_of(batch, block)->verdict;
+    bool is_needed =
+        (verdict == OBJECT_HEALTHY || verdict == OBJECT_MISPLACED) &&
+        !is_surplus(inventory, batch, block);
 
-    *ret_must_report = is_needed && verdict == OBJECT_SETTLED;
+    *ret_must_report = is_needed && verdict == OBJECT_HEALTHY;
     if (verdict == 0 || is_needed == (block->damage == DAMAGE_FOUND)) {
         return 0;
     }
@@ -504,7 +506,7 @@ static int64_t inventory_step(void *context)
     batch->map = view->map(view->context);
     rc = run(inventory, batch, &wait_ms);
     if (rc != 0 && rc != -EAGAIN && rc != -ECANCELED &&
-        log_limit_pass(&limit, 60000, &dropped)) {
+        log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("block inventory interrupted, retrying error=\"%s\"",
                  err_text(rc));
     }

@@ -12,25 +12,25 @@
 #include "proto/validate.h"
 
 /* An object to query, and the shard's reply. */
-struct judged {
+struct queried_object {
     struct object_id id;
-    bool is_old;                 /* see HeldObject in metadata.proto */
-    uint32_t damaged;            /* number of its blocks found damaged */
-    enum object_verdict verdict; /* 0: no reply */
-    uint64_t layout;             /* the layout that the verdict refers to */
+    bool is_old;               /* see HeldObject in metadata.proto */
+    uint32_t damaged;          /* number of its blocks found damaged */
+    enum object_state verdict; /* 0: no reply */
+    uint64_t layout;           /* the layout that the verdict refers to */
 };
 
 /* The parameters of a query. All pointers are borrowed. */
-struct judge {
+struct object_query {
     struct rpc_client *rpc;
     const struct cluster_map *map;
-    bool (*is_over)(void *context); /* returns true to abort */
-    void *context;                  /* for is_over */
+    bool (*should_abort)(void *context); /* returns true to abort */
+    void *context;                       /* for should_abort */
 };
 
 /* Query `n` distinct objects. The array is sorted by shard. Blocks for a few
  * seconds if a shard does not reply; its objects then have no verdict.
- * Errors: -ENOMEM; -ECANCELED `is_over` returned true */
-MUST_CHECK int judge_objects(const struct judge *judge,
-                             struct judged *objects,
-                             size_t n);
+ * Errors: -ENOMEM; -ECANCELED `should_abort` returned true */
+MUST_CHECK int object_query_run(const struct object_query *object_query,
+                                struct queried_object *objects,
+                                size_t n);

@@ -70,7 +70,7 @@ static int load(struct scrubber *scrubber)
 {
     for (uint32_t i = 1; i < N_VARS; i++) {
         uint64_t value;
-        int rc = block_store_get_note(scrubber->config.store, i, &value);
+        int rc = block_store_get_variable(scrubber->config.store, i, &value);
 
         if (rc != 0) {
             return rc;
@@ -87,7 +87,8 @@ static int save(struct scrubber *scrubber)
     int rc = 0;
 
     for (uint32_t i = 1; i < N_VARS && rc == 0; i++) {
-        rc = block_store_put_note(scrubber->config.store, i, scrubber->vars[i]);
+        rc = block_store_set_variable(scrubber->config.store, i,
+                                      scrubber->vars[i]);
     }
     scrubber->saved_ms = clock_mono_ms();
     return rc;
@@ -95,7 +96,7 @@ static int save(struct scrubber *scrubber)
 
 /* --------------------------------------------------------------------- pass */
 
-static int begin_pass(struct scrubber *scrubber, bool is_hurried)
+static int begin_pass(struct scrubber *scrubber, bool is_manual)
 {
     struct block_store_stats stats;
     int rc = block_store_stats(scrubber->config.store, &stats);
@@ -106,7 +107,7 @@ static int begin_pass(struct scrubber *scrubber, bool is_hurried)
     (void)pthread_mutex_lock(&scrubber->lock);
     scrubber->vars[VAR_NEXT] = 0;
     scrubber->vars[VAR_END] = block_store_next_place(scrubber->config.store);
-    scrubber->vars[VAR_MANUAL] = is_hurried;
+    scrubber->vars[VAR_MANUAL] = is_manual;
     scrubber->vars[VAR_TOTAL] = stats.block_bytes;
     scrubber->vars[VAR_DONE] = 0;
     scrubber->vars[VAR_STARTED] = now_s();
@@ -275,7 +276,7 @@ static int64_t scrubber_step(void *context)
     if (rc == 0) {
         return wait;
     }
-    if (log_limit_pass(&limit, 60000, &dropped)) {
+    if (log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("scrub interrupted, retrying error=\"%s\"", err_text(rc));
     }
     return RETRY_MS;
@@ -320,7 +321,7 @@ void scrubber_stop(struct scrubber *scrubber)
     }
 }
 
-void scrubber_hurry(struct scrubber *scrubber)
+void scrubber_request_pass(struct scrubber *scrubber)
 {
     (void)pthread_mutex_lock(&scrubber->lock);
     scrubber->is_requested = true;
@@ -336,7 +337,7 @@ void scrubber_get_state(struct scrubber *scrubber,
     (void)pthread_mutex_lock(&scrubber->lock);
     *ret_state = (struct scrub_state){
         .is_running = vars[VAR_END] != 0 || scrubber->is_requested,
-        .is_hurried = vars[VAR_MANUAL] != 0 || scrubber->is_requested,
+        .is_manual = vars[VAR_MANUAL] != 0 || scrubber->is_requested,
         .total = vars[VAR_TOTAL],
         .done = vars[VAR_DONE],
         .started_s = vars[VAR_STARTED],

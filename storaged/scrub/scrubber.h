@@ -44,11 +44,11 @@ void scrubber_stop(struct scrubber *scrubber);
 
 /* Start a pass over all blocks now, without spreading it over scrub_period.
  * Callable from any thread. */
-void scrubber_hurry(struct scrubber *scrubber);
+void scrubber_request_pass(struct scrubber *scrubber);
 
 struct scrub_state {
     bool is_running; /* a pass is in progress */
-    bool is_hurried; /* the pass is not spread over scrub_period */
+    bool is_manual;  /* the pass is not spread over scrub_period */
     uint64_t total;  /* bytes of blocks when the pass began */
     uint64_t done;   /* bytes of `total` checked so far */
     /* start of the pass, clock_real_ns() / 10^9; 0: never */

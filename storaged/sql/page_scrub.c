@@ -268,7 +268,7 @@ int page_scrub_probe_all(const char *directory)
     return rc;
 }
 
-int page_scrub_condemn(const char *path, const char *why)
+int page_scrub_mark_damaged(const char *path, const char *why)
 {
     struct page_file *file;
     int rc = acquire(path, &file);

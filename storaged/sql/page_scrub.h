@@ -42,4 +42,4 @@ MUST_CHECK int page_scrub_probe_all(const char *directory);
 
 /* Mark the database as damaged although its pages may be intact. Returns
  * -EBADMSG on success. */
-int page_scrub_condemn(const char *path, const char *why);
+int page_scrub_mark_damaged(const char *path, const char *why);

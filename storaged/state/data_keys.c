@@ -55,7 +55,7 @@ static int check_key(const struct data_keys *keys,
                    keys->node, number, keys->path);
         return -ENOKEY;
     }
-    rc = cipher_check(&file->keys[number], &check);
+    rc = cipher_key_check_value(&file->keys[number], &check);
     if (rc == 0 && check != expected) {
         errmsg_set(msg,
                    "node %" PRIu32 ": key %" PRIu32
@@ -201,15 +201,15 @@ static int admit(const struct data_keys *keys,
                  : 0;
 
     if (rc == 0) {
-        rc = cipher_check(&file->keys[file->newest], &check);
+        rc = cipher_key_check_value(&file->keys[file->newest], &check);
     }
     return rc == 0 ? add(map, file->newest, check) : rc;
 }
 
-int data_keys_admit(struct data_keys *keys,
-                    Gabion__ClusterMap *map,
-                    uint32_t *ret_number,
-                    struct errmsg *msg)
+int data_keys_activate(struct data_keys *keys,
+                       Gabion__ClusterMap *map,
+                       uint32_t *ret_number,
+                       struct errmsg *msg)
 {
     struct key_file file;
     int rc = keys != NULL ? read_file(keys, &file, msg) : -ENOKEY;
@@ -242,7 +242,7 @@ static int find(void *context,
     uint64_t n_more;
     int rc = data_keys_find(context, realm, number, ret_key, &msg);
 
-    if (rc != 0 && log_limit_pass(&limit, LOG_PERIOD_MS, &n_more)) {
+    if (rc != 0 && log_limit_allow(&limit, LOG_PERIOD_MS, &n_more)) {
         log_error("cannot access encrypted data error=\"%s\"", msg.text);
     }
     return rc == -EAGAIN ? -ENOKEY : rc;

@@ -51,7 +51,7 @@ MUST_CHECK int data_keys_confirm(const struct data_keys *keys,
  * may be NULL.
  * Errors: -EALREADY the key is already in use; -ENOKEY there is no key, or the
  *         cluster uses a newer one; -ENOMEM */
-MUST_CHECK int data_keys_admit(struct data_keys *keys,
-                               Gabion__ClusterMap *map,
-                               uint32_t *ret_number,
-                               struct errmsg *msg);
+MUST_CHECK int data_keys_activate(struct data_keys *keys,
+                                  Gabion__ClusterMap *map,
+                                  uint32_t *ret_number,
+                                  struct errmsg *msg);

@@ -26,7 +26,7 @@
 
 #define SAVE_RETRY_MS 10000
 
-struct map_keeper {
+struct map_tracker {
     int dir; /* owned: the data directory */
     struct worker publisher;
     struct worker follower;
@@ -48,9 +48,9 @@ struct map_keeper {
 /* -------------------------------------------------------------------- file */
 
 /* Load the saved map. `*ret_map` stays NULL if it is missing or damaged.
- * Errors: as map_keeper_new() */
+ * Errors: as map_tracker_new() */
 static int load(int dir,
-                const struct map_keeper_config *config,
+                const struct map_tracker_config *config,
                 struct cluster_map **ret_map,
                 struct errmsg *msg)
 {
@@ -84,11 +84,11 @@ static int load(int dir,
     return 0;
 }
 
-static int save(struct map_keeper *keeper, struct cluster_map *map)
+static int save(struct map_tracker *tracker, struct cluster_map *map)
 {
     Gabion__ClusterMap *message = cluster_map_encode(map);
     int rc = message != NULL
-                 ? state_file_save(keeper->dir, NAME, &message->base)
+                 ? state_file_save(tracker->dir, NAME, &message->base)
                  : -ENOMEM;
 
     if (message != NULL) {
@@ -100,8 +100,8 @@ static int save(struct map_keeper *keeper, struct cluster_map *map)
                   map->version, err_text(rc));
         return rc;
     }
-    cluster_map_unref(keeper->saved);
-    keeper->saved = cluster_map_ref(map);
+    cluster_map_unref(tracker->saved);
+    tracker->saved = cluster_map_ref(map);
     return 0;
 }
 
@@ -109,11 +109,11 @@ static int save(struct map_keeper *keeper, struct cluster_map *map)
 
 /* Unlink and return the waits that end now. `*ret_next_ms` is the earliest
  * remaining deadline. */
-static struct map_wait *take_ended_locked(struct map_keeper *keeper,
+static struct map_wait *take_ended_locked(struct map_tracker *tracker,
                                           uint64_t version,
                                           int64_t *ret_next_ms)
 {
-    struct map_wait **place = &keeper->waits;
+    struct map_wait **place = &tracker->waits;
     struct map_wait *ended = NULL;
     int64_t now_ms = clock_mono_ms();
 
@@ -122,9 +122,9 @@ static struct map_wait *take_ended_locked(struct map_keeper *keeper,
         struct map_wait *wait = *place;
 
         if (wait->known < version || wait->deadline_ms <= now_ms ||
-            keeper->is_stopped) {
+            tracker->is_stopped) {
             *place = wait->next;
-            keeper->n_waits--;
+            tracker->n_waits--;
             wait->next = ended;
             ended = wait;
         } else {
@@ -139,14 +139,14 @@ static struct map_wait *take_ended_locked(struct map_keeper *keeper,
 
 /* Complete the waits that `map` satisfies or that have timed out. Returns the
  * next deadline. */
-static int64_t end_waits(struct map_keeper *keeper, struct cluster_map *map)
+static int64_t end_waits(struct map_tracker *tracker, struct cluster_map *map)
 {
     struct map_wait *ended;
     int64_t next_ms;
 
-    (void)pthread_mutex_lock(&keeper->lock);
-    ended = take_ended_locked(keeper, map->version, &next_ms);
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_lock(&tracker->lock);
+    ended = take_ended_locked(tracker, map->version, &next_ms);
+    (void)pthread_mutex_unlock(&tracker->lock);
     while (ended != NULL) {
         struct map_wait *next = ended->next; /* done() may free it */
 
@@ -156,30 +156,31 @@ static int64_t end_waits(struct map_keeper *keeper, struct cluster_map *map)
     return next_ms;
 }
 
-static void notify_listener(struct map_keeper *keeper, struct cluster_map *map)
+static void notify_listener(struct map_tracker *tracker,
+                            struct cluster_map *map)
 {
     log_info("new cluster map version=%" PRIu64, map->version);
-    if (keeper->listener != NULL) {
-        keeper->listener(keeper->listener_context, map);
+    if (tracker->listener != NULL) {
+        tracker->listener(tracker->listener_context, map);
     }
-    cluster_map_unref(keeper->notified);
-    keeper->notified = cluster_map_ref(map);
+    cluster_map_unref(tracker->notified);
+    tracker->notified = cluster_map_ref(map);
 }
 
 /* worker_step */
 static int64_t publish(void *context)
 {
-    struct map_keeper *keeper = context;
-    struct cluster_map *map = map_keeper_get(keeper);
+    struct map_tracker *tracker = context;
+    struct cluster_map *map = map_tracker_get(tracker);
     bool is_unsaved;
     int64_t next_ms;
     int64_t wait_ms;
 
-    is_unsaved = map != keeper->saved && save(keeper, map) != 0;
-    if (map != keeper->notified) {
-        notify_listener(keeper, map);
+    is_unsaved = map != tracker->saved && save(tracker, map) != 0;
+    if (map != tracker->notified) {
+        notify_listener(tracker, map);
     }
-    next_ms = end_waits(keeper, map);
+    next_ms = end_waits(tracker, map);
     cluster_map_unref(map);
     if (next_ms == INT64_MAX) {
         return is_unsaved ? SAVE_RETRY_MS : WORKER_NO_TIMER;
@@ -191,24 +192,24 @@ static int64_t publish(void *context)
 
 /* ------------------------------------------------------------------ follow */
 
-/* map_follow.is_over */
+/* map_follow.should_abort */
 static bool is_stopping_follower(void *context)
 {
-    const struct map_keeper *keeper = context;
+    const struct map_tracker *tracker = context;
 
-    return worker_is_stopping(&keeper->follower);
+    return worker_is_stopping(&tracker->follower);
 }
 
 /* worker_step */
 static int64_t follow(void *context)
 {
-    struct map_keeper *keeper = context;
-    struct cluster_map *known = map_keeper_get(keeper);
+    struct map_tracker *tracker = context;
+    struct cluster_map *known = map_tracker_get(tracker);
     struct cluster_map *newer = NULL;
     int64_t rest_ms;
 
-    if (map_follow_step(&keeper->follow, known, &newer, &rest_ms) == 0) {
-        map_keeper_offer(keeper, newer);
+    if (map_follow_step(&tracker->follow, known, &newer, &rest_ms) == 0) {
+        map_tracker_offer(tracker, newer);
         cluster_map_unref(newer);
     }
     cluster_map_unref(known);
@@ -217,152 +218,152 @@ static int64_t follow(void *context)
 
 /* ------------------------------------------------------------------- calls */
 
-struct cluster_map *map_keeper_get(struct map_keeper *keeper)
+struct cluster_map *map_tracker_get(struct map_tracker *tracker)
 {
     struct cluster_map *map;
 
-    (void)pthread_mutex_lock(&keeper->lock);
-    map = cluster_map_ref(keeper->map);
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_lock(&tracker->lock);
+    map = cluster_map_ref(tracker->map);
+    (void)pthread_mutex_unlock(&tracker->lock);
     return map;
 }
 
-void map_keeper_offer(struct map_keeper *keeper, struct cluster_map *map)
+void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)
 {
     struct cluster_map *old = NULL;
 
-    assert(map->id == keeper->map->id);
-    (void)pthread_mutex_lock(&keeper->lock);
-    if (map->version > keeper->map->version) {
-        old = keeper->map;
-        keeper->map = cluster_map_ref(map);
+    assert(map->id == tracker->map->id);
+    (void)pthread_mutex_lock(&tracker->lock);
+    if (map->version > tracker->map->version) {
+        old = tracker->map;
+        tracker->map = cluster_map_ref(map);
     }
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_unlock(&tracker->lock);
     if (old != NULL) {
         cluster_map_unref(old);
-        worker_wake(&keeper->publisher);
+        worker_wake(&tracker->publisher);
     }
 }
 
-void map_keeper_wait(struct map_keeper *keeper, struct map_wait *wait)
+void map_tracker_wait(struct map_tracker *tracker, struct map_wait *wait)
 {
     struct cluster_map *map = NULL;
 
-    (void)pthread_mutex_lock(&keeper->lock);
-    if (keeper->is_stopped || keeper->n_waits == MAP_WAITS_MAX ||
-        wait->known < keeper->map->version) {
-        map = cluster_map_ref(keeper->map);
+    (void)pthread_mutex_lock(&tracker->lock);
+    if (tracker->is_stopped || tracker->n_waits == MAP_WAITS_MAX ||
+        wait->known < tracker->map->version) {
+        map = cluster_map_ref(tracker->map);
     } else {
-        wait->next = keeper->waits;
-        keeper->waits = wait;
-        keeper->n_waits++;
+        wait->next = tracker->waits;
+        tracker->waits = wait;
+        tracker->n_waits++;
     }
-    (void)pthread_mutex_unlock(&keeper->lock);
+    (void)pthread_mutex_unlock(&tracker->lock);
     if (map != NULL) {
         wait->done(wait, map);
         cluster_map_unref(map);
     } else {
-        worker_wake(&keeper->publisher); /* its deadline may be the earliest */
+        worker_wake(&tracker->publisher); /* its deadline may be the earliest */
     }
 }
 
 /* --------------------------------------------------------------- life cycle */
 
-static int make_parts(struct map_keeper *keeper,
-                      const struct map_keeper_config *config,
+static int make_parts(struct map_tracker *tracker,
+                      const struct map_tracker_config *config,
                       struct errmsg *msg)
 {
     struct cluster_map *saved = NULL;
     int rc;
 
-    keeper->dir = open(config->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (keeper->dir < 0) {
+    tracker->dir = open(config->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (tracker->dir < 0) {
         rc = -errno;
         errmsg_set(msg, "%s: %s", config->dir, err_text(rc));
         return rc;
     }
-    rc = load(keeper->dir, config, &saved, msg);
+    rc = load(tracker->dir, config, &saved, msg);
     if (rc == 0 && saved != NULL && saved->version >= config->map->version) {
-        cluster_map_unref(keeper->map);
-        keeper->map = cluster_map_ref(saved);
+        cluster_map_unref(tracker->map);
+        tracker->map = cluster_map_ref(saved);
     }
     cluster_map_unref(saved);
-    keeper->saved = cluster_map_ref(keeper->map);
-    keeper->notified = cluster_map_ref(keeper->map);
+    tracker->saved = cluster_map_ref(tracker->map);
+    tracker->notified = cluster_map_ref(tracker->map);
     return rc;
 }
 
-int map_keeper_new(const struct map_keeper_config *config,
-                   struct map_keeper **ret_keeper,
-                   struct errmsg *msg)
+int map_tracker_new(const struct map_tracker_config *config,
+                    struct map_tracker **ret_tracker,
+                    struct errmsg *msg)
 {
-    struct map_keeper *keeper = calloc(1, sizeof *keeper);
+    struct map_tracker *tracker = calloc(1, sizeof *tracker);
     int rc;
 
-    if (keeper == NULL) {
+    if (tracker == NULL) {
         return -ENOMEM;
     }
-    keeper->dir = -1;
-    keeper->map = cluster_map_ref(config->map);
-    keeper->follow = (struct map_follow){ .rpc = config->rpc,
-                                          .self = config->node,
-                                          .is_over = is_stopping_follower,
-                                          .context = keeper };
-    (void)pthread_mutex_init(&keeper->lock, NULL);
-    rc = make_parts(keeper, config, msg);
+    tracker->dir = -1;
+    tracker->map = cluster_map_ref(config->map);
+    tracker->follow = (struct map_follow){ .rpc = config->rpc,
+                                           .self = config->node,
+                                           .should_abort = is_stopping_follower,
+                                           .context = tracker };
+    (void)pthread_mutex_init(&tracker->lock, NULL);
+    rc = make_parts(tracker, config, msg);
     if (rc != 0) {
-        map_keeper_free(keeper);
+        map_tracker_free(tracker);
         return rc;
     }
-    *ret_keeper = keeper;
+    *ret_tracker = tracker;
     return 0;
 }
 
-void map_keeper_free(struct map_keeper *keeper)
+void map_tracker_free(struct map_tracker *tracker)
 {
-    if (keeper == NULL) {
+    if (tracker == NULL) {
         return;
     }
-    assert(keeper->n_waits == 0);
-    cluster_map_unref(keeper->saved);
-    cluster_map_unref(keeper->notified);
-    cluster_map_unref(keeper->map);
-    (void)pthread_mutex_destroy(&keeper->lock);
-    if (keeper->dir >= 0) {
-        (void)close(keeper->dir);
+    assert(tracker->n_waits == 0);
+    cluster_map_unref(tracker->saved);
+    cluster_map_unref(tracker->notified);
+    cluster_map_unref(tracker->map);
+    (void)pthread_mutex_destroy(&tracker->lock);
+    if (tracker->dir >= 0) {
+        (void)close(tracker->dir);
     }
-    free(keeper);
+    free(tracker);
 }
 
-void map_keeper_listen(struct map_keeper *keeper,
-                       map_listener *listener,
-                       void *context)
+void map_tracker_listen(struct map_tracker *tracker,
+                        map_listener *listener,
+                        void *context)
 {
-    assert(keeper->listener == NULL);
-    keeper->listener = listener;
-    keeper->listener_context = context;
+    assert(tracker->listener == NULL);
+    tracker->listener = listener;
+    tracker->listener_context = context;
 }
 
-int map_keeper_start(struct map_keeper *keeper)
+int map_tracker_start(struct map_tracker *tracker)
 {
-    int rc = worker_start(&keeper->publisher, "map-publish", publish, keeper,
+    int rc = worker_start(&tracker->publisher, "map-publish", publish, tracker,
                           PUBLISH_REST_MS);
 
     if (rc == 0) {
-        rc = worker_start(&keeper->follower, "map-follow", follow, keeper, 0);
+        rc = worker_start(&tracker->follower, "map-follow", follow, tracker, 0);
     }
     return rc;
 }
 
-void map_keeper_stop(struct map_keeper *keeper)
+void map_tracker_stop(struct map_tracker *tracker)
 {
-    struct cluster_map *map = map_keeper_get(keeper);
+    struct cluster_map *map = map_tracker_get(tracker);
 
-    worker_stop(&keeper->follower);
-    worker_stop(&keeper->publisher);
-    (void)pthread_mutex_lock(&keeper->lock);
-    keeper->is_stopped = true;
-    (void)pthread_mutex_unlock(&keeper->lock);
-    (void)end_waits(keeper, map);
+    worker_stop(&tracker->follower);
+    worker_stop(&tracker->publisher);
+    (void)pthread_mutex_lock(&tracker->lock);
+    tracker->is_stopped = true;
+    (void)pthread_mutex_unlock(&tracker->lock);
+    (void)end_waits(tracker, map);
     cluster_map_unref(map);
 }

@@ -13,7 +13,7 @@
 /* How long the free space figure is cached. */
 #define CACHE_MS 200
 
-int space_measure(struct space *space, struct space_figures *ret_figures)
+int space_measure(struct space *space, struct space_usage *ret_figures)
 {
     struct statvfs fs;
     uint64_t kept = space->reserve - space->reserve / 4;
@@ -34,13 +34,13 @@ static int refresh_locked(struct space *space,
                           int64_t now_ms,
                           uint64_t *ret_spare)
 {
-    struct space_figures figures = { 0 };
+    struct space_usage figures = { 0 };
     int rc = space_measure(space, &figures);
 
     *ret_spare = figures.spare;
     if (rc == 0) {
         space->budget = figures.available;
-        space->asked_ms = now_ms;
+        space->refreshed_ms = now_ms;
     }
     return rc;
 }
@@ -67,7 +67,7 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
     int rc = 0;
 
     (void)pthread_mutex_lock(&space->lock);
-    if (space->budget < size || now_ms - space->asked_ms > CACHE_MS) {
+    if (space->budget < size || now_ms - space->refreshed_ms > CACHE_MS) {
         rc = refresh_locked(space, now_ms, &spare);
     }
     if (rc == 0 && space->budget >= size) {

@@ -13,10 +13,10 @@ struct space {
     uint64_t reserve;     /* bytes that are kept free of blocks */
     pthread_mutex_t lock; /* guards what follows */
     uint64_t budget;      /* bytes that may be used before the next query */
-    int64_t asked_ms;     /* when the filesystem was last queried */
+    int64_t refreshed_ms; /* when the filesystem was last queried */
 };
 
-struct space_figures {
+struct space_usage {
     uint64_t total;     /* bytes of the filesystem */
     uint64_t available; /* bytes that puts may still take */
     uint64_t spare;     /* bytes still available to writes that free space */
@@ -38,7 +38,7 @@ MUST_CHECK int space_take(struct space *space, uint64_t size, bool makes_room);
 
 /* Errors: -EIO and others of fstatvfs(3). */
 MUST_CHECK int space_measure(struct space *space,
-                             struct space_figures *ret_figures);
+                             struct space_usage *ret_figures);
 
 /* A number that is equal for all directories of one filesystem of one machine,
  * and different otherwise. Never 0.

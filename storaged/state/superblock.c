@@ -497,7 +497,7 @@ int superblock_rebuild(const char *dir,
     return take_directory(dir, identity, true, ret_superblock, msg);
 }
 
-int superblock_keep_out(const char *dir, int *ret_lock, struct errmsg *msg)
+int superblock_lock_shared(const char *dir, int *ret_lock, struct errmsg *msg)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc = 0;

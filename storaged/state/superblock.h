@@ -62,9 +62,9 @@ bool superblock_has_changed(struct superblock *superblock);
  * daemon can use the directory until the caller closes `*ret_lock`. `*ret_lock`
  * is -1 if there is no lock file, as may be the case in a copy.
  * Errors, described in `msg`: -EBUSY the directory is in use */
-MUST_CHECK int superblock_keep_out(const char *dir,
-                                   int *ret_lock,
-                                   struct errmsg *msg);
+MUST_CHECK int superblock_lock_shared(const char *dir,
+                                      int *ret_lock,
+                                      struct errmsg *msg);
 
 /* The directory's incarnation, never 0. */
 uint64_t superblock_incarnation(const struct superblock *superblock);

@@ -273,7 +273,7 @@ int main(int argc, char **argv)
     struct errmsg msg = { "" };
     int rc;
 
-    mem_tune();
+    buf_tune_malloc();
     if (argc < 2) {
         (void)fprintf(stderr, "usage: %s DIR [BLOCKS [OUTSTANDING]]\n",
                       argv[0]);

@@ -184,7 +184,7 @@ int main(int argc, char **argv)
     struct file_fake *fake;
 
     assert(bytes != NULL);
-    mem_tune();
+    buf_tune_malloc();
     memset(bytes, 0x5a, 1u << 20);
     fake = file_fake_new(&config);
     if (argc > 1 && strcmp(argv[1], "small") == 0) {

@@ -177,7 +177,7 @@ int main(int argc, char **argv)
     int seconds = argc > 2 ? (int)strtol(argv[2], NULL, 10) : 3;
     unsigned n_nodes = argc > 3 ? (unsigned)strtoul(argv[3], NULL, 10) : 1;
 
-    mem_tune();
+    buf_tune_malloc();
     if (argc < 2 || n_nodes == 0 || n_nodes > WORLD_NODES_MAX) {
         die("usage: bench_meta DIR [SECONDS [NODES]]");
     }

@@ -315,7 +315,7 @@ int main(int argc, char **argv)
     struct rpc_peer *leader;
     int64_t duration_ms = 2000;
 
-    mem_tune();
+    buf_tune_malloc();
     if (argc > 2 && strcmp(argv[1], "serve") == 0) {
         return serve((uint32_t)strtoul(argv[2], NULL, 10), argv + 3);
     }

@@ -419,7 +419,7 @@ int main(int argc, char **argv)
 {
     struct bench bench = { .duration_ms = 2000 };
 
-    mem_tune();
+    buf_tune_malloc();
     if (argc == 3 && strcmp(argv[1], "serve") == 0) {
         return serve((unsigned)strtoul(argv[2], NULL, 10));
     }

@@ -112,7 +112,7 @@ int main(int argc, char **argv)
                       argv[0]);
         return 1;
     }
-    rpc_client_identify(client, identity);
+    rpc_client_set_identity(client, identity);
     if (rpc_client_peer(client, argv[1], &reader.peer) != 0 ||
         rpc_queue_new(client, &reader.queue) != 0) {
         (void)fprintf(stderr, "%s is not an address\n", argv[1]);

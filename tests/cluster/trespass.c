@@ -34,7 +34,7 @@ static int ask_name(const struct cluster *cluster,
                     struct errmsg *msg)
 {
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    struct shard_question question = {
+    struct call_spec question = {
         .shard = cluster->map->slot_shard[ino_slot(parent)],
         .method = "/gabion.Meta/Lookup",
         .request = &request.base,
@@ -47,7 +47,7 @@ static int ask_name(const struct cluster *cluster,
     request.shard = question.shard;
     request.parent = parent;
     request.name = (ProtobufCBinaryData){ strlen(name), (uint8_t *)name };
-    rc = shard_ask(cluster->rpc, cluster->map, &question, &reply, msg);
+    rc = shard_call(cluster->rpc, cluster->map, &question, &reply, msg);
     if (rc == 0) {
         (void)printf("%" PRIu64 "\n",
                      ((const Gabion__AttrReply *)reply)->attr->ino);
@@ -61,7 +61,7 @@ static int ask_layout(const struct cluster *cluster,
                       struct errmsg *msg)
 {
     Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
-    struct shard_question question = {
+    struct call_spec question = {
         .shard = cluster->map->slot_shard[ino_slot(ino)],
         .method = "/gabion.Meta/GetLayout",
         .request = &request.base,
@@ -74,7 +74,7 @@ static int ask_layout(const struct cluster *cluster,
     request.shard = question.shard;
     request.ino = ino;
     request.limit = 1;
-    rc = shard_ask(cluster->rpc, cluster->map, &question, &reply, msg);
+    rc = shard_call(cluster->rpc, cluster->map, &question, &reply, msg);
     if (rc == 0) {
         const ProtobufCBinaryData *id =
             &((const Gabion__GetLayoutReply *)reply)->object[0]->id;
@@ -96,7 +96,7 @@ static int ask_block(const struct cluster *cluster,
     uint8_t id[OBJECT_ID_SIZE];
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
     Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
-    const struct shard_question question = {
+    const struct call_spec question = {
         .method = "/gabion.Block/GetBlock",
         .request = &request.base,
         .reply_type = &gabion__get_block_reply__descriptor,
@@ -113,7 +113,8 @@ static int ask_block(const struct cluster *cluster,
     for (size_t i = 0; i < cluster->map->n_nodes && rc == -ENOENT; i++) {
         ProtobufCMessage *reply = NULL;
 
-        rc = node_ask(cluster->rpc, &cluster->map->nodes[i], &question, &reply);
+        rc =
+            node_call(cluster->rpc, &cluster->map->nodes[i], &question, &reply);
         if (rc == 0) {
             const Gabion__GetBlockReply *block =
                 (const Gabion__GetBlockReply *)reply;

@@ -29,7 +29,7 @@ static bool round_of_tokens(void)
     struct join_token token;
     size_t n_mutations = fuzz_below(4);
 
-    if (join_token_make(authority, node, NOW_MS, valid_s, made) != 0) {
+    if (join_token_issue(authority, node, NOW_MS, valid_s, made) != 0) {
         return fuzz_fail("no token");
     }
     (void)snprintf(text, sizeof text, "%s", made);
@@ -56,7 +56,7 @@ static bool check_request(const char *text, bool is_sound)
     char *pem = NULL;
     int rc;
 
-    rc = authority_certify(authority, text, &role, 60, &pem);
+    rc = authority_sign_request(authority, text, &role, 60, &pem);
     free(pem);
     return rc == 0 || (rc == -EINVAL && !is_sound) ||
            fuzz_fail("%s: %s", err_text(rc), text);

@@ -71,7 +71,7 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
 }
 
 static void on_install(void *context,
-                       const struct raft_pointer *snapshot,
+                       const struct raft_snapshot_ref *snapshot,
                        uint64_t from,
                        uint32_t node)
 {

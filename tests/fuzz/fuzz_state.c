@@ -106,7 +106,7 @@ static size_t sample_formation(uint8_t *ret_data)
 static int read_backup(const void *message, struct errmsg *msg)
 {
     Gabion__Backup *list;
-    int rc = backup_list_load(dir, &list, msg);
+    int rc = backup_manifest_load(dir, &list, msg);
 
     (void)message;
     if (rc != 0) {

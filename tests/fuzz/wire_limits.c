@@ -247,7 +247,7 @@ static bool are_marked(const Gabion__MarkObjects *op)
     return true;
 }
 
-static bool are_settled(const Gabion__SettleObjects *op)
+static bool can_change_members(const Gabion__SettleObjects *op)
 {
     for (size_t i = 0; i < op->n_object; i++) {
         if (!wire_is_object_id(&op->object[i]->id)) {
@@ -367,7 +367,7 @@ static bool is_body(const Gabion__Op *op)
     case GABION__OP__BODY_MARK_OBJECTS:
         return are_marked(op->mark_objects);
     case GABION__OP__BODY_SETTLE_OBJECTS:
-        return are_settled(op->settle_objects);
+        return can_change_members(op->settle_objects);
     case GABION__OP__BODY_SET_LAYOUT:
         return op->set_layout->pass != 0;
     case GABION__OP__BODY_REFUSE_OBJECTS:

@@ -43,7 +43,7 @@ static void fault_expect(struct disk *disk, int fd, off_t offset, off_t size)
     fault->expected_at = offset;
     fault->expected_size = size;
     (void)pthread_mutex_unlock(&fault->lock);
-    real->expect(real, fd, offset, size);
+    real->prefetch(real, fd, offset, size);
 }
 
 static ssize_t fault_read(struct disk *disk,

@@ -116,6 +116,6 @@ struct rpc_method copy_liar_method(void)
 void copy_liar_end(void)
 {
     if (liar.held != NULL) {
-        rpc_refuse(liar.held, -EAGAIN, "at last");
+        rpc_reject(liar.held, -EAGAIN, "at last");
     }
 }

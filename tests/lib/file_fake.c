@@ -347,7 +347,7 @@ static uint64_t last_change(struct file_meta *meta, uint64_t ino, uint64_t last)
     return 0;
 }
 
-static int settle(struct file_meta *meta)
+static int flush_deferred(struct file_meta *meta)
 {
     (void)meta;
     return 0;
@@ -609,7 +609,7 @@ static struct file_store *open_mount(struct file_fake *fake, unsigned index)
     mount->meta.now = now;
     mount->meta.get_layout = get_layout;
     mount->meta.commit = commit;
-    mount->meta.settle = settle;
+    mount->meta.flush_deferred = flush_deferred;
     mount->meta.set_size = set_size;
     mount->meta.allocate = allocate;
     mount->meta.clone = clone_range;
@@ -700,7 +700,7 @@ void file_fake_restart_all(struct file_fake *fake, bool lose)
 
 void file_fake_replace_session(struct file_fake *fake)
 {
-    file_store_lose(file_fake_store(fake));
+    file_store_session_lost(file_fake_store(fake));
     fake->mounts[0].session += 100;
 }
 

@@ -103,7 +103,7 @@ static struct meta_fake_shard *enter(struct meta_fake_node *node,
     assert(head->shard < fake->n_shards);
     (void)pthread_mutex_lock(&fake->lock);
     node->n_asked++;
-    if (node->is_silent) {
+    if (node->is_unresponsive) {
         hold_locked(fake, node->id, request);
         (void)pthread_mutex_unlock(&fake->lock);
         return NULL;
@@ -111,7 +111,7 @@ static struct meta_fake_shard *enter(struct meta_fake_node *node,
     if (fake->n_busy > 0) {
         fake->n_busy--;
         (void)pthread_mutex_unlock(&fake->lock);
-        rpc_refuse(request, -EAGAIN, "busy");
+        rpc_reject(request, -EAGAIN, "busy");
         return NULL;
     }
     if (shard->leader == node->id) {
@@ -561,7 +561,7 @@ void meta_fake_stop(struct meta_fake *fake, uint32_t id)
     pthread_t stopper;
 
     (void)pthread_mutex_lock(&fake->lock);
-    node->is_silent = true;
+    node->is_unresponsive = true;
     (void)pthread_mutex_unlock(&fake->lock);
     ck_assert_int_eq(pthread_create(&stopper, NULL, stop_server, node->server),
                      0);
@@ -570,7 +570,7 @@ void meta_fake_stop(struct meta_fake *fake, uint32_t id)
         (void)nanosleep(&(struct timespec){ .tv_nsec = 1000000 }, NULL);
     }
     (void)pthread_mutex_lock(&fake->lock);
-    node->is_silent = false;
+    node->is_unresponsive = false;
     (void)pthread_mutex_unlock(&fake->lock);
     rpc_server_free(node->server);
     node->server = NULL;
@@ -579,14 +579,14 @@ void meta_fake_stop(struct meta_fake *fake, uint32_t id)
 void meta_fake_silence(struct meta_fake *fake, uint32_t id)
 {
     (void)pthread_mutex_lock(&fake->lock);
-    fake->nodes[id - 1].is_silent = true;
+    fake->nodes[id - 1].is_unresponsive = true;
     (void)pthread_mutex_unlock(&fake->lock);
 }
 
 void meta_fake_wake(struct meta_fake *fake, uint32_t id)
 {
     (void)pthread_mutex_lock(&fake->lock);
-    fake->nodes[id - 1].is_silent = false;
+    fake->nodes[id - 1].is_unresponsive = false;
     (void)pthread_mutex_unlock(&fake->lock);
     drop_held(fake, id);
 }

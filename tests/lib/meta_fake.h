@@ -55,8 +55,8 @@ struct meta_fake_node {
     uint32_t id;               /* from 1 */
     struct rpc_server *server; /* owned; NULL: it is dead */
     int port;
-    bool is_silent;   /* guarded by lock: takes requests, says nothing */
-    unsigned n_asked; /* guarded by lock: requests that came */
+    bool is_unresponsive; /* guarded by lock: takes requests, says nothing */
+    unsigned n_asked;     /* guarded by lock: requests that came */
 };
 
 struct meta_fake {

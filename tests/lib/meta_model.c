@@ -227,9 +227,9 @@ static void wipe(struct model_inode *inode)
 }
 
 /* An inode may have lost its last name. */
-static void settle(struct model *model,
-                   const Gabion__Op *op,
-                   struct model_inode *inode)
+static void flush_deferred(struct model *model,
+                           const Gabion__Op *op,
+                           struct model_inode *inode)
 {
     if (inode->attr.nlink > 0) {
         return;
@@ -390,7 +390,7 @@ static void make_unlink(struct model *model,
     drop(inode, op->now_ns);
     model_answer(result, inode);
     model_answer(result, parent);
-    settle(model, op, inode);
+    flush_deferred(model, op, inode);
 }
 
 bool model_is_within(struct model *model,
@@ -510,7 +510,7 @@ static void make_rename(struct model *model,
     model_answer(result, new_parent);
     if (other != NULL) {
         model_answer(result, other);
-        settle(model, op, other);
+        flush_deferred(model, op, other);
     }
 }
 

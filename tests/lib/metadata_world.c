@@ -135,7 +135,8 @@ void metadata_world_start(struct metadata_world *world, uint32_t node)
         .snapshot_entries = world->snapshot_entries,
         .trailing = world->trailing
     };
-    struct metadata_founding founding = { .map = world->map, .created_ns = 1 };
+    struct metadata_bootstrap_info bootstrap = { .map = world->map,
+                                                 .created_ns = 1 };
     const struct rpc_method *methods;
     struct errmsg msg = { "" };
     char dir[96];
@@ -152,7 +153,7 @@ void metadata_world_start(struct metadata_world *world, uint32_t node)
                         n_methods, 1, &n->server, &msg),
          "server", &msg);
     need(metadata_start(n->metadata, n->server), "metadata_start", NULL);
-    need(metadata_open(n->metadata, &founding, &msg), "metadata_open", &msg);
+    need(metadata_open(n->metadata, &bootstrap, &msg), "metadata_open", &msg);
     need(rpc_server_start(n->server), "server", NULL);
 }
 

@@ -96,7 +96,7 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
 }
 
 static void on_install(void *context,
-                       const struct raft_pointer *snapshot,
+                       const struct raft_snapshot_ref *snapshot,
                        uint64_t from,
                        uint32_t node)
 {
@@ -181,7 +181,7 @@ void fake_check(struct fake_world *world, uint32_t group)
  */
 
 /* A term that others get to know of must be shown by then. */
-static uint64_t told_term(const Gabion__RaftMessage *message)
+static uint64_t reported_term(const Gabion__RaftMessage *message)
 {
     switch (message->body_case) {
     case GABION__RAFT_MESSAGE__BODY_REQUEST_VOTE:
@@ -210,7 +210,7 @@ static void check_messages(struct fake_node *node,
         struct raft_view view;
 
         if (own_view(node, messages[i]->group, &view) == 0) {
-            ck_assert_uint_ge(view.term, told_term(messages[i]));
+            ck_assert_uint_ge(view.term, reported_term(messages[i]));
         }
         if (messages[i]->body_case ==
             GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES) {

@@ -63,7 +63,7 @@ static void on_get(struct rpc_request *request, void *context)
 
     (void)context;
     if (buf == NULL) {
-        rpc_refuse(request, -ENOMEM, "no buffer");
+        rpc_reject(request, -ENOMEM, "no buffer");
         return;
     }
     rpc_fill(buf->data + 100, message->length);
@@ -112,7 +112,7 @@ static void on_sync(struct rpc_request *request, void *context)
         }
         break;
     default:
-        rpc_refuse(request, -(int)(message->cluster - ORDER_REFUSE),
+        rpc_reject(request, -(int)(message->cluster - ORDER_REFUSE),
                    "by order");
     }
 }
@@ -190,7 +190,7 @@ void world_close(struct world *w)
 
 void rpc_setup(void)
 {
-    mem_tune();
+    buf_tune_malloc();
     world_open(&world);
     ck_assert_int_eq(rpc_client_new(true, &client), 0);
     ck_assert_int_eq(rpc_client_peer(client, world.address, &peer), 0);

@@ -178,7 +178,8 @@ void fixture_start(void)
         .expiry_ms = fixture.expiry_ms,
         .mono_ms = test_mono_ms,
     };
-    struct metadata_founding founding = { .map = fixture.map, .created_ns = 1 };
+    struct metadata_bootstrap_info bootstrap = { .map = fixture.map,
+                                                 .created_ns = 1 };
     int64_t deadline_ms = clock_mono_ms() + 30000;
     const struct rpc_method *methods;
     struct errmsg msg = { "" };
@@ -191,7 +192,7 @@ void fixture_start(void)
     ck_assert_int_eq(
         rpc_server_new("127.0.0.1:0", methods, n, 2, &fixture.server, &msg), 0);
     ck_assert_int_eq(metadata_start(fixture.metadata, fixture.server), 0);
-    ck_assert_msg(metadata_open(fixture.metadata, &founding, &msg) == 0, "%s",
+    ck_assert_msg(metadata_open(fixture.metadata, &bootstrap, &msg) == 0, "%s",
                   msg.text);
     ck_assert_int_eq(rpc_server_start(fixture.server), 0);
     (void)snprintf(address, sizeof address, "127.0.0.1:%d",

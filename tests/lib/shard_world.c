@@ -138,11 +138,12 @@ static void start_host(struct shard_world *world)
                   msg.text);
     ck_assert_int_eq(read_check_new(&reads, &world->reads), 0);
     ck_assert_int_eq(thread_pool_new("apply", 1, &world->appliers), 0);
-    ck_assert_int_eq(thread_pool_new("checkpoint", 1, &world->keepers), 0);
+    ck_assert_int_eq(thread_pool_new("checkpoint", 1, &world->checkpointers),
+                     0);
     ck_assert_int_eq(thread_pool_new("install", 1, &world->installers), 0);
-    world->host =
-        (struct shard_host){ world->raft,    world->reads,      world->appliers,
-                             world->keepers, world->installers, NULL };
+    world->host = (struct shard_host){ world->raft,       world->reads,
+                                       world->appliers,   world->checkpointers,
+                                       world->installers, NULL };
 }
 
 void shard_world_start(struct shard_world *world)
@@ -188,7 +189,7 @@ void shard_world_stop(struct shard_world *world)
     raft_node_free(world->raft);
     read_check_free(world->reads);
     thread_pool_free(world->installers);
-    thread_pool_free(world->keepers);
+    thread_pool_free(world->checkpointers);
     thread_pool_free(world->appliers);
     world->shard = NULL;
 }
@@ -329,7 +330,7 @@ uint64_t shard_world_lookup(struct shard_world *world, const char *name)
     ck_assert_int_eq(shard_world_read(world), 0);
     ck_assert_int_eq(shard_reader_take(world->shard, &reader), 0);
     ck_assert_int_eq(meta_read_lookup(reader, &request, &reply), 0);
-    shard_reader_give(world->shard, reader);
+    shard_reader_release(world->shard, reader);
     ino = reply->error == 0 ? reply->attr->ino : 0;
     gabion__attr_reply__free_unpacked(reply, NULL);
     return ino;

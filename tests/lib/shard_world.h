@@ -26,7 +26,7 @@ struct shard_world {
 
     struct raft_node *raft; /* owned, as all that follows */
     struct read_check *reads;
-    struct thread_pool *appliers, *keepers, *installers;
+    struct thread_pool *appliers, *checkpointers, *installers;
     struct shard_host host;
     struct shard *shard; /* NULL: not started */
 

@@ -203,7 +203,7 @@ wrapped = {
   'fd_io': ['pwrite64', 'pread64'],
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted',
-                 'meta_client_find_lock', 'leases_take_locks', 'leases_give_locks'],
+                 'meta_client_find_lock', 'leases_acquire_locks', 'leases_release_locks'],
   'hash_table': ['calloc'],
   'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64'],

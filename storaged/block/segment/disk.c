@@ -20,7 +20,7 @@ static ssize_t system_read(struct disk *disk,
     return n < 0 ? -errno : n;
 }
 
-static void system_expect(struct disk *disk, int fd, off_t offset, off_t size)
+static void system_prefetch(struct disk *disk, int fd, off_t offset, off_t size)
 {
     (void)disk;
     (void)posix_fadvise(fd, offset, size, POSIX_FADV_WILLNEED);
@@ -47,7 +47,7 @@ static int system_sync(struct disk *disk, int fd)
     return fdatasync(fd) < 0 ? -errno : 0;
 }
 
-static struct disk system_calls = { system_read, system_expect, system_write,
+static struct disk system_calls = { system_read, system_prefetch, system_write,
                                     system_sync };
 
 struct disk *disk_system(void)

@@ -17,7 +17,7 @@ struct disk {
 
     /* Start readahead of this range with posix_fadvise(2), so that several
      * reads can overlap. This is only a hint and may do nothing. */
-    void (*expect)(struct disk *disk, int fd, off_t offset, off_t size);
+    void (*prefetch)(struct disk *disk, int fd, off_t offset, off_t size);
 
     /* pwritev(2): bytes written or a negative errno. */
     ssize_t (*write)(struct disk *disk,

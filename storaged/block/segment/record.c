@@ -84,7 +84,7 @@ void record_encode(const struct record *record,
     put_u32(at, checksum_crc32c(ret_header, (size_t)(at - ret_header)));
 }
 
-bool record_is_likely(const uint8_t *bytes, uint64_t salt)
+bool record_has_signature(const uint8_t *bytes, uint64_t salt)
 {
     return get_u32(bytes) == MAGIC && get_u64(bytes + 8) == salt;
 }
@@ -98,7 +98,7 @@ int record_decode(const uint8_t *bytes,
     uint32_t units;
     uint32_t type;
 
-    if (size < RECORD_HEADER_MIN || !record_is_likely(bytes, place->salt) ||
+    if (size < RECORD_HEADER_MIN || !record_has_signature(bytes, place->salt) ||
         bytes[4] != VERSION) {
         return -EBADMSG;
     }

@@ -100,7 +100,7 @@ void record_encode(const struct record *record,
 
 /* Whether these RECORD_HEADER_MIN bytes could start a header in the segment
  * with this salt. A fast check of the magic and the salt only. */
-bool record_is_likely(const uint8_t *bytes, uint64_t salt);
+bool record_has_signature(const uint8_t *bytes, uint64_t salt);
 
 /* Decode a header from the `size` bytes read at `place`.
  * Errors: -EBADMSG the bytes are not a header, or the header is damaged,

@@ -213,7 +213,7 @@ static bool search_step(struct disk *disk,
     }
     for (uint32_t at = 0; at + RECORD_HEADER_MIN <= (size_t)n;
          at += RECORD_ALIGN) {
-        if (record_is_likely(bytes + at, segment->salt) &&
+        if (record_has_signature(bytes + at, segment->salt) &&
             segment_read_record(disk, segment, *from + at, 0, ret_record) ==
                 0) {
             *from += at;

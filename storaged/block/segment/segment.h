@@ -44,7 +44,7 @@ struct segment {
      * lock */
     uint32_t synced;
     /* writeback was started below this offset. Guard: the set's lock */
-    uint32_t written_out;
+    uint32_t writeback_end;
     bool dirty; /* has changes that no fdatasync has covered. Guard:
                    the set's lock */
     /* unlinked; freed when its last user releases it. Guard: the set's lock */
@@ -68,7 +68,7 @@ struct segment {
     bool is_sealed;
     /* cannot be compacted, because its live blocks are damaged. Guard: the
      * index lock */
-    bool is_stuck;
+    bool has_only_damaged;
     uint64_t n_live; /* live blocks in the index. Guard: the index lock */
     /* payload bytes of the live blocks. Guard: the index lock */
     uint64_t live_bytes;

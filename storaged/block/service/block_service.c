@@ -76,7 +76,8 @@ static int32_t outcome_error(struct block_service *service,
     uint64_t n_dropped;
 
     if ((outcome->rc == -EINVAL || outcome->rc == -ESTALE) &&
-        log_limit_pass(&service->refused, REFUSED_PERIOD_MS, &n_dropped) != 0) {
+        log_limit_allow(&service->refused, REFUSED_PERIOD_MS, &n_dropped) !=
+            0) {
         log_warn("request refused method=%s detail=\"%s\" more=%" PRIu64,
                  method, outcome->msg.text, n_dropped);
     }
@@ -153,7 +154,7 @@ static void serve_put(struct rpc_request *request, void *context)
         payload.n_iov = rpc_request_payload_iov(request, &payload.iov);
         outcome.rc =
             message->makes_room
-                ? block_store_put_for_room(service->store, &key, &payload)
+                ? block_store_put_using_reserve(service->store, &key, &payload)
                 : block_store_put(service->store, &key, &payload);
     }
     gabion__put_block_reply__init(&reply);
@@ -283,7 +284,7 @@ static void wait_for_sync(struct block_service *service,
     bool is_first;
 
     if (waiter == NULL) {
-        rpc_refuse(request, -ENOMEM, "out of memory");
+        rpc_reject(request, -ENOMEM, "out of memory");
         return;
     }
     (void)pthread_mutex_lock(&service->lock);

@@ -27,7 +27,7 @@ bool request_job_submit(struct thread_pool *pool,
     struct request_job *job = malloc(sizeof *job);
 
     if (job == NULL) {
-        rpc_refuse(request, -ENOMEM, "out of memory");
+        rpc_reject(request, -ENOMEM, "out of memory");
         return false;
     }
     *job = (struct request_job){ { .run = run }, request, serve, context };

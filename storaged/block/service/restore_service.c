@@ -101,16 +101,16 @@ static void run_check(struct rpc_request *request, void *context)
     Gabion__CheckObjectsReply reply;
     int rc;
 
-    block_store_hold(service->options.store);
+    block_store_lock_placement(service->options.store);
     rc = parse_check(service, message, objects, &msg);
     if (rc == 0 && message->sync) {
         rc = block_store_sync(service->options.store);
     }
     if (rc == 0) {
-        rc = block_held(service->options.store, objects, message->n_object,
-                        held);
+        rc = block_presence(service->options.store, objects, message->n_object,
+                            held);
     }
-    block_store_let_go(service->options.store);
+    block_store_unlock_placement(service->options.store);
     gabion__check_objects_reply__init(&reply);
     reply.error = -rc;
     reply.detail = msg.text;
@@ -209,8 +209,9 @@ static int restore_throttled(struct restore *restore,
 }
 
 /* Find the stripes whose block is already stored. The shard will rely on those
- * blocks, so the layout is compared under block_store_hold(). An object with
- * one stripe needs no lookup. Errors: -EAGAIN the layout has changed */
+ * blocks, so the layout is compared under block_store_lock_placement(). An
+ * object with one stripe needs no lookup. Errors: -EAGAIN the layout has
+ * changed */
 static int find_stripes(struct restore *restore,
                         const struct object_info *object,
                         uint32_t index,
@@ -220,13 +221,13 @@ static int find_stripes(struct restore *restore,
     struct block_store *store = service->options.store;
     int rc = 0;
 
-    block_store_hold(store);
+    block_store_lock_placement(store);
     if (!has_layout(service, restore->layout)) {
         rc = -EAGAIN;
     } else if (stripe_count(object->size, object->k, object->unit) > 1) {
-        rc = block_held_stripes(store, object, index, ret_stripes);
+        rc = block_presence_stripes(store, object, index, ret_stripes);
     }
-    block_store_let_go(store);
+    block_store_unlock_placement(store);
     return rc;
 }
 
@@ -344,7 +345,7 @@ static int make_objio(struct restore_service *service)
     if (rc != 0) {
         return rc;
     }
-    block_client_set_keeper(service->client);
+    block_client_set_background(service->client);
     config.io = block_client_io(service->client);
     config.layout = cluster_map_layout(service->options.map);
     return objio_new(&config, &service->objio);

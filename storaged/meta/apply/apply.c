@@ -246,7 +246,7 @@ static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
 
     if (rc == 0) {
         apply->is_done = true;
-        return meta_object_settle(db);
+        return meta_object_flush(db);
     }
     meta_object_tally_reset(&db->tally);
     if (apply_is_fatal(rc)) {
@@ -336,11 +336,11 @@ static int acknowledge(struct meta_db *db,
     return meta_sql_run(trim);
 }
 
-int apply_keep(struct meta_db *db,
-               uint64_t session_id,
-               uint64_t sequence,
-               uint64_t acked,
-               const Gabion__OpResult *result)
+int apply_store_result(struct meta_db *db,
+                       uint64_t session_id,
+                       uint64_t sequence,
+                       uint64_t acked,
+                       const Gabion__OpResult *result)
 {
     struct meta_session *session = meta_db_session(db, session_id);
     int rc;
@@ -453,7 +453,8 @@ static int apply_once(struct apply *apply)
         return rc;
     }
     /* Unless it has been closed, or not been opened. */
-    return apply_keep(db, op->session, op->sequence, op->acked, apply->result);
+    return apply_store_result(db, op->session, op->sequence, op->acked,
+                              apply->result);
 }
 
 /* Apply an OpenSession that asks for a number, which no op can have had before.

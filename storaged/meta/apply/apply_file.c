@@ -162,9 +162,9 @@ static int set_policy(struct apply *apply,
     bool is_other = inode->policy != policy && inode->allocated > 0;
 
     inode->policy = policy;
-    return is_other
-               ? meta_rewrite_note(apply->db, inode->ino, META_REWRITE_CODING)
-               : 0;
+    return is_other ? meta_rewrite_enqueue(apply->db, inode->ino,
+                                           META_REWRITE_CODING)
+                    : 0;
 }
 
 int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
@@ -257,12 +257,12 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
         return false;
     }
     if (extent->object == 0) {
-        const struct inline_place place = { extent->stream,
-                                            extent->object_offset };
+        const struct inline_position place = { extent->stream,
+                                               extent->object_offset };
 
         return extent->data.len == extent->length &&
                extent->length <= META_INLINE_MAX &&
-               inline_place_is_valid(&place);
+               inline_position_is_valid(&place);
     }
     return extent->object <= op->n_object && extent->data.len == 0 &&
            extent->length <= op->object[extent->object - 1]->size &&
@@ -328,7 +328,7 @@ static bool is_past(const struct apply *apply,
         return false;
     }
     object_id_decode(op->object[extent->object - 1]->id.data, &id);
-    return meta_object_is_past(apply->db, &id);
+    return meta_object_is_garbage(apply->db, &id);
 }
 
 /* End of the run of extents that touch each other, starting with `first`.
@@ -468,10 +468,10 @@ static int commit_file(struct apply *apply,
         inode.data_version++;
     }
     if (rc == 0 && leaves_fragments(file, &inode)) {
-        rc = meta_rewrite_note(apply->db, inode.ino, META_REWRITE_FRAGMENTS);
+        rc = meta_rewrite_enqueue(apply->db, inode.ino, META_REWRITE_FRAGMENTS);
     }
     if (rc == 0 && has_other_code(op, file, &inode)) {
-        rc = meta_rewrite_note(apply->db, inode.ino, META_REWRITE_CODING);
+        rc = meta_rewrite_enqueue(apply->db, inode.ino, META_REWRITE_CODING);
     }
     if (rc == 0 && file->set != NULL) {
         rc = set_plain(apply, file->set, &inode);
@@ -577,7 +577,7 @@ static int clone_range(struct apply *apply,
         rc = put_clone(apply, op, &list, *length, inode);
     }
     if (rc == 0) {
-        rc = meta_rewrite_note_copy(apply->db, op->source, op->ino);
+        rc = meta_rewrite_enqueue_copy(apply->db, op->source, op->ino);
     }
     meta_extent_list_close(&list);
     return rc;

@@ -174,9 +174,9 @@ int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
     return rc;
 }
 
-int apply_give_file_locks(struct apply *apply, uint64_t ino)
+int apply_release_file_locks(struct apply *apply, uint64_t ino)
 {
-    sqlite3_stmt *give = meta_db_statement(apply->db, META_FILE_LOCK_GIVE);
+    sqlite3_stmt *give = meta_db_statement(apply->db, META_FILE_LOCK_RELEASE);
 
     meta_sql_bind(give,
                   (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session }, 2);

@@ -39,11 +39,11 @@ MUST_CHECK int apply_add_attr(struct apply *apply,
 
 /* Store the result of the op (session, sequence), if the session still exists.
  * The session has acknowledged the results up to `acked`. */
-MUST_CHECK int apply_keep(struct meta_db *db,
-                          uint64_t session,
-                          uint64_t sequence,
-                          uint64_t acked,
-                          const Gabion__OpResult *result);
+MUST_CHECK int apply_store_result(struct meta_db *db,
+                                  uint64_t session,
+                                  uint64_t sequence,
+                                  uint64_t acked,
+                                  const Gabion__OpResult *result);
 
 /* Check whether another session's lease blocks the op. If so, the op's result
  * identifies the lease. Errors: -EINPROGRESS */
@@ -169,7 +169,7 @@ MUST_CHECK int apply_lock_file(struct apply *apply, const Gabion__LockFile *op);
  * Errors: -EBUSY as for TakeLease */
 MUST_CHECK int apply_lease_file_locks(struct apply *apply,
                                       const Gabion__TakeLease *op);
-MUST_CHECK int apply_give_file_locks(struct apply *apply, uint64_t ino);
+MUST_CHECK int apply_release_file_locks(struct apply *apply, uint64_t ino);
 
 /* Release the file locks of a session that ends. */
 MUST_CHECK int apply_end_file_locks(struct apply *apply, uint64_t session);

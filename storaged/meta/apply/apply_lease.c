@@ -68,7 +68,7 @@ static int give(struct apply *apply, uint64_t ino)
     int rc = meta_inode_get(apply->db, ino, &inode);
 
     if (rc == -ENOENT || (rc == 0 && !meta_inode_is_directory(&inode))) {
-        return apply_give_file_locks(apply, ino);
+        return apply_release_file_locks(apply, ino);
     }
     return rc == 0 && inode.lease == apply->op->session
                ? meta_inode_lease(apply->db, &inode, 0)

@@ -44,8 +44,8 @@ int apply_settle_files(struct apply *apply, const Gabion__SettleFiles *op)
     int rc = 0;
 
     for (size_t i = 0; i < op->n_file && rc == 0; i++) {
-        rc =
-            meta_rewrite_settle(apply->db, op->file[i]->ino, op->file[i]->mark);
+        rc = meta_rewrite_dequeue(apply->db, op->file[i]->ino,
+                                  op->file[i]->mark);
     }
     return rc;
 }
@@ -183,7 +183,7 @@ int apply_move_extents(struct apply *apply, const Gabion__MoveExtents *op)
         return -EINVAL;
     }
     rc = meta_object_create(apply->db, op->object);
-    if (rc == 0 && meta_object_is_past(apply->db, &move.object)) {
+    if (rc == 0 && meta_object_is_garbage(apply->db, &move.object)) {
         return -ESTALE;
     }
     return rc != 0 ? rc : move_pieces(&move, op);

@@ -154,7 +154,7 @@ struct meta_inode apply_new_inode(const struct apply *apply,
     above.mode = parent->mode;
     above.gid = parent->gid;
     above.policy = parent->policy;
-    birth_attr(op, &above, apply->op->now_ns, &attr);
+    initial_attr(op, &above, apply->op->now_ns, &attr);
     return (struct meta_inode){ .ino = attr.ino,
                                 .mode = attr.mode,
                                 .nlink = attr.nlink,

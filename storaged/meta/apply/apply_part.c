@@ -288,7 +288,7 @@ static struct meta_part_id id_of(const Gabion__TxnPrepare *prepare)
 
 static void answer(struct work *work,
                    const Gabion__TxnPrepare *prepare,
-                   struct part_answers *ret_answers)
+                   struct part_attrs *ret_answers)
 {
     bool is_own = prepare->coordinator == work->apply->db->id.shard;
 
@@ -297,7 +297,8 @@ static void answer(struct work *work,
         const Gabion__TxnStep *step = prepare->step[i];
         const struct work_inode *inode = find(work, step->ino);
 
-        if (step->place == 0 || step->place > TXN_PLACES_MAX || inode == NULL) {
+        if (step->place == 0 || step->place > TXN_RESULTS_MAX ||
+            inode == NULL) {
             continue;
         }
         ret_answers->is_set[step->place] = true;
@@ -339,7 +340,7 @@ static int write_inode(struct apply *apply, struct work_inode *work)
 static int go_through(struct apply *apply,
                       const Gabion__TxnPrepare *prepare,
                       bool is_execution,
-                      struct part_answers *ret_answers)
+                      struct part_attrs *ret_answers)
 {
     struct work work = { .apply = apply,
                          .id = id_of(prepare),
@@ -368,14 +369,14 @@ static int go_through(struct apply *apply,
 
 int part_check(struct apply *apply,
                const Gabion__TxnPrepare *prepare,
-               struct part_answers *ret_answers)
+               struct part_attrs *ret_answers)
 {
     return go_through(apply, prepare, false, ret_answers);
 }
 
 int part_execute(struct apply *apply,
                  const Gabion__TxnPrepare *prepare,
-                 struct part_answers *ret_answers)
+                 struct part_attrs *ret_answers)
 {
     int rc = go_through(apply, prepare, true, ret_answers);
 
@@ -439,7 +440,7 @@ static int check_keys(const struct meta_db *db,
     return prepare->n_step > 0 ? 0 : -EINVAL;
 }
 
-int part_take(struct apply *apply, const Gabion__TxnPrepare *prepare)
+int part_prepare(struct apply *apply, const Gabion__TxnPrepare *prepare)
 {
     struct meta_part_id id = id_of(prepare);
     int rc = check_keys(apply->db, prepare);

@@ -11,9 +11,9 @@
 /* Attributes, indexed from 1 by their position in the client's result. Those of
  * a directory in another shard are omitted: only a name in it is locked, so
  * other ops may change them before the commit. */
-struct part_answers {
-    bool is_set[TXN_PLACES_MAX + 1];
-    struct meta_inode inodes[TXN_PLACES_MAX + 1]; /* ino 0: omitted */
+struct part_attrs {
+    bool is_set[TXN_RESULTS_MAX + 1];
+    struct meta_inode inodes[TXN_RESULTS_MAX + 1]; /* ino 0: omitted */
 };
 
 /* Check that the steps can be executed, without changing anything.
@@ -22,13 +22,13 @@ struct part_answers {
  * that the plan expects; -EINVAL unknown step; the errnos of the client's op */
 MUST_CHECK int part_check(struct apply *apply,
                           const Gabion__TxnPrepare *prepare,
-                          struct part_answers *ret_answers);
+                          struct part_attrs *ret_answers);
 
 /* Take the locks of checked steps, and store the part as an intent. Errors:
  * -EINVAL a name or inode occurs twice, or there are no steps; nothing has
  * changed */
-MUST_CHECK int part_take(struct apply *apply,
-                         const Gabion__TxnPrepare *prepare);
+MUST_CHECK int part_prepare(struct apply *apply,
+                            const Gabion__TxnPrepare *prepare);
 
 /* Read an intent; the caller owns `*ret_prepare`. Errors: -ENOENT */
 MUST_CHECK int part_get(struct meta_db *db,
@@ -38,7 +38,7 @@ MUST_CHECK int part_get(struct meta_db *db,
 /* Execute an intent. Errors: -EBADMSG it is inconsistent with the database */
 MUST_CHECK int part_execute(struct apply *apply,
                             const Gabion__TxnPrepare *prepare,
-                            struct part_answers *ret_answers);
+                            struct part_attrs *ret_answers);
 
 /* Delete an intent and its locks. */
 MUST_CHECK int part_drop(struct meta_db *db, const struct meta_part_id *id);

@@ -39,19 +39,19 @@
 
 /* Add the inodes to the result, with their places if wanted. */
 static int add_answers(struct apply *apply,
-                       const struct part_answers *answers,
+                       const struct part_attrs *answers,
                        bool with_places)
 {
     Gabion__OpResult *result = apply->result;
     int rc = 0;
 
     if (with_places) {
-        result->place = calloc(TXN_PLACES_MAX, sizeof result->place[0]);
+        result->place = calloc(TXN_RESULTS_MAX, sizeof result->place[0]);
         if (result->place == NULL) {
             return -ENOMEM;
         }
     }
-    for (uint32_t place = 1; rc == 0 && place <= TXN_PLACES_MAX; place++) {
+    for (uint32_t place = 1; rc == 0 && place <= TXN_RESULTS_MAX; place++) {
         const struct meta_inode *inode = &answers->inodes[place];
 
         if (!answers->is_set[place]) {
@@ -151,7 +151,7 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
 
 static int begin(struct apply *apply, const Gabion__TxnBegin *op)
 {
-    struct part_answers answers;
+    struct part_attrs answers;
     Gabion__TxnPrepare prepare;
     int rc;
 
@@ -168,7 +168,7 @@ static int begin(struct apply *apply, const Gabion__TxnBegin *op)
         rc = work_out(apply, op->create);
     }
     if (rc == 0) {
-        rc = part_take(apply, &prepare);
+        rc = part_prepare(apply, &prepare);
     }
     return rc != 0 ? rc : insert_txn(apply, op);
 }
@@ -260,7 +260,7 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
 {
     struct meta_part_id id = { op->coordinator, op->part, op->number };
     Gabion__TxnPrepare *intent = NULL;
-    struct part_answers answers;
+    struct part_attrs answers;
     int rc = check_in_time(apply->db, &id);
 
     if (rc != 0) {
@@ -273,7 +273,7 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
     } else if (rc == -ENOENT) {
         rc = part_check(apply, op, &answers);
         if (rc == 0) {
-            rc = part_take(apply, op);
+            rc = part_prepare(apply, op);
         }
         if (rc == 0 && op->coordinator != apply->db->id.shard) {
             rc = raise_mark(apply->db, op->coordinator, op->low);
@@ -320,7 +320,7 @@ static int get_parts(struct meta_db *db,
 static int end_part(struct apply *apply,
                     const struct meta_part_id *id,
                     bool is_committed,
-                    struct part_answers *ret_answers)
+                    struct part_attrs *ret_answers)
 {
     Gabion__TxnPrepare *intent = NULL;
     int rc = part_get(apply->db, id, &intent);
@@ -335,10 +335,10 @@ static int end_part(struct apply *apply,
     return rc != 0 ? rc : part_drop(apply->db, id);
 }
 
-static void merge_answers(struct part_answers *answers,
-                          const struct part_answers *more)
+static void merge_answers(struct part_attrs *answers,
+                          const struct part_attrs *more)
 {
-    for (uint32_t place = 1; place <= TXN_PLACES_MAX; place++) {
+    for (uint32_t place = 1; place <= TXN_RESULTS_MAX; place++) {
         if (more->is_set[place]) {
             answers->is_set[place] = true;
             answers->inodes[place] = more->inodes[place];
@@ -351,14 +351,14 @@ static int end_own_parts(struct apply *apply,
                          const Gabion__TxnBegin *parts,
                          uint64_t number,
                          bool is_committed,
-                         struct part_answers *answers)
+                         struct part_attrs *answers)
 {
     uint32_t shard = apply->db->id.shard;
     int rc = 0;
 
     for (uint32_t i = 0; rc == 0 && i < parts->n_shard; i++) {
         struct meta_part_id id = { shard, i, number };
-        struct part_answers own = { .is_set = { false } };
+        struct part_attrs own = { .is_set = { false } };
 
         if (parts->shard[i] != shard ||
             (is_committed && i > 0 && i == parts->last)) {
@@ -420,11 +420,11 @@ static int commit(struct apply *apply,
                   const Gabion__TxnBegin *parts,
                   struct meta_txn *txn)
 {
-    struct part_answers answers = { .is_set = { false } };
+    struct part_attrs answers = { .is_set = { false } };
     int rc;
 
     for (size_t i = 0; i < op->n_attr && i < op->n_place; i++) {
-        if (op->place[i] <= TXN_PLACES_MAX) {
+        if (op->place[i] <= TXN_RESULTS_MAX) {
             answers.is_set[op->place[i]] = true;
             answers.inodes[op->place[i]] = inode_from_attr(op->attr[i]);
         }
@@ -437,8 +437,8 @@ static int commit(struct apply *apply,
         rc = add_answers(apply, &answers, false);
     }
     return rc != 0 ? rc
-                   : apply_keep(apply->db, txn->session, txn->sequence,
-                                txn->acked, apply->result);
+                   : apply_store_result(apply->db, txn->session, txn->sequence,
+                                        txn->acked, apply->result);
 }
 
 int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
@@ -465,7 +465,7 @@ int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
 int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
 {
     struct meta_txn *txn = meta_db_txn(apply->db, op->number);
-    struct part_answers none;
+    struct part_attrs none;
     Gabion__TxnBegin *parts = NULL;
     Gabion__OpResult result;
     int rc;
@@ -488,8 +488,8 @@ int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
     }
     gabion__op_result__init(&result);
     result.error = (int32_t)op->error;
-    return apply_keep(apply->db, txn->session, txn->sequence, txn->acked,
-                      &result);
+    return apply_store_result(apply->db, txn->session, txn->sequence,
+                              txn->acked, &result);
 }
 
 /* ------------------------------------------------------------------ finish */
@@ -516,7 +516,7 @@ static int bury(struct meta_db *db, const Gabion__TxnFinish *op)
 int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
 {
     struct meta_part_id id = { op->coordinator, op->part, op->number };
-    struct part_answers answers;
+    struct part_attrs answers;
     int rc = end_part(apply, &id, op->commit, &answers);
 
     if (rc == -ENOENT) {

@@ -44,7 +44,7 @@ uint32_t meta_copy_total(const uint32_t *checksums, size_t n)
     return checksum_crc32c(checksums, n * sizeof *checksums);
 }
 
-int meta_copy_check_room(const char *path, uint64_t size, uint64_t reserve)
+int meta_copy_check_space(const char *path, uint64_t size, uint64_t reserve)
 {
     struct statvfs space;
     int fd = fd_open_parent(path);
@@ -150,7 +150,7 @@ int meta_copy_begin(struct meta_db *db,
         rc = -EREMCHG;
     }
     if (rc == 0) {
-        rc = meta_copy_check_room(file, copy->state.size, reserve);
+        rc = meta_copy_check_space(file, copy->state.size, reserve);
     }
     if (rc == 0) {
         rc = open_target(copy);

@@ -65,6 +65,6 @@ uint32_t meta_copy_total(const uint32_t *checksums, size_t n);
 
 /* Check that the filesystem of `path`, which need not exist, has room for
  * `size` more bytes plus `reserve`. Errors: -ENOSPC; -EIO, -ENOMEM */
-MUST_CHECK int meta_copy_check_room(const char *path,
-                                    uint64_t size,
-                                    uint64_t reserve);
+MUST_CHECK int meta_copy_check_space(const char *path,
+                                     uint64_t size,
+                                     uint64_t reserve);

@@ -426,7 +426,7 @@ void meta_db_observe(struct meta_db *db, const struct meta_observer *observer)
     db->observer = *observer;
 }
 
-void meta_db_tell_change(const struct meta_db *db, uint64_t ino)
+void meta_db_notify_change(const struct meta_db *db, uint64_t ino)
 {
     if (db->observed != NULL) {
         db->observer.changes(db->observer.context, db->observed, ino);
@@ -486,7 +486,7 @@ int meta_db_commit(struct meta_db *db)
         rc = meta_sql_run(meta_db_statement(db, META_COMMIT));
     }
     if (rc == 0) {
-        meta_locks_settle(&db->locks);
+        meta_locks_after_commit(&db->locks);
         db->in_transaction = false;
         (void)pthread_mutex_unlock(&db->writer_lock);
     }

@@ -86,7 +86,7 @@
 
 /* Query for a lock, held by any owner other than owner ?4 of session ?3, that
  * conflicts with a lock of type ?7 on bytes ?5..?6 of inode ?1. */
-#define META_FILE_LOCK_IN_THE_WAY                                  \
+#define META_FILE_LOCK_CONFLICT                                    \
     "SELECT session, owner, type, first, last, pid FROM file_lock" \
     " WHERE ino = ?1 AND kind = ?2 AND first <= ?6 AND last >= ?5" \
     " AND (session <> ?3 OR owner <> ?4) AND (type = 2 OR ?7 = 2)" \
@@ -128,11 +128,11 @@ enum meta_statement {
     META_OBJECT_FORGET,
     META_OBJECT_COMPLETE,
     META_REPAIR_MARK,
-    META_REPAIR_SETTLE,
+    META_REPAIR_UNMARK,
     META_REPAIR_DELETE,
-    META_REWRITE_NOTE,
+    META_REWRITE_ENQUEUE,
     META_REWRITE_GET,
-    META_REWRITE_SETTLE,
+    META_REWRITE_DEQUEUE,
     META_REFUSED_GET,
     META_REFUSED_PUT,
     META_FORGOTTEN_GET,
@@ -163,7 +163,7 @@ enum meta_statement {
     META_FILE_LOCK_NEXT,
     META_FILE_LOCK_INSERT,
     META_FILE_LOCK_TAKE,
-    META_FILE_LOCK_GIVE,
+    META_FILE_LOCK_RELEASE,
     META_FILE_LOCK_END,
     META_MAP_GET,
     META_MAP_PUT,
@@ -322,4 +322,4 @@ MUST_CHECK int meta_schema_check(struct meta_sql *sql,
                                  struct errmsg *msg);
 
 /* Notify the observer that the op being applied changes the inode. */
-void meta_db_tell_change(const struct meta_db *db, uint64_t ino);
+void meta_db_notify_change(const struct meta_db *db, uint64_t ino);

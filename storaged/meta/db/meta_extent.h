@@ -1,5 +1,5 @@
 /* Extents of files. Every change is recorded in db's object tally. The caller
- * flushes the tally with meta_object_settle() and updates `allocated` in the
+ * flushes the tally with meta_object_flush() and updates `allocated` in the
  * inode. */
 #pragma once
 

@@ -119,7 +119,7 @@ int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 
     if (rc == 0) {
         assert(sqlite3_changes(db->writer.handle) == 1);
-        meta_db_tell_change(db, inode->ino);
+        meta_db_notify_change(db, inode->ino);
         *cache_slot(db, inode->ino) = *inode;
     }
     return rc;
@@ -136,7 +136,7 @@ int meta_inode_lease(struct meta_db *db,
                   (int64_t[]){ (int64_t)inode->ino, (int64_t)session }, 2);
     rc = meta_sql_run(statement);
     if (rc == 0) {
-        meta_db_tell_change(db, inode->ino);
+        meta_db_notify_change(db, inode->ino);
         inode->lease = session;
         if (cache_slot(db, inode->ino)->ino == inode->ino) {
             cache_slot(db, inode->ino)->lease = session;
@@ -156,7 +156,7 @@ int meta_inode_delete(struct meta_db *db, uint64_t ino)
     meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
     rc = meta_sql_run(statement);
     if (rc == 0) {
-        meta_db_tell_change(db, ino);
+        meta_db_notify_change(db, ino);
         db->counters.n_inodes--;
     }
     return rc;

@@ -101,7 +101,7 @@ int meta_lock_take(struct meta_db *db,
         return 0;
     }
     announce(&db->locks);
-    meta_db_tell_change(db, ino);
+    meta_db_notify_change(db, ino);
     meta_sql_bind(insert,
                   (int64_t[]){ (int64_t)ino, holder->coordinator,
                                (int64_t)holder->number, holder->part },
@@ -163,7 +163,7 @@ int meta_locks_load(struct meta_db *db)
     return rc == -ENOENT ? 0 : rc;
 }
 
-void meta_locks_settle(struct meta_locks *locks)
+void meta_locks_after_commit(struct meta_locks *locks)
 {
     if (locks->n == 0 && atomic_load(&locks->epoch) % 2 != 0) {
         (void)atomic_fetch_add(&locks->epoch, 1);

@@ -73,5 +73,5 @@ MUST_CHECK int meta_lock_release(struct meta_db *db,
 MUST_CHECK int meta_locks_load(struct meta_db *db);
 
 /* Call after each database commit: makes the epoch even if no locks remain. */
-void meta_locks_settle(struct meta_locks *locks);
+void meta_locks_after_commit(struct meta_locks *locks);
 void meta_locks_close(struct meta_locks *locks);

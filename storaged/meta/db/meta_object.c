@@ -142,7 +142,7 @@ static int add_live(struct meta_db *db, const struct meta_object_change *change)
     return rc;
 }
 
-int meta_object_settle(struct meta_db *db)
+int meta_object_flush(struct meta_db *db)
 {
     struct meta_object_tally *tally = &db->tally;
     int rc = 0;
@@ -207,7 +207,7 @@ static int create_unknown(struct meta_db *db,
     int rc = find(db, META_FORGOTTEN_GET, id);
 
     if (rc != -ENOENT) {
-        change->is_past = rc == 0;
+        change->is_garbage = rc == 0;
         return rc;
     }
     rc = find(db, META_REFUSED_GET, id);
@@ -242,18 +242,19 @@ int meta_object_create(struct meta_db *db, const Gabion__ObjectInfo *info)
     }
     if (rc == 0) {
         rc = compare_known(statement, info);
-        change->is_past = sqlite3_column_int64(statement, 4) == 0;
+        change->is_garbage = sqlite3_column_int64(statement, 4) == 0;
         (void)sqlite3_reset(statement);
     }
     return rc;
 }
 
-bool meta_object_is_past(const struct meta_db *db, const struct object_id *id)
+bool meta_object_is_garbage(const struct meta_db *db,
+                            const struct object_id *id)
 {
     const struct meta_object_change *change = find_change(&db->tally, id);
 
     assert(change != NULL);
-    return change->is_past;
+    return change->is_garbage;
 }
 
 int meta_object_mark(struct meta_db *db,
@@ -291,7 +292,7 @@ int meta_object_unmark(struct meta_db *db,
                        const struct object_id *id,
                        uint64_t mark)
 {
-    sqlite3_stmt *settle = meta_db_statement(db, META_REPAIR_SETTLE);
+    sqlite3_stmt *settle = meta_db_statement(db, META_REPAIR_UNMARK);
     bool changed;
     int rc;
 

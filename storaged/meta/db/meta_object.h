@@ -29,7 +29,7 @@ struct meta_object_change {
     struct object_id id;
     int64_t live;                      /* change in live bytes */
     const Gabion__ObjectInfo *created; /* borrowed: new with this op, or NULL */
-    bool is_past;                      /* see meta_object_is_past() */
+    bool is_garbage;                   /* see meta_object_is_garbage() */
 };
 
 /* Changes by object, in the order in which the objects were first accessed. */
@@ -58,7 +58,7 @@ MUST_CHECK int meta_object_tally_add(struct meta_object_tally *tally,
                                      int64_t live);
 
 /* Write the changes of db's tally to the database and reset it. */
-MUST_CHECK int meta_object_settle(struct meta_db *db);
+MUST_CHECK int meta_object_flush(struct meta_db *db);
 
 /* Add an op's new object to db's tally. An object that is or was known is
  * accepted if its description matches, as far as that can be checked. Errors:
@@ -69,7 +69,8 @@ MUST_CHECK int meta_object_create(struct meta_db *db,
 
 /* Whether an object that the op has passed to meta_object_create() was already
  * known and has become garbage. No extent may refer to such an object. */
-bool meta_object_is_past(const struct meta_db *db, const struct object_id *id);
+bool meta_object_is_garbage(const struct meta_db *db,
+                            const struct object_id *id);
 
 /* Mark an object for repair: `lacking` of its blocks exist on no node, and
  * others may be misplaced. With `more`, `lacking` is in addition to the blocks

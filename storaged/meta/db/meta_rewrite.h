@@ -8,7 +8,7 @@
 
 struct meta_db;
 
-enum meta_rewrite_why {
+enum meta_rewrite_reason {
     META_REWRITE_FRAGMENTS = 1, /* the file has gained short extents */
     /* the erasure code of its objects may differ from that of its policy */
     META_REWRITE_CODING = 2,
@@ -19,17 +19,17 @@ enum meta_rewrite_why {
 #define META_FRAGMENT_MAX (256u << 10)
 
 /* Queue the file for the rewriter. */
-MUST_CHECK int meta_rewrite_note(struct meta_db *db,
-                                 uint64_t ino,
-                                 enum meta_rewrite_why why);
+MUST_CHECK int meta_rewrite_enqueue(struct meta_db *db,
+                                    uint64_t ino,
+                                    enum meta_rewrite_reason why);
 
 /* The file `ino` has received data from `source`. If `source` is noted for
  * META_REWRITE_CODING, note `ino` for the same reason. */
-MUST_CHECK int meta_rewrite_note_copy(struct meta_db *db,
-                                      uint64_t source,
-                                      uint64_t ino);
+MUST_CHECK int meta_rewrite_enqueue_copy(struct meta_db *db,
+                                         uint64_t source,
+                                         uint64_t ino);
 
 /* Remove the note, unless the file has been noted again since `mark`. */
-MUST_CHECK int meta_rewrite_settle(struct meta_db *db,
-                                   uint64_t ino,
-                                   uint64_t mark);
+MUST_CHECK int meta_rewrite_dequeue(struct meta_db *db,
+                                    uint64_t ino,
+                                    uint64_t mark);

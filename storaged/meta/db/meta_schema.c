@@ -163,19 +163,19 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         " WHERE session = ?1 AND serial = ?2 AND live > 0"
         " ON CONFLICT (session, serial) DO UPDATE SET mark = excluded.mark,"
         " margin = CASE ?5 WHEN 0 THEN excluded.margin ELSE margin - ?3 END",
-    [META_REPAIR_SETTLE] = "DELETE FROM repair"
+    [META_REPAIR_UNMARK] = "DELETE FROM repair"
                            " WHERE session = ?1 AND serial = ?2 AND mark = ?3",
     [META_REPAIR_DELETE] = "DELETE FROM repair"
                            " WHERE session = ?1 AND serial = ?2",
     /* Why a file is noted (?2) is as in meta_rewrite.h. A note that says
      * nothing new is not written, but for that of a changed coding. */
-    [META_REWRITE_NOTE] =
+    [META_REWRITE_ENQUEUE] =
         "INSERT INTO rewrite(ino, why, mark) VALUES (?1, ?2, ?3)"
         " ON CONFLICT (ino) DO UPDATE SET why = why | excluded.why,"
         " mark = excluded.mark"
         " WHERE excluded.why <> 1 OR why & excluded.why = 0",
     [META_REWRITE_GET] = "SELECT why FROM rewrite WHERE ino = ?1",
-    [META_REWRITE_SETTLE] = "DELETE FROM rewrite WHERE ino = ?1 AND mark = ?2",
+    [META_REWRITE_DEQUEUE] = "DELETE FROM rewrite WHERE ino = ?1 AND mark = ?2",
     [META_REFUSED_GET] =
         "SELECT 1 FROM refused WHERE session = ?1 AND serial >= ?2",
     [META_REFUSED_PUT] =
@@ -221,7 +221,7 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2",
     /* ?1..?8 are the columns of the table, here and in the next ones. */
-    [META_FILE_LOCK_OTHER] = META_FILE_LOCK_IN_THE_WAY,
+    [META_FILE_LOCK_OTHER] = META_FILE_LOCK_CONFLICT,
     [META_FILE_LOCK_COUNT] = "SELECT count(*) FROM file_lock WHERE ino = ?1",
     [META_FILE_LOCK_SPLIT] =
         "INSERT INTO file_lock SELECT ino, kind, session, owner, ?6 + 1, last,"
@@ -243,8 +243,8 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
         "INSERT INTO file_lock SELECT ?1, 2, ?2, 0, 0, 0, 2, 0"
         " WHERE NOT EXISTS (SELECT 1 FROM file_lock WHERE ino = ?1"
         " AND (kind = 2 OR session <> ?2))",
-    [META_FILE_LOCK_GIVE] = "DELETE FROM file_lock"
-                            " WHERE ino = ?1 AND kind = 2 AND session = ?2",
+    [META_FILE_LOCK_RELEASE] = "DELETE FROM file_lock"
+                               " WHERE ino = ?1 AND kind = 2 AND session = ?2",
     [META_FILE_LOCK_END] = "DELETE FROM file_lock WHERE session = ?1",
     [META_MAP_GET] = "SELECT version, map FROM cluster_map WHERE id = 1",
     [META_MAP_PUT] = "INSERT OR REPLACE INTO cluster_map(id, version, map)"

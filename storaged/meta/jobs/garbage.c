@@ -35,8 +35,8 @@ struct target {
     int64_t back_off_ms;
     struct garbage *garbage; /* borrowed: the owner */
     struct rpc_call call;
-    bool calling;                                 /* the call is under way */
-    ProtobufCBinaryData objects[GARBAGE_PORTION]; /* point into the portion */
+    bool calling;                               /* the call is under way */
+    ProtobufCBinaryData objects[GARBAGE_BATCH]; /* point into the portion */
     size_t n_objects; /* of this portion; 0: nothing to tell */
 };
 
@@ -68,10 +68,10 @@ struct garbage {
     uint64_t mark;     /* the shard's next one at mark_ms; 0: not known yet */
     int64_t mark_ms;
 
-    struct meta_garbage objects[GARBAGE_PORTION]; /* the portion at hand */
-    uint32_t answered[GARBAGE_PORTION];           /* as in struct waiting */
+    struct meta_garbage objects[GARBAGE_BATCH]; /* the portion at hand */
+    uint32_t answered[GARBAGE_BATCH];           /* as in struct waiting */
     size_t n_objects;
-    struct verdict_claim claims[GARBAGE_PORTION]; /* of confirm_portion() */
+    struct verdict_claim claims[GARBAGE_BATCH]; /* of confirm_portion() */
     bool has_unconfirmed; /* the last pass has left objects out */
 };
 
@@ -329,7 +329,7 @@ static int forget_objects(struct garbage *garbage,
  * the others. */
 static int settle_portion(struct garbage *garbage)
 {
-    ProtobufCBinaryData ids[GARBAGE_PORTION];
+    ProtobufCBinaryData ids[GARBAGE_BATCH];
     size_t n_ids = 0;
     int rc = 0;
 
@@ -390,9 +390,9 @@ static int read_portion(struct garbage *garbage,
     int rc = shard_reader_take(garbage->config.shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_garbage(reader, after, GARBAGE_PORTION, garbage->objects,
+        rc = meta_read_garbage(reader, after, GARBAGE_BATCH, garbage->objects,
                                &garbage->n_objects);
-        shard_reader_give(garbage->config.shard, reader);
+        shard_reader_release(garbage->config.shard, reader);
     }
     return rc;
 }
@@ -477,7 +477,7 @@ static int note_mark(struct garbage *garbage)
     rc = shard_reader_take(garbage->config.shard, &reader);
     if (rc == 0) {
         rc = meta_read_next_mark(reader, &mark);
-        shard_reader_give(garbage->config.shard, reader);
+        shard_reader_release(garbage->config.shard, reader);
     }
     if (rc == 0) {
         garbage->long_ago = garbage->mark;
@@ -538,7 +538,7 @@ static int64_t garbage_step(void *context)
     }
     rc = pass(garbage);
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_pass(&limit, 60000, &dropped)) {
+        log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("garbage collection failed, will retry error=\"%s\"",
                  err_text(rc));
     }

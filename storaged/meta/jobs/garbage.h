@@ -27,7 +27,7 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"
 
-#define GARBAGE_PORTION         1024u /* objects per DeleteObjects */
+#define GARBAGE_BATCH           1024u /* objects per DeleteObjects */
 #define GARBAGE_PERIOD_MS       1000  /* minimum time between passes */
 #define GARBAGE_BACK_OFF_MIN_MS 1000
 #define GARBAGE_BACK_OFF_MAX_MS 60000

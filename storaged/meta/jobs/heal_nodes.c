@@ -96,13 +96,13 @@ struct heal_node *heal_nodes_find(struct heal_nodes *nodes, uint32_t id)
                                                         : NULL;
 }
 
-bool heal_node_is_free(const struct heal_node *node)
+bool heal_node_is_ready(const struct heal_node *node)
 {
     return !node->is_calling &&
            (node->retry_ms == 0 || clock_mono_ms() >= node->retry_ms);
 }
 
-bool heal_node_is_away(const struct heal_node *node)
+bool heal_node_is_unreachable(const struct heal_node *node)
 {
     return node == NULL || (!node->is_busy && node->retry_ms != 0 &&
                             clock_mono_ms() < node->retry_ms);
@@ -136,7 +136,7 @@ static void call_done(struct rpc_call *call)
     node->nodes->n_calls--;
     if (!node->nodes->cancelled) {
         if (rc == 0) {
-            rc = node->answered(node, call->reply);
+            rc = node->on_reply(node, call->reply);
         }
         if (rc == 0) {
             node->retry_ms = 0;
@@ -192,7 +192,7 @@ void heal_nodes_cancel(struct heal_nodes *nodes)
     nodes->cancelled = false;
 }
 
-void heal_nodes_forgive(struct heal_nodes *nodes)
+void heal_nodes_reset_backoff(struct heal_nodes *nodes)
 {
     for (size_t i = 0; i < nodes->n; i++) {
         nodes->nodes[i].retry_ms = 0;

@@ -32,13 +32,13 @@ struct heal_node {
 
     /* Reply callback; `reply` has the requested type. Returns 0, -EBUSY if the
      * node is busy, or another error, which puts the node into backoff. */
-    int (*answered)(struct heal_node *node, const ProtobufCMessage *reply);
-    void *context;   /* borrowed: the caller's, for `answered` */
-    size_t n_asked;  /* the caller's: number of items in the request */
-    uint64_t survey; /* the caller's: last survey the node replied to */
+    int (*on_reply)(struct heal_node *node, const ProtobufCMessage *reply);
+    void *context;      /* borrowed: the caller's, for `answered` */
+    size_t n_requested; /* the caller's: number of items in the request */
+    uint64_t survey;    /* the caller's: last survey the node replied to */
     /* the caller's: since when the node has had a different map; 0: it has
      * not */
-    int64_t behind_ms;
+    int64_t stale_map_ms;
 };
 
 /* Errors: -ENOMEM */
@@ -60,13 +60,13 @@ struct heal_node *heal_nodes_find(struct heal_nodes *nodes, uint32_t id);
 
 /* Whether the node can be called now: it has no call in flight and is not in
  * backoff. */
-bool heal_node_is_free(const struct heal_node *node);
+bool heal_node_is_ready(const struct heal_node *node);
 
 /* Whether the node is unavailable: unknown (`node` is NULL), or in backoff
  * after a failure. */
-bool heal_node_is_away(const struct heal_node *node);
+bool heal_node_is_unreachable(const struct heal_node *node);
 
-/* Start an RPC to the node, for which heal_node_is_free() must be true.
+/* Start an RPC to the node, for which heal_node_is_ready() must be true.
  * `method` is a static string. */
 void heal_node_call(struct heal_node *node,
                     const char *method,
@@ -84,4 +84,4 @@ void heal_nodes_wait(struct heal_nodes *nodes);
 void heal_nodes_cancel(struct heal_nodes *nodes);
 
 /* End the backoff of all nodes, so that they can be called immediately. */
-void heal_nodes_forgive(struct heal_nodes *nodes);
+void heal_nodes_reset_backoff(struct heal_nodes *nodes);

@@ -126,8 +126,8 @@ bool heal_verify_is_useful(struct heal_verify *verify)
     return false;
 }
 
-Gabion__MarkObjects *heal_verify_news(struct heal_verify *verify,
-                                      bool has_ended)
+Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
+                                            bool has_ended)
 {
     bool is_news = false;
 

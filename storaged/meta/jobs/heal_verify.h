@@ -58,8 +58,8 @@ bool heal_verify_is_useful(struct heal_verify *verify);
 /* Return the op that publishes the instances verified so far. With `has_ended`
  * it includes those that the pass has covered. Returns NULL if nothing is new.
  * Borrowed until the next call. */
-Gabion__MarkObjects *heal_verify_news(struct heal_verify *verify,
-                                      bool has_ended);
+Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
+                                            bool has_ended);
 
 /* The replica has applied `op`. Any thread. */
 void heal_verify_apply(struct heal_verify *verify,

@@ -27,11 +27,11 @@ uint32_t heal_object_all(const struct heal_object *object)
     return (uint32_t)((1ull << (object->stored.k + object->stored.m)) - 1);
 }
 
-uint32_t heal_object_lacking(const struct heal_object *object)
+uint32_t heal_object_n_lost(const struct heal_object *object)
 {
     return (uint32_t)__builtin_popcount(
         heal_object_all(object) &
-        ~(object->home | object->found | object->unsure));
+        ~(object->home | object->found | object->no_reply));
 }
 
 /* An object as it travels. */
@@ -43,7 +43,7 @@ struct wire_object {
 static Gabion__StoredObject *to_wire(const struct heal_object *object,
                                      struct wire_object *ret_wire)
 {
-    const struct meta_stored *stored = &object->stored;
+    const struct meta_stored_object *stored = &object->stored;
     Gabion__StoredObject *message = &ret_wire->message;
 
     gabion__stored_object__init(message);
@@ -94,8 +94,8 @@ static bool is_asked(const struct heal_work *work,
     bool is_home =
         place >= 0 && (uint32_t)place < object->stored.k + object->stored.m;
 
-    return object->is_astray ? place >= 0 && !is_home
-                             : !work->asks_others && is_home;
+    return object->is_misplaced ? place >= 0 && !is_home
+                                : !work->queries_spares && is_home;
 }
 
 /* Note what a node has of an object. */
@@ -108,7 +108,7 @@ static void note_held(const struct heal_work *work,
     uint32_t home = place < (int)EC_BLOCKS_MAX ? 1u << place : 0;
 
     held &= heal_object_all(object);
-    object->unsure &= ~home;
+    object->no_reply &= ~home;
     object->home |= held & home;
     object->found |= held;
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
@@ -123,10 +123,10 @@ static int wait_for_map(struct heal_node *node)
 {
     int64_t now_ms = clock_mono_ms();
 
-    if (node->behind_ms == 0) {
-        node->behind_ms = now_ms;
+    if (node->stale_map_ms == 0) {
+        node->stale_map_ms = now_ms;
     }
-    return now_ms - node->behind_ms < BEHIND_MS_MAX ? -EBUSY : -EAGAIN;
+    return now_ms - node->stale_map_ms < BEHIND_MS_MAX ? -EBUSY : -EAGAIN;
 }
 
 static int objects_checked(struct heal_node *node,
@@ -142,9 +142,9 @@ static int objects_checked(struct heal_node *node,
     if (reply->error != 0) {
         return reply->error > 0 ? -reply->error : -EPROTO;
     }
-    node->behind_ms = 0;
+    node->stale_map_ms = 0;
     node->survey = work->survey;
-    if (reply->n_held != node->n_asked) {
+    if (reply->n_held != node->n_requested) {
         return -EPROTO;
     }
     for (size_t i = 0; i < work->n; i++) {
@@ -161,8 +161,8 @@ static bool check_node(struct heal_work *work,
                        bool sync)
 {
     Gabion__CheckObjectsRequest request = GABION__CHECK_OBJECTS_REQUEST__INIT;
-    struct wire_object wires[HEAL_PORTION];
-    Gabion__StoredObject *messages[HEAL_PORTION];
+    struct wire_object wires[HEAL_BATCH];
+    Gabion__StoredObject *messages[HEAL_BATCH];
 
     for (size_t i = 0; i < work->n; i++) {
         if (is_asked(work, &work->objects[i], node->id)) {
@@ -171,7 +171,7 @@ static bool check_node(struct heal_work *work,
             request.n_object++;
         }
     }
-    if (request.n_object == 0 || !heal_node_is_free(node)) {
+    if (request.n_object == 0 || !heal_node_is_ready(node)) {
         return request.n_object > 0;
     }
     request.cluster = work->cluster;
@@ -179,8 +179,8 @@ static bool check_node(struct heal_work *work,
     request.object = messages;
     request.sync = sync;
     node->context = work;
-    node->answered = objects_checked;
-    node->n_asked = request.n_object;
+    node->on_reply = objects_checked;
+    node->n_requested = request.n_object;
     heal_node_call(node, "/gabion.Block/CheckObjects", &request.base,
                    &gabion__check_objects_reply__descriptor, CHECK_TIMEOUT_MS);
     return true;
@@ -199,7 +199,7 @@ static int check_nodes(struct heal_work *work, bool sync)
         is_done = true;
         for (size_t i = 0; i < n; i++) {
             if (nodes[i].is_calling || (nodes[i].survey != work->survey &&
-                                        !heal_node_is_away(&nodes[i]) &&
+                                        !heal_node_is_unreachable(&nodes[i]) &&
                                         check_node(work, &nodes[i], sync))) {
                 is_done = false;
             }
@@ -209,7 +209,7 @@ static int check_nodes(struct heal_work *work, bool sync)
     return rc;
 }
 
-int heal_work_survey(struct heal_work *work, bool sync)
+int heal_work_locate(struct heal_work *work, bool sync)
 {
     bool any_astray = false;
     int rc;
@@ -219,20 +219,20 @@ int heal_work_survey(struct heal_work *work, bool sync)
 
         *object = (struct heal_object){ .stored = object->stored };
         object->list = placement_nodes(work->placement, &object->stored.id);
-        object->unsure = heal_object_all(object);
+        object->no_reply = heal_object_all(object);
         if (placement_width(work->placement) < EC_BLOCKS_MAX) {
-            object->unsure &= (1u << placement_width(work->placement)) - 1;
+            object->no_reply &= (1u << placement_width(work->placement)) - 1;
         }
     }
-    work->asks_others = false;
+    work->queries_spares = false;
     rc = check_nodes(work, sync);
     for (size_t i = 0; i < work->n; i++) {
         struct heal_object *object = &work->objects[i];
 
-        object->is_astray = object->home != heal_object_all(object);
-        any_astray = any_astray || object->is_astray;
+        object->is_misplaced = object->home != heal_object_all(object);
+        any_astray = any_astray || object->is_misplaced;
     }
-    work->asks_others = true;
+    work->queries_spares = true;
     return rc == 0 && any_astray ? check_nodes(work, false) : rc;
 }
 
@@ -291,7 +291,7 @@ static int blocks_restored(struct heal_node *node,
     if (reply->error != 0) {
         return reply->error > 0 ? -reply->error : -EPROTO;
     }
-    if (reply->n_result != node->n_asked) {
+    if (reply->n_result != node->n_requested) {
         return -EPROTO;
     }
     work->restored(work->context, reply->bytes);
@@ -326,13 +326,13 @@ static bool restore_on(struct heal_work *work, struct heal_node *node)
     if (batch.request.n_block == 0) {
         return false;
     }
-    if (heal_node_is_free(node)) {
+    if (heal_node_is_ready(node)) {
         batch.request.cluster = work->cluster;
         batch.request.layout = work->layout;
         batch.request.block = batch.pointers;
         node->context = work;
-        node->answered = blocks_restored;
-        node->n_asked = batch.request.n_block;
+        node->on_reply = blocks_restored;
+        node->n_requested = batch.request.n_block;
         heal_node_call(node, "/gabion.Block/RestoreBlocks", &batch.request.base,
                        &gabion__restore_blocks_reply__descriptor,
                        RESTORE_TIMEOUT_MS);
@@ -346,7 +346,7 @@ static uint32_t find_wanted(const struct heal_work *work,
                             const struct heal_object *object)
 {
     uint32_t width = placement_width(work->placement);
-    uint32_t there = object->found | object->unsure;
+    uint32_t there = object->found | object->no_reply;
     bool can_rebuild = (uint32_t)__builtin_popcount(there) >= object->stored.k;
     uint32_t wanted = 0;
 
@@ -355,7 +355,8 @@ static uint32_t find_wanted(const struct heal_work *work,
         bool is_there = (object->found & 1u << i) != 0;
 
         if ((object->home & 1u << i) == 0 && (is_there || can_rebuild) &&
-            !heal_node_is_away(heal_nodes_find(work->nodes, object->list[i]))) {
+            !heal_node_is_unreachable(
+                heal_nodes_find(work->nodes, object->list[i]))) {
             wanted |= 1u << i;
         }
     }
@@ -375,7 +376,7 @@ int heal_work_restore(struct heal_work *work)
     while (rc == 0 && !is_done) {
         is_done = true;
         for (size_t i = 0; i < n; i++) {
-            if (nodes[i].is_calling || (!heal_node_is_away(&nodes[i]) &&
+            if (nodes[i].is_calling || (!heal_node_is_unreachable(&nodes[i]) &&
                                         restore_on(work, &nodes[i]))) {
                 is_done = false;
             }

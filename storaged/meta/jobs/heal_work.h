@@ -12,20 +12,20 @@
 #include "storaged/meta/jobs/heal_nodes.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
-#define HEAL_PORTION 256u /* objects per batch */
+#define HEAL_BATCH 256u /* objects per batch */
 
 /* An object of the batch. Bit i of a mask stands for block i of every
  * stripe. */
 struct heal_object {
-    struct meta_stored stored;
+    struct meta_stored_object stored;
     const uint32_t *list; /* borrowed: nodes of its partition */
     uint32_t home;        /* blocks known to be on their home node */
     uint32_t found;       /* blocks present on some node */
-    uint32_t unsure;      /* blocks whose home node has not replied */
+    uint32_t no_reply;    /* blocks whose home node has not replied */
     uint32_t wanted;      /* blocks to restore, not attempted yet */
     uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
     /* not all blocks are on their home: query the list's other nodes too */
-    bool is_astray;
+    bool is_misplaced;
 };
 
 struct heal_work {
@@ -37,16 +37,16 @@ struct heal_work {
     /* Progress callback: `bytes` of blocks have just been restored. */
     void (*restored)(void *context, uint64_t bytes);
     void *context; /* borrowed, for is_stopping and restored */
-    struct heal_object objects[HEAL_PORTION];
+    struct heal_object objects[HEAL_BATCH];
     size_t n;
-    bool asks_others; /* the survey is now querying non-home nodes */
-    uint64_t survey;  /* number of the current round of queries */
+    bool queries_spares; /* the survey is now querying non-home nodes */
+    uint64_t survey;     /* number of the current round of queries */
 };
 
 /* Locate the blocks of the batch's objects, whose `stored` the caller has set.
  * With `sync`, blocks on their home nodes are also made durable. Errors:
  * -ECANCELED */
-MUST_CHECK int heal_work_survey(struct heal_work *work, bool sync);
+MUST_CHECK int heal_work_locate(struct heal_work *work, bool sync);
 
 /* Restore the blocks that are missing from their home nodes, as far as the
  * required nodes are up. Errors: -ECANCELED */
@@ -57,4 +57,4 @@ uint32_t heal_object_all(const struct heal_object *object);
 
 /* The number of blocks found on no node. Blocks assigned to an unresponsive
  * node count as present: node availability is a separate matter. */
-uint32_t heal_object_lacking(const struct heal_object *object);
+uint32_t heal_object_n_lost(const struct heal_object *object);

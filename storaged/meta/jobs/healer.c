@@ -50,7 +50,7 @@ struct healer {
     uint64_t n_bytes;        /* restored */
     uint64_t begin_repaired; /* n_repaired at begin_ms */
     uint64_t begin_bytes;    /* n_bytes at begin_ms */
-    struct speed speed;
+    struct rate_meter rate_meter;
     pthread_mutex_t lock;   /* guards what follows */
     bool is_pass_requested; /* a pass is to begin now */
     bool is_passing;        /* a pass is in progress */
@@ -72,14 +72,14 @@ static void note_restored(void *context, uint64_t bytes)
     struct healer *healer = context;
 
     healer->n_bytes += bytes;
-    speed_count(&healer->speed, bytes, 0);
+    rate_meter_count(&healer->rate_meter, bytes, 0);
 }
 
-void healer_get_speed(struct healer *healer,
-                      uint64_t *ret_bytes_per_s,
-                      uint64_t *ret_objects_per_hour)
+void healer_get_rate(struct healer *healer,
+                     uint64_t *ret_bytes_per_s,
+                     uint64_t *ret_objects_per_hour)
 {
-    speed_get(&healer->speed, ret_bytes_per_s, ret_objects_per_hour);
+    rate_meter_get(&healer->rate_meter, ret_bytes_per_s, ret_objects_per_hour);
 }
 
 uint64_t healer_n_passes(struct healer *healer)
@@ -121,9 +121,9 @@ static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
 /* A MarkObjects op and the storage for its objects. */
 struct marks {
     Gabion__MarkObjects body;
-    Gabion__MarkedObject objects[HEAL_PORTION];
-    Gabion__MarkedObject *pointers[HEAL_PORTION];
-    uint8_t ids[HEAL_PORTION][OBJECT_ID_SIZE];
+    Gabion__MarkedObject objects[HEAL_BATCH];
+    Gabion__MarkedObject *pointers[HEAL_BATCH];
+    uint8_t ids[HEAL_BATCH][OBJECT_ID_SIZE];
 };
 
 static void add_mark(struct marks *marks, const struct heal_object *object)
@@ -134,7 +134,7 @@ static void add_mark(struct marks *marks, const struct heal_object *object)
     object_id_encode(&object->stored.id, marks->ids[i]);
     marks->objects[i].id =
         (ProtobufCBinaryData){ OBJECT_ID_SIZE, marks->ids[i] };
-    marks->objects[i].lacking = heal_object_lacking(object);
+    marks->objects[i].lacking = heal_object_n_lost(object);
     marks->pointers[i] = &marks->objects[i];
 }
 
@@ -149,13 +149,13 @@ static int run_marks(struct healer *healer, struct marks *marks)
 
 struct settlements {
     Gabion__SettleObjects body;
-    Gabion__SettledObject objects[HEAL_PORTION];
-    Gabion__SettledObject *pointers[HEAL_PORTION];
-    uint8_t ids[HEAL_PORTION][OBJECT_ID_SIZE];
+    Gabion__SettledObject objects[HEAL_BATCH];
+    Gabion__SettledObject *pointers[HEAL_BATCH];
+    uint8_t ids[HEAL_BATCH][OBJECT_ID_SIZE];
 };
 
 static void add_settled(struct settlements *settled,
-                        const struct meta_stored *object)
+                        const struct meta_stored_object *object)
 {
     size_t i = settled->body.n_object++;
 
@@ -240,7 +240,7 @@ static void note_return(struct healer *healer)
 {
     int64_t soon_ms = clock_mono_ms() + PASS_AFTER_RETURN_MS;
 
-    heal_nodes_forgive(healer->nodes);
+    heal_nodes_reset_backoff(healer->nodes);
     healer->next_round_ms = 0;
     healer->next_verify_ms = 0;
     if (healer->next_pass_ms > soon_ms) {
@@ -259,10 +259,11 @@ static bool poll_nodes(struct healer *healer)
     return has_appeared;
 }
 
-/* `has_ended`: as in heal_verify_news() */
+/* `has_ended`: as in heal_verify_get_update() */
 static int publish_verified(struct healer *healer, bool has_ended)
 {
-    Gabion__MarkObjects *update = heal_verify_news(healer->verify, has_ended);
+    Gabion__MarkObjects *update =
+        heal_verify_get_update(healer->verify, has_ended);
 
     return update != NULL
                ? run_op(healer, GABION__OP__BODY_MARK_OBJECTS, update)
@@ -298,10 +299,10 @@ static bool is_to_be_marked(const struct pass *pass,
                             const struct heal_object *object)
 {
     uint32_t all = heal_object_all(object);
-    uint32_t known = pass->number != 0 ? 0 : object->unsure;
+    uint32_t known = pass->number != 0 ? 0 : object->no_reply;
 
     if (object->stored.is_marked) {
-        return (int32_t)(object->stored.m - heal_object_lacking(object)) <
+        return (int32_t)(object->stored.m - heal_object_n_lost(object)) <
                object->stored.margin;
     }
     return (object->home | known) != all;
@@ -312,7 +313,7 @@ static void skip_unresponsive(struct healer *healer,
                               const struct heal_object *object)
 {
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
-        if ((object->unsure & 1u << i) != 0) {
+        if ((object->no_reply & 1u << i) != 0) {
             heal_verify_skip(healer->verify, object->list[i]);
         }
     }
@@ -323,14 +324,14 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
 {
     struct heal_work *work = healer->work;
     struct marks marks = { .body = GABION__MARK_OBJECTS__INIT };
-    struct meta_stored stored[HEAL_PORTION];
+    struct meta_stored_object stored[HEAL_BATCH];
     struct meta_reader *reader;
     int rc = shard_reader_take(healer->config.shard, &reader);
 
     if (rc == 0) {
         rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
-                               HEAL_PORTION, stored, &work->n);
-        shard_reader_give(healer->config.shard, reader);
+                               HEAL_BATCH, stored, &work->n);
+        shard_reader_release(healer->config.shard, reader);
     }
     *ret_done = rc == 0 && work->n == 0;
     if (rc != 0 || *ret_done) {
@@ -339,7 +340,7 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
     for (size_t i = 0; i < work->n; i++) {
         work->objects[i].stored = stored[i];
     }
-    rc = heal_work_survey(work, false);
+    rc = heal_work_locate(work, false);
     for (size_t i = 0; i < work->n && rc == 0; i++) {
         skip_unresponsive(healer, &work->objects[i]);
         if (is_to_be_marked(pass, &work->objects[i])) {
@@ -432,8 +433,8 @@ static int run_due_pass(struct healer *healer)
     int rc = shard_reader_take(healer->config.shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_place(reader, &layout, &number);
-        shard_reader_give(healer->config.shard, reader);
+        rc = meta_read_target_layout(reader, &layout, &number);
+        shard_reader_release(healer->config.shard, reader);
     }
     if (rc == 0 && (layout != healer->layout || number != 0)) {
         rc = switch_layout(healer);
@@ -460,12 +461,12 @@ static int run_due_pass(struct healer *healer)
  * Garbage goes directly to `settled`. `*ret_n` is the number of objects read.
  */
 static int read_marked(struct healer *healer,
-                       struct meta_stored *last,
+                       struct meta_stored_object *last,
                        struct settlements *settled,
                        size_t *ret_n)
 {
     struct heal_work *work = healer->work;
-    struct meta_stored stored[HEAL_PORTION];
+    struct meta_stored_object stored[HEAL_BATCH];
     struct meta_reader *reader;
     uint64_t bytes = 0;
     size_t n = 0;
@@ -474,9 +475,9 @@ static int read_marked(struct healer *healer,
     if (rc != 0) {
         return rc;
     }
-    rc = meta_read_repairs(reader, last->mark != 0 ? last : NULL, HEAL_PORTION,
+    rc = meta_read_repairs(reader, last->mark != 0 ? last : NULL, HEAL_BATCH,
                            stored, &n);
-    shard_reader_give(healer->config.shard, reader);
+    shard_reader_release(healer->config.shard, reader);
     work->n = 0;
     *ret_n = 0;
     for (size_t i = 0; i < n && rc == 0 && bytes < BATCH_BYTES; i++) {
@@ -496,10 +497,10 @@ static int read_marked(struct healer *healer,
  * counts only if all assigned nodes have replied. */
 static bool has_other_margin(const struct heal_object *object)
 {
-    int32_t margin = (int32_t)(object->stored.m - heal_object_lacking(object));
+    int32_t margin = (int32_t)(object->stored.m - heal_object_n_lost(object));
 
     return margin < object->stored.margin ||
-           (margin > object->stored.margin && object->unsure == 0);
+           (margin > object->stored.margin && object->no_reply == 0);
 }
 
 /* Unmark the batch's complete objects, and update the margins of the others. */
@@ -527,14 +528,14 @@ static void log_begin(struct healer *healer)
     healer->begin_ms = clock_mono_ms();
     healer->begin_bytes = healer->n_bytes;
     healer->begin_repaired = healer->n_repaired;
-    speed_begin(&healer->speed);
+    rate_meter_begin(&healer->rate_meter);
     log_info("repairing missing or misplaced blocks shard=%" PRIu32,
              shard_number(healer->config.shard));
 }
 
 /* Repair the next batch of marked objects; `*ret_n` is their number. */
 static int heal_batch(struct healer *healer,
-                      struct meta_stored *last,
+                      struct meta_stored_object *last,
                       size_t *ret_n)
 {
     struct settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
@@ -544,7 +545,7 @@ static int heal_batch(struct healer *healer,
         log_begin(healer);
     }
     if (rc == 0 && healer->work->n > 0) {
-        rc = heal_work_survey(healer->work, true);
+        rc = heal_work_locate(healer->work, true);
     }
     if (rc == 0 && healer->work->n > 0) {
         rc = heal_work_restore(healer->work);
@@ -554,7 +555,7 @@ static int heal_batch(struct healer *healer,
     }
     if (rc == 0) {
         healer->n_repaired += settled.body.n_object;
-        speed_count(&healer->speed, 0, settled.body.n_object);
+        rate_meter_count(&healer->rate_meter, 0, settled.body.n_object);
     }
     return rc;
 }
@@ -573,7 +574,7 @@ static void log_end(struct healer *healer)
 /* Process each marked object once; `*ret_n_left` remain marked. */
 static int run_round(struct healer *healer, uint64_t *ret_n_left)
 {
-    struct meta_stored last = { .mark = 0 };
+    struct meta_stored_object last = { .mark = 0 };
     uint64_t n_repaired = healer->n_repaired;
     uint64_t n_seen = 0;
     size_t n = 0;
@@ -616,7 +617,7 @@ static int64_t after_round(struct healer *healer,
 
 /* ------------------------------------------------------------------- steps */
 
-uint64_t healer_look(struct healer *healer)
+uint64_t healer_request_pass(struct healer *healer)
 {
     uint64_t pass;
 
@@ -654,7 +655,7 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
         (void)poll_nodes(healer);
     }
     if (rc == 0 && take_pass_request(healer)) {
-        heal_nodes_forgive(healer->nodes);
+        heal_nodes_reset_backoff(healer->nodes);
         healer->next_round_ms = 0;
         healer->next_pass_ms = 0;
     }
@@ -690,7 +691,7 @@ static int64_t healer_step(void *context)
         return 0; /* there is a newer layout, or an unverified node */
     }
     if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_pass(&limit, 60000, &dropped)) {
+        log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("cannot repair objects, will retry error=\"%s\"",
                  err_text(rc));
     }
@@ -707,7 +708,7 @@ int healer_new(const struct healer_config *config, struct healer **ret_healer)
     if (healer == NULL) {
         return -ENOMEM;
     }
-    speed_init(&healer->speed);
+    rate_meter_init(&healer->rate_meter);
     healer->config = *config;
     healer->config.map = cluster_map_ref(config->map);
     healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
@@ -743,7 +744,7 @@ void healer_free(struct healer *healer)
     free(healer->work);
     cluster_map_unref(healer->map);
     cluster_map_unref(healer->config.map);
-    speed_close(&healer->speed);
+    rate_meter_close(&healer->rate_meter);
     free(healer);
 }
 

@@ -73,12 +73,12 @@ uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n);
 /* Start a pass now, regardless of the schedule, followed by a round. Returns
  * the value that healer_n_passes() will have once that pass has finished. Any
  * thread. */
-uint64_t healer_look(struct healer *healer);
+uint64_t healer_request_pass(struct healer *healer);
 
 /* The recent repair rate; both values are 0 when idle. Any thread. */
-void healer_get_speed(struct healer *healer,
-                      uint64_t *ret_bytes_per_s,       /* restored */
-                      uint64_t *ret_objects_per_hour); /* repaired */
+void healer_get_rate(struct healer *healer,
+                     uint64_t *ret_bytes_per_s,       /* restored */
+                     uint64_t *ret_objects_per_hour); /* repaired */
 
 /* The total number of completed passes over all objects. Any thread. */
 uint64_t healer_n_passes(struct healer *healer);

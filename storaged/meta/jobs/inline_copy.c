@@ -11,7 +11,8 @@
 /* Extents that are read at a time. */
 #define PORTION 256u
 
-static bool is_wrong(const struct meta_note *note, const Gabion__Extent *extent)
+static bool is_wrong(const struct meta_rewrite_item *note,
+                     const Gabion__Extent *extent)
 {
     return extent->object == 0 &&
            (extent->stream != 0) != policy_is_encrypted(note->policy);
@@ -20,7 +21,7 @@ static bool is_wrong(const struct meta_note *note, const Gabion__Extent *extent)
 /* Encrypt the bytes, or decrypt them. */
 static int change(struct key_ring *keys, uint64_t ino, Gabion__Extent *extent)
 {
-    struct inline_place place = { extent->stream, extent->object_offset };
+    struct inline_position place = { extent->stream, extent->object_offset };
     uint8_t *data = extent->data.data;
     int rc;
 
@@ -30,7 +31,7 @@ static int change(struct key_ring *keys, uint64_t ino, Gabion__Extent *extent)
     } else {
         rc = inline_decrypt(keys, ino_realm(ino), &place, data,
                             extent->data.len, data);
-        place = (struct inline_place){ 0 };
+        place = (struct inline_position){ 0 };
     }
     extent->stream = place.stream;
     extent->object_offset = place.position;
@@ -62,7 +63,7 @@ static Gabion__CommitWrites *new_commit(size_t n_extents)
 }
 
 /* Move the extents that are wrong from the layout to the commit. */
-static int take_extents(const struct meta_note *note,
+static int take_extents(const struct meta_rewrite_item *note,
                         struct key_ring *keys,
                         Gabion__GetLayoutReply *layout,
                         Gabion__FileWrite *file)
@@ -86,7 +87,7 @@ static int take_extents(const struct meta_note *note,
 
 /* The next portion of the layout that has extents which are wrong. */
 static int find_layout(struct meta_reader *reader,
-                       const struct meta_note *note,
+                       const struct meta_rewrite_item *note,
                        uint64_t *offset,
                        Gabion__GetLayoutReply **ret_layout)
 {
@@ -120,7 +121,7 @@ static int find_layout(struct meta_reader *reader,
 }
 
 int inline_copy_make(struct meta_reader *reader,
-                     const struct meta_note *note,
+                     const struct meta_rewrite_item *note,
                      struct key_ring *keys,
                      uint64_t *offset,
                      Gabion__CommitWrites **ret_commit)

@@ -18,7 +18,7 @@
  * Errors: -ENOENT nothing is left to convert; -ENOKEY; those of
  *                 meta_read_layout() */
 MUST_CHECK int inline_copy_make(struct meta_reader *reader,
-                                const struct meta_note *note,
+                                const struct meta_rewrite_item *note,
                                 struct key_ring *keys,
                                 uint64_t *offset,
                                 Gabion__CommitWrites **ret_commit);

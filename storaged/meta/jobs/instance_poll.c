@@ -54,7 +54,7 @@ static void run_round_locked(struct instance_poll *poll)
     for (size_t i = 0; i < n; i++) {
         if (!nodes[i].is_calling) {
             nodes[i].context = &poll->results[i];
-            nodes[i].answered = take_reply;
+            nodes[i].on_reply = take_reply;
             heal_node_call(&nodes[i], "/gabion.Block/NodeStats", &request.base,
                            &gabion__node_stats_reply__descriptor, TIMEOUT_MS);
         }

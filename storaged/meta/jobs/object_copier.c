@@ -15,7 +15,8 @@
 
 struct object_copier {
     struct object_copier_config config;
-    struct turns turns;   /* at copying a stripe; taken before `lock` */
+    struct ticket_lock
+        ticket_lock;      /* at copying a stripe; taken before `lock` */
     pthread_mutex_t lock; /* guards is_stopping */
     pthread_cond_t stopped;
     bool is_stopping;
@@ -127,14 +128,14 @@ static int copy_stripes(struct object_copier *copier,
         uint64_t load;
         int64_t begin_ms;
 
-        turns_take(&copier->turns);
+        ticket_lock_acquire(&copier->ticket_lock);
         load = copier->config.load(copier->config.context);
         begin_ms = clock_mono_ms();
         rc = copy_stripe(copier, copy, &source, writer, stripe, length);
         if (copier->config.load(copier->config.context) != load) {
             rest(copier, REST_FACTOR * (clock_mono_ms() - begin_ms) + 1);
         }
-        turns_pass(&copier->turns);
+        ticket_lock_release(&copier->ticket_lock);
         left -= length;
     }
     return rc;
@@ -153,7 +154,7 @@ int object_copier_run(struct object_copier *copier,
         return rc == -ENOKEY ? -EIO : rc;
     }
     if (copy->makes_room) {
-        object_writer_make_room(writer);
+        object_writer_use_reserve(writer);
     }
     rc = copy_stripes(copier, copy, writer);
     if (rc == 0) {
@@ -183,7 +184,7 @@ int object_copier_new(const struct object_copier_config *config,
         return -ENOMEM;
     }
     copier->config = *config;
-    turns_init(&copier->turns);
+    ticket_lock_init(&copier->ticket_lock);
     (void)pthread_mutex_init(&copier->lock, NULL);
     (void)pthread_cond_init(&copier->stopped, NULL);
     *ret_copier = copier;
@@ -205,6 +206,6 @@ void object_copier_free(struct object_copier *copier)
     }
     (void)pthread_cond_destroy(&copier->stopped);
     (void)pthread_mutex_destroy(&copier->lock);
-    turns_close(&copier->turns);
+    ticket_lock_close(&copier->ticket_lock);
     free(copier);
 }

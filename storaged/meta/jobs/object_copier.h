@@ -34,7 +34,7 @@ void object_copier_free(struct object_copier *copier); /* NULL is allowed */
 struct object_copy {
     const struct rewrite_plan *plan; /* borrowed: not empty */
     struct object_id id; /* of the new object; its key number is filled in */
-    bool makes_room;     /* see object_writer_make_room() */
+    bool makes_room;     /* see object_writer_use_reserve() */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };

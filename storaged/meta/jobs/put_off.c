@@ -1,22 +1,22 @@
 #include "storaged/meta/jobs/put_off.h"
 
-void put_off_add(struct put_off *put_off,
-                 uint64_t key,
-                 uint64_t subkey,
-                 int64_t until_ms)
+void backoff_set_add(struct backoff_set *backoff_set,
+                     uint64_t key,
+                     uint64_t subkey,
+                     int64_t until_ms)
 {
-    put_off->items[put_off->next] =
-        (struct put_off_item){ { key, subkey }, until_ms };
-    put_off->next = (put_off->next + 1) % PUT_OFF_MAX;
+    backoff_set->items[backoff_set->next] =
+        (struct backoff_set_item){ { key, subkey }, until_ms };
+    backoff_set->next = (backoff_set->next + 1) % BACKOFF_SET_MAX;
 }
 
-bool put_off_has(const struct put_off *put_off,
-                 uint64_t key,
-                 uint64_t subkey,
-                 int64_t now_ms)
+bool backoff_set_has(const struct backoff_set *backoff_set,
+                     uint64_t key,
+                     uint64_t subkey,
+                     int64_t now_ms)
 {
-    for (size_t i = 0; i < PUT_OFF_MAX; i++) {
-        const struct put_off_item *item = &put_off->items[i];
+    for (size_t i = 0; i < BACKOFF_SET_MAX; i++) {
+        const struct backoff_set_item *item = &backoff_set->items[i];
 
         if (item->key[0] == key && item->key[1] == subkey &&
             now_ms < item->until_ms) {

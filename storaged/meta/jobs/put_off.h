@@ -1,29 +1,29 @@
 /* A backoff set: failed work items are skipped for a while, so that they
- * neither consume all the time nor delay other items. Beyond PUT_OFF_MAX items,
- * the oldest are evicted and thus retried sooner. Not thread-safe. */
+ * neither consume all the time nor delay other items. Beyond BACKOFF_SET_MAX
+ * items, the oldest are evicted and thus retried sooner. Not thread-safe. */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#define PUT_OFF_MAX 256u
+#define BACKOFF_SET_MAX 256u
 
 /* A zeroed struct is an empty set. */
-struct put_off {
-    struct put_off_item {
+struct backoff_set {
+    struct backoff_set_item {
         uint64_t key[2]; /* caller-defined identity of the item */
         int64_t until_ms;
-    } items[PUT_OFF_MAX];
+    } items[BACKOFF_SET_MAX];
     size_t next; /* index of the slot to fill next */
 };
 
-void put_off_add(struct put_off *put_off,
-                 uint64_t key,
-                 uint64_t subkey,
-                 int64_t until_ms);
+void backoff_set_add(struct backoff_set *backoff_set,
+                     uint64_t key,
+                     uint64_t subkey,
+                     int64_t until_ms);
 
-bool put_off_has(const struct put_off *put_off,
-                 uint64_t key,
-                 uint64_t subkey,
-                 int64_t now_ms);
+bool backoff_set_has(const struct backoff_set *backoff_set,
+                     uint64_t key,
+                     uint64_t subkey,
+                     int64_t now_ms);

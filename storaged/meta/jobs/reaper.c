@@ -61,7 +61,7 @@ static void expire_session(struct reaper *reaper, uint64_t id)
 /* Sessions whose heartbeats we could not hear are not to blame. */
 static void pardon_if_late(struct reaper *reaper)
 {
-    int64_t late_ms = sessions_attend(reaper->config.sessions, LATE_MS);
+    int64_t late_ms = sessions_detect_stall(reaper->config.sessions, LATE_MS);
 
     if (late_ms > 0) {
         log_warn("process was stalled, extending session timeouts "
@@ -93,7 +93,7 @@ static int begin_graces(struct reaper *reaper)
 
     if (rc == 0) {
         rc = meta_read_expired(reader, begin_grace, reaper->config.sessions);
-        shard_reader_give(reaper->config.shard, reader);
+        shard_reader_release(reaper->config.shard, reader);
     }
     return rc;
 }
@@ -165,7 +165,7 @@ static int read_orphans(struct reaper *reaper,
 
     if (rc == 0) {
         rc = meta_read_orphans(reader, after, PORTION, orphans, ret_n);
-        shard_reader_give(reaper->config.shard, reader);
+        shard_reader_release(reaper->config.shard, reader);
     }
     return rc;
 }
@@ -229,7 +229,7 @@ static int64_t reaper_step(void *context)
         rc = reap(reaper, &more);
     }
     if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_pass(&limit, 60000, &dropped)) {
+        log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("cannot delete unlinked inodes, will retry error=\"%s\"",
                  err_text(rc));
     }

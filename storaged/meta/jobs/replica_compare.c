@@ -72,7 +72,7 @@ static void release(struct replica_compare *compare, struct meta_digest *digest)
 {
     if (digest != NULL) {
         meta_digest_free(digest);
-        shard_let_go(compare->config.shard);
+        shard_release(compare->config.shard);
     }
 }
 
@@ -87,7 +87,7 @@ static bool is_stopping(void *context)
     is_superseded = compare->captured != NULL;
     (void)pthread_mutex_unlock(&compare->lock);
     return is_superseded || worker_is_stopping(&compare->worker) ||
-           shard_is_wanted(compare->config.shard);
+           shard_must_release(compare->config.shard);
 }
 
 static void publish(struct replica_compare *compare,
@@ -348,7 +348,7 @@ void replica_compare_capture(struct replica_compare *compare,
         outcome.state = DIGESTING;
         outcome.index = meta_digest_index(digest);
     } else if (db != NULL) {
-        shard_let_go(compare->config.shard);
+        shard_release(compare->config.shard);
     }
     (void)pthread_mutex_lock(&compare->lock);
     if (!compare->is_stopped) {

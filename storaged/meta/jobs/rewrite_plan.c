@@ -129,7 +129,7 @@ static void end_run(struct rewrite_plan *plan, struct run *run)
     *run = (struct run){ .begin = plan->n };
 }
 
-static bool has_other_code(const struct meta_note *note,
+static bool has_other_code(const struct meta_rewrite_item *note,
                            const struct objio_policy *policy,
                            const struct meta_piece *piece)
 {
@@ -170,7 +170,7 @@ static bool follows(const struct rewrite_plan *plan,
 /* Look at the next piece of the file. False: the plan is full without it. */
 static bool add_piece(struct rewrite_plan *plan,
                       struct run *run,
-                      const struct meta_note *note,
+                      const struct meta_rewrite_item *note,
                       const struct meta_piece *piece)
 {
     bool is_needed = has_other_code(note, &plan->policy, piece);
@@ -193,7 +193,7 @@ static bool add_piece(struct rewrite_plan *plan,
 
 int rewrite_plan_file(struct meta_reader *reader,
                       const struct objio_policy *policy,
-                      const struct meta_note *note,
+                      const struct meta_rewrite_item *note,
                       uint64_t *offset,
                       struct rewrite_plan *ret_plan)
 {

@@ -42,6 +42,6 @@ MUST_CHECK int rewrite_plan_objects(struct meta_reader *reader,
  * those of meta_read_pieces() */
 MUST_CHECK int rewrite_plan_file(struct meta_reader *reader,
                                  const struct objio_policy *policy,
-                                 const struct meta_note *note,
+                                 const struct meta_rewrite_item *note,
                                  uint64_t *offset,
                                  struct rewrite_plan *ret_plan);

@@ -40,8 +40,8 @@ struct rewriter {
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t next_notes_ms;     /* when to look at the noted files */
     struct sparse_objects sparse;
-    struct put_off unreadable; /* objects, and notes by ino and mark */
-    struct speed speed;
+    struct backoff_set unreadable; /* objects, and notes by ino and mark */
+    struct rate_meter rate_meter;
 };
 
 static bool is_stopping(void *context)
@@ -82,7 +82,7 @@ static int claim_object(struct rewriter *rewriter,
 
     if (rc == 0) {
         rc = meta_read_next_object(reader, &body.number);
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
     }
     if (rc == 0) {
         rc = run_op(rewriter, GABION__OP__BODY_CLAIM_OBJECT, &body);
@@ -94,7 +94,8 @@ static int claim_object(struct rewriter *rewriter,
     return rc;
 }
 
-static int settle_note(struct rewriter *rewriter, const struct meta_note *note)
+static int settle_note(struct rewriter *rewriter,
+                       const struct meta_rewrite_item *note)
 {
     Gabion__SettleFiles body = GABION__SETTLE_FILES__INIT;
     Gabion__NotedFile file = GABION__NOTED_FILE__INIT;
@@ -218,7 +219,7 @@ static int move(struct rewriter *rewriter, bool makes_room)
     }
     rc = commit(rewriter, &info, rewriter->plan);
     if (rc == 0) {
-        speed_count(&rewriter->speed, info.size, 1);
+        rate_meter_count(&rewriter->rate_meter, info.size, 1);
         log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
                   " bytes=%" PRIu64,
                   shard_number(rewriter->config.shard), rewriter->plan->n,
@@ -238,7 +239,7 @@ static int look_at_objects(struct rewriter *rewriter)
 
     if (rc == 0) {
         rc = sparse_objects_update(&rewriter->sparse, reader, clock_mono_ms());
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
     }
     return rc;
 }
@@ -255,7 +256,7 @@ static int plan_objects(struct rewriter *rewriter,
     if (rc == 0) {
         rc = rewrite_plan_objects(reader, &rewriter->map->policy, ids, n,
                                   rewriter->plan, ret_n);
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
     }
     return rc;
 }
@@ -286,8 +287,8 @@ static int empty_these(struct rewriter *rewriter,
             continue;
         }
         if (rc == -EIO) {
-            put_off_add(&rewriter->unreadable, ids[i].session, ids[i].serial,
-                        clock_mono_ms() + UNREADABLE_MS);
+            backoff_set_add(&rewriter->unreadable, ids[i].session,
+                            ids[i].serial, clock_mono_ms() + UNREADABLE_MS);
             rc = 0;
         }
         i += n_planned;
@@ -304,8 +305,8 @@ static size_t drop_unreadable(const struct rewriter *rewriter,
     size_t n_left = 0;
 
     for (size_t i = 0; i < n; i++) {
-        if (!put_off_has(&rewriter->unreadable, ids[i].session, ids[i].serial,
-                         now_ms)) {
+        if (!backoff_set_has(&rewriter->unreadable, ids[i].session,
+                             ids[i].serial, now_ms)) {
             ids[n_left++] = ids[i];
         }
     }
@@ -334,7 +335,7 @@ static int empty_objects(struct rewriter *rewriter, int64_t quiet_ms)
 /* Whether nobody has changed the file for long enough, if that matters at all.
  * A time in the future comes from a clock that is wrong. */
 static bool is_quiet(const struct rewriter *rewriter,
-                     const struct meta_note *note)
+                     const struct meta_rewrite_item *note)
 {
     int64_t after_ns = (int64_t)rewriter->map->rewrite_after_s * 1000000000;
     int64_t now_ns = rewriter->config.real_ns();
@@ -344,24 +345,24 @@ static bool is_quiet(const struct rewriter *rewriter,
 }
 
 static int plan_file(struct rewriter *rewriter,
-                     const struct meta_note *note,
+                     const struct meta_rewrite_item *note,
                      uint64_t *offset)
 {
     struct objio_policy policy =
-        policy_objects(note->policy, &rewriter->map->policy);
+        policy_to_objio(note->policy, &rewriter->map->policy);
     struct shard *shard = rewriter->config.shard;
     struct meta_reader *reader;
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
         rc = rewrite_plan_file(reader, &policy, note, offset, rewriter->plan);
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
     }
     return rc;
 }
 
 static int plan_inline(struct rewriter *rewriter,
-                       const struct meta_note *note,
+                       const struct meta_rewrite_item *note,
                        uint64_t *offset,
                        Gabion__CommitWrites **ret_commit)
 {
@@ -374,7 +375,7 @@ static int plan_inline(struct rewriter *rewriter,
         rc = inline_copy_make(reader, note,
                               keys != NULL ? data_keys_ring(keys) : NULL,
                               offset, ret_commit);
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
     }
     return rc;
 }
@@ -382,7 +383,7 @@ static int plan_inline(struct rewriter *rewriter,
 /* Encrypt what the file has inline, or decrypt it. Errors: -EAGAIN somebody
  * changes the file; -EIO a key is missing */
 static int rewrite_inline(struct rewriter *rewriter,
-                          const struct meta_note *note)
+                          const struct meta_rewrite_item *note)
 {
     Gabion__CommitWrites *commit;
     uint64_t offset = 0;
@@ -401,7 +402,8 @@ static int rewrite_inline(struct rewriter *rewriter,
                                                  : rc;
 }
 
-static int rewrite_file(struct rewriter *rewriter, const struct meta_note *note)
+static int rewrite_file(struct rewriter *rewriter,
+                        const struct meta_rewrite_item *note)
 {
     uint64_t offset = 0;
     int rc = (note->why & META_REWRITE_CODING) != 0
@@ -422,33 +424,33 @@ static int rewrite_file(struct rewriter *rewriter, const struct meta_note *note)
 
 static int read_note(struct rewriter *rewriter,
                      uint64_t ino,
-                     struct meta_note *ret_note)
+                     struct meta_rewrite_item *ret_note)
 {
     struct shard *shard = rewriter->config.shard;
     struct meta_reader *reader;
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_note(reader, ino, ret_note);
-        shard_reader_give(shard, reader);
+        rc = meta_read_rewrite_item(reader, ino, ret_note);
+        shard_reader_release(shard, reader);
     }
     return rc;
 }
 
 /* Whether the file's turn has come. */
 static bool is_due(const struct rewriter *rewriter,
-                   const struct meta_note *note)
+                   const struct meta_rewrite_item *note)
 {
     return ((note->why & META_REWRITE_CODING) != 0 ||
             is_quiet(rewriter, note)) &&
-           !put_off_has(&rewriter->unreadable, note->ino, note->mark,
-                        clock_mono_ms());
+           !backoff_set_has(&rewriter->unreadable, note->ino, note->mark,
+                            clock_mono_ms());
 }
 
 /* Go through the noted files once. One that cannot be read stays noted. */
 static int rewrite_files(struct rewriter *rewriter)
 {
-    struct meta_note note = { .ino = 0 };
+    struct meta_rewrite_item note = { .ino = 0 };
     int rc = 0;
 
     while (rc == 0 && !is_stopping(rewriter)) {
@@ -458,8 +460,8 @@ static int rewrite_files(struct rewriter *rewriter)
         }
         rc = rewrite_file(rewriter, &note);
         if (rc == -EIO) {
-            put_off_add(&rewriter->unreadable, note.ino, note.mark,
-                        clock_mono_ms() + UNREADABLE_MS);
+            backoff_set_add(&rewriter->unreadable, note.ino, note.mark,
+                            clock_mono_ms() + UNREADABLE_MS);
             rc = 0;
         }
         rc = rc == -EAGAIN ? 0 : rc; /* another time */
@@ -510,7 +512,7 @@ static int64_t rewriter_step(void *context)
     free(rewriter->plan);
     rewriter->plan = NULL;
     if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED && rc != -ESTALE &&
-        log_limit_pass(&limit, 60000, &dropped)) {
+        log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("cannot rewrite objects, will retry error=\"%s\"",
                  err_text(rc));
     }
@@ -527,7 +529,7 @@ int rewriter_new(const struct rewriter_config *config,
     if (rewriter == NULL) {
         return -ENOMEM;
     }
-    speed_init(&rewriter->speed);
+    rate_meter_init(&rewriter->rate_meter);
     rewriter->config = *config;
     rewriter->config.map = cluster_map_ref(config->map);
     *ret_rewriter = rewriter;
@@ -542,7 +544,7 @@ void rewriter_free(struct rewriter *rewriter)
     sparse_objects_close(&rewriter->sparse);
     cluster_map_unref(rewriter->map);
     cluster_map_unref(rewriter->config.map);
-    speed_close(&rewriter->speed);
+    rate_meter_close(&rewriter->rate_meter);
     free(rewriter);
 }
 
@@ -562,11 +564,11 @@ void rewriter_wake(struct rewriter *rewriter)
     worker_wake(&rewriter->worker);
 }
 
-uint64_t rewriter_get_speed(struct rewriter *rewriter)
+uint64_t rewriter_get_rate(struct rewriter *rewriter)
 {
     uint64_t bytes_per_s;
     uint64_t objects_per_hour;
 
-    speed_get(&rewriter->speed, &bytes_per_s, &objects_per_hour);
+    rate_meter_get(&rewriter->rate_meter, &bytes_per_s, &objects_per_hour);
     return bytes_per_s;
 }

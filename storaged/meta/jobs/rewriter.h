@@ -61,4 +61,4 @@ void rewriter_free(struct rewriter *rewriter); /* NULL is allowed */
 void rewriter_wake(struct rewriter *rewriter);
 
 /* The recent rate, in bytes moved per second. Any thread. */
-uint64_t rewriter_get_speed(struct rewriter *rewriter);
+uint64_t rewriter_get_rate(struct rewriter *rewriter);

@@ -39,7 +39,7 @@ void admission_change_client(struct planner *planner, struct rpc_request *rpc)
     int rc = planner_change(planner, edit_change_client, &edit, &msg);
 
     if (rc != 0) {
-        planner_answer(rpc, PLANNER_CHANGE_CLIENT, rc, &msg);
+        planner_reply(rpc, PLANNER_CHANGE_CLIENT, rc, &msg);
         return;
     }
     log_info("client %s client=%s",
@@ -79,7 +79,7 @@ void admission_admit_join(struct planner *planner, struct rpc_request *rpc)
         (const Gabion__AdmitJoinRequest *)rpc_request_message(rpc);
     struct errmsg msg = { "" };
 
-    planner_answer(rpc, PLANNER_ADMIT_JOIN,
-                   planner_change(planner, edit_admit_join, request, &msg),
-                   &msg);
+    planner_reply(rpc, PLANNER_ADMIT_JOIN,
+                  planner_change(planner, edit_admit_join, request, &msg),
+                  &msg);
 }

@@ -55,7 +55,7 @@ int planner_read_map(struct planner *planner, struct cluster_map **ret_map)
 
     if (rc == 0) {
         rc = meta_read_map(reader, ret_map);
-        shard_reader_give(planner->config.shard, reader);
+        shard_reader_release(planner->config.shard, reader);
     }
     return rc;
 }
@@ -129,10 +129,10 @@ int planner_change(struct planner *planner,
     return rc == -ESTALE ? -EREMCHG : rc;
 }
 
-void planner_answer(struct rpc_request *rpc,
-                    enum planner_method method,
-                    int rc,
-                    const struct errmsg *msg)
+void planner_reply(struct rpc_request *rpc,
+                   enum planner_method method,
+                   int rc,
+                   const struct errmsg *msg)
 {
     if (rc == -EREMCHG || rc == -ECANCELED) {
         meta_reply_not_leader(rpc, reply_types[method], 0);
@@ -186,14 +186,14 @@ static int edit_admit(struct planner *planner,
 {
     const struct admission *admission = context;
     uint64_t version = map->version + 1;
-    int placed = map_place_admit(map, admission->policy, msg);
+    int placed = map_place_add_policy(map, admission->policy, msg);
     int keyed;
 
     if ((placed != 0 && placed != -EALREADY) ||
         !policy_is_encrypted(admission->policy)) {
         return placed;
     }
-    keyed = data_keys_admit(planner->config.keys, map, admission->key, msg);
+    keyed = data_keys_activate(planner->config.keys, map, admission->key, msg);
     if (keyed == 0) {
         keyed = check_spread(planner, map, map->key[map->n_key - 1], msg);
     }
@@ -216,7 +216,7 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
     gabion__admit_policy_reply__init(&reply);
     rc = planner_change(planner, edit_admit, &admission, &msg);
     if (rc != 0) {
-        planner_answer(rpc, PLANNER_ADMIT_POLICY, rc, &msg);
+        planner_reply(rpc, PLANNER_ADMIT_POLICY, rc, &msg);
         return;
     }
     log_info("storage policy enabled k=%" PRIu32 " m=%" PRIu32 " key=%" PRIu32,
@@ -276,7 +276,7 @@ static void declare_unresponsive_dead(struct planner *planner,
         if (node->incarnation != 0 && !node->is_dead &&
             now_ms - last_seen(planner, node->id, now_ms) > limit_ms) {
             struct errmsg msg = { "" };
-            int rc = planner_nodes_give_up(planner, node->id, &msg);
+            int rc = planner_nodes_mark_dead(planner, node->id, &msg);
 
             (void)rc; /* tried again */
         }
@@ -301,12 +301,12 @@ static void update_placement(struct planner *planner,
     struct errmsg msg = { "" };
     int rc;
 
-    if (map->version == planner->settled_version) {
+    if (map->version == planner->placed_version) {
         return;
     }
     rc = planner_change(planner, edit_places, NULL, &msg);
     if (rc == 0) {
-        planner->settled_version = map->version;
+        planner->placed_version = map->version;
     } else {
         log_warn("cannot update the data placement, will retry error=\"%s\"",
                  msg.text[0] != '\0' ? msg.text : err_text(rc));
@@ -369,7 +369,7 @@ static void run_job(struct planner *planner, const struct job *job)
         meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
         return;
     }
-    access_log_act(job->rpc);
+    access_log_change(job->rpc);
     serve[job->method](planner, job->rpc);
 }
 

@@ -19,7 +19,7 @@ struct planner {
     struct seen *seen; /* owned: one for each node of the last map */
     size_t n_seen;     /* 0: this replica has not served recently */
     /* map version that needs no further placement changes */
-    uint64_t settled_version;
+    uint64_t placed_version;
 
     pthread_mutex_t lock;    /* guards what follows */
     STAILQ_HEAD(, job) jobs; /* owned: oldest first */
@@ -47,19 +47,19 @@ int planner_change(struct planner *planner,
                    struct errmsg *msg);
 
 /* Reply to the request with the outcome of a change. */
-void planner_answer(struct rpc_request *rpc,
-                    enum planner_method method,
-                    int rc,
-                    const struct errmsg *msg);
+void planner_reply(struct rpc_request *rpc,
+                   enum planner_method method,
+                   int rc,
+                   const struct errmsg *msg);
 
 /* Whether the node is up. */
 bool planner_nodes_is_up(const struct planner *planner, uint32_t node);
 
 /* Declare the node dead, so that its data moves to other nodes. Errors:
  * -ENOENT, those of planner_change() */
-int planner_nodes_give_up(struct planner *planner,
-                          uint32_t node,
-                          struct errmsg *msg);
+int planner_nodes_mark_dead(struct planner *planner,
+                            uint32_t node,
+                            struct errmsg *msg);
 
 /* Raise the feature level if every node of `map` supports a higher one. The
  * caller retries periodically, so failures are not reported. */

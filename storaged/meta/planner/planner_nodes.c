@@ -109,7 +109,7 @@ void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)
                  " address=%s",
                  request->node, request->incarnation, request->address);
     }
-    planner_answer(rpc, PLANNER_ANNOUNCE, rc, &msg);
+    planner_reply(rpc, PLANNER_ANNOUNCE, rc, &msg);
 }
 
 /* ---------------------------------------------------------------- add a node
@@ -153,7 +153,7 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
     int rc = planner_change(planner, edit_add_node, &addition, &msg);
 
     if (rc != 0) {
-        planner_answer(rpc, PLANNER_ADD_NODE, rc, &msg);
+        planner_reply(rpc, PLANNER_ADD_NODE, rc, &msg);
         return;
     }
     log_info("node added node=%" PRIu32 " address=%s", node,
@@ -182,9 +182,9 @@ static int edit_dead(struct planner *planner,
     return rc == 0 ? rearrange(map) : rc;
 }
 
-int planner_nodes_give_up(struct planner *planner,
-                          uint32_t node,
-                          struct errmsg *msg)
+int planner_nodes_mark_dead(struct planner *planner,
+                            uint32_t node,
+                            struct errmsg *msg)
 {
     int rc = planner_change(planner, edit_dead, &node, msg);
 
@@ -216,9 +216,9 @@ void planner_nodes_declare_dead(struct planner *planner,
         errmsg_set(&msg, "node %" PRIu32 " is still up: stop it first",
                    request->node);
     } else {
-        rc = planner_nodes_give_up(planner, request->node, &msg);
+        rc = planner_nodes_mark_dead(planner, request->node, &msg);
     }
-    planner_answer(rpc, PLANNER_DECLARE_DEAD, rc, &msg);
+    planner_reply(rpc, PLANNER_DECLARE_DEAD, rc, &msg);
 }
 
 /* ----------------------------------------------------------- change a node */
@@ -232,14 +232,14 @@ static int check_empty(struct planner *planner,
                        struct errmsg *msg)
 {
     const struct cluster_node *node = cluster_map_node(map, id);
-    struct node_holdings holdings;
+    struct node_usage holdings;
     int rc;
 
     if (node == NULL || node->incarnation == 0) {
         return 0;
     }
     if (node->is_dead) {
-        if (node_holdings_all_is_home(planner->config.rpc, map)) {
+        if (node_usage_all_placed(planner->config.rpc, map)) {
             return 0;
         }
         errmsg_set(msg,
@@ -249,7 +249,7 @@ static int check_empty(struct planner *planner,
                    id);
         return -EBUSY;
     }
-    rc = node_holdings_ask(planner->config.rpc, map, node, &holdings);
+    rc = node_usage_query(planner->config.rpc, map, node, &holdings);
     if (rc != 0) {
         errmsg_set(msg,
                    "node %" PRIu32 " is unreachable (%s): if it is permanently "
@@ -259,7 +259,7 @@ static int check_empty(struct planner *planner,
     }
     if (cluster_map_count_replicas(map, id) > 0 ||
         (holdings.n_blocks > 0 &&
-         !node_holdings_all_is_home(planner->config.rpc, map))) {
+         !node_usage_all_placed(planner->config.rpc, map))) {
         errmsg_set(msg,
                    "node %" PRIu32 " still has %" PRIu64 " blocks and %" PRIu32
                    " metadata replicas: drain it with 'gabion node drain' and "
@@ -326,7 +326,7 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
         log_info("node %s node=%" PRIu32, words[request->change],
                  request->node);
     }
-    planner_answer(rpc, PLANNER_CHANGE_NODE, rc, &msg);
+    planner_reply(rpc, PLANNER_CHANGE_NODE, rc, &msg);
 }
 
 /* ----------------------------------------------------------------- reclaim */
@@ -357,5 +357,5 @@ void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc)
                  "shard=%" PRIu32 " node=%" PRIu32,
                  request->group, request->node);
     }
-    planner_answer(rpc, PLANNER_RECLAIM, rc, &msg);
+    planner_reply(rpc, PLANNER_RECLAIM, rc, &msg);
 }

@@ -213,7 +213,7 @@ int meta_read_lookup(struct meta_reader *reader,
     gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
     rc = lookup_name(reader, request, &inode);
-    if (rc == 0 && meta_reader_is_free(reader, epoch)) {
+    if (rc == 0 && meta_reader_saw_no_locks(reader, epoch)) {
         rc = set_found(&reply->attr, &inode, request->session);
     } else if (rc == 0 || rc == -ENOENT) {
         rc = meta_reader_run(reader, lookup_in_transaction, check_lookup,
@@ -266,7 +266,8 @@ int meta_read_attr(struct meta_reader *reader,
     gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
     rc = meta_reader_inode(reader, request->ino, &inode);
-    if ((rc == 0 || rc == -ENOENT) && !meta_reader_is_free(reader, epoch)) {
+    if ((rc == 0 || rc == -ENOENT) &&
+        !meta_reader_saw_no_locks(reader, epoch)) {
         rc = meta_reader_run(reader, fill_attr, check_attr, request, reply);
     } else if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);

@@ -36,13 +36,14 @@ MUST_CHECK int meta_read_stats(struct meta_reader *reader,
                                Gabion__ShardStatsReply **ret_reply);
 
 /* A lease that has blocked a read, whose reply has the error EINPROGRESS. */
-struct meta_leased {
+struct meta_lease_conflict {
     uint64_t ino;    /* of the directory; 0: none */
     uint64_t holder; /* session */
 };
 
 /* The lease that has blocked a read on this reader since the previous call. */
-struct meta_leased meta_reader_leased(struct meta_reader *reader);
+struct meta_lease_conflict meta_reader_take_conflict(
+    struct meta_reader *reader);
 
 /* Read the cluster map stored in shard 0; the caller owns a reference.
  * Additional error: -ENOENT no map is stored. */
@@ -92,6 +93,6 @@ MUST_CHECK int meta_read_sessions(struct meta_reader *reader,
                                   size_t *ret_n);
 
 /* Count the locks and exclusive leases that the session holds. */
-MUST_CHECK int meta_read_holdings(struct meta_reader *reader,
-                                  uint64_t session,
-                                  uint64_t *ret_n);
+MUST_CHECK int meta_read_lock_count(struct meta_reader *reader,
+                                    uint64_t session,
+                                    uint64_t *ret_n);

@@ -23,7 +23,7 @@ static Gabion__LockFile *lock_of_row(sqlite3_stmt *row,
 }
 
 /* Errors: -EINPROGRESS another session has leased the file's locks, remembered
- * for meta_reader_leased() */
+ * for meta_reader_take_conflict() */
 static int check_lease(struct meta_reader *reader,
                        uint64_t ino,
                        uint64_t session)
@@ -34,8 +34,9 @@ static int check_lease(struct meta_reader *reader,
     int rc = meta_sql_row(row);
 
     if (rc == 0) {
-        reader->leased =
-            (struct meta_leased){ ino, (uint64_t)sqlite3_column_int64(row, 0) };
+        reader->leased = (struct meta_lease_conflict){
+            ino, (uint64_t)sqlite3_column_int64(row, 0)
+        };
         (void)sqlite3_reset(row);
         return -EINPROGRESS;
     }
@@ -89,12 +90,12 @@ int meta_read_file_lock(struct meta_reader *reader,
     return 0;
 }
 
-int meta_read_holdings(struct meta_reader *reader,
-                       uint64_t session,
-                       uint64_t *ret_n)
+int meta_read_lock_count(struct meta_reader *reader,
+                         uint64_t session,
+                         uint64_t *ret_n)
 {
     sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_HOLDINGS, (int64_t[]){ (int64_t)session }, 1);
+        reader, READ_LOCK_COUNT, (int64_t[]){ (int64_t)session }, 1);
     int rc = meta_sql_row(row);
 
     if (rc == 0) {

@@ -29,7 +29,7 @@ static int copy_bytes(ProtobufCBinaryData *target,
  */
 
 static int add_object(Gabion__ListObjectsReply *reply,
-                      const struct meta_stored *object)
+                      const struct meta_stored_object *object)
 {
     Gabion__ObjectInfo *info = malloc(sizeof *info);
     uint8_t id[OBJECT_ID_SIZE];
@@ -52,7 +52,8 @@ static int list_objects(struct meta_reader *reader,
                         const Gabion__ListObjectsRequest *request,
                         Gabion__ListObjectsReply *reply)
 {
-    struct meta_stored *objects = calloc(request->limit, sizeof *objects);
+    struct meta_stored_object *objects =
+        calloc(request->limit, sizeof *objects);
     struct object_id after;
     size_t n = 0;
     int rc;

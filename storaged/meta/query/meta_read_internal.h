@@ -29,7 +29,7 @@ enum reader_statement {
     READ_XATTR_NAMES,
     READ_FILE_LOCK,
     READ_FILE_LOCK_LEASE,
-    READ_HOLDINGS,
+    READ_LOCK_COUNT,
     READ_EXTENTS,
     READ_OBJECT,
     READ_ORPHANS,
@@ -44,7 +44,7 @@ enum reader_statement {
     READ_SPARSE,
     READ_ON_OBJECT,
     READ_PIECES,
-    READ_NOTES,
+    READ_REWRITE_QUEUE,
     READ_NEXT_OBJECT,
     READ_NEXT_MARK,
     READ_HELD,
@@ -66,7 +66,7 @@ enum reader_statement {
 struct meta_reader {
     struct meta_db *db; /* borrowed: only for the shard id and lock epoch */
     struct meta_sql sql;
-    struct meta_leased leased; /* see meta_reader_leased() */
+    struct meta_lease_conflict leased; /* see meta_reader_take_conflict() */
 };
 
 /* Return the statement with `values` bound to its first parameters. */
@@ -105,12 +105,12 @@ MUST_CHECK int meta_reader_check(struct meta_reader *reader,
 bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session);
 
 /* Check for a lease that blocks the session. Errors: -EINPROGRESS; the lease is
- * then recorded for meta_reader_leased() */
+ * then recorded for meta_reader_take_conflict() */
 MUST_CHECK int meta_reader_check_lease(struct meta_reader *reader,
                                        const struct meta_inode *inode,
                                        uint64_t session);
 
-/* Call meta_reader_epoch() before a read. meta_reader_is_free() then returns
- * true if no lock can have existed since that call. */
+/* Call meta_reader_epoch() before a read. meta_reader_saw_no_locks() then
+ * returns true if no lock can have existed since that call. */
 uint64_t meta_reader_epoch(const struct meta_reader *reader);
-bool meta_reader_is_free(const struct meta_reader *reader, uint64_t epoch);
+bool meta_reader_saw_no_locks(const struct meta_reader *reader, uint64_t epoch);

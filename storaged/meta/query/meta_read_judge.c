@@ -41,8 +41,8 @@ static int judge(struct meta_reader *reader,
         bool is_marked = sqlite3_column_int64(row, 1) != 0;
 
         *ret_verdict = !is_live                ? OBJECT_GARBAGE
-                       : is_marked || !is_sure ? OBJECT_ASTRAY
-                                               : OBJECT_SETTLED;
+                       : is_marked || !is_sure ? OBJECT_MISPLACED
+                                               : OBJECT_HEALTHY;
         (void)sqlite3_reset(row);
     }
     return rc;
@@ -61,7 +61,7 @@ int meta_read_verdicts(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    rc = meta_read_place(reader, ret_layout, &pass);
+    rc = meta_read_target_layout(reader, ret_layout, &pass);
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = judge(reader, &ids[i], *ret_layout != 0 && pass == 0,
                    &ret_verdicts[i]);

@@ -4,9 +4,9 @@
 
 #include "storaged/meta/query/meta_read_internal.h"
 
-static struct meta_stored to_stored(sqlite3_stmt *row)
+static struct meta_stored_object to_stored(sqlite3_stmt *row)
 {
-    return (struct meta_stored){
+    return (struct meta_stored_object){
         .id = { .session = (uint64_t)sqlite3_column_int64(row, 0),
                 .serial = (uint64_t)sqlite3_column_int64(row, 1) },
         .size = (uint64_t)sqlite3_column_int64(row, 2),
@@ -22,7 +22,7 @@ static struct meta_stored to_stored(sqlite3_stmt *row)
 
 static int read_rows(sqlite3_stmt *rows,
                      size_t limit,
-                     struct meta_stored *ret_objects,
+                     struct meta_stored_object *ret_objects,
                      size_t *ret_n)
 {
     int rc = 0;
@@ -38,7 +38,7 @@ static int read_rows(sqlite3_stmt *rows,
 int meta_read_objects(struct meta_reader *reader,
                       const struct object_id *after,
                       size_t limit,
-                      struct meta_stored *ret_objects,
+                      struct meta_stored_object *ret_objects,
                       size_t *ret_n)
 {
     static const struct object_id first = { 0, 0 };
@@ -55,12 +55,12 @@ int meta_read_objects(struct meta_reader *reader,
 }
 
 int meta_read_repairs(struct meta_reader *reader,
-                      const struct meta_stored *after,
+                      const struct meta_stored_object *after,
                       size_t limit,
-                      struct meta_stored *ret_objects,
+                      struct meta_stored_object *ret_objects,
                       size_t *ret_n)
 {
-    static const struct meta_stored first = { .margin = INT32_MIN };
+    static const struct meta_stored_object first = { .margin = INT32_MIN };
 
     if (after == NULL) {
         after = &first;
@@ -74,9 +74,9 @@ int meta_read_repairs(struct meta_reader *reader,
         limit, ret_objects, ret_n);
 }
 
-int meta_read_place(struct meta_reader *reader,
-                    uint64_t *ret_layout,
-                    uint64_t *ret_pass)
+int meta_read_target_layout(struct meta_reader *reader,
+                            uint64_t *ret_layout,
+                            uint64_t *ret_pass)
 {
     sqlite3_stmt *row = meta_reader_statement(reader, READ_LAYOUT, NULL, 0);
     int rc = meta_sql_row(row);

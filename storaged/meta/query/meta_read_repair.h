@@ -12,7 +12,7 @@
 #include "common/object_id.h"
 #include "storaged/meta/db/meta_db.h"
 
-struct meta_stored {
+struct meta_stored_object {
     struct object_id id;
     uint64_t size; /* bytes in the object */
     uint32_t k;
@@ -29,20 +29,20 @@ struct meta_stored {
 MUST_CHECK int meta_read_objects(struct meta_reader *reader,
                                  const struct object_id *after,
                                  size_t limit,
-                                 struct meta_stored *ret_objects,
+                                 struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
 
 /* List the marked objects, the most endangered first, starting with the one
  * that follows `after` in that order (NULL: from the first). */
 MUST_CHECK int meta_read_repairs(struct meta_reader *reader,
-                                 const struct meta_stored *after,
+                                 const struct meta_stored_object *after,
                                  size_t limit,
-                                 struct meta_stored *ret_objects,
+                                 struct meta_stored_object *ret_objects,
                                  size_t *ret_n);
 
 /* Read the shard's target layout (0: none yet) and the pass over all objects
  * that is in progress (0: none). When no pass is in progress, all blocks of
  * unmarked objects are on their assigned nodes. */
-MUST_CHECK int meta_read_place(struct meta_reader *reader,
-                               uint64_t *ret_layout,
-                               uint64_t *ret_pass);
+MUST_CHECK int meta_read_target_layout(struct meta_reader *reader,
+                                       uint64_t *ret_layout,
+                                       uint64_t *ret_pass);

@@ -89,11 +89,11 @@ int meta_read_pieces(struct meta_reader *reader,
         limit, ret_pieces, ret_n);
 }
 
-int meta_read_note(struct meta_reader *reader,
-                   uint64_t ino,
-                   struct meta_note *ret_note)
+int meta_read_rewrite_item(struct meta_reader *reader,
+                           uint64_t ino,
+                           struct meta_rewrite_item *ret_note)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_NOTES,
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_REWRITE_QUEUE,
                                               (int64_t[]){ (int64_t)ino }, 1);
     struct meta_inode inode;
     int rc = meta_sql_row(row);
@@ -101,7 +101,7 @@ int meta_read_note(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    *ret_note = (struct meta_note){
+    *ret_note = (struct meta_rewrite_item){
         .ino = (uint64_t)sqlite3_column_int64(row, 0),
         .why = (uint32_t)sqlite3_column_int64(row, 1),
         .mark = (uint64_t)sqlite3_column_int64(row, 2),

@@ -49,19 +49,19 @@ MUST_CHECK int meta_read_pieces(struct meta_reader *reader,
                                 size_t *ret_n);
 
 /* A file that is queued ("noted") for the rewriter. */
-struct meta_note {
+struct meta_rewrite_item {
     uint64_t ino;
-    uint32_t why;       /* bitwise OR of enum meta_rewrite_why */
-    uint64_t mark;      /* see meta_rewrite_settle() */
+    uint32_t why;       /* bitwise OR of enum meta_rewrite_reason */
+    uint64_t mark;      /* see meta_rewrite_dequeue() */
     int64_t changed_ns; /* its ctime; INT64_MIN: the file is deleted */
     uint32_t policy;    /* see common/object/policy.h */
 };
 
 /* Read the first note with an inode number above `ino`. Errors: -ENOENT there
  * is none */
-MUST_CHECK int meta_read_note(struct meta_reader *reader,
-                              uint64_t ino,
-                              struct meta_note *ret_note);
+MUST_CHECK int meta_read_rewrite_item(struct meta_reader *reader,
+                                      uint64_t ino,
+                                      struct meta_rewrite_item *ret_note);
 
 /* The number that ClaimObject would assign next. */
 MUST_CHECK int meta_read_next_object(struct meta_reader *reader,

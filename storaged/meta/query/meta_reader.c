@@ -28,10 +28,10 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_SYMLINK] = "SELECT target FROM symlink WHERE ino = ?1",
     [READ_XATTR] = "SELECT value FROM xattr WHERE ino = ?1 AND name = ?2",
     [READ_XATTR_NAMES] = "SELECT name FROM xattr WHERE ino = ?1 ORDER BY name",
-    [READ_FILE_LOCK] = META_FILE_LOCK_IN_THE_WAY,
+    [READ_FILE_LOCK] = META_FILE_LOCK_CONFLICT,
     [READ_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2 AND session <> ?2",
-    [READ_HOLDINGS] =
+    [READ_LOCK_COUNT] =
         "SELECT (SELECT count(*) FROM file_lock WHERE session = ?1) +"
         " (SELECT count(*) FROM inode WHERE lease = ?1 AND lease <> 0)",
     [READ_EXTENTS] =
@@ -89,8 +89,8 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " FROM extent e LEFT JOIN object o"
         " ON o.session = e.session AND o.serial = e.serial"
         " WHERE e.ino = ?1 AND e.offset >= ?2 ORDER BY e.offset LIMIT ?3",
-    [READ_NOTES] = "SELECT ino, why, mark FROM rewrite WHERE ino > ?1"
-                   " ORDER BY ino LIMIT 1",
+    [READ_REWRITE_QUEUE] = "SELECT ino, why, mark FROM rewrite WHERE ino > ?1"
+                           " ORDER BY ino LIMIT 1",
     [READ_NEXT_OBJECT] = "SELECT next_object FROM counter",
     [READ_NEXT_MARK] = "SELECT next_mark FROM counter",
     [READ_HELD] = "SELECT live > 0, EXISTS (SELECT 1 FROM repair AS r"
@@ -196,15 +196,15 @@ int meta_reader_check_lease(struct meta_reader *reader,
     if (!meta_reader_is_leased(inode, session)) {
         return 0;
     }
-    reader->leased = (struct meta_leased){ inode->ino, inode->lease };
+    reader->leased = (struct meta_lease_conflict){ inode->ino, inode->lease };
     return -EINPROGRESS;
 }
 
-struct meta_leased meta_reader_leased(struct meta_reader *reader)
+struct meta_lease_conflict meta_reader_take_conflict(struct meta_reader *reader)
 {
-    struct meta_leased leased = reader->leased;
+    struct meta_lease_conflict leased = reader->leased;
 
-    reader->leased = (struct meta_leased){ 0 };
+    reader->leased = (struct meta_lease_conflict){ 0 };
     return leased;
 }
 
@@ -213,7 +213,7 @@ uint64_t meta_reader_epoch(const struct meta_reader *reader)
     return atomic_load(&reader->db->locks.epoch);
 }
 
-bool meta_reader_is_free(const struct meta_reader *reader, uint64_t epoch)
+bool meta_reader_saw_no_locks(const struct meta_reader *reader, uint64_t epoch)
 {
     return epoch % 2 == 0 && epoch == meta_reader_epoch(reader);
 }
@@ -232,7 +232,7 @@ int meta_reader_run(struct meta_reader *reader,
         return rc;
     }
     rc = body(reader, request, reply);
-    if (!meta_reader_is_free(reader, epoch)) {
+    if (!meta_reader_saw_no_locks(reader, epoch)) {
         int check_rc = check(reader, request, reply);
 
         rc = check_rc != 0 ? check_rc : rc;

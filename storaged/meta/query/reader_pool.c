@@ -56,7 +56,7 @@ int reader_pool_take(struct reader_pool *pool, struct meta_reader **ret_reader)
     return 0;
 }
 
-void reader_pool_give(struct reader_pool *pool, struct meta_reader *reader)
+void reader_pool_release(struct reader_pool *pool, struct meta_reader *reader)
 {
     (void)pthread_mutex_lock(&pool->lock);
     if (pool->n_idle < IDLE_MAX) {

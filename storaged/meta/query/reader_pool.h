@@ -14,9 +14,9 @@ MUST_CHECK int reader_pool_new(struct meta_db *db,
 /* All readers must have been returned. NULL is allowed. */
 void reader_pool_free(struct reader_pool *pool);
 
-/* Take a reader for exclusive use; return it with reader_pool_give(). If all
+/* Take a reader for exclusive use; return it with reader_pool_release(). If all
  * readers are in use a new one is opened, so the pool grows to the number of
  * reading threads. Errors: -EIO, -ENOMEM */
 MUST_CHECK int reader_pool_take(struct reader_pool *pool,
                                 struct meta_reader **ret_reader);
-void reader_pool_give(struct reader_pool *pool, struct meta_reader *reader);
+void reader_pool_release(struct reader_pool *pool, struct meta_reader *reader);

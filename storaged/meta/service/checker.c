@@ -39,7 +39,7 @@ static bool is_stopping(void *context)
     const struct checker *checker = context;
 
     return worker_is_stopping(&checker->worker) ||
-           shard_is_wanted(checker->shard);
+           shard_must_release(checker->shard);
 }
 
 static void tell(const struct meta_findings *findings)
@@ -63,7 +63,7 @@ static void run_check(struct checker *checker)
     db = shard_hold(checker->shard);
     if (db != NULL) {
         rc = meta_check(db, is_stopping, checker, &findings);
-        shard_let_go(checker->shard);
+        shard_release(checker->shard);
     }
     if (rc == 0) {
         tell(&findings);
@@ -83,7 +83,7 @@ static void run_listing(struct checker *checker)
 
     if (db != NULL) {
         rc = meta_crossings_new(db, is_stopping, checker, &list);
-        shard_let_go(checker->shard);
+        shard_release(checker->shard);
     }
     (void)pthread_mutex_lock(&checker->lock);
     checker->list_rc = rc;

@@ -56,7 +56,7 @@ int meta_heartbeat_serve(struct shard *shard,
     if (rc == 0) {
         rc = meta_read_orphans(reader, request->orphans_seen, META_ORPHANS_MAX,
                                orphans, &n);
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
     }
     if (rc == 0) {
         rc = reply_orphans(expiry_ms, rpc, orphans, n);

@@ -19,8 +19,8 @@ struct judging {
     struct shard_request submission;
     struct shard_read read;
     size_t n;
-    struct object_id ids[JUDGED_OBJECTS_MAX];
-    uint32_t verdicts[JUDGED_OBJECTS_MAX];
+    struct object_id ids[CLASSIFY_OBJECTS_MAX];
+    uint32_t verdicts[CLASSIFY_OBJECTS_MAX];
     uint64_t layout;
     int64_t kept_until_ns; /* meta_read_kept_until() */
 
@@ -28,11 +28,11 @@ struct judging {
     Gabion__Op refuse;
     Gabion__RefuseObjects refuse_body;
     ProtobufCBinaryData
-        refused[JUDGED_OBJECTS_MAX]; /* point into the request */
+        refused[CLASSIFY_OBJECTS_MAX]; /* point into the request */
     Gabion__Op mark;
     Gabion__MarkObjects mark_body;
-    Gabion__MarkedObject marked[JUDGED_OBJECTS_MAX];
-    Gabion__MarkedObject *marks[JUDGED_OBJECTS_MAX];
+    Gabion__MarkedObject marked[CLASSIFY_OBJECTS_MAX];
+    Gabion__MarkedObject *marks[CLASSIFY_OBJECTS_MAX];
     Gabion__Op *ops[2];
 };
 
@@ -54,7 +54,7 @@ static void end(struct judging *judging, int rc, const char *detail)
         meta_reply_not_leader(judging->rpc, type,
                               shard_leader_node(judging->shard));
     } else {
-        if (rc != -EINVAL && log_limit_pass(&limit, 60000, &dropped)) {
+        if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
             log_error("cannot look up the status of objects error=\"%s\"",
                       err_text(rc));
         }
@@ -74,7 +74,7 @@ static int look(struct judging *judging)
         if (rc == 0) {
             rc = meta_read_kept_until(reader, &judging->kept_until_ns);
         }
-        shard_reader_give(judging->shard, reader);
+        shard_reader_release(judging->shard, reader);
     }
     return rc;
 }
@@ -133,7 +133,7 @@ static void gather(struct judging *judging)
             may_refuse) {
             judging->refused[judging->refuse_body.n_id++] = object->id;
         }
-        if (object->damaged > 0 && judging->verdicts[i] <= OBJECT_ASTRAY) {
+        if (object->damaged > 0 && judging->verdicts[i] <= OBJECT_MISPLACED) {
             Gabion__MarkedObject *marked =
                 &judging->marked[judging->mark_body.n_object];
 
@@ -198,7 +198,7 @@ static struct judging *begin(struct shard *shard, struct rpc_request *rpc)
     judging->rpc = rpc;
     judging->read.ready = answer;
     request = request_of(judging);
-    rc = validate_judge_request(request, &msg);
+    rc = validate_classify_request(request, &msg);
     if (rc == 0) {
         judging->n = request->n_object;
         for (size_t i = 0; i < judging->n; i++) {
@@ -213,7 +213,7 @@ static struct judging *begin(struct shard *shard, struct rpc_request *rpc)
     return judging;
 }
 
-void meta_judge_serve(struct shard *shard, struct rpc_request *rpc)
+void meta_verdict_serve(struct shard *shard, struct rpc_request *rpc)
 {
     struct judging *judging = begin(shard, rpc);
 
@@ -222,7 +222,7 @@ void meta_judge_serve(struct shard *shard, struct rpc_request *rpc)
     }
 }
 
-void meta_judge_serve_local(struct shard *shard, struct rpc_request *rpc)
+void meta_verdict_serve_local(struct shard *shard, struct rpc_request *rpc)
 {
     struct judging *judging = begin(shard, rpc);
 

@@ -9,8 +9,8 @@
 
 /* Serve and consume a JudgeObjects request for this cluster. All requests in
  * progress have completed when shard_stop() returns. */
-void meta_judge_serve(struct shard *shard, struct rpc_request *rpc);
+void meta_verdict_serve(struct shard *shard, struct rpc_request *rpc);
 
 /* Serve and consume a ReadVerdicts request from this replica's database, on the
  * leader or a follower, without changing anything (verdict_quorum.h). */
-void meta_judge_serve_local(struct shard *shard, struct rpc_request *rpc);
+void meta_verdict_serve_local(struct shard *shard, struct rpc_request *rpc);

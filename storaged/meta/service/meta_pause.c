@@ -19,7 +19,7 @@ struct meta_pause {
 
 /* The end of a pause by itself. */
 struct alarm {
-    struct txn_later later;
+    struct txn_timer timer;
     struct meta_pause *pause; /* borrowed */
     uint64_t id;
 };
@@ -64,10 +64,10 @@ static bool is_paused_by(struct meta_pause *pause, uint64_t id)
     return is_own;
 }
 
-/* txn_later.run */
-static void ring(struct txn_later *later)
+/* txn_timer.run */
+static void ring(struct txn_timer *timer)
 {
-    struct alarm *alarm = CONTAINER_OF(later, struct alarm, later);
+    struct alarm *alarm = CONTAINER_OF(timer, struct alarm, timer);
 
     if (end(alarm->pause, alarm->id)) {
         log_warn("backup pause timed out, shard resumed shard=%u",
@@ -96,9 +96,9 @@ static int begin(struct meta_pause *pause, uint64_t id, uint32_t ms)
     }
     (void)pthread_mutex_unlock(&pause->lock);
     if (is_new) {
-        *alarm = (struct alarm){ .later.run = ring, .pause = pause, .id = id };
-        txn_shard_later(pause->txns, &alarm->later,
-                        ms < META_PAUSE_MS_MAX ? ms : META_PAUSE_MS_MAX);
+        *alarm = (struct alarm){ .timer.run = ring, .pause = pause, .id = id };
+        txn_shard_schedule(pause->txns, &alarm->timer,
+                           ms < META_PAUSE_MS_MAX ? ms : META_PAUSE_MS_MAX);
     } else {
         free(alarm);
     }

@@ -32,11 +32,11 @@ struct call {
 };
 
 struct meta_reads {
-    struct shard *shard;           /* borrowed */
-    struct txn_shard *txns;        /* borrowed */
-    struct shares *shares;         /* borrowed */
-    struct share_service *sharing; /* borrowed */
-    struct healer *healer;         /* borrowed, as the next */
+    struct shard *shard;                 /* borrowed */
+    struct txn_shard *txns;              /* borrowed */
+    struct shared_leases *shared_leases; /* borrowed */
+    struct lease_service *lease_service; /* borrowed */
+    struct healer *healer;               /* borrowed, as the next */
     struct rewriter *rewriter;
 };
 
@@ -266,7 +266,7 @@ static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
         reply->leads = view.is_leader;
         reply->committed = view.is_leader ? view.read_index : 0;
         reply->catching_up = reply->applied < view.catch_up_index;
-        reply->settled = view.are_settled;
+        reply->settled = view.can_change_members;
         add_members(&view.members, reply);
     } else {
         /* The replica has failed, as on a full disk, and awaits its restart.
@@ -278,10 +278,10 @@ static void add_view(struct shard *shard, Gabion__ShardStatsReply *reply)
 static void add_speeds(const struct meta_reads *reads,
                        Gabion__ShardStatsReply *reply)
 {
-    healer_get_speed(reads->healer, &reply->repair_bytes_per_s,
-                     &reply->repair_objects_per_hour);
+    healer_get_rate(reads->healer, &reply->repair_bytes_per_s,
+                    &reply->repair_objects_per_hour);
     reply->n_passes = healer_n_passes(reads->healer);
-    reply->rewrite_bytes_per_s = rewriter_get_speed(reads->rewriter);
+    reply->rewrite_bytes_per_s = rewriter_get_rate(reads->rewriter);
 }
 
 static const struct call calls[META_READS_METHODS] = {
@@ -324,7 +324,7 @@ static const struct call calls[META_READS_METHODS] = {
  * to end. */
 struct pending {
     struct shard_read read;
-    struct txn_later later;
+    struct txn_timer timer;
     struct rpc_request *rpc;  /* owned */
     struct meta_reads *reads; /* borrowed */
     const struct call *call;  /* static */
@@ -343,7 +343,7 @@ static int run(struct meta_reads *reads,
 
     if (rc == 0) {
         rc = call->read(reader, rpc_request_message(rpc), ret_reply);
-        shard_reader_give(reads->shard, reader);
+        shard_reader_release(reads->shard, reader);
     }
     return rc;
 }
@@ -359,7 +359,7 @@ static void reply_failure(const struct meta_method *method,
         meta_reply_not_leader(rpc, method->reply_type, 0);
         return;
     }
-    if (rc != -EINVAL && log_limit_pass(&limit, 60000, &dropped)) {
+    if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
         log_error("metadata read failed method=%s error=\"%s\"", method->path,
                   err_text(rc));
     }
@@ -367,23 +367,23 @@ static void reply_failure(const struct meta_method *method,
                      rc == -EINVAL ? "a request field is out of range" : NULL);
 }
 
-/* Consumes request and reply. `moment`: as in share_rules_read() */
+/* Consumes request and reply. `moment`: as in lease_rules_read() */
 static void answer(const struct meta_reads *reads,
-                   uint64_t moment,
+                   uint64_t commit_seq,
                    struct rpc_request *rpc,
                    ProtobufCMessage *reply)
 {
-    uint64_t session = share_rules_read(reads->shares, moment,
+    uint64_t session = lease_rules_read(reads->shared_leases, commit_seq,
                                         rpc_request_message(rpc), reply);
 
-    share_service_reply(reads->sharing, session, rpc, reply);
+    lease_service_reply(reads->lease_service, session, rpc, reply);
     protobuf_c_message_free_unpacked(reply, NULL);
 }
 
 /* Retry a blocked read, starting with the leadership check. */
-static void retry(struct txn_later *later)
+static void retry(struct txn_timer *timer)
 {
-    struct pending *pending = CONTAINER_OF(later, struct pending, later);
+    struct pending *pending = CONTAINER_OF(timer, struct pending, timer);
 
     shard_read(pending->reads->shard, &pending->read);
 }
@@ -394,7 +394,7 @@ static void wait(struct pending *pending)
 
     pending->pause_ms =
         2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX;
-    txn_shard_later(pending->reads->txns, &pending->later, pause_ms);
+    txn_shard_schedule(pending->reads->txns, &pending->timer, pause_ms);
 }
 
 static void read_ready(struct shard_read *read, int rc)
@@ -402,7 +402,7 @@ static void read_ready(struct shard_read *read, int rc)
     struct pending *pending = CONTAINER_OF(read, struct pending, read);
     struct meta_reads *reads = pending->reads;
     const struct call *call = pending->call;
-    uint64_t moment = shares_moment(reads->shares);
+    uint64_t commit_seq = shared_leases_commit_seq(reads->shared_leases);
     ProtobufCMessage *reply = NULL;
 
     if (rc != 0) {
@@ -420,7 +420,7 @@ static void read_ready(struct shard_read *read, int rc)
         }
         rc = -EREMCHG; /* the client retries */
     } else if (rc == 0) {
-        answer(reads, moment, pending->rpc, reply);
+        answer(reads, commit_seq, pending->rpc, reply);
     }
     if (rc != 0) {
         reply_failure(&call->method, pending->rpc, rc);
@@ -438,7 +438,7 @@ int meta_reads_get_stats(struct meta_reads *reads,
 
     if (rc == 0) {
         rc = meta_read_stats(reader, ret_reply);
-        shard_reader_give(reads->shard, reader);
+        shard_reader_release(reads->shard, reader);
     }
     if (rc == 0) {
         add_view(reads->shard, *ret_reply);
@@ -466,9 +466,9 @@ static void serve_stats(struct meta_reads *reads,
     }
 }
 
-void meta_reads_set_keepers(struct meta_reads *reads,
-                            struct healer *healer,
-                            struct rewriter *rewriter)
+void meta_reads_set_jobs(struct meta_reads *reads,
+                         struct healer *healer,
+                         struct rewriter *rewriter)
 {
     reads->healer = healer;
     reads->rewriter = rewriter;
@@ -501,15 +501,15 @@ void meta_reads_serve(struct meta_reads *reads,
     pending->deadline_ms = clock_mono_ms() + LOCK_WAIT_MS;
     pending->read.ready = read_ready;
     pending->pause_ms = PAUSE_MS_MIN;
-    pending->later.run = retry;
-    pending->later.is_woken = true;
+    pending->timer.run = retry;
+    pending->timer.is_woken = true;
     shard_read(reads->shard, &pending->read);
 }
 
 int meta_reads_new(struct shard *shard,
                    struct txn_shard *txns,
-                   struct shares *shares,
-                   struct share_service *sharing,
+                   struct shared_leases *shared_leases,
+                   struct lease_service *lease_service,
                    struct meta_reads **ret_reads)
 {
     struct meta_reads *reads = calloc(1, sizeof *reads);
@@ -519,8 +519,8 @@ int meta_reads_new(struct shard *shard,
     }
     reads->shard = shard;
     reads->txns = txns;
-    reads->shares = shares;
-    reads->sharing = sharing;
+    reads->shared_leases = shared_leases;
+    reads->lease_service = lease_service;
     *ret_reads = reads;
     return 0;
 }

@@ -28,15 +28,15 @@ struct meta_reads;
  * transaction's lock or a lease has blocked. Errors: -ENOMEM */
 MUST_CHECK int meta_reads_new(struct shard *shard,
                               struct txn_shard *txns,
-                              struct shares *shares,
-                              struct share_service *sharing,
+                              struct shared_leases *shared_leases,
+                              struct lease_service *lease_service,
                               struct meta_reads **ret_reads);
 
 /* Set the background jobs whose rates ShardStats reports; both are borrowed.
  * Call it before the first request. */
-void meta_reads_set_keepers(struct meta_reads *reads,
-                            struct healer *healer,
-                            struct rewriter *rewriter);
+void meta_reads_set_jobs(struct meta_reads *reads,
+                         struct healer *healer,
+                         struct rewriter *rewriter);
 
 /* No read may be in progress. NULL is allowed. */
 void meta_reads_free(struct meta_reads *reads);

@@ -12,11 +12,11 @@
 
 #define METHOD "/gabion.Raft/Room"
 
-struct meta_room {
-    struct meta_room_config config; /* without its dir */
-    int dir;                        /* owned: the directory; -1 none */
-    bool has_space;                 /* `space` is to be closed */
-    struct space space;             /* of the filesystem there */
+struct meta_space {
+    struct meta_space_config config; /* without its dir */
+    int dir;                         /* owned: the directory; -1 none */
+    bool has_space;                  /* `space` is to be closed */
+    struct space space;              /* of the filesystem there */
 };
 
 /* ---------------------------------------------------------------- answering */
@@ -25,8 +25,8 @@ static void handle_room(struct rpc_request *rpc, void *context)
 {
     const Gabion__RoomRequest *request =
         (const Gabion__RoomRequest *)rpc_request_message(rpc);
-    struct meta_room *room = context;
-    struct space_figures figures = { 0 };
+    struct meta_space *room = context;
+    struct space_usage figures = { 0 };
     Gabion__RoomReply reply;
     int rc = request->cluster == room->config.cluster ? 0 : -ESTALE;
 
@@ -39,7 +39,7 @@ static void handle_room(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-struct rpc_method meta_room_method(struct meta_room *room)
+struct rpc_method meta_space_method(struct meta_space *room)
 {
     return (struct rpc_method){
         .path = METHOD,
@@ -57,7 +57,7 @@ static void finished(struct rpc_call *call)
 }
 
 /* Start to ask the node. Returns whether there is a call to wait for. */
-static bool ask(struct meta_room *room,
+static bool ask(struct meta_space *room,
                 struct rpc_queue *queue,
                 uint32_t node,
                 struct rpc_call *ret_call)
@@ -75,7 +75,7 @@ static bool ask(struct meta_room *room,
         .lane = RPC_CONTROL,
         .request = &request.base,
         .reply_type = &gabion__room_reply__descriptor,
-        .deadline_ms = clock_mono_ms() + META_ROOM_ASK_MS,
+        .deadline_ms = clock_mono_ms() + META_SPACE_QUERY_MS,
         .done = finished,
     };
     rpc_call_start(queue, peer, ret_call);
@@ -87,20 +87,20 @@ static uint64_t answered(const struct rpc_call *call)
     const Gabion__RoomReply *reply = (const void *)call->reply;
 
     return call->rc == 0 && reply->error == 0 ? reply->available
-                                              : META_ROOM_UNKNOWN;
+                                              : META_SPACE_UNKNOWN;
 }
 
-void meta_room_ask(struct meta_room *room,
-                   const uint32_t *nodes,
-                   size_t n,
-                   uint64_t *ret_bytes)
+void meta_space_query(struct meta_space *room,
+                      const uint32_t *nodes,
+                      size_t n,
+                      uint64_t *ret_bytes)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(room->config.rpc);
     struct rpc_call *calls = calloc(n + 1, sizeof *calls);
     bool *is_asked = calloc(n + 1, sizeof *is_asked);
 
     for (size_t i = 0; i < n; i++) {
-        ret_bytes[i] = META_ROOM_UNKNOWN;
+        ret_bytes[i] = META_SPACE_UNKNOWN;
         if (queue != NULL && calls != NULL && is_asked != NULL) {
             is_asked[i] = ask(room, queue, nodes[i], &calls[i]);
         }
@@ -120,10 +120,10 @@ void meta_room_ask(struct meta_room *room,
 
 /* --------------------------------------------------------------------- life */
 
-int meta_room_new(const struct meta_room_config *config,
-                  struct meta_room **ret_room)
+int meta_space_new(const struct meta_space_config *config,
+                   struct meta_space **ret_room)
 {
-    struct meta_room *room = calloc(1, sizeof *room);
+    struct meta_space *room = calloc(1, sizeof *room);
     int rc;
 
     if (room == NULL) {
@@ -138,14 +138,14 @@ int meta_room_new(const struct meta_room_config *config,
         rc = space_init(&room->space, room->dir, config->reserve);
     }
     if (rc != 0) {
-        meta_room_free(room);
+        meta_space_free(room);
         return rc;
     }
     *ret_room = room;
     return 0;
 }
 
-void meta_room_free(struct meta_room *room)
+void meta_space_free(struct meta_space *room)
 {
     if (room == NULL) {
         return;

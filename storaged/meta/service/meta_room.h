@@ -13,15 +13,15 @@
 #include "common/rpc/rpc_server.h"
 
 /* How long to wait for replies. */
-#define META_ROOM_ASK_MS 500
+#define META_SPACE_QUERY_MS 500
 
 /* Returned instead of a byte count for a node that has not reported one. */
-#define META_ROOM_UNKNOWN UINT64_MAX
+#define META_SPACE_UNKNOWN UINT64_MAX
 
-struct meta_room;
+struct meta_space;
 
-struct meta_room_config {
-    const char *dir;  /* of the databases; borrowed during meta_room_new() */
+struct meta_space_config {
+    const char *dir;  /* of the databases; borrowed during meta_space_new() */
     uint64_t cluster; /* id */
     uint64_t reserve; /* bytes that space-consuming ops must leave free */
     struct rpc_client *rpc; /* borrowed */
@@ -32,17 +32,17 @@ struct meta_room_config {
 };
 
 /* Errors: -ENOMEM; those of open(2) and fstatvfs(3) */
-MUST_CHECK int meta_room_new(const struct meta_room_config *config,
-                             struct meta_room **ret_room);
-void meta_room_free(struct meta_room *room); /* NULL is allowed */
+MUST_CHECK int meta_space_new(const struct meta_space_config *config,
+                              struct meta_space **ret_room);
+void meta_space_free(struct meta_space *room); /* NULL is allowed */
 
 /* For rpc_server_new(). */
-struct rpc_method meta_room_method(struct meta_room *room);
+struct rpc_method meta_space_method(struct meta_space *room);
 
 /* Store in `ret_bytes` how many more bytes each of the `n` nodes accepts, or
- * META_ROOM_UNKNOWN. Queries the nodes in parallel and waits for at most
- * META_ROOM_ASK_MS. */
-void meta_room_ask(struct meta_room *room,
-                   const uint32_t *nodes,
-                   size_t n,
-                   uint64_t *ret_bytes);
+ * META_SPACE_UNKNOWN. Queries the nodes in parallel and waits for at most
+ * META_SPACE_QUERY_MS. */
+void meta_space_query(struct meta_space *room,
+                      const uint32_t *nodes,
+                      size_t n,
+                      uint64_t *ret_bytes);

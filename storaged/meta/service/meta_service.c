@@ -36,21 +36,21 @@ struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
     void *news_context;                                       /* borrowed */
     int64_t expiry_ms;
-    struct shard *shard;             /* owned */
-    struct sessions *sessions;       /* owned */
-    struct recall *recall;           /* owned */
-    struct shares *shares;           /* owned */
-    struct share_service *sharing;   /* owned */
-    struct meta_submit *submit;      /* owned */
-    struct meta_reads *reads;        /* owned */
-    struct meta_pause *pause;        /* owned */
-    struct reaper *reaper;           /* owned */
-    struct garbage *garbage;         /* owned */
-    struct healer *healer;           /* owned */
-    struct rewriter *rewriter;       /* owned */
-    struct checker *checker;         /* owned */
-    struct replica_compare *compare; /* owned */
-    struct planner *planner;         /* owned; NULL but for shard 0 */
+    struct shard *shard;                 /* owned */
+    struct sessions *sessions;           /* owned */
+    struct recall *recall;               /* owned */
+    struct shared_leases *shared_leases; /* owned */
+    struct lease_service *lease_service; /* owned */
+    struct meta_submit *submit;          /* owned */
+    struct meta_reads *reads;            /* owned */
+    struct meta_pause *pause;            /* owned */
+    struct reaper *reaper;               /* owned */
+    struct garbage *garbage;             /* owned */
+    struct healer *healer;               /* owned */
+    struct rewriter *rewriter;           /* owned */
+    struct checker *checker;             /* owned */
+    struct replica_compare *compare;     /* owned */
+    struct planner *planner;             /* owned; NULL but for shard 0 */
     uint64_t leads;          /* atomic: the term it leads in; 0: it does not */
     uint64_t serves;         /* atomic: the term it serves in; 0: not now */
     struct shard_read begin; /* makes sure that it leads, then it serves */
@@ -105,7 +105,7 @@ static void tell_map(struct meta_service *service)
         return; /* a database that is replaced: the next leader tells */
     }
     rc = meta_read_map(reader, &map);
-    shard_reader_give(service->shard, reader);
+    shard_reader_release(service->shard, reader);
     if (rc == 0) {
         service->map_news(service->news_context, map);
         cluster_map_unref(map);
@@ -115,11 +115,11 @@ static void tell_map(struct meta_service *service)
 }
 
 /* shard_config.leased: on replicas that do not lead, too. */
-static void leased(void *context, const struct meta_leased *leased)
+static void leased(void *context, const struct meta_lease_conflict *leased)
 {
     struct meta_service *service = context;
 
-    recall_meet(service->recall, leased);
+    recall_report_conflict(service->recall, leased);
 }
 
 /* Runs after each entry: wake those who find work in what it left. */
@@ -127,8 +127,8 @@ static void applied(void *context, const Gabion__Batch *batch)
 {
     struct meta_service *service = context;
 
-    shares_commit(service->shares);
-    share_service_look(service->sharing);
+    shared_leases_commit(service->shared_leases);
+    lease_service_flush(service->lease_service);
     for (size_t i = 0; i < batch->n_op; i++) {
         switch (batch->op[i]->body_case) {
         case GABION__OP__BODY_GIVE_LEASES:
@@ -227,7 +227,7 @@ static void serve_renew(struct meta_service *service, struct rpc_request *rpc)
 
     if (admits(service, request->session, rpc,
                &gabion__renew_shares_reply__descriptor)) {
-        share_service_renew(service->sharing, rpc);
+        lease_service_renew(service->lease_service, rpc);
     }
 }
 
@@ -243,13 +243,13 @@ static void serve_list(struct meta_service *service, struct rpc_request *rpc)
 
 static void serve_judge(struct meta_service *service, struct rpc_request *rpc)
 {
-    meta_judge_serve(service->shard, rpc);
+    meta_verdict_serve(service->shard, rpc);
 }
 
 static void serve_verdicts(struct meta_service *service,
                            struct rpc_request *rpc)
 {
-    meta_judge_serve_local(service->shard, rpc);
+    meta_verdict_serve_local(service->shard, rpc);
 }
 
 static void serve_compare(struct meta_service *service, struct rpc_request *rpc)
@@ -266,7 +266,7 @@ static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
         return;
     }
     gabion__repair_reply__init(&reply);
-    reply.pass = healer_look(service->healer);
+    reply.pass = healer_request_pass(service->healer);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
@@ -340,13 +340,14 @@ static int load_sessions(struct meta_service *service)
         return rc;
     }
     rc = meta_read_sessions(reader, &ids, &n);
-    shard_reader_give(service->shard, reader);
+    shard_reader_release(service->shard, reader);
     sessions_clear(service->sessions);
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = sessions_add(service->sessions, ids[i]);
     }
     if (rc == 0) {
-        rc = shares_lead(service->shares, service->begin_term, ids, n);
+        rc = shared_leases_lead(service->shared_leases, service->begin_term,
+                                ids, n);
     }
     free(ids);
     return rc;
@@ -413,8 +414,8 @@ static void led(void *context, bool leads, uint64_t term)
     __atomic_store_n(&service->leads, leads ? term : 0, __ATOMIC_RELEASE);
     meta_submit_lead(service->submit, false);
     recall_lead(service->recall, false);
-    shares_resign(service->shares);
-    share_service_look(service->sharing);
+    shared_leases_resign(service->shared_leases);
+    lease_service_flush(service->lease_service);
     meta_pause_end(service->pause);
     if (!leads) {
         sessions_clear(service->sessions);
@@ -474,8 +475,7 @@ static int keepers_new(struct meta_service *service,
         rc = rewriter_new(&rewriter, &service->rewriter);
     }
     if (rc == 0) {
-        meta_reads_set_keepers(service->reads, service->healer,
-                               service->rewriter);
+        meta_reads_set_jobs(service->reads, service->healer, service->rewriter);
     }
     if (rc == 0) {
         rc = checker_new(service->shard, &service->checker);
@@ -501,9 +501,9 @@ static int submit_new(struct meta_service *service,
                       const struct meta_service_config *config)
 {
     struct meta_submit_config submit = {
-        service->shard,   service->sessions, &service->space,
-        config->txns,     service->recall,   service->shares,
-        service->sharing, config->resign,    config->resign_context
+        service->shard,         service->sessions, &service->space,
+        config->txns,           service->recall,   service->shared_leases,
+        service->lease_service, config->resign,    config->resign_context
     };
 
     return meta_submit_new(&submit, &service->submit);
@@ -525,17 +525,18 @@ static int parts_new(struct meta_service *service,
         rc = recall_new(&service->recall);
     }
     if (rc == 0) {
-        rc = share_service_new(service->shard, service->shares,
-                               &service->sharing);
+        rc = lease_service_new(service->shard, service->shared_leases,
+                               &service->lease_service);
     }
     if (rc == 0) {
         rc = submit_new(service, config);
     }
     if (rc == 0) {
-        share_service_set_timer(service->sharing,
+        lease_service_set_timer(service->lease_service,
                                 meta_submit_txns(service->submit));
         rc = meta_reads_new(service->shard, meta_submit_txns(service->submit),
-                            service->shares, service->sharing, &service->reads);
+                            service->shared_leases, service->lease_service,
+                            &service->reads);
     }
     if (rc == 0) {
         rc = meta_pause_new(service->shard, meta_submit_txns(service->submit),
@@ -578,9 +579,9 @@ int meta_service_new(const struct meta_service_config *config,
     shard.context = service;
     pool_task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
                    begin_step);
-    rc = shares_new(clock_mono_ms, &service->shares);
+    rc = shared_leases_new(clock_mono_ms, &service->shared_leases);
     if (rc == 0) {
-        shard.observer = share_rules_observer(service->shares);
+        shard.observer = lease_rules_observer(service->shared_leases);
         rc = shard_new(&shard, &service->shard);
     }
     if (rc == 0) {
@@ -611,9 +612,9 @@ void meta_service_free(struct meta_service *service)
     meta_pause_free(service->pause);
     recall_free(service->recall);
     meta_reads_free(service->reads);
-    share_service_free(service->sharing);
+    lease_service_free(service->lease_service);
     shard_free(service->shard);
-    shares_free(service->shares);
+    shared_leases_free(service->shared_leases);
     sessions_free(service->sessions);
     if (service->has_space) {
         space_close(&service->space);
@@ -763,8 +764,8 @@ static void stop_rest(struct meta_service *service)
 {
     __atomic_store_n(&service->leads, 0, __ATOMIC_RELEASE);
     pool_task_cancel(&service->begin_task);
-    shares_resign(service->shares);
-    share_service_look(service->sharing);
+    shared_leases_resign(service->shared_leases);
+    lease_service_flush(service->lease_service);
     meta_submit_free(service->submit);
     service->submit = NULL;
 }

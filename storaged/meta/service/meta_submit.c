@@ -128,7 +128,7 @@ static int take_room(struct meta_submit *submit,
         bytes += room_for(request->op[i]);
     }
     rc = bytes > 0 ? space_take(config->space, bytes, false) : 0;
-    if (rc < 0 && log_limit_pass(&limit, 60000, &dropped)) {
+    if (rc < 0 && log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("not enough disk space for metadata error=\"%s\"",
                  err_text(rc));
     }
@@ -182,8 +182,8 @@ static void reply_results(struct submission *submission,
     gabion__submit_reply__init(&reply);
     reply.n_result = n;
     reply.result = results;
-    share_service_reply(submission->submit->config.sharing, submission->session,
-                        submission->rpc, &reply.base);
+    lease_service_reply(submission->submit->config.lease_service,
+                        submission->session, submission->rpc, &reply.base);
     submission_free(submission);
 }
 
@@ -313,7 +313,7 @@ static void complete(struct meta_submit *submit,
         op->follows = i > 0;
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted =
-                recall_is_wanted(submit->config.recall, op->take_lease->ino);
+                recall_is_contended(submit->config.recall, op->take_lease->ino);
         }
     }
 }
@@ -336,7 +336,8 @@ static void begin(struct meta_submit *submit,
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
                                                   .done = submit_done };
-    if (request->n_op == 1 && txn_shard_wants(submit->txns, request->op[0])) {
+    if (request->n_op == 1 &&
+        txn_shard_is_cross_shard(submit->txns, request->op[0])) {
         txn_shard_start(submit->txns, request->op[0], 0, submission);
     } else {
         shard_submit(submit->config.shard, &submission->request);
@@ -385,16 +386,17 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
 
 struct foreign {
     struct txn_job job;
-    struct share_service *sharing; /* borrowed */
-    struct rpc_request *rpc;       /* owned; the message lies in it */
+    struct lease_service *lease_service; /* borrowed */
+    struct rpc_request *rpc;             /* owned; the message lies in it */
 };
 
 static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
 {
     struct foreign *foreign = CONTAINER_OF(job, struct foreign, job);
-    uint64_t session = reply->result != NULL ? share_rules_session(job->op) : 0;
+    uint64_t session = reply->result != NULL ? lease_rules_session(job->op) : 0;
 
-    share_service_reply(foreign->sharing, session, foreign->rpc, &reply->base);
+    lease_service_reply(foreign->lease_service, session, foreign->rpc,
+                        &reply->base);
     free(foreign);
 }
 
@@ -429,7 +431,7 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     foreign->rpc = rpc;
-    foreign->sharing = submit->config.sharing;
+    foreign->lease_service = submit->config.lease_service;
     foreign->job.message = request;
     foreign->job.done = foreign_done;
     txn_serve(submit->config.shard, &foreign->job);
@@ -445,7 +447,7 @@ int meta_submit_new(const struct meta_submit_config *config,
 
     if (submit != NULL) {
         submit->config = *config;
-        rc = txn_runner_add(config->txns, config->shard, config->shares,
+        rc = txn_runner_add(config->txns, config->shard, config->shared_leases,
                             txn_answer, &submit->txns);
     }
     if (rc != 0) {

@@ -29,8 +29,8 @@ struct meta_submit_config {
     struct space *space; /* of the filesystem that the database is on */
     struct txn_runner *txns;
     struct recall *recall; /* tracks directories that must not be leased now */
-    struct shares *shares;
-    struct share_service *sharing; /* replies are sent through it */
+    struct shared_leases *shared_leases;
+    struct lease_service *lease_service; /* replies are sent through it */
 
     /* Called when this node has no space for `bytes` more. Returns whether
      * another node may have space, in which case this node transfers the

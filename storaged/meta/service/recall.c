@@ -18,7 +18,7 @@
 struct conflict {
     struct hash_link link;
     TAILQ_ENTRY(conflict) by_age;
-    struct meta_leased leased;
+    struct meta_lease_conflict leased;
     int64_t last_ms;  /* when it last blocked a request */
     bool is_notified; /* its holder has been notified since then */
 };
@@ -26,7 +26,7 @@ struct conflict {
 /* An AwaitRecall request. It is freed when its timer expires, even if it has
  * been replied to earlier. */
 struct held {
-    struct txn_later later;
+    struct txn_timer timer;
     struct recall *recall;   /* borrowed */
     struct rpc_request *rpc; /* owned, under lock; NULL: replied to */
     uint64_t session;
@@ -66,12 +66,13 @@ static void drop_old_locked(struct recall *recall, int64_t until_ms)
     }
 }
 
-static void note_locked(struct recall *recall, const struct meta_leased *leased)
+static void note_locked(struct recall *recall,
+                        const struct meta_lease_conflict *leased)
 {
     int64_t now_ms = clock_mono_ms();
     struct conflict *conflict;
 
-    drop_old_locked(recall, now_ms - RECALL_REST_MS);
+    drop_old_locked(recall, now_ms - RECALL_COOLDOWN_MS);
     conflict = find_locked(recall, leased->ino);
     if (conflict != NULL) {
         TAILQ_REMOVE(&recall->by_age, conflict, by_age);
@@ -169,10 +170,10 @@ static void notify_locked(struct recall *recall,
     }
 }
 
-/* txn_later.run: the request has timed out. */
-static void time_out(struct txn_later *later)
+/* txn_timer.run: the request has timed out. */
+static void time_out(struct txn_timer *timer)
 {
-    struct held *held = CONTAINER_OF(later, struct held, later);
+    struct held *held = CONTAINER_OF(timer, struct held, timer);
     struct recall *recall = held->recall;
     struct answer answer;
 
@@ -205,7 +206,7 @@ void recall_serve(struct recall *recall,
                          NULL);
         return;
     }
-    *held = (struct held){ .later.run = time_out,
+    *held = (struct held){ .timer.run = time_out,
                            .recall = recall,
                            .rpc = rpc,
                            .session = request->session };
@@ -221,12 +222,13 @@ void recall_serve(struct recall *recall,
     }
     (void)pthread_mutex_unlock(&recall->lock);
     reply(&answer);
-    txn_shard_later(txns, &held->later, wait_ms);
+    txn_shard_schedule(txns, &held->timer, wait_ms);
 }
 
 /* ------------------------------------------------------------------ outside */
 
-void recall_meet(struct recall *recall, const struct meta_leased *leased)
+void recall_report_conflict(struct recall *recall,
+                            const struct meta_lease_conflict *leased)
 {
     struct answer answer;
 
@@ -241,7 +243,7 @@ void recall_meet(struct recall *recall, const struct meta_leased *leased)
     reply(&answer);
 }
 
-bool recall_is_wanted(struct recall *recall, uint64_t ino)
+bool recall_is_contended(struct recall *recall, uint64_t ino)
 {
     const struct conflict *conflict;
     bool is_wanted;
@@ -249,7 +251,7 @@ bool recall_is_wanted(struct recall *recall, uint64_t ino)
     (void)pthread_mutex_lock(&recall->lock);
     conflict = find_locked(recall, ino);
     is_wanted = conflict != NULL &&
-                clock_mono_ms() - conflict->last_ms < RECALL_REST_MS;
+                clock_mono_ms() - conflict->last_ms < RECALL_COOLDOWN_MS;
     (void)pthread_mutex_unlock(&recall->lock);
     return is_wanted;
 }

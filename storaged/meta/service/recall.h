@@ -1,9 +1,9 @@
 /* Recall of exclusive leases. A request that a lease blocks reports the
  * conflict here, and the holding session is notified through "AwaitRecall".
  *
- *     op, read ─► lease conflict ───► recall_meet() ─► AwaitRecall's reply
- *        ▲                                                      │
- *        └──── retry ◄──── lease released ◄─ GiveLeases ◄── the holder
+ *     op, read ─► lease conflict ───► recall_report_conflict() ─► AwaitRecall's
+ * reply ▲                                                      │ └──── retry
+ * ◄──── lease released ◄─ GiveLeases ◄── the holder
  *
  * Each retry of a blocked request notifies the holder again, so a lost reply is
  * harmless. A contended directory is not leased for a while; the competing
@@ -22,7 +22,7 @@
 #include "storaged/meta/txn/txn_runner.h"
 
 /* How long a directory is not leased after a conflict with its lease. */
-#define RECALL_REST_MS 3000
+#define RECALL_COOLDOWN_MS 3000
 
 /* Maximum time for which an AwaitRecall request is held. */
 #define RECALL_WAIT_MS_MAX 60000
@@ -41,10 +41,12 @@ void recall_free(struct recall *recall);
 void recall_lead(struct recall *recall, bool leads);
 
 /* Report that this lease has blocked a request. */
-void recall_meet(struct recall *recall, const struct meta_leased *leased);
+void recall_report_conflict(struct recall *recall,
+                            const struct meta_lease_conflict *leased);
 
-/* Whether the directory's lease has blocked a request within RECALL_REST_MS. */
-bool recall_is_wanted(struct recall *recall, uint64_t ino);
+/* Whether the directory's lease has blocked a request within
+ * RECALL_COOLDOWN_MS. */
+bool recall_is_contended(struct recall *recall, uint64_t ino);
 
 /* Serve and consume an AwaitRecall request of a live session. `txns` provides
  * the timer. */

@@ -15,23 +15,23 @@
  * a recall. */
 struct held {
     struct held *next;
-    struct share_service *service; /* borrowed */
+    struct lease_service *service; /* borrowed */
     struct rpc_request *rpc;       /* owned */
     uint64_t session;
     ProtobufCMessage *reply; /* owned, or NULL */
-    uint64_t ticket;         /* with a reply: for shares_check() */
+    uint64_t ticket;         /* with a reply: for shared_leases_check() */
     struct shard_read read;  /* without: confirms the leadership */
-    bool is_renewed;         /* then: by shares_renew() */
+    bool is_renewed;         /* then: by shared_leases_renew() */
     int64_t until_ms;        /* then: when it times out */
 };
 
-struct share_service {
-    struct shard *shard;     /* borrowed */
-    struct shares *shares;   /* borrowed */
-    struct txn_shard *timer; /* borrowed */
-    pthread_mutex_t lock;    /* guards all below; before that of the shares */
-    struct held *helds;      /* owned */
-    struct txn_later tick;
+struct lease_service {
+    struct shard *shard;                 /* borrowed */
+    struct shared_leases *shared_leases; /* borrowed */
+    struct txn_shard *timer;             /* borrowed */
+    pthread_mutex_t lock; /* guards all below; before that of the shares */
+    struct held *helds;   /* owned */
+    struct txn_timer tick;
     bool is_ticking; /* the timer has `tick` */
 };
 
@@ -49,7 +49,7 @@ static void refuse(struct rpc_request *rpc,
     }
 }
 
-/* `rc`: of shares_check() */
+/* `rc`: of shared_leases_check() */
 static void send_reply(struct rpc_request *rpc,
                        const ProtobufCMessage *reply,
                        int rc)
@@ -63,7 +63,8 @@ static void send_reply(struct rpc_request *rpc,
 
 static bool try_reply(struct held *held)
 {
-    int rc = shares_check(held->service->shares, held->session, &held->ticket);
+    int rc = shared_leases_check(held->service->shared_leases, held->session,
+                                 &held->ticket);
 
     if (rc != -EAGAIN) {
         send_reply(held->rpc, held->reply, rc);
@@ -75,9 +76,9 @@ static bool try_reply(struct held *held)
 static bool try_renewal(const struct held *held)
 {
     Gabion__RenewSharesReply reply;
-    struct shares_recalled recalled;
-    int rc =
-        shares_list_recalled(held->service->shares, held->session, &recalled);
+    struct shared_leases_recalled recalled;
+    int rc = shared_leases_list_recalled(held->service->shared_leases,
+                                         held->session, &recalled);
 
     if (rc != 0) {
         refuse(held->rpc, &gabion__renew_shares_reply__descriptor, rc);
@@ -98,7 +99,7 @@ static bool try_renewal(const struct held *held)
 }
 
 /* Send the replies that are due. Sending does not block. */
-static void flush_locked(struct share_service *service)
+static void flush_locked(struct lease_service *service)
 {
     struct held **link = &service->helds;
 
@@ -114,21 +115,21 @@ static void flush_locked(struct share_service *service)
     }
     if (service->helds != NULL && !service->is_ticking) {
         service->is_ticking = true;
-        txn_shard_later(service->timer, &service->tick, TICK_MS);
+        txn_shard_schedule(service->timer, &service->tick, TICK_MS);
     }
 }
 
-void share_service_look(struct share_service *service)
+void lease_service_flush(struct lease_service *service)
 {
     (void)pthread_mutex_lock(&service->lock);
     flush_locked(service);
     (void)pthread_mutex_unlock(&service->lock);
 }
 
-static void tick(struct txn_later *later)
+static void tick(struct txn_timer *later)
 {
-    struct share_service *service =
-        CONTAINER_OF(later, struct share_service, tick);
+    struct lease_service *service =
+        CONTAINER_OF(later, struct lease_service, tick);
 
     (void)pthread_mutex_lock(&service->lock);
     service->is_ticking = false;
@@ -142,7 +143,7 @@ static void tick(struct txn_later *later)
  * one. */
 static void hold(struct held *held)
 {
-    struct share_service *service = held->service;
+    struct lease_service *service = held->service;
 
     (void)pthread_mutex_lock(&service->lock);
     for (struct held *h = service->helds; h != NULL; h = h->next) {
@@ -156,13 +157,15 @@ static void hold(struct held *held)
     (void)pthread_mutex_unlock(&service->lock);
 }
 
-void share_service_reply(struct share_service *service,
+void lease_service_reply(struct lease_service *service,
                          uint64_t session,
                          struct rpc_request *rpc,
                          const ProtobufCMessage *reply)
 {
     uint64_t ticket = 0;
-    int rc = session != 0 ? shares_check(service->shares, session, &ticket) : 0;
+    int rc = session != 0
+                 ? shared_leases_check(service->shared_leases, session, &ticket)
+                 : 0;
     struct held *held = rc == -EAGAIN ? malloc(sizeof *held) : NULL;
     ProtobufCMessage *copy = held != NULL ? meta_reply_copy(reply) : NULL;
 
@@ -190,20 +193,23 @@ static void renew_if_leading(struct shard_read *read, int rc)
         free(held);
         return;
     }
-    held->is_renewed = shares_renew(held->service->shares, held->session);
+    held->is_renewed =
+        shared_leases_renew(held->service->shared_leases, held->session);
     hold(held);
 }
 
-void share_service_renew(struct share_service *service, struct rpc_request *rpc)
+void lease_service_renew(struct lease_service *service, struct rpc_request *rpc)
 {
     const Gabion__RenewSharesRequest *request =
         (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
-    uint32_t wait_ms =
-        request->wait_ms < SHARE_TERM_MS ? request->wait_ms : SHARE_TERM_MS;
+    uint32_t wait_ms = request->wait_ms < SHARED_LEASE_TERM_MS
+                           ? request->wait_ms
+                           : SHARED_LEASE_TERM_MS;
     struct held *held = malloc(sizeof *held);
 
-    shares_acknowledge(service->shares, request->session, request->acked);
-    share_service_look(service);
+    shared_leases_acknowledge(service->shared_leases, request->session,
+                              request->acked);
+    lease_service_flush(service);
     if (held == NULL) {
         refuse(rpc, &gabion__renew_shares_reply__descriptor, -ENOMEM);
         return;
@@ -218,30 +224,30 @@ void share_service_renew(struct share_service *service, struct rpc_request *rpc)
 
 /* -------------------------------------------------------------------- life */
 
-int share_service_new(struct shard *shard,
-                      struct shares *shares,
-                      struct share_service **ret_service)
+int lease_service_new(struct shard *shard,
+                      struct shared_leases *shared_leases,
+                      struct lease_service **ret_service)
 {
-    struct share_service *service = calloc(1, sizeof *service);
+    struct lease_service *service = calloc(1, sizeof *service);
 
     if (service == NULL) {
         return -ENOMEM;
     }
     service->shard = shard;
-    service->shares = shares;
+    service->shared_leases = shared_leases;
     service->tick.run = tick;
     (void)pthread_mutex_init(&service->lock, NULL);
     *ret_service = service;
     return 0;
 }
 
-void share_service_set_timer(struct share_service *service,
+void lease_service_set_timer(struct lease_service *service,
                              struct txn_shard *timer)
 {
     service->timer = timer;
 }
 
-void share_service_free(struct share_service *service)
+void lease_service_free(struct lease_service *service)
 {
     if (service != NULL) {
         (void)pthread_mutex_destroy(&service->lock);

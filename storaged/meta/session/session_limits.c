@@ -41,13 +41,12 @@ static int recount(struct sessions *sessions,
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_holdings(reader, session, &n);
-        shard_reader_give(shard, reader);
+        rc = meta_read_lock_count(reader, session, &n);
+        shard_reader_release(shard, reader);
     }
     if (rc == 0) {
-        sessions_set_room(sessions, session,
-                          n < SESSION_HOLDINGS_MAX ? SESSION_HOLDINGS_MAX - n
-                                                   : 0);
+        sessions_set_quota(sessions, session,
+                           n < SESSION_LOCKS_MAX ? SESSION_LOCKS_MAX - n : 0);
     }
     return rc;
 }
@@ -67,7 +66,7 @@ int session_limits_check(struct sessions *sessions,
         session = request->op[i]->session;
         n += count_taken(request->op[i]);
     }
-    while ((rc = sessions_take_room(sessions, session, n)) == -EAGAIN) {
+    while ((rc = sessions_use_quota(sessions, session, n)) == -EAGAIN) {
         rc = recount(sessions, shard, session);
         if (rc != 0) {
             return rc;

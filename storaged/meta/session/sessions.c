@@ -8,7 +8,7 @@
 #include "common/array.h"
 #include "proto/session_number.h"
 
-/* See sessions_take_room(). */
+/* See sessions_use_quota(). */
 #define RECOUNT_MS 1000
 
 struct session {
@@ -17,7 +17,7 @@ struct session {
     uint64_t orphans_seen; /* as of the last heartbeat */
     uint64_t *held;        /* owned: inodes open, as of the last heartbeat */
     size_t n_held;
-    uint64_t room;      /* see sessions_set_room() */
+    uint64_t room;      /* see sessions_set_quota() */
     int64_t recount_ms; /* it is not set anew before */
     bool expired;       /* marked; waits for its CloseSession */
 };
@@ -34,7 +34,7 @@ struct sessions {
     int64_t expiry_ms;
     int64_t (*mono_ms)(void);
     pthread_mutex_t lock;    /* guards all below */
-    int64_t attended_ms;     /* sessions_attend(); -1: not yet, or there
+    int64_t attended_ms;     /* sessions_detect_stall(); -1: not yet, or there
                                 were no sessions to attend to */
     struct session *entries; /* owned, ascending ids */
     size_t n;
@@ -176,7 +176,7 @@ size_t sessions_count(struct sessions *sessions, uint32_t client)
     return n;
 }
 
-void sessions_set_room(struct sessions *sessions, uint64_t id, uint64_t n)
+void sessions_set_quota(struct sessions *sessions, uint64_t id, uint64_t n)
 {
     struct session *session;
 
@@ -189,7 +189,7 @@ void sessions_set_room(struct sessions *sessions, uint64_t id, uint64_t n)
     (void)pthread_mutex_unlock(&sessions->lock);
 }
 
-int sessions_take_room(struct sessions *sessions, uint64_t id, uint64_t n)
+int sessions_use_quota(struct sessions *sessions, uint64_t id, uint64_t n)
 {
     struct session *session;
     int rc = 0;
@@ -246,7 +246,7 @@ int sessions_heartbeat(struct sessions *sessions,
     return session != NULL ? 0 : -ESTALE;
 }
 
-int64_t sessions_attend(struct sessions *sessions, int64_t gap_ms)
+int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms)
 {
     int64_t now = sessions->mono_ms();
     int64_t gap;

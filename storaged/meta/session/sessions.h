@@ -49,13 +49,13 @@ void sessions_remove(struct sessions *sessions, uint64_t id);
  * other clients (proto/session_number.h). */
 size_t sessions_count(struct sessions *sessions, uint32_t client);
 
-/* sessions_set_room() sets the session's quota: how many more locks and leases
- * it may acquire. sessions_take_room() deducts `n` from it. An unknown session
+/* sessions_set_quota() sets the session's quota: how many more locks and leases
+ * it may acquire. sessions_use_quota() deducts `n` from it. An unknown session
  * is ignored.
  * Errors: -EAGAIN the quota is too low and must be recomputed; -ENOLCK it is
  *                 too low and was recomputed within the last second */
-void sessions_set_room(struct sessions *sessions, uint64_t id, uint64_t n);
-MUST_CHECK int sessions_take_room(struct sessions *sessions,
+void sessions_set_quota(struct sessions *sessions, uint64_t id, uint64_t n);
+MUST_CHECK int sessions_use_quota(struct sessions *sessions,
                                   uint64_t id,
                                   uint64_t n);
 
@@ -76,7 +76,7 @@ MUST_CHECK int sessions_heartbeat(struct sessions *sessions,
  * receive heartbeats. All live sessions then count as active now, and the
  * function returns the milliseconds since the previous call. Otherwise it
  * returns 0, as it does on the first call at which sessions exist. */
-int64_t sessions_attend(struct sessions *sessions, int64_t gap_ms);
+int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms);
 
 /* Mark the sessions that have timed out. List up to `max` of all marked
  * sessions, in ascending order, and return their number. A marked session is

@@ -6,19 +6,20 @@
 
 /* Of an inode that its shard does not tell about there are only number and
  * type. `attr` may be NULL. */
-static void grant_attr(struct shares *shares,
+static void grant_attr(struct shared_leases *shared_leases,
                        uint64_t session,
-                       uint64_t moment,
+                       uint64_t commit_seq,
                        Gabion__Attr *attr)
 {
     if (attr != NULL && attr->data_version != 0 && attr->nlink > 0) {
-        attr->is_shared = shares_grant(shares, session, attr->ino, moment);
+        attr->is_shared =
+            shared_leases_grant(shared_leases, session, attr->ino, commit_seq);
     }
 }
 
 /* --------------------------------------------------------------------- ops */
 
-uint64_t share_rules_session(const Gabion__Op *op)
+uint64_t lease_rules_session(const Gabion__Op *op)
 {
     return op->body_case == GABION__OP__BODY_TXN_PREPARE
                ? op->txn_prepare->session
@@ -27,15 +28,15 @@ uint64_t share_rules_session(const Gabion__Op *op)
 
 static void op_reads(void *context, const Gabion__Op *op, uint64_t ino)
 {
-    shares_see(context, share_rules_session(op), ino);
+    shared_leases_observe(context, lease_rules_session(op), ino);
 }
 
 static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
 {
     if (op->body_case != GABION__OP__BODY_TXN_COMMIT &&
         op->body_case != GABION__OP__BODY_TXN_FINISH) {
-        shares_change(context, share_rules_session(op), ino,
-                      op->body_case != GABION__OP__BODY_NOTE_READS);
+        shared_leases_change(context, lease_rules_session(op), ino,
+                             op->body_case != GABION__OP__BODY_NOTE_READS);
     }
 }
 
@@ -45,76 +46,79 @@ static void op_is_done(void *context,
 {
     if (op->body_case == GABION__OP__BODY_OPEN_SESSION &&
         op->open_session->takes_shares) {
-        shares_open(context, result->ino);
+        shared_leases_open(context, result->ino);
     } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
-        shares_close(context, op->session);
+        shared_leases_close(context, op->session);
     } else if (op->body_case != GABION__OP__BODY_TXN_BEGIN) {
         for (size_t i = 0; i < result->n_attr; i++) {
-            grant_attr(context, op->session, SHARES_NOW, result->attr[i]);
+            grant_attr(context, op->session, SHARED_LEASES_NOW,
+                       result->attr[i]);
         }
     }
 }
 
-struct meta_observer share_rules_observer(struct shares *shares)
+struct meta_observer lease_rules_observer(struct shared_leases *shared_leases)
 {
     return (struct meta_observer){ .reads = op_reads,
                                    .changes = op_changes,
                                    .is_done = op_is_done,
-                                   .context = shares };
+                                   .context = shared_leases };
 }
 
 /* ------------------------------------------------------------------- reads */
 
-static uint64_t after_lookup(struct shares *shares,
-                             uint64_t moment,
+static uint64_t after_lookup(struct shared_leases *shared_leases,
+                             uint64_t commit_seq,
                              const Gabion__LookupRequest *request,
                              Gabion__AttrReply *reply)
 {
     if (reply->error == 0) {
-        reply->is_shared =
-            shares_grant(shares, request->session, request->parent, moment);
-        grant_attr(shares, request->session, moment, reply->attr);
+        reply->is_shared = shared_leases_grant(shared_leases, request->session,
+                                               request->parent, commit_seq);
+        grant_attr(shared_leases, request->session, commit_seq, reply->attr);
     } else {
-        shares_see(shares, request->session, request->parent);
+        shared_leases_observe(shared_leases, request->session, request->parent);
     }
     return request->session;
 }
 
-static uint64_t after_read_dir(struct shares *shares,
-                               uint64_t moment,
+static uint64_t after_read_dir(struct shared_leases *shared_leases,
+                               uint64_t commit_seq,
                                const Gabion__ReadDirRequest *request,
                                Gabion__ReadDirReply *reply)
 {
     if (reply->error == 0) {
-        reply->is_shared =
-            shares_grant(shares, request->session, request->ino, moment);
+        reply->is_shared = shared_leases_grant(shared_leases, request->session,
+                                               request->ino, commit_seq);
     } else {
-        shares_see(shares, request->session, request->ino);
+        shared_leases_observe(shared_leases, request->session, request->ino);
     }
-    grant_attr(shares, request->session, moment, reply->attr);
+    grant_attr(shared_leases, request->session, commit_seq, reply->attr);
     for (size_t i = 0; i < reply->n_entry; i++) {
-        grant_attr(shares, request->session, moment, reply->entry[i]->attr);
+        grant_attr(shared_leases, request->session, commit_seq,
+                   reply->entry[i]->attr);
     }
     return request->session;
 }
 
 /* A read of one inode; `attr` is what it tells, or NULL. */
-static uint64_t after_inode(struct shares *shares,
-                            uint64_t moment,
+static uint64_t after_inode(struct shared_leases *shared_leases,
+                            uint64_t commit_seq,
                             uint64_t session,
                             uint64_t ino,
                             Gabion__Attr *attr)
 {
     if (attr != NULL) {
-        attr->is_shared = shares_grant(shares, session, ino, moment);
+        attr->is_shared =
+            shared_leases_grant(shared_leases, session, ino, commit_seq);
     } else {
-        shares_see(shares, session, ino);
+        shared_leases_observe(shared_leases, session, ino);
     }
     return session;
 }
 
-uint64_t share_rules_read(struct shares *shares,
-                          uint64_t moment,
+uint64_t lease_rules_read(struct shared_leases *shared_leases,
+                          uint64_t commit_seq,
                           const ProtobufCMessage *request,
                           ProtobufCMessage *reply)
 {
@@ -124,23 +128,25 @@ uint64_t share_rules_read(struct shares *shares,
     const Gabion__GetXattrRequest *xattr = (const void *)request;
 
     if (type == &gabion__lookup_request__descriptor) {
-        return after_lookup(shares, moment, (const void *)request,
+        return after_lookup(shared_leases, commit_seq, (const void *)request,
                             (void *)reply);
     }
     if (type == &gabion__read_dir_request__descriptor) {
-        return after_read_dir(shares, moment, (const void *)request,
+        return after_read_dir(shared_leases, commit_seq, (const void *)request,
                               (void *)reply);
     }
     if (type == &gabion__get_attr_request__descriptor) {
-        return after_inode(shares, moment, attr->session, attr->ino,
+        return after_inode(shared_leases, commit_seq, attr->session, attr->ino,
                            ((Gabion__AttrReply *)reply)->attr);
     }
     if (type == &gabion__get_layout_request__descriptor) {
-        return after_inode(shares, moment, layout->session, layout->ino,
+        return after_inode(shared_leases, commit_seq, layout->session,
+                           layout->ino,
                            ((Gabion__GetLayoutReply *)reply)->attr);
     }
     if (type == &gabion__get_xattr_request__descriptor) {
-        return after_inode(shares, moment, xattr->session, xattr->ino, NULL);
+        return after_inode(shared_leases, commit_seq, xattr->session,
+                           xattr->ino, NULL);
     }
     return 0;
 }

@@ -9,17 +9,17 @@
 #include "storaged/meta/session/shares.h"
 
 /* For meta_db_observe(); `shares` is borrowed. */
-struct meta_observer share_rules_observer(struct shares *shares);
+struct meta_observer lease_rules_observer(struct shared_leases *shared_leases);
 
 /* The session on whose behalf the op is applied; 0 if no session waits for
  * it. */
-uint64_t share_rules_session(const Gabion__Op *op);
+uint64_t lease_rules_session(const Gabion__Op *op);
 
 /* Grant shared leases on the inodes in the reply to a read, and record the
- * grants in the reply. `moment` is the value of shares_moment() before the
- * read. Returns the requesting session, or 0 if the read does not involve
- * shared leases. */
-uint64_t share_rules_read(struct shares *shares,
-                          uint64_t moment,
+ * grants in the reply. `moment` is the value of shared_leases_commit_seq()
+ * before the read. Returns the requesting session, or 0 if the read does not
+ * involve shared leases. */
+uint64_t lease_rules_read(struct shared_leases *shared_leases,
+                          uint64_t commit_seq,
                           const ProtobufCMessage *request,
                           ProtobufCMessage *reply);

@@ -7,8 +7,8 @@
  *                    changes the inode         or term over
  *
  * 1. A reply grants a share, unless the inode has changed since the read began.
- * 2. All shares of a session are valid for one term, SHARE_TERM_MS. The session
- *    renews the term by polling for recalls, so every renewal reports all
+ * 2. All shares of a session are valid for one term, SHARED_LEASE_TERM_MS. The
+ * session renews the term by polling for recalls, so every renewal reports all
  *    pending recalls.
  * 3. A change is never delayed, but its reply is. A session that changes an
  *    inode, or reads the change, is in *debt* to all sessions that may still
@@ -30,86 +30,91 @@
 
 /* Maximum shares of one session, and of all sessions. Beyond these nothing is
  * granted, and all shares of the session that holds the most are recalled. */
-#define SHARES_OF_SESSION_MAX 131072u
-#define SHARES_MAX            524288u
+#define SHARED_LEASES_PER_SESSION_MAX 131072u
+#define SHARED_LEASES_MAX             524288u
 
-struct shares;
+struct shared_leases;
 
 /* `mono_ms` is the clock, normally clock_mono_ms(). Errors: -ENOMEM */
-MUST_CHECK int shares_new(int64_t (*mono_ms)(void), struct shares **ret_shares);
-void shares_free(struct shares *shares); /* NULL is allowed */
+MUST_CHECK int shared_leases_new(int64_t (*mono_ms)(void),
+                                 struct shared_leases **ret_shares);
+void shared_leases_free(
+    struct shared_leases *shared_leases); /* NULL is allowed */
 
 /* The replica becomes the leader in this Raft term, with these sessions.
  * Errors: -ENOMEM; the replica must then not serve requests */
-MUST_CHECK int shares_lead(struct shares *shares,
-                           uint64_t raft_term,
-                           const uint64_t *sessions,
-                           size_t n_sessions);
+MUST_CHECK int shared_leases_lead(struct shared_leases *shared_leases,
+                                  uint64_t raft_term,
+                                  const uint64_t *sessions,
+                                  size_t n_sessions);
 
 /* The replica has lost the leadership: discard all state. */
-void shares_resign(struct shares *shares);
+void shared_leases_resign(struct shared_leases *shared_leases);
 
 /* Report that a session has been opened, which begins its first lease term, or
  * that it has been closed. */
-void shares_open(struct shares *shares, uint64_t session);
-void shares_close(struct shares *shares, uint64_t session);
+void shared_leases_open(struct shared_leases *shared_leases, uint64_t session);
+void shared_leases_close(struct shared_leases *shared_leases, uint64_t session);
 
 /* Report that the inode is being changed on behalf of `session`, which keeps
  * its own share; 0 stands for the shard itself. The session incurs debt only if
  * `waits` is true. */
-void shares_change(struct shares *shares,
-                   uint64_t session,
-                   uint64_t ino,
-                   bool waits);
+void shared_leases_change(struct shared_leases *shared_leases,
+                          uint64_t session,
+                          uint64_t ino,
+                          bool waits);
 
 /* Report that the changes have been committed and are visible to reads. */
-void shares_commit(struct shares *shares);
+void shared_leases_commit(struct shared_leases *shared_leases);
 
-/* The `moment` for shares_grant(): call shares_moment() before a read, or pass
- * SHARES_NOW while applying ops. */
-#define SHARES_NOW UINT64_MAX
-uint64_t shares_moment(struct shares *shares);
+/* The `moment` for shared_leases_grant(): call shared_leases_commit_seq()
+ * before a read, or pass SHARED_LEASES_NOW while applying ops. */
+#define SHARED_LEASES_NOW UINT64_MAX
+uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases);
 
 /* Record that the reply to the session depends on the inode. */
-void shares_see(struct shares *shares, uint64_t session, uint64_t ino);
+void shared_leases_observe(struct shared_leases *shared_leases,
+                           uint64_t session,
+                           uint64_t ino);
 
-/* Like shares_see(), for a reply that contains the inode's state at `moment` or
- * later. Returns whether a share was granted, so that the session may cache
- * that state. */
-bool shares_grant(struct shares *shares,
-                  uint64_t session,
-                  uint64_t ino,
-                  uint64_t moment);
+/* Like shared_leases_observe(), for a reply that contains the inode's state at
+ * `moment` or later. Returns whether a share was granted, so that the session
+ * may cache that state. */
+bool shared_leases_grant(struct shared_leases *shared_leases,
+                         uint64_t session,
+                         uint64_t ino,
+                         uint64_t commit_seq);
 
 /* Check whether the reply to the session may be sent. Set `*ticket` to 0 before
  * the first call; in later calls it excludes debts incurred after the first.
- * Errors: -EAGAIN not yet, but within SHARE_TERM_MS
+ * Errors: -EAGAIN not yet, but within SHARED_LEASE_TERM_MS
  *         -EREMCHG this replica is not the leader, or lost the leadership after
  *                  the first call */
-MUST_CHECK int shares_check(struct shares *shares,
-                            uint64_t session,
-                            uint64_t *ticket);
+MUST_CHECK int shared_leases_check(struct shared_leases *shared_leases,
+                                   uint64_t session,
+                                   uint64_t *ticket);
 
 /* Record that the session has released the shares recalled up to `number`. A
  * number that this leader has not sent is ignored. */
-void shares_acknowledge(struct shares *shares,
-                        uint64_t session,
-                        uint64_t number);
+void shared_leases_acknowledge(struct shared_leases *shared_leases,
+                               uint64_t session,
+                               uint64_t number);
 
 /* Begin a new lease term, for a request that arrived before the replica last
  * confirmed its leadership. Returns false if the renewal is denied until the
  * session acknowledges its overdue recalls. */
-bool shares_renew(struct shares *shares, uint64_t session);
+bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session);
 
 /* The recalls that a session has yet to acknowledge. */
-struct shares_recalled {
+struct shared_leases_recalled {
     uint64_t number; /* of the last recall */
     bool is_all;     /* all shares; false: only those in `inos` */
     size_t n_inos;
-    uint64_t inos[SHARE_RECALLS_MAX];
+    uint64_t inos[SHARED_LEASE_RECALLS_MAX];
 };
 
 /* Errors: -ESTALE no such session; -EREMCHG this replica is not the leader */
-MUST_CHECK int shares_list_recalled(struct shares *shares,
-                                    uint64_t session,
-                                    struct shares_recalled *ret_recalled);
+MUST_CHECK int shared_leases_list_recalled(
+    struct shared_leases *shared_leases,
+    uint64_t session,
+    struct shared_leases_recalled *ret_recalled);

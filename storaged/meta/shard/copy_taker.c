@@ -66,10 +66,10 @@ static bool is_cancelled(const struct take *take)
     return take->fetch->cancel != NULL && atomic_load(take->fetch->cancel);
 }
 
-static int64_t patience_ms(const struct take *take)
+static int64_t stall_timeout_ms(const struct take *take)
 {
-    return take->fetch->patience_ms != 0 ? take->fetch->patience_ms
-                                         : PATIENCE_MS;
+    return take->fetch->stall_timeout_ms != 0 ? take->fetch->stall_timeout_ms
+                                              : PATIENCE_MS;
 }
 
 /* Say what is wrong and answer `rc`. */
@@ -133,7 +133,7 @@ static int ask(struct take *take, struct rpc_call *call)
         .lane = RPC_DATA,
         .request = &request.base,
         .reply_type = &gabion__fetch_database_reply__descriptor,
-        .deadline_ms = clock_mono_ms() + patience_ms(take),
+        .deadline_ms = clock_mono_ms() + stall_timeout_ms(take),
         .done = done,
     };
     if (queue == NULL) {
@@ -176,8 +176,8 @@ static int begin_copy(struct take *take,
     if (reply->applied < take->fetch->applied_min) {
         return fail(take, -EREMCHG, "its copy is too old");
     }
-    rc = meta_copy_check_room(take->fetch->path, reply->size,
-                              take->fetch->reserve);
+    rc = meta_copy_check_space(take->fetch->path, reply->size,
+                               take->fetch->reserve);
     if (rc != 0) {
         return fail_here(take, rc);
     }
@@ -237,7 +237,7 @@ static int pause_or_fail(struct take *take, int rc, const char *what)
 {
     const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000L };
 
-    if (clock_mono_ms() - take->moved_ms >= patience_ms(take)) {
+    if (clock_mono_ms() - take->moved_ms >= stall_timeout_ms(take)) {
         return fail(take, rc, what);
     }
     (void)nanosleep(&pause, NULL);

@@ -23,7 +23,7 @@ struct copy_fetch {
     const atomic_bool *cancel; /* abort when true; NULL: never */
     /* how long a node may be unresponsive, or make no progress on its copy; 0:
      * 20000 */
-    int64_t patience_ms;
+    int64_t stall_timeout_ms;
 
     /* Called after each chunk has arrived. May be NULL. */
     void (*progress)(void *context, uint64_t done, uint64_t size);

@@ -30,7 +30,7 @@ static void log_refusal(const ProtobufCMessageDescriptor *reply_type,
     static struct log_limit limit;
     uint64_t n_dropped;
 
-    if (log_limit_pass(&limit, REFUSED_PERIOD_MS, &n_dropped)) {
+    if (log_limit_allow(&limit, REFUSED_PERIOD_MS, &n_dropped)) {
         log_warn("request refused reply=%s detail=\"%s\" more=%" PRIu64,
                  reply_type->short_name, detail, n_dropped);
     }

@@ -19,7 +19,7 @@ static void cancel_tasks(struct shard *shard)
     pool_task_cancel(&shard->install_task);
     pool_task_cancel(&shard->repair_task);
     atomic_store(&shard->is_repairing, false);
-    pool_task_cancel(&shard->keeper_task);
+    pool_task_cancel(&shard->checkpoint_task);
     pool_task_cancel(&shard->apply_task);
     atomic_store(&shard->cancels, false);
 }
@@ -73,7 +73,7 @@ static void machine_apply(void *context,
 }
 
 static void machine_install(void *context,
-                            const struct raft_pointer *snapshot,
+                            const struct raft_snapshot_ref *snapshot,
                             uint64_t from,
                             uint32_t node)
 {
@@ -165,7 +165,8 @@ int shard_new(const struct shard_config *config, struct shard **ret_shard)
     (void)pthread_cond_init(&shard->store_idle, NULL);
     (void)pthread_cond_init(&shard->read_end, NULL);
     pool_task_init(&shard->apply_task, host->appliers, number, shard_apply);
-    pool_task_init(&shard->keeper_task, host->keepers, number, shard_keep);
+    pool_task_init(&shard->checkpoint_task, host->checkpointers, number,
+                   shard_checkpoint);
     pool_task_init(&shard->install_task, host->installers, number,
                    shard_install);
     pool_task_init(&shard->repair_task, host->installers, number, shard_repair);

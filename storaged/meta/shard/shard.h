@@ -88,9 +88,9 @@ struct shard_read {
 struct shard_host {
     struct raft_node *raft;
     struct read_check *reads;
-    struct thread_pool *appliers;   /* apply entries */
-    struct thread_pool *keepers;    /* checkpoints and snapshots */
-    struct thread_pool *installers; /* fetch copies of databases */
+    struct thread_pool *appliers;      /* apply entries */
+    struct thread_pool *checkpointers; /* checkpoints and snapshots */
+    struct thread_pool *installers;    /* fetch copies of databases */
     struct copy_source *copies; /* serves copies to other nodes; may be NULL */
 };
 
@@ -126,7 +126,7 @@ struct shard_config {
 
     /* Called when a directory's lease has blocked an op, or a read by one of
      * the shard's readers. Any thread; must return quickly. May be NULL. */
-    void (*leased)(void *context, const struct meta_leased *leased);
+    void (*leased)(void *context, const struct meta_lease_conflict *leased);
 
     /* Called when the replica gains or loses the leadership in a term, in
      * order, on the apply thread. The commits of earlier leaders may not be
@@ -190,18 +190,18 @@ bool shard_is_idle(struct shard *shard);
 void shard_read(struct shard *shard, struct shard_read *read);
 
 /* Take a reader for the calling thread. The database is held open until
- * shard_reader_give(). Errors: -EREMCHG the database is not open; -EIO,
+ * shard_reader_release(). Errors: -EREMCHG the database is not open; -EIO,
  * -ENOMEM */
 MUST_CHECK int shard_reader_take(struct shard *shard,
                                  struct meta_reader **ret_reader);
-void shard_reader_give(struct shard *shard, struct meta_reader *reader);
+void shard_reader_release(struct shard *shard, struct meta_reader *reader);
 
-/* shard_hold() keeps the database open until shard_let_go(), or returns NULL if
- * it is not open. Long-running holders poll shard_is_wanted(), which is true
- * when the database must be released for replacement. */
+/* shard_hold() keeps the database open until shard_release(), or returns NULL
+ * if it is not open. Long-running holders poll shard_must_release(), which is
+ * true when the database must be released for replacement. */
 struct meta_db *shard_hold(struct shard *shard);
-void shard_let_go(struct shard *shard);
-bool shard_is_wanted(struct shard *shard);
+void shard_release(struct shard *shard);
+bool shard_must_release(struct shard *shard);
 
 /* Report that the database is damaged, for the reason `why`. The replica stops
  * serving and leading at once and is fetched again from another one; a restart

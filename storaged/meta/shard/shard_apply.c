@@ -219,7 +219,7 @@ static void tell_leased(struct shard *shard,
 {
     for (size_t i = 0; i < results->n; i++) {
         const Gabion__OpResult *result = results->results[i];
-        struct meta_leased leased = { result->leased, result->holder };
+        struct meta_lease_conflict leased = { result->leased, result->holder };
 
         if (leased.ino != 0 && shard->config.leased != NULL) {
             shard->config.leased(shard->config.context, &leased);
@@ -246,7 +246,7 @@ static void finish(struct shard *shard, struct applied *applied, size_t n)
                           applied[i].results.results);
     }
     if (wants_keeping(shard)) {
-        pool_task_post(&shard->keeper_task);
+        pool_task_post(&shard->checkpoint_task);
     }
 }
 
@@ -349,15 +349,15 @@ static void tell_roles(struct shard *shard)
     struct shard_role role;
 
     while (take_role(shard, &role)) {
-        if (shard->config.led == NULL || (role.leads == shard->told_leads &&
-                                          role.term == shard->told_term)) {
+        if (shard->config.led == NULL || (role.leads == shard->reported_leads &&
+                                          role.term == shard->reported_term)) {
             continue;
         }
-        if (role.leads || shard->told_leads) {
+        if (role.leads || shard->reported_leads) {
             shard->config.led(shard->config.context, role.leads, role.term);
         }
-        shard->told_leads = role.leads;
-        shard->told_term = role.term;
+        shard->reported_leads = role.leads;
+        shard->reported_term = role.term;
     }
 }
 
@@ -372,11 +372,11 @@ void shard_apply(struct pool_task *task)
         while (apply_portion(shard, db)) {
             shard_end_reads(take_reads(shard), 0);
             shard_propose(shard);
-            if (shard_is_wanted(shard)) {
+            if (shard_must_release(shard)) {
                 break;
             }
         }
-        shard_let_go(shard);
+        shard_release(shard);
     }
     shard_end_reads(take_reads(shard), 0);
     shard_propose(shard);

@@ -67,11 +67,12 @@ struct shard {
     struct reader_pool *readers; /* owned, of db */
     size_t n_holders;
 
-    struct pool_task apply_task;   /* applies committed entries */
-    struct pool_task keeper_task;  /* checkpoints and snapshots */
-    struct pool_task install_task; /* fetches a copy */
-    uint64_t told_term; /* apply thread only: term last passed to config.led */
-    bool told_leads;    /* apply thread only: role last passed to config.led */
+    struct pool_task apply_task;      /* applies committed entries */
+    struct pool_task checkpoint_task; /* checkpoints and snapshots */
+    struct pool_task install_task;    /* fetches a copy */
+    uint64_t
+        reported_term;   /* apply thread only: term last passed to config.led */
+    bool reported_leads; /* apply thread only: role last passed to config.led */
     /* atomic; set under store_lock: no new hold on the database is allowed */
     bool is_wanted;
     atomic_bool cancels; /* aborts the install */
@@ -88,7 +89,7 @@ struct shard {
     atomic_bool is_repairing; /* repair_task owns the database's files */
     struct pool_task repair_task;
     uint64_t repair_index; /* repair_task only: the log's snapshot index */
-    struct log_limit repair_complaints; /* repair_task only */
+    struct log_limit repair_log_limit; /* repair_task only */
 };
 
 /* ---- shard_request.c ---- */
@@ -144,8 +145,8 @@ void shard_store_close(struct shard *shard);
 /* Whether enough has been applied since the last snapshot. */
 bool shard_is_snapshot_due_locked(const struct shard *shard);
 
-/* The bodies of keeper_task and install_task. */
-void shard_keep(struct pool_task *task);
+/* The bodies of checkpoint_task and install_task. */
+void shard_checkpoint(struct pool_task *task);
 void shard_install(struct pool_task *task);
 
 /* ---- shard_repair.c ---- */

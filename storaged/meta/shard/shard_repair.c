@@ -40,7 +40,7 @@ void shard_note_damage(void *context, const char *why)
 
 void shard_report_damage(struct shard *shard, const char *why)
 {
-    if (page_scrub_condemn(shard->path, why) != -EBADMSG) {
+    if (page_scrub_mark_damaged(shard->path, why) != -EBADMSG) {
         shard_note_damage(shard, why);
     }
 }
@@ -154,8 +154,8 @@ void shard_repair(struct pool_task *task)
                  shard->config.id.shard);
         atomic_store(&shard->is_damaged, false);
     } else if (rc != -ECANCELED &&
-               log_limit_pass(&shard->repair_complaints, COMPLAINT_PERIOD_MS,
-                              &n_dropped)) {
+               log_limit_allow(&shard->repair_log_limit, COMPLAINT_PERIOD_MS,
+                               &n_dropped)) {
         log_error(
             "no intact copy of a damaged metadata replica is available; "
             "keeping its files and retrying. If no other replica is left, "

@@ -87,7 +87,7 @@ struct meta_db *shard_hold(struct shard *shard)
     return db;
 }
 
-void shard_let_go(struct shard *shard)
+void shard_release(struct shard *shard)
 {
     (void)pthread_mutex_lock(&shard->store_lock);
     assert(shard->n_holders > 0);
@@ -98,7 +98,7 @@ void shard_let_go(struct shard *shard)
     (void)pthread_mutex_unlock(&shard->store_lock);
 }
 
-bool shard_is_wanted(struct shard *shard)
+bool shard_must_release(struct shard *shard)
 {
     return __atomic_load_n(&shard->is_wanted, __ATOMIC_RELAXED);
 }
@@ -112,20 +112,20 @@ int shard_reader_take(struct shard *shard, struct meta_reader **ret_reader)
     }
     rc = reader_pool_take(shard->readers, ret_reader);
     if (rc != 0) {
-        shard_let_go(shard);
+        shard_release(shard);
     }
     return rc;
 }
 
-void shard_reader_give(struct shard *shard, struct meta_reader *reader)
+void shard_reader_release(struct shard *shard, struct meta_reader *reader)
 {
-    struct meta_leased leased = meta_reader_leased(reader);
+    struct meta_lease_conflict leased = meta_reader_take_conflict(reader);
 
     if (leased.ino != 0 && shard->config.leased != NULL) {
         shard->config.leased(shard->config.context, &leased);
     }
-    reader_pool_give(shard->readers, reader);
-    shard_let_go(shard);
+    reader_pool_release(shard->readers, reader);
+    shard_release(shard);
 }
 
 /* -------------------------------------------------- checkpoint, snapshot */
@@ -195,9 +195,9 @@ static int checkpoint_and_sync(struct shard *shard,
     return rc;
 }
 
-void shard_keep(struct pool_task *task)
+void shard_checkpoint(struct pool_task *task)
 {
-    struct shard *shard = CONTAINER_OF(task, struct shard, keeper_task);
+    struct shard *shard = CONTAINER_OF(task, struct shard, checkpoint_task);
     struct meta_db *db = shard_hold(shard);
     struct errmsg why;
     uint64_t durable;
@@ -207,7 +207,7 @@ void shard_keep(struct pool_task *task)
         return;
     }
     rc = checkpoint_and_sync(shard, db, &durable);
-    shard_let_go(shard);
+    shard_release(shard);
     if (rc != 0) {
         errmsg_set(&why, "cannot sync the database: %s", err_text(rc));
         raft_node_fail(shard->config.host->raft, shard->config.id.shard,
@@ -245,7 +245,7 @@ static int make_durable(struct shard *shard)
         return -ECANCELED;
     }
     rc = meta_db_sync(db);
-    shard_let_go(shard);
+    shard_release(shard);
     return rc;
 }
 

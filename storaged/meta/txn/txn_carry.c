@@ -12,17 +12,17 @@
 
 /* ------------------------------------------------------------------ calls */
 
-static void try_locally(struct txn_coordinator *c, struct txn_carry *carry)
+static void try_locally(struct txn_coordinator *c, struct txn_op *client_op)
 {
-    carry->state = CARRY_TRY;
-    txn_call_op(c, &carry->tag, c->shard, carry->op);
+    client_op->state = TXN_OP_TRY;
+    txn_call_op(c, &client_op->tag, c->shard, client_op->op);
 }
 
 /* Submit Begin, with part 0 or with the error that planning found. */
-static void begin(struct txn_coordinator *c, struct txn_carry *carry)
+static void begin(struct txn_coordinator *c, struct txn_op *client_op)
 {
-    const Gabion__Op *op = carry->op;
-    struct txn_plan *plan = &carry->plan;
+    const Gabion__Op *op = client_op->op;
+    struct txn_plan *plan = &client_op->plan;
     uint32_t shards[TXN_PARTS_MAX];
     Gabion__TxnBegin body;
     Gabion__Op begin;
@@ -46,160 +46,162 @@ static void begin(struct txn_coordinator *c, struct txn_carry *carry)
     begin.held_open = op->held_open;
     begin.body_case = GABION__OP__BODY_TXN_BEGIN;
     begin.txn_begin = &body;
-    carry->state = CARRY_BEGIN;
-    txn_call_op(c, &carry->tag, c->shard, &begin);
+    client_op->state = TXN_OP_BEGIN;
+    txn_call_op(c, &client_op->tag, c->shard, &begin);
 }
 
-static void plan_op(struct txn_coordinator *c, struct txn_carry *carry)
+static void plan_op(struct txn_coordinator *c, struct txn_op *client_op)
 {
     Gabion__TxnPeek peek;
 
-    switch (txn_plan(carry->op, &c->map, &carry->facts, &peek, &carry->plan)) {
+    switch (txn_plan(client_op->op, &c->map, &client_op->peeks, &peek,
+                     &client_op->plan)) {
     case TXN_NEEDS_PEEK:
-        peek.session = carry->op->session;
-        carry->state = CARRY_PEEK;
-        txn_call_peek(c, &carry->tag, &peek);
+        peek.session = client_op->op->session;
+        client_op->state = TXN_OP_PEEK;
+        txn_call_peek(c, &client_op->tag, &peek);
         break;
     case TXN_IS_SINGLE:
-        carry->is_remote = false;
-        try_locally(c, carry);
+        client_op->is_remote = false;
+        try_locally(c, client_op);
         break;
     case TXN_IS_PLANNED:
-        begin(c, carry);
+        begin(c, client_op);
         break;
     }
 }
 
-void carry_go(struct txn_coordinator *c,
-              struct txn_carry *carry,
-              int64_t now_ms)
+void txn_op_attempt(struct txn_coordinator *c,
+                    struct txn_op *client_op,
+                    int64_t now_ms)
 {
-    carry->due_ms = now_ms + TXN_RESEND_MS;
-    if (carry->is_remote) {
-        memset(&carry->facts, 0, sizeof carry->facts);
-        plan_op(c, carry);
+    client_op->due_ms = now_ms + TXN_RESEND_MS;
+    if (client_op->is_remote) {
+        memset(&client_op->peeks, 0, sizeof client_op->peeks);
+        plan_op(c, client_op);
     } else {
-        try_locally(c, carry);
+        try_locally(c, client_op);
     }
 }
 
 /* The delay has jitter, so that conflicting ops do not keep colliding. */
-void carry_wait(struct txn_coordinator *c,
-                struct txn_carry *carry,
-                int64_t now_ms)
+void txn_op_back_off(struct txn_coordinator *c,
+                     struct txn_op *client_op,
+                     int64_t now_ms)
 {
     int64_t wait_ms = WAIT_MS_MIN;
 
-    for (unsigned i = 0; i < carry->attempts && wait_ms < WAIT_MS_MAX; i++) {
+    for (unsigned i = 0; i < client_op->attempts && wait_ms < WAIT_MS_MAX;
+         i++) {
         wait_ms *= 2;
     }
-    carry->attempts++;
-    carry->state = CARRY_WAIT;
-    carry->tag = 0;
-    carry->due_ms = now_ms + wait_ms +
-                    (int64_t)((c->last_tag * 0x9e3779b97f4a7c15u >> 33) %
-                              (uint64_t)wait_ms);
+    client_op->attempts++;
+    client_op->state = TXN_OP_WAIT;
+    client_op->tag = 0;
+    client_op->due_ms = now_ms + wait_ms +
+                        (int64_t)((c->last_tag * 0x9e3779b97f4a7c15u >> 33) %
+                                  (uint64_t)wait_ms);
 }
 
-void carry_answer(struct txn_coordinator *c,
-                  struct txn_carry *carry,
-                  int rc,
-                  const Gabion__OpResult *result)
+void txn_op_complete(struct txn_coordinator *c,
+                     struct txn_op *client_op,
+                     int rc,
+                     const Gabion__OpResult *result)
 {
-    struct txn_carry **link = &c->carries;
+    struct txn_op **link = &c->client_ops;
 
-    while (*link != carry) {
+    while (*link != client_op) {
         link = &(*link)->next;
     }
-    *link = carry->next;
-    c->host->answer(c->context, carry->cookie, rc, result);
-    gabion__op__free_unpacked(carry->op, NULL);
-    free(carry);
+    *link = client_op->next;
+    c->host->answer(c->context, client_op->cookie, rc, result);
+    gabion__op__free_unpacked(client_op->op, NULL);
+    free(client_op);
 }
 
 /* ------------------------------------------------------------------ replies */
 
 static void tried(struct txn_coordinator *c,
-                  struct txn_carry *carry,
+                  struct txn_op *client_op,
                   int64_t now_ms,
                   const Gabion__OpResult *result)
 {
     switch (result->error) {
     case EREMOTE:
-        carry->is_remote = true;
-        carry_go(c, carry, now_ms);
+        client_op->is_remote = true;
+        txn_op_attempt(c, client_op, now_ms);
         break;
     case EINPROGRESS:
-        carry->is_leased = result->leased != 0;
-        carry_wait(c, carry, now_ms);
+        client_op->is_leased = result->leased != 0;
+        txn_op_back_off(c, client_op, now_ms);
         break;
     default:
-        carry_answer(c, carry, 0, result);
+        txn_op_complete(c, client_op, 0, result);
     }
 }
 
 static void peeked(struct txn_coordinator *c,
-                   struct txn_carry *carry,
+                   struct txn_op *client_op,
                    int64_t now_ms,
                    const Gabion__TxnSeen *seen)
 {
-    struct txn_sight *sight = txn_facts_next(&carry->facts);
+    struct txn_peek_result *peeked_inode = txn_peeks_next(&client_op->peeks);
 
-    *sight = (struct txn_sight){ .is_known = true };
+    *peeked_inode = (struct txn_peek_result){ .is_known = true };
     if (seen->attr != NULL) {
-        sight->is_there = true;
-        sight->mode = seen->attr->mode;
-        sight->nlink = seen->attr->nlink;
-        sight->entry = seen->entry_ino;
-        sight->entry_type = seen->entry_type;
+        peeked_inode->exists = true;
+        peeked_inode->mode = seen->attr->mode;
+        peeked_inode->nlink = seen->attr->nlink;
+        peeked_inode->entry = seen->entry_ino;
+        peeked_inode->entry_type = seen->entry_type;
     }
-    carry->due_ms = now_ms + TXN_RESEND_MS;
-    plan_op(c, carry);
+    client_op->due_ms = now_ms + TXN_RESEND_MS;
+    plan_op(c, client_op);
 }
 
 static void begun(struct txn_coordinator *c,
-                  struct txn_carry *carry,
+                  struct txn_op *client_op,
                   int64_t now_ms,
                   const Gabion__OpResult *result)
 {
     if (result->txn != 0) {
-        txn_run(c, carry, now_ms, result);
+        txn_run(c, client_op, now_ms, result);
     } else if (result->error == EINPROGRESS || result->error == EAGAIN ||
                result->error == EREMOTE) {
-        carry_wait(c, carry, now_ms);
+        txn_op_back_off(c, client_op, now_ms);
     } else {
-        carry_answer(c, carry, 0, result); /* refused, or done before */
+        txn_op_complete(c, client_op, 0, result); /* refused, or done before */
     }
 }
 
-void carry_reply(struct txn_coordinator *c,
-                 struct txn_carry *carry,
-                 int64_t now_ms,
-                 int rc,
-                 const Gabion__TxnReply *reply)
+void txn_op_reply(struct txn_coordinator *c,
+                  struct txn_op *client_op,
+                  int64_t now_ms,
+                  int rc,
+                  const Gabion__TxnReply *reply)
 {
-    bool is_peek = carry->state == CARRY_PEEK;
+    bool is_peek = client_op->state == TXN_OP_PEEK;
 
-    carry->tag = 0;
+    client_op->tag = 0;
     if (is_peek && rc == 0 && reply->error == 0 && reply->seen != NULL) {
-        peeked(c, carry, now_ms, reply->seen);
+        peeked(c, client_op, now_ms, reply->seen);
     } else if (is_peek || txn_reply_error(rc, reply) == TXN_UNKNOWN) {
-        carry_wait(c, carry, now_ms);
-    } else if (carry->state == CARRY_TRY) {
-        tried(c, carry, now_ms, reply->result);
+        txn_op_back_off(c, client_op, now_ms);
+    } else if (client_op->state == TXN_OP_TRY) {
+        tried(c, client_op, now_ms, reply->result);
     } else {
-        begun(c, carry, now_ms, reply->result);
+        begun(c, client_op, now_ms, reply->result);
     }
 }
 
-void carry_tick(struct txn_coordinator *c,
-                struct txn_carry *carry,
-                int64_t now_ms)
+void txn_op_tick(struct txn_coordinator *c,
+                 struct txn_op *client_op,
+                 int64_t now_ms)
 {
-    if (now_ms >= carry->give_up_ms) {
-        txn_leave(c, carry, now_ms);
-        carry_answer(c, carry, -ETIMEDOUT, NULL);
-    } else if (carry->state != CARRY_TXN && now_ms >= carry->due_ms) {
-        carry_go(c, carry, now_ms);
+    if (now_ms >= client_op->deadline_ms) {
+        txn_detach_op(c, client_op, now_ms);
+        txn_op_complete(c, client_op, -ETIMEDOUT, NULL);
+    } else if (client_op->state != TXN_OP_TXN && now_ms >= client_op->due_ms) {
+        txn_op_attempt(c, client_op, now_ms);
     }
 }

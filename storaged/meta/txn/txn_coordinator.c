@@ -22,11 +22,11 @@ static bool is_known(const struct txn_coordinator *c,
         }
     }
     /* Its Begin may just not have been answered yet. */
-    for (const struct txn_carry *carry = c->carries; carry != NULL;
-         carry = carry->next) {
-        if (carry->state == CARRY_BEGIN && carry->tag != 0 &&
-            carry->op->session == record->session &&
-            carry->op->sequence == record->sequence) {
+    for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
+         client_op = client_op->next) {
+        if (client_op->state == TXN_OP_BEGIN && client_op->tag != 0 &&
+            client_op->op->session == record->session &&
+            client_op->op->sequence == record->sequence) {
             return true;
         }
     }
@@ -119,7 +119,7 @@ static void scan_database(struct txn_coordinator *c, int64_t now_ms)
 {
     struct txn_records records;
 
-    c->look_ms = now_ms + TXN_LOOK_MS;
+    c->scan_ms = now_ms + TXN_SCAN_MS;
     if (c->host->list(c->context, &records) != 0) {
         return; /* the shard fails and logs the reason */
     }
@@ -167,7 +167,7 @@ static void drop_txns(struct txn_coordinator *c)
 void txn_coordinator_free(struct txn_coordinator *c)
 {
     if (c != NULL) {
-        txn_coordinator_lose(c);
+        txn_coordinator_resign(c);
         free(c);
     }
 }
@@ -178,17 +178,17 @@ void txn_coordinator_lead(struct txn_coordinator *c, int64_t now_ms)
     scan_database(c, now_ms);
 }
 
-void txn_coordinator_lose(struct txn_coordinator *c)
+void txn_coordinator_resign(struct txn_coordinator *c)
 {
     c->is_leading = false;
     drop_txns(c);
-    while (c->carries != NULL) {
-        carry_answer(c, c->carries, -EREMCHG, NULL);
+    while (c->client_ops != NULL) {
+        txn_op_complete(c, c->client_ops, -EREMCHG, NULL);
     }
 }
 
-bool txn_coordinator_wants(const struct txn_coordinator *c,
-                           const Gabion__Op *op)
+bool txn_coordinator_is_cross_shard(const struct txn_coordinator *c,
+                                    const Gabion__Op *op)
 {
     return txn_is_remote(op, &c->map);
 }
@@ -199,30 +199,30 @@ int txn_coordinator_start(struct txn_coordinator *c,
                           int was_refused,
                           void *cookie)
 {
-    struct txn_carry *carry;
+    struct txn_op *client_op;
 
     if (!c->is_leading) {
         return -EREMCHG;
     }
-    carry = calloc(1, sizeof *carry);
-    if (carry == NULL) {
+    client_op = calloc(1, sizeof *client_op);
+    if (client_op == NULL) {
         return -ENOMEM;
     }
-    carry->op = meta_reply_copy(&op->base);
-    if (carry->op == NULL) {
-        free(carry);
+    client_op->op = meta_reply_copy(&op->base);
+    if (client_op->op == NULL) {
+        free(client_op);
         return -ENOMEM;
     }
-    carry->cookie = cookie;
-    carry->give_up_ms = now_ms + TXN_GIVE_UP_MS;
-    carry->is_remote =
-        was_refused == EREMOTE || txn_is_remote(carry->op, &c->map);
-    carry->next = c->carries;
-    c->carries = carry;
+    client_op->cookie = cookie;
+    client_op->deadline_ms = now_ms + TXN_TIMEOUT_MS;
+    client_op->is_remote =
+        was_refused == EREMOTE || txn_is_remote(client_op->op, &c->map);
+    client_op->next = c->client_ops;
+    c->client_ops = client_op;
     if (was_refused == EINPROGRESS) {
-        carry_wait(c, carry, now_ms);
+        txn_op_back_off(c, client_op, now_ms);
     } else {
-        carry_go(c, carry, now_ms);
+        txn_op_attempt(c, client_op, now_ms);
     }
     return 0;
 }
@@ -235,10 +235,10 @@ static void dispatch(struct txn_coordinator *c,
                      int rc,
                      const Gabion__TxnReply *reply)
 {
-    for (struct txn_carry *carry = c->carries; carry != NULL;
-         carry = carry->next) {
-        if (carry->tag == tag) {
-            carry_reply(c, carry, now_ms, rc, reply);
+    for (struct txn_op *client_op = c->client_ops; client_op != NULL;
+         client_op = client_op->next) {
+        if (client_op->tag == tag) {
+            txn_op_reply(c, client_op, now_ms, rc, reply);
             return;
         }
     }
@@ -276,17 +276,17 @@ void txn_coordinator_reply(struct txn_coordinator *c,
 
 void txn_coordinator_wake(struct txn_coordinator *c, int64_t now_ms)
 {
-    for (struct txn_carry *carry = c->carries; carry != NULL;
-         carry = carry->next) {
-        if (carry->state == CARRY_WAIT && carry->is_leased) {
-            carry->due_ms = now_ms;
+    for (struct txn_op *client_op = c->client_ops; client_op != NULL;
+         client_op = client_op->next) {
+        if (client_op->state == TXN_OP_WAIT && client_op->is_leased) {
+            client_op->due_ms = now_ms;
         }
     }
 }
 
 void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
 {
-    struct txn_carry *next;
+    struct txn_op *next;
 
     if (!c->is_leading) {
         return;
@@ -294,11 +294,12 @@ void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
     for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
         txn_tick(c, txn, now_ms);
     }
-    for (struct txn_carry *carry = c->carries; carry != NULL; carry = next) {
-        next = carry->next;
-        carry_tick(c, carry, now_ms);
+    for (struct txn_op *client_op = c->client_ops; client_op != NULL;
+         client_op = next) {
+        next = client_op->next;
+        txn_op_tick(c, client_op, now_ms);
     }
-    if (now_ms >= c->look_ms) {
+    if (now_ms >= c->scan_ms) {
         scan_database(c, now_ms);
     }
     txn_drop_gone(c);
@@ -306,7 +307,7 @@ void txn_coordinator_tick(struct txn_coordinator *c, int64_t now_ms)
 
 int64_t txn_coordinator_due(const struct txn_coordinator *c)
 {
-    int64_t due_ms = c->look_ms;
+    int64_t due_ms = c->scan_ms;
 
     if (!c->is_leading) {
         return INT64_MAX;
@@ -314,12 +315,12 @@ int64_t txn_coordinator_due(const struct txn_coordinator *c)
     for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
         due_ms = txn->due_ms < due_ms ? txn->due_ms : due_ms;
     }
-    for (const struct txn_carry *carry = c->carries; carry != NULL;
-         carry = carry->next) {
-        int64_t next_ms =
-            carry->state == CARRY_TXN || carry->give_up_ms < carry->due_ms
-                ? carry->give_up_ms
-                : carry->due_ms;
+    for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
+         client_op = client_op->next) {
+        int64_t next_ms = client_op->state == TXN_OP_TXN ||
+                                  client_op->deadline_ms < client_op->due_ms
+                              ? client_op->deadline_ms
+                              : client_op->due_ms;
 
         due_ms = next_ms < due_ms ? next_ms : due_ms;
     }
@@ -330,8 +331,8 @@ size_t txn_coordinator_n_ops(const struct txn_coordinator *c)
 {
     size_t n = 0;
 
-    for (const struct txn_carry *carry = c->carries; carry != NULL;
-         carry = carry->next) {
+    for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
+         client_op = client_op->next) {
         n++;
     }
     return n;

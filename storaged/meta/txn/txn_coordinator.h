@@ -27,8 +27,8 @@
 /* Timeouts, in milliseconds. */
 #define TXN_RESEND_MS  500   /* resend a request that has no reply */
 #define TXN_PREPARE_MS 10000 /* abort a transaction not yet prepared */
-#define TXN_GIVE_UP_MS 20000 /* fail an op with -ETIMEDOUT */
-#define TXN_LOOK_MS    1000  /* interval between database scans */
+#define TXN_TIMEOUT_MS 20000 /* fail an op with -ETIMEDOUT */
+#define TXN_SCAN_MS    1000  /* interval between database scans */
 #define TXN_ORPHAN_MS  10000 /* a prepared part queries its status */
 
 struct txn_host {
@@ -67,18 +67,18 @@ MUST_CHECK int txn_coordinator_new(uint32_t shard,
                                    void *context,
                                    struct txn_coordinator **ret_coordinator);
 
-/* No op may be in progress: see txn_coordinator_lose(). NULL is allowed. */
+/* No op may be in progress: see txn_coordinator_resign(). NULL is allowed. */
 void txn_coordinator_free(struct txn_coordinator *coordinator);
 
 /* Report that this replica has gained or lost the leadership of the shard. On a
  * loss all ops complete with -EREMCHG. A new coordinator is not the leader. */
 void txn_coordinator_lead(struct txn_coordinator *coordinator, int64_t now_ms);
-void txn_coordinator_lose(struct txn_coordinator *coordinator);
+void txn_coordinator_resign(struct txn_coordinator *coordinator);
 
 /* Whether the op must go to txn_coordinator_start() instead of the log. Ops
  * that apply rejects with EREMOTE or EINPROGRESS must also go there. */
-bool txn_coordinator_wants(const struct txn_coordinator *coordinator,
-                           const Gabion__Op *op);
+bool txn_coordinator_is_cross_shard(const struct txn_coordinator *coordinator,
+                                    const Gabion__Op *op);
 
 /* Start executing a validated op, which is copied. `was_refused` is the errno
  * with which apply has rejected it, or 0. Errors, after which the host's

@@ -8,27 +8,27 @@
 /* A return value of txn_reply_error(). */
 #define TXN_UNKNOWN (-1) /* no reply: resend the request */
 
-enum carry_state {
-    CARRY_TRY,   /* trying it as a single-shard op */
-    CARRY_PEEK,  /* reading which inodes the names refer to */
-    CARRY_BEGIN, /* beginning the planned transaction */
-    CARRY_TXN,   /* waiting for the transaction's outcome */
-    CARRY_WAIT   /* waiting until due_ms, then TRY or PEEK */
+enum txn_op_state {
+    TXN_OP_TRY,   /* trying it as a single-shard op */
+    TXN_OP_PEEK,  /* reading which inodes the names refer to */
+    TXN_OP_BEGIN, /* beginning the planned transaction */
+    TXN_OP_TXN,   /* waiting for the transaction's outcome */
+    TXN_OP_WAIT   /* waiting until due_ms, then TRY or PEEK */
 };
 
 /* A client op in progress. */
-struct txn_carry {
-    struct txn_carry *next;
+struct txn_op {
+    struct txn_op *next;
     Gabion__Op *op; /* owned */
     void *cookie;   /* the host's */
-    enum carry_state state;
-    bool is_remote;     /* rejected with EREMOTE, or expected to be */
-    bool is_leased;     /* last blocked by a lease of this shard */
-    uint64_t tag;       /* of the call in flight; 0: none */
-    int64_t due_ms;     /* time of the next attempt */
-    int64_t give_up_ms; /* deadline for completing the op */
+    enum txn_op_state state;
+    bool is_remote;      /* rejected with EREMOTE, or expected to be */
+    bool is_leased;      /* last blocked by a lease of this shard */
+    uint64_t tag;        /* of the call in flight; 0: none */
+    int64_t due_ms;      /* time of the next attempt */
+    int64_t deadline_ms; /* deadline for completing the op */
     unsigned attempts;
-    struct txn_facts facts;
+    struct txn_peeks peeks;
     struct txn_plan plan;
 };
 
@@ -48,7 +48,7 @@ struct txn {
     struct txn *next;
     uint64_t number;
     enum txn_state state;
-    struct txn_carry *carry; /* borrowed: the waiting op, or NULL */
+    struct txn_op *client_op; /* borrowed: the waiting op, or NULL */
     uint32_t shards[TXN_PARTS_MAX];
     size_t n_parts;
     size_t last;
@@ -58,12 +58,12 @@ struct txn {
     bool is_committed; /* false in TXN_FINISH: aborted */
     int error;         /* errno that fails the op; 0: the op continues */
     Gabion__TxnInode *insert; /* owned: computed by Begin; or NULL */
-    Gabion__Attr *attrs[TXN_PLACES_MAX + 1]; /* owned: by result position */
+    Gabion__Attr *attrs[TXN_RESULTS_MAX + 1]; /* owned: by result position */
     uint64_t tag;                      /* of the call in flight; 0: none */
     uint64_t part_tags[TXN_PARTS_MAX]; /* of the TXN_FINISH calls; 0: none */
     bool is_finished[TXN_PARTS_MAX];
-    int64_t due_ms;  /* when to resend calls that have no reply */
-    int64_t late_ms; /* when to abort the transaction */
+    int64_t due_ms;   /* when to resend calls that have no reply */
+    int64_t abort_ms; /* when to abort the transaction */
 };
 
 /* A part prepared on this shard that waits for another shard's coordinator. */
@@ -81,8 +81,8 @@ struct txn_coordinator {
     struct txn_map map;
     bool is_leading;
     uint64_t last_tag;
-    int64_t look_ms;            /* time of the next database scan */
-    struct txn_carry *carries;  /* owned */
+    int64_t scan_ms;            /* time of the next database scan */
+    struct txn_op *client_ops;  /* owned */
     struct txn *txns;           /* owned */
     struct txn_orphan *orphans; /* owned: n_orphans */
     size_t n_orphans;
@@ -115,14 +115,14 @@ int txn_reply_error(int rc, const Gabion__TxnReply *reply);
 
 /* Detach the op from its transaction, so that it can complete without waiting
  * for it. A transaction that is still being prepared is aborted. */
-void txn_leave(struct txn_coordinator *c,
-               struct txn_carry *carry,
-               int64_t now_ms);
+void txn_detach_op(struct txn_coordinator *c,
+                   struct txn_op *client_op,
+                   int64_t now_ms);
 
 /* Run the transaction planned in `carry`, to which Begin has assigned a
  * number. */
 void txn_run(struct txn_coordinator *c,
-             struct txn_carry *carry,
+             struct txn_op *client_op,
              int64_t now_ms,
              const Gabion__OpResult *begun);
 
@@ -151,25 +151,25 @@ void txn_drop_gone(struct txn_coordinator *c);
 /* txn_carry.c */
 
 /* Make the next attempt at the op. */
-void carry_go(struct txn_coordinator *c,
-              struct txn_carry *carry,
-              int64_t now_ms);
+void txn_op_attempt(struct txn_coordinator *c,
+                    struct txn_op *client_op,
+                    int64_t now_ms);
 
 /* Schedule the next attempt after a short delay. */
-void carry_wait(struct txn_coordinator *c,
-                struct txn_carry *carry,
-                int64_t now_ms);
+void txn_op_back_off(struct txn_coordinator *c,
+                     struct txn_op *client_op,
+                     int64_t now_ms);
 
 /* Complete the op with this result, and free `carry`. */
-void carry_answer(struct txn_coordinator *c,
-                  struct txn_carry *carry,
+void txn_op_complete(struct txn_coordinator *c,
+                     struct txn_op *client_op,
+                     int rc,
+                     const Gabion__OpResult *result);
+void txn_op_reply(struct txn_coordinator *c,
+                  struct txn_op *client_op,
+                  int64_t now_ms,
                   int rc,
-                  const Gabion__OpResult *result);
-void carry_reply(struct txn_coordinator *c,
-                 struct txn_carry *carry,
-                 int64_t now_ms,
-                 int rc,
-                 const Gabion__TxnReply *reply);
-void carry_tick(struct txn_coordinator *c,
-                struct txn_carry *carry,
-                int64_t now_ms);
+                  const Gabion__TxnReply *reply);
+void txn_op_tick(struct txn_coordinator *c,
+                 struct txn_op *client_op,
+                 int64_t now_ms);

@@ -33,12 +33,12 @@ bool txn_is_remote(const Gabion__Op *op, const struct txn_map *map)
     }
 }
 
-struct txn_sight *txn_facts_next(struct txn_facts *facts)
+struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks)
 {
-    if (!facts->here.is_known) {
-        return &facts->here;
+    if (!peeks->here.is_known) {
+        return &peeks->here;
     }
-    return !facts->there.is_known ? &facts->there : &facts->moves;
+    return !peeks->there.is_known ? &peeks->there : &peeks->moves;
 }
 
 /* ------------------------------------------------------------------ building
@@ -121,9 +121,9 @@ static enum txn_need peek_at(Gabion__TxnPeek *peek,
 
 /* The errno of a parent that nothing can be changed in; 0. It does not come
  * back, so that no lock is needed to say so. */
-static int parent_error(const struct txn_sight *parent)
+static int parent_error(const struct txn_peek_result *parent)
 {
-    if (!parent->is_there) {
+    if (!parent->exists) {
         return ENOENT;
     }
     if (!S_ISDIR(parent->mode)) {
@@ -136,7 +136,7 @@ static int parent_error(const struct txn_sight *parent)
 
 static enum txn_need plan_create(const Gabion__Create *op,
                                  const struct txn_map *map,
-                                 const struct txn_facts *facts,
+                                 const struct txn_peeks *peeks,
                                  struct txn_plan *plan)
 {
     Gabion__TxnStep *step;
@@ -147,8 +147,8 @@ static enum txn_need plan_create(const Gabion__Create *op,
     step =
         add_name(plan, map,
                  &(struct name_change){ op->parent, &op->name,
-                                        facts->here.entry, op->ino, S_IFDIR });
-    step->refuse = facts->here.entry != 0 ? EEXIST : 0;
+                                        peeks->here.entry, op->ino, S_IFDIR });
+    step->refuse = peeks->here.entry != 0 ? EEXIST : 0;
     (void)add_step(plan, shard_of(map, op->ino), TXN_STEP_INSERT, op->ino,
                    PLACE_INODE, false);
     plan->insert = op->ino;
@@ -157,7 +157,7 @@ static enum txn_need plan_create(const Gabion__Create *op,
 
 static enum txn_need plan_link(const Gabion__Link *op,
                                const struct txn_map *map,
-                               const struct txn_facts *facts,
+                               const struct txn_peeks *peeks,
                                Gabion__TxnPeek *peek,
                                struct txn_plan *plan)
 {
@@ -166,18 +166,18 @@ static enum txn_need plan_link(const Gabion__Link *op,
     if (shard_of(map, op->ino) == map->own) {
         return TXN_IS_SINGLE;
     }
-    if (!facts->there.is_known) {
+    if (!peeks->there.is_known) {
         return peek_at(peek, op->ino, NULL);
     }
-    if (!facts->there.is_there || facts->there.nlink == 0) {
+    if (!peeks->there.exists || peeks->there.nlink == 0) {
         return refuse(plan, ENOENT);
     }
     step = add_name(plan, map,
                     &(struct name_change){ op->parent, &op->name,
-                                           facts->here.entry, op->ino,
-                                           facts->there.mode & S_IFMT });
-    step->refuse = facts->here.entry != 0       ? EEXIST
-                   : S_ISDIR(facts->there.mode) ? EPERM
+                                           peeks->here.entry, op->ino,
+                                           peeks->there.mode & S_IFMT });
+    step->refuse = peeks->here.entry != 0       ? EEXIST
+                   : S_ISDIR(peeks->there.mode) ? EPERM
                                                 : 0;
     (void)add_step(plan, shard_of(map, op->ino), TXN_STEP_LINK, op->ino,
                    PLACE_INODE, false);
@@ -186,10 +186,10 @@ static enum txn_need plan_link(const Gabion__Link *op,
 
 static enum txn_need plan_unlink(const Gabion__Unlink *op,
                                  const struct txn_map *map,
-                                 const struct txn_facts *facts,
+                                 const struct txn_peeks *peeks,
                                  struct txn_plan *plan)
 {
-    const struct txn_sight *here = &facts->here;
+    const struct txn_peek_result *here = &peeks->here;
     bool is_directory = S_ISDIR(here->entry_type);
     Gabion__TxnStep *step;
 
@@ -217,8 +217,8 @@ static enum txn_need plan_unlink(const Gabion__Unlink *op,
 struct rename {
     const Gabion__Rename *op;
     const struct txn_map *map;
-    const struct txn_sight *from;
-    const struct txn_sight *to;
+    const struct txn_peek_result *from;
+    const struct txn_peek_result *to;
     bool is_exchange;
     bool moves_directories; /* to another parent: only one such at a time */
 };
@@ -260,8 +260,8 @@ static void add_moves_lock(struct txn_plan *plan)
 static void add_ends(const struct rename *rename, struct txn_plan *plan)
 {
     const Gabion__Rename *op = rename->op;
-    const struct txn_sight *from = rename->from;
-    const struct txn_sight *to = rename->to;
+    const struct txn_peek_result *from = rename->from;
+    const struct txn_peek_result *to = rename->to;
     bool is_same = from->entry == to->entry;
     Gabion__TxnStep *step;
 
@@ -291,12 +291,13 @@ static void add_ends(const struct rename *rename, struct txn_plan *plan)
 /* The inode goes to another directory, or gets new times only. */
 static void add_move(const struct rename *rename,
                      struct txn_plan *plan,
-                     const struct txn_sight *sight,
+                     const struct txn_peek_result *peeked_inode,
                      uint32_t place,
                      uint64_t parent)
 {
-    Gabion__TxnStep *step = add_step(plan, shard_of(rename->map, sight->entry),
-                                     TXN_STEP_MOVE, sight->entry, place, true);
+    Gabion__TxnStep *step =
+        add_step(plan, shard_of(rename->map, peeked_inode->entry),
+                 TXN_STEP_MOVE, peeked_inode->entry, place, true);
 
     step->parent = parent;
 }
@@ -351,14 +352,14 @@ static void add_walks(const struct rename *rename, struct txn_plan *plan)
 
 static enum txn_need plan_rename(const Gabion__Rename *op,
                                  const struct txn_map *map,
-                                 const struct txn_facts *facts,
+                                 const struct txn_peeks *peeks,
                                  Gabion__TxnPeek *peek,
                                  struct txn_plan *plan)
 {
     struct rename rename = { .op = op,
                              .map = map,
-                             .from = &facts->here,
-                             .to = &facts->there,
+                             .from = &peeks->here,
+                             .to = &peeks->there,
                              .is_exchange = op->flags == FLAG_EXCHANGE };
     Gabion__TxnStep *step;
     int error;
@@ -366,26 +367,26 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
     if (op->flags > FLAG_EXCHANGE) {
         return TXN_IS_SINGLE;
     }
-    if (!facts->there.is_known) {
+    if (!peeks->there.is_known) {
         return peek_at(peek, op->new_parent, &op->new_name);
     }
-    error = parent_error(&facts->there);
+    error = parent_error(&peeks->there);
     if (error != 0) {
         return refuse(plan, error);
     }
-    if (facts->here.entry == 0) {
+    if (peeks->here.entry == 0) {
         step = add_name(
             plan, map, &(struct name_change){ op->parent, &op->name, 0, 0, 0 });
         step->refuse = ENOENT;
         return TXN_IS_PLANNED;
     }
     if (rename_error(&rename) == 0 && op->parent != op->new_parent &&
-        facts->here.entry != facts->there.entry) {
+        peeks->here.entry != peeks->there.entry) {
         rename.moves_directories =
-            S_ISDIR(facts->here.entry_type) ||
-            (rename.is_exchange && S_ISDIR(facts->there.entry_type));
+            S_ISDIR(peeks->here.entry_type) ||
+            (rename.is_exchange && S_ISDIR(peeks->there.entry_type));
     }
-    if (rename.moves_directories && !facts->moves.is_known) {
+    if (rename.moves_directories && !peeks->moves.is_known) {
         return peek_at(peek, 0, NULL);
     }
     add_ends(&rename, plan);
@@ -400,7 +401,7 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
 
 enum txn_need txn_plan(const Gabion__Op *op,
                        const struct txn_map *map,
-                       const struct txn_facts *facts,
+                       const struct txn_peeks *peeks,
                        Gabion__TxnPeek *ret_peek,
                        struct txn_plan *ret_plan)
 {
@@ -432,21 +433,21 @@ enum txn_need txn_plan(const Gabion__Op *op,
     if (shard_of(map, parent) != map->own) {
         return refuse(ret_plan, ENOENT); /* as apply says */
     }
-    if (!facts->here.is_known) {
+    if (!peeks->here.is_known) {
         return peek_at(ret_peek, parent, name);
     }
-    error = parent_error(&facts->here);
+    error = parent_error(&peeks->here);
     if (error != 0) {
         return refuse(ret_plan, error);
     }
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
-        return plan_create(op->create, map, facts, ret_plan);
+        return plan_create(op->create, map, peeks, ret_plan);
     case GABION__OP__BODY_LINK:
-        return plan_link(op->link, map, facts, ret_peek, ret_plan);
+        return plan_link(op->link, map, peeks, ret_peek, ret_plan);
     case GABION__OP__BODY_UNLINK:
-        return plan_unlink(op->unlink, map, facts, ret_plan);
+        return plan_unlink(op->unlink, map, peeks, ret_plan);
     default:
-        return plan_rename(op->rename, map, facts, ret_peek, ret_plan);
+        return plan_rename(op->rename, map, peeks, ret_peek, ret_plan);
     }
 }

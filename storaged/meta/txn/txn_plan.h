@@ -23,19 +23,21 @@ struct txn_map {
 };
 
 /* The result of a peek. */
-struct txn_sight {
+struct txn_peek_result {
     bool is_known;
-    bool is_there; /* the inode exists */
+    bool exists; /* the inode exists */
     uint32_t mode;
     uint32_t nlink;
     uint64_t entry; /* inode that the name refers to; 0: none */
     uint32_t entry_type;
 };
 
-struct txn_facts {
-    struct txn_sight here;  /* the op's (source) parent, and its name */
-    struct txn_sight there; /* the inode to be linked; the target of a rename */
-    struct txn_sight moves; /* the directory-move lock; is_known: it is free */
+struct txn_peeks {
+    struct txn_peek_result here; /* the op's (source) parent, and its name */
+    struct txn_peek_result
+        there; /* the inode to be linked; the target of a rename */
+    struct txn_peek_result
+        moves; /* the directory-move lock; is_known: it is free */
 };
 
 struct txn_part {
@@ -80,10 +82,10 @@ bool txn_is_remote(const Gabion__Op *op, const struct txn_map *map);
  * TXN_IS_SINGLE. `ret_peek` borrows from the op. */
 enum txn_need txn_plan(const Gabion__Op *op,
                        const struct txn_map *map,
-                       const struct txn_facts *facts,
+                       const struct txn_peeks *peeks,
                        Gabion__TxnPeek *ret_peek,
                        struct txn_plan *ret_plan);
 
 /* Where to store the result of the next peek: the first member of `facts` that
  * is not known. */
-struct txn_sight *txn_facts_next(struct txn_facts *facts);
+struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks);

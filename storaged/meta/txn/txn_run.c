@@ -104,8 +104,8 @@ static uint64_t low_mark(const struct txn_coordinator *c)
 
 static void send_prepare(struct txn_coordinator *c, struct txn *txn)
 {
-    const Gabion__Op *op = txn->carry->op;
-    struct txn_part *part = &txn->carry->plan.parts[txn->next_part];
+    const Gabion__Op *op = txn->client_op->op;
+    struct txn_part *part = &txn->client_op->plan.parts[txn->next_part];
     Gabion__TxnPrepare prepare;
 
     gabion__txn_prepare__init(&prepare);
@@ -129,15 +129,15 @@ static void send_prepare(struct txn_coordinator *c, struct txn *txn)
 
 static void send_commit(struct txn_coordinator *c, struct txn *txn)
 {
-    Gabion__Attr *attrs[TXN_PLACES_MAX];
-    uint32_t places[TXN_PLACES_MAX];
+    Gabion__Attr *attrs[TXN_RESULTS_MAX];
+    uint32_t places[TXN_RESULTS_MAX];
     Gabion__TxnCommit commit;
 
     gabion__txn_commit__init(&commit);
     commit.number = txn->number;
     commit.attr = attrs;
     commit.place = places;
-    for (uint32_t i = 1; i <= TXN_PLACES_MAX; i++) {
+    for (uint32_t i = 1; i <= TXN_RESULTS_MAX; i++) {
         if (txn->attrs[i] != NULL) {
             attrs[commit.n_attr++] = txn->attrs[i];
             places[commit.n_place++] = i;
@@ -260,9 +260,9 @@ static void release_carry(struct txn_coordinator *c,
                           struct txn *txn,
                           int64_t now_ms)
 {
-    if (txn->carry != NULL) {
-        carry_wait(c, txn->carry, now_ms);
-        txn->carry = NULL;
+    if (txn->client_op != NULL) {
+        txn_op_back_off(c, txn->client_op, now_ms);
+        txn->client_op = NULL;
     }
 }
 
@@ -301,9 +301,9 @@ static void committed(struct txn_coordinator *c,
                       int64_t now_ms,
                       const Gabion__OpResult *result)
 {
-    if (txn->carry != NULL) {
-        carry_answer(c, txn->carry, 0, result);
-        txn->carry = NULL;
+    if (txn->client_op != NULL) {
+        txn_op_complete(c, txn->client_op, 0, result);
+        txn->client_op = NULL;
     }
     finish(c, txn, true, now_ms);
 }
@@ -312,11 +312,11 @@ static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 {
     Gabion__OpResult result;
 
-    if (txn->carry != NULL && txn->error != 0) {
+    if (txn->client_op != NULL && txn->error != 0) {
         gabion__op_result__init(&result);
         result.error = txn->error;
-        carry_answer(c, txn->carry, 0, &result);
-        txn->carry = NULL;
+        txn_op_complete(c, txn->client_op, 0, &result);
+        txn->client_op = NULL;
     }
     release_carry(c, txn, now_ms);
     finish(c, txn, false, now_ms);
@@ -325,7 +325,7 @@ static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 /* Go on with preparing: the next part, or a walk, or the commit. */
 static void go_on(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 {
-    const struct txn_plan *plan = &txn->carry->plan;
+    const struct txn_plan *plan = &txn->client_op->plan;
 
     if (txn->next_part == plan->walk_before && txn->next_walk < plan->n_walks) {
         txn->walk_ino = plan->walks[txn->next_walk].from;
@@ -354,7 +354,7 @@ static void take_attrs(struct txn *txn, const Gabion__OpResult *result)
     for (size_t i = 0; i < result->n_attr && i < result->n_place; i++) {
         uint32_t place = result->place[i];
 
-        if (place >= 1 && place <= TXN_PLACES_MAX &&
+        if (place >= 1 && place <= TXN_RESULTS_MAX &&
             txn->attrs[place] == NULL) {
             txn->attrs[place] = meta_reply_copy(&result->attr[i]->base);
         }
@@ -389,7 +389,7 @@ static void walked(struct txn_coordinator *c,
                    int rc,
                    const Gabion__TxnReply *reply)
 {
-    const struct txn_walk *walk = &txn->carry->plan.walks[txn->next_walk];
+    const struct txn_walk *walk = &txn->client_op->plan.walks[txn->next_walk];
 
     if (rc != 0 || reply->error != 0 || reply->seen == NULL) {
         txn->due_ms = now_ms + WALK_WAIT_MS;
@@ -528,7 +528,7 @@ void txn_part_reply(struct txn_coordinator *c,
 
 static void txn_free(struct txn *txn)
 {
-    for (size_t i = 0; i <= TXN_PLACES_MAX; i++) {
+    for (size_t i = 0; i <= TXN_RESULTS_MAX; i++) {
         if (txn->attrs[i] != NULL) {
             gabion__attr__free_unpacked(txn->attrs[i], NULL);
         }
@@ -571,25 +571,25 @@ static struct txn *add_txn(struct txn_coordinator *c,
 }
 
 void txn_run(struct txn_coordinator *c,
-             struct txn_carry *carry,
+             struct txn_op *client_op,
              int64_t now_ms,
              const Gabion__OpResult *begun)
 {
-    const struct txn_plan *plan = &carry->plan;
+    const struct txn_plan *plan = &client_op->plan;
     struct txn *txn = add_txn(c, begun->txn, plan->n_parts);
 
     if (txn == NULL) {
-        carry_wait(c, carry, now_ms); /* the next look aborts it */
+        txn_op_back_off(c, client_op, now_ms); /* the next look aborts it */
         return;
     }
     for (size_t i = 0; i < plan->n_parts; i++) {
         txn->shards[i] = plan->parts[i].shard;
     }
     txn->last = plan->last;
-    txn->carry = carry;
+    txn->client_op = client_op;
     txn->next_part = 1;
-    txn->late_ms = now_ms + TXN_PREPARE_MS;
-    carry->state = CARRY_TXN;
+    txn->abort_ms = now_ms + TXN_PREPARE_MS;
+    client_op->state = TXN_OP_TXN;
     if (plan->insert != 0) {
         txn->insert =
             begun->inode != NULL ? meta_reply_copy(&begun->inode->base) : NULL;
@@ -601,15 +601,15 @@ void txn_run(struct txn_coordinator *c,
     go_on(c, txn, now_ms);
 }
 
-void txn_leave(struct txn_coordinator *c,
-               struct txn_carry *carry,
-               int64_t now_ms)
+void txn_detach_op(struct txn_coordinator *c,
+                   struct txn_op *client_op,
+                   int64_t now_ms)
 {
     for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
-        if (txn->carry != carry) {
+        if (txn->client_op != client_op) {
             continue;
         }
-        txn->carry = NULL;
+        txn->client_op = NULL;
         if (txn->state == TXN_PREPARE || txn->state == TXN_WALK) {
             abort_txn(c, txn, 0, now_ms);
         }
@@ -646,7 +646,7 @@ void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 {
     bool is_preparing = txn->state == TXN_PREPARE || txn->state == TXN_WALK;
 
-    if (is_preparing && now_ms >= txn->late_ms) {
+    if (is_preparing && now_ms >= txn->abort_ms) {
         abort_txn(c, txn, 0, now_ms);
     } else if (now_ms >= txn->due_ms) {
         if (txn->state == TXN_COMMIT) {

@@ -44,13 +44,13 @@ struct event {
     int rc;                  /* REPLY: of the call */
     Gabion__TxnReply *reply; /* REPLY: owned, or NULL */
     bool leads;              /* LEAD */
-    struct txn_later *later; /* LATER: the caller's */
+    struct txn_timer *timer; /* LATER: the caller's */
 };
 
 struct txn_shard {
     struct txn_runner *runner;           /* borrowed */
     struct shard *shard;                 /* borrowed */
-    struct shares *shares;               /* borrowed */
+    struct shared_leases *shared_leases; /* borrowed */
     struct txn_coordinator *coordinator; /* owned; the thread's, when it runs */
     void (*answer)(void *cookie, int rc, const Gabion__OpResult *result);
     LIST_ENTRY(txn_shard) link; /* in the runner's list */
@@ -72,7 +72,7 @@ struct txn_runner {
 
     /* Used by the worker only. */
     LIST_HEAD(, txn_shard) shards; /* borrowed */
-    struct txn_later *laters;      /* borrowed, by due_ms */
+    struct txn_timer *timers;      /* borrowed, by due_ms */
 };
 
 /* A call of a coordinator to the leader of a shard. */
@@ -85,8 +85,8 @@ struct call {
     struct rpc_call rpc;         /* to another node */
     struct txn_job job;          /* here */
     Gabion__TxnReply *reply;     /* owned: of the job */
-    struct txn_later later;      /* while that waits for recalls */
-    uint64_t ticket;             /* for shares_check() */
+    struct txn_timer timer;      /* while that waits for recalls */
+    uint64_t ticket;             /* for shared_leases_check() */
 };
 
 /* ------------------------------------------------------------------- events */
@@ -127,15 +127,15 @@ void txn_shard_wake(struct txn_shard *shard)
     push(shard->runner, &(struct event){ .kind = EVENT_WAKE, .shard = shard });
 }
 
-void txn_shard_later(struct txn_shard *shard,
-                     struct txn_later *later,
-                     int64_t delay_ms)
+void txn_shard_schedule(struct txn_shard *shard,
+                        struct txn_timer *timer,
+                        int64_t delay_ms)
 {
-    later->shard = shard;
-    later->due_ms = clock_mono_ms() + delay_ms;
+    timer->shard = shard;
+    timer->due_ms = clock_mono_ms() + delay_ms;
     push(
         shard->runner,
-        &(struct event){ .kind = EVENT_LATER, .shard = shard, .later = later });
+        &(struct event){ .kind = EVENT_LATER, .shard = shard, .timer = timer });
 }
 
 /* -------------------------------------------------------------------- calls */
@@ -274,17 +274,17 @@ static void call_send(struct call *call)
 
 /* Like a remote part, the coordinator's own counts as prepared only once the
  * shared leases on what it has locked have been released. */
-static void end_when_recalled(struct txn_later *later)
+static void end_when_recalled(struct txn_timer *timer)
 {
-    struct call *call = CONTAINER_OF(later, struct call, later);
+    struct call *call = CONTAINER_OF(timer, struct call, timer);
     uint64_t session =
-        call->reply->result != NULL ? share_rules_session(call->job.op) : 0;
-    int rc = session != 0
-                 ? shares_check(call->shard->shares, session, &call->ticket)
-                 : 0;
+        call->reply->result != NULL ? lease_rules_session(call->job.op) : 0;
+    int rc = session != 0 ? shared_leases_check(call->shard->shared_leases,
+                                                session, &call->ticket)
+                          : 0;
 
     if (rc == -EAGAIN) {
-        txn_shard_later(call->shard, later, RECALL_POLL_MS);
+        txn_shard_schedule(call->shard, timer, RECALL_POLL_MS);
     } else {
         call->reply->error = rc != 0 ? -rc : call->reply->error;
         call_end(call, 0, call->reply);
@@ -300,8 +300,8 @@ static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
         call_end(call, -ENOMEM, NULL);
         return;
     }
-    call->later.run = end_when_recalled;
-    end_when_recalled(&call->later);
+    call->timer.run = end_when_recalled;
+    end_when_recalled(&call->timer);
 }
 
 /* --------------------------------------------------- the coordinator's host */
@@ -361,7 +361,7 @@ static int host_list(void *context, struct txn_records *ret_records)
 
     if (rc == 0) {
         rc = meta_read_txns(reader, ret_records);
-        shard_reader_give(shard->shard, reader);
+        shard_reader_release(shard->shard, reader);
     }
     return rc;
 }
@@ -381,12 +381,12 @@ static const struct txn_host host = { .call = host_call,
 
 /* -------------------------------------------------------------- the thread */
 
-static void run_later(struct txn_later **place)
+static void run_later(struct txn_timer **place)
 {
-    struct txn_later *later = *place;
+    struct txn_timer *timer = *place;
 
-    *place = later->next;
-    later->run(later);
+    *place = timer->next;
+    timer->run(timer);
 }
 
 static void do_start(const struct event *event)
@@ -406,19 +406,19 @@ static void do_lead(const struct event *event)
     if (event->leads) {
         txn_coordinator_lead(event->shard->coordinator, clock_mono_ms());
     } else {
-        txn_coordinator_lose(event->shard->coordinator);
+        txn_coordinator_resign(event->shard->coordinator);
     }
 }
 
-static void do_later(struct txn_runner *runner, struct txn_later *later)
+static void do_later(struct txn_runner *runner, struct txn_timer *timer)
 {
-    struct txn_later **place = &runner->laters;
+    struct txn_timer **place = &runner->timers;
 
-    while (*place != NULL && (*place)->due_ms <= later->due_ms) {
+    while (*place != NULL && (*place)->due_ms <= timer->due_ms) {
         place = &(*place)->next;
     }
-    later->next = *place;
-    *place = later;
+    timer->next = *place;
+    *place = timer;
 }
 
 /* Run the shard's timers now; with `is_woken`, only those that can be woken. */
@@ -426,13 +426,13 @@ static void run_laters(struct txn_runner *runner,
                        const struct txn_shard *shard,
                        bool is_woken)
 {
-    struct txn_later **later = &runner->laters;
+    struct txn_timer **timer = &runner->timers;
 
-    while (*later != NULL) {
-        if ((*later)->shard == shard && (!is_woken || (*later)->is_woken)) {
-            run_later(later);
+    while (*timer != NULL) {
+        if ((*timer)->shard == shard && (!is_woken || (*timer)->is_woken)) {
+            run_later(timer);
         } else {
-            later = &(*later)->next;
+            timer = &(*timer)->next;
         }
     }
 }
@@ -447,7 +447,7 @@ static void set_and_signal(struct txn_runner *runner, bool *flag)
 
 static void do_remove(struct txn_runner *runner, struct txn_shard *shard)
 {
-    txn_coordinator_lose(shard->coordinator);
+    txn_coordinator_resign(shard->coordinator);
     run_laters(runner, shard, false);
     LIST_REMOVE(shard, link);
     set_and_signal(runner, &shard->is_removed);
@@ -473,7 +473,7 @@ static void do_event(struct txn_runner *runner, const struct event *event)
         do_lead(event);
         break;
     case EVENT_LATER:
-        do_later(runner, event->later);
+        do_later(runner, event->timer);
         break;
     case EVENT_WAKE:
         txn_coordinator_wake(event->shard->coordinator, clock_mono_ms());
@@ -495,11 +495,11 @@ static int64_t do_timers(struct txn_runner *runner)
     int64_t next_ms = INT64_MAX;
     struct txn_shard *s;
 
-    while (runner->laters != NULL && runner->laters->due_ms <= now_ms) {
-        run_later(&runner->laters);
+    while (runner->timers != NULL && runner->timers->due_ms <= now_ms) {
+        run_later(&runner->timers);
     }
-    if (runner->laters != NULL) {
-        next_ms = runner->laters->due_ms;
+    if (runner->timers != NULL) {
+        next_ms = runner->timers->due_ms;
     }
     LIST_FOREACH (s, &runner->shards, link) {
         int64_t due_ms = txn_coordinator_due(s->coordinator);
@@ -613,7 +613,7 @@ void txn_runner_stop(struct txn_runner *runner)
 
 int txn_runner_add(struct txn_runner *runner,
                    struct shard *shard,
-                   struct shares *shares,
+                   struct shared_leases *shared_leases,
                    void (*answer)(void *cookie,
                                   int rc,
                                   const Gabion__OpResult *result),
@@ -625,7 +625,7 @@ int txn_runner_add(struct txn_runner *runner,
     if (added != NULL) {
         added->runner = runner;
         added->shard = shard;
-        added->shares = shares;
+        added->shared_leases = shared_leases;
         added->answer = answer;
         rc = txn_coordinator_new(shard_number(shard), &host, added,
                                  &added->coordinator);
@@ -660,7 +660,8 @@ void txn_runner_remove(struct txn_shard *shard)
     free(shard);
 }
 
-bool txn_shard_wants(const struct txn_shard *shard, const Gabion__Op *op)
+bool txn_shard_is_cross_shard(const struct txn_shard *shard,
+                              const Gabion__Op *op)
 {
-    return txn_coordinator_wants(shard->coordinator, op);
+    return txn_coordinator_is_cross_shard(shard->coordinator, op);
 }

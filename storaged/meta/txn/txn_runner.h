@@ -62,7 +62,7 @@ void txn_runner_stop(struct txn_runner *runner);
  * Errors: -ENOMEM */
 MUST_CHECK int txn_runner_add(struct txn_runner *runner,
                               struct shard *shard,
-                              struct shares *shares,
+                              struct shared_leases *shared_leases,
                               void (*answer)(void *cookie,
                                              int rc,
                                              const Gabion__OpResult *result),
@@ -79,7 +79,8 @@ void txn_shard_lead(struct txn_shard *shard, bool leads);
 
 /* Whether the op, which has not been applied yet, involves other shards and
  * must go to txn_shard_start() instead of the log. Any thread. */
-bool txn_shard_wants(const struct txn_shard *shard, const Gabion__Op *op);
+bool txn_shard_is_cross_shard(const struct txn_shard *shard,
+                              const Gabion__Op *op);
 
 /* Queue an op for execution. `was_refused` is the errno with which apply has
  * rejected it (EREMOTE or EINPROGRESS), or 0. The op is borrowed until the
@@ -95,16 +96,16 @@ void txn_shard_wake(struct txn_shard *shard);
 
 /* A delayed callback. The caller provides the memory and keeps it valid until
  * `run` is called, on the runner's thread. */
-struct txn_later {
-    void (*run)(struct txn_later *later);
+struct txn_timer {
+    void (*run)(struct txn_timer *timer);
     bool is_woken;  /* txn_shard_wake() also triggers it */
     int64_t due_ms; /* private, like all fields below */
     struct txn_shard *shard;
-    struct txn_later *next;
+    struct txn_timer *next;
 };
 
 /* Schedule `later` to run in `delay_ms`, or immediately when the shard is
  * removed. Any thread. */
-void txn_shard_later(struct txn_shard *shard,
-                     struct txn_later *later,
-                     int64_t delay_ms);
+void txn_shard_schedule(struct txn_shard *shard,
+                        struct txn_timer *timer,
+                        int64_t delay_ms);

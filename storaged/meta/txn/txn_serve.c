@@ -41,7 +41,7 @@ static void read_ready(struct shard_read *read, int rc)
     }
     if (rc == 0) {
         rc = meta_read_txn(reader, job->message, &reply);
-        shard_reader_give(job->shard, reader);
+        shard_reader_release(job->shard, reader);
     }
     if (rc != 0) {
         end(job, rc);

@@ -69,7 +69,7 @@ int __wrap_meta_call_run(struct meta_caller *caller,
                          struct meta_call *call,
                          ProtobufCMessage **ret_reply);
 void __wrap_meta_call_scatter(struct meta_caller *caller,
-                              struct meta_shot *shots,
+                              struct meta_scatter_call *shots,
                               size_t n,
                               int64_t deadline_ms);
 int __wrap_shard_routes_new(struct rpc_client *rpc,
@@ -114,7 +114,7 @@ int __wrap_meta_call_run(struct meta_caller *caller,
 }
 
 void __wrap_meta_call_scatter(struct meta_caller *caller,
-                              struct meta_shot *shots,
+                              struct meta_scatter_call *shots,
                               size_t n,
                               int64_t deadline_ms)
 {

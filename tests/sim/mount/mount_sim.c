@@ -174,7 +174,7 @@ int __wrap_cluster_client_get_map(struct rpc_client *rpc,
     map->id = 1;
     map->version = 1;
     map->policy = (struct objio_policy){ 4, 2, 262144, 5, false };
-    map->n_homes = 6;
+    map->n_assigned = 6;
     map->n_shards = shards_of_map;
     map->refs = 1;
     for (uint32_t i = 0; i < FAKE_FILE_NODES; i++) {

@@ -221,7 +221,7 @@ static Gabion__OpResult *open_session(uint32_t shard, const Gabion__Op *op)
         result = new_result(place->is_known ? EEXIST : 0);
         result->ino = known->number;
     }
-    shares_open(shares_sim_of(shard), known->number);
+    shared_leases_open(shares_sim_of(shard), known->number);
     place->is_known = true;
     place->heard_ns = thread_sim_now_ns();
     return result;
@@ -495,16 +495,17 @@ static int read_it(const struct leader *leader,
                    ProtobufCMessage **ret_reply)
 {
     for (;;) {
-        struct meta_leased leased;
+        struct meta_lease_conflict leased;
         uint64_t session;
         int rc;
 
         thread_sim_stay(true);
         rc = read_once(call->method, call->request, ret_reply);
         assert(rc == 0);
-        session = share_rules_read(shares_sim_of(leader->shard), SHARES_NOW,
-                                   call->request, *ret_reply);
-        leased = meta_reader_leased(service.reader);
+        session =
+            lease_rules_read(shares_sim_of(leader->shard), SHARED_LEASES_NOW,
+                             call->request, *ret_reply);
+        leased = meta_reader_take_conflict(service.reader);
         thread_sim_stay(false);
         rc = shares_sim_await(leader->shard, session);
         rc = rc != 0 ? rc : -error_of(*ret_reply);
@@ -592,7 +593,7 @@ static void expire(void)
         struct known_session *known = &service.sessions[i];
         Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
         Gabion__Op op = GABION__OP__INIT;
-        bool is_silent = false;
+        bool is_unresponsive = false;
 
         for (uint32_t j = 0; j < service.n_shards; j++) {
             const struct place *place = &known->places[j];
@@ -600,11 +601,12 @@ static void expire(void)
                                    ? place->heard_ns
                                    : service.down_until_ns[j];
 
-            is_silent = is_silent ||
-                        (place->is_known && thread_sim_now_ns() - since_ns >
-                                                EXPIRY_MS * NS_PER_MS);
+            is_unresponsive =
+                is_unresponsive ||
+                (place->is_known &&
+                 thread_sim_now_ns() - since_ns > EXPIRY_MS * NS_PER_MS);
         }
-        if (is_silent && !known->is_gone) {
+        if (is_unresponsive && !known->is_gone) {
             body.expired = true;
             op.session = known->number;
             op.body_case = GABION__OP__BODY_CLOSE_SESSION;
@@ -702,8 +704,8 @@ static void hand_shares_over(uint32_t shard)
         n += find_place(sessions[n], shard, NULL) != NULL;
     }
     thread_sim_stay(true);
-    rc = shares_lead(shares_sim_of(shard), service.terms[shard] + 1, sessions,
-                     n);
+    rc = shared_leases_lead(shares_sim_of(shard), service.terms[shard] + 1,
+                            sessions, n);
     thread_sim_stay(false);
     assert(rc == 0);
 }

@@ -12,24 +12,24 @@
 
 #define LOOK_MS 20
 
-static struct shares *shares[SHARDS_SIM_MAX];
+static struct shared_leases *shared_leases[SHARDS_SIM_MAX];
 static uint32_t n_shares;
 
-static struct shares *of_inode(uint64_t ino)
+static struct shared_leases *of_inode(uint64_t ino)
 {
-    return shares[ino_slot(ino) % n_shares];
+    return shared_leases[ino_slot(ino) % n_shares];
 }
 
 static void op_reads(void *context, const Gabion__Op *op, uint64_t ino)
 {
     (void)context;
-    share_rules_observer(NULL).reads(of_inode(ino), op, ino);
+    lease_rules_observer(NULL).reads(of_inode(ino), op, ino);
 }
 
 static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
 {
     (void)context;
-    share_rules_observer(NULL).changes(of_inode(ino), op, ino);
+    lease_rules_observer(NULL).changes(of_inode(ino), op, ino);
 }
 
 static void op_is_done(void *context,
@@ -39,12 +39,12 @@ static void op_is_done(void *context,
     (void)context;
     for (uint32_t i = 0;
          op->body_case == GABION__OP__BODY_CLOSE_SESSION && i < n_shares; i++) {
-        shares_close(shares[i], op->session);
+        shared_leases_close(shared_leases[i], op->session);
     }
     for (size_t i = 0; i < result->n_attr; i++) {
         Gabion__OpResult part = { .attr = &result->attr[i], .n_attr = 1 };
 
-        share_rules_observer(NULL).is_done(of_inode(result->attr[i]->ino), op,
+        lease_rules_observer(NULL).is_done(of_inode(result->attr[i]->ino), op,
                                            &part);
     }
 }
@@ -53,9 +53,9 @@ void shares_sim_open(struct meta_db *db, uint32_t n_shards)
 {
     n_shares = n_shards;
     for (uint32_t i = 0; i < n_shares; i++) {
-        int rc = shares_new(clock_mono_ms, &shares[i]);
+        int rc = shared_leases_new(clock_mono_ms, &shared_leases[i]);
 
-        rc = rc != 0 ? rc : shares_lead(shares[i], 1, NULL, 0);
+        rc = rc != 0 ? rc : shared_leases_lead(shared_leases[i], 1, NULL, 0);
         assert(rc == 0);
     }
     meta_db_observe(db, &(struct meta_observer){ .reads = op_reads,
@@ -66,19 +66,19 @@ void shares_sim_open(struct meta_db *db, uint32_t n_shards)
 void shares_sim_close(void)
 {
     for (uint32_t i = 0; i < n_shares; i++) {
-        shares_free(shares[i]);
+        shared_leases_free(shared_leases[i]);
     }
 }
 
-struct shares *shares_sim_of(uint32_t shard)
+struct shared_leases *shares_sim_of(uint32_t shard)
 {
-    return shares[shard];
+    return shared_leases[shard];
 }
 
 void shares_sim_commit(void)
 {
     for (uint32_t i = 0; i < n_shares; i++) {
-        shares_commit(shares[i]);
+        shared_leases_commit(shared_leases[i]);
     }
 }
 
@@ -91,7 +91,7 @@ int shares_sim_await(uint32_t shard, uint64_t session)
         int rc;
 
         thread_sim_stay(true);
-        rc = shares_check(shares[shard], session, &ticket);
+        rc = shared_leases_check(shared_leases[shard], session, &ticket);
         thread_sim_stay(false);
         if (rc != -EAGAIN) {
             return rc;
@@ -103,17 +103,18 @@ int shares_sim_await(uint32_t shard, uint64_t session)
 int shares_sim_renew(const Gabion__RenewSharesRequest *request,
                      ProtobufCMessage **ret_reply)
 {
-    struct shares *own = shares[request->shard];
+    struct shared_leases *own = shared_leases[request->shard];
     int64_t until_ms = clock_mono_ms() + request->wait_ms;
     Gabion__RenewSharesReply reply;
-    struct shares_recalled recalled;
+    struct shared_leases_recalled recalled;
     int rc;
 
     gabion__renew_shares_reply__init(&reply);
     thread_sim_stay(true);
-    shares_acknowledge(own, request->session, request->acked);
-    reply.is_renewed = shares_renew(own, request->session);
-    while ((rc = shares_list_recalled(own, request->session, &recalled)) == 0 &&
+    shared_leases_acknowledge(own, request->session, request->acked);
+    reply.is_renewed = shared_leases_renew(own, request->session);
+    while ((rc = shared_leases_list_recalled(own, request->session,
+                                             &recalled)) == 0 &&
            !recalled.is_all && recalled.n_inos == 0 &&
            clock_mono_ms() < until_ms) {
         thread_sim_stay(false);

@@ -13,7 +13,7 @@ void shares_sim_open(struct meta_db *db, uint32_t n_shards);
 void shares_sim_close(void);
 
 /* Borrowed. */
-struct shares *shares_sim_of(uint32_t shard);
+struct shared_leases *shares_sim_of(uint32_t shard);
 
 /* After each commit of the database. */
 void shares_sim_commit(void);

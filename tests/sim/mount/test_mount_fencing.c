@@ -533,7 +533,7 @@ int main(void)
 {
     Suite *suite = suite_create("mount_fencing");
 
-    /* No session_mark: all simulations have the same cluster and sessions. */
+    /* No session_marker: all simulations have the same cluster and sessions. */
     /* NOLINTBEGIN(concurrency-mt-unsafe): there is one thread. */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);

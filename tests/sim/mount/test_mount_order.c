@@ -296,7 +296,7 @@ int main(void)
     Suite *suite = suite_create("mount_order");
     TCase *tcase = tcase_create("messages");
 
-    /* No session_mark: all simulations have the same cluster and sessions. */
+    /* No session_marker: all simulations have the same cluster and sessions. */
     (void)setenv("XDG_STATE_HOME", "/dev/null", 1);
     (void)setenv("XDG_RUNTIME_DIR", "/dev/null", 1);
     tcase_add_test(tcase, a_file_that_is_synced_alone_comes_after_older_ones);

@@ -66,7 +66,7 @@ void sim_log_store(struct sim_node *node, const struct sim_write *pending)
     must(raft_log_begin(log), node, "begin");
     must(raft_log_write(log, node->number, &write), node, "write");
     must(raft_log_commit(log), node, "commit");
-    must(raft_log_tidy(log), node, "tidy");
+    must(raft_log_checkpoint(log), node, "tidy");
 }
 
 static bool is_same_entry(const struct log_entry *a, const struct log_entry *b)

@@ -269,7 +269,7 @@ void sim_node_apply(struct sim_node *node)
 }
 
 static void on_install(void *context,
-                       const struct raft_pointer *snapshot,
+                       const struct raft_snapshot_ref *snapshot,
                        uint64_t from,
                        uint32_t from_node)
 {

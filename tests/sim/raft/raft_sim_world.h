@@ -44,7 +44,7 @@ struct sim_event {
 
 struct sim_write {
     struct raft_write write;
-    struct raft_pointer snapshot;
+    struct raft_snapshot_ref snapshot;
     struct log_entry *entries; /* owned, with their data */
 };
 
@@ -52,7 +52,7 @@ struct sim_disk {
     uint64_t replica; /* 0: no replica here */
     uint64_t term;
     uint64_t vote;
-    struct raft_pointer snapshot;
+    struct raft_snapshot_ref snapshot;
     struct entry_list log;
     struct sim_write *pending; /* owned, n_pending: written, not yet synced */
     size_t n_pending;
@@ -83,7 +83,7 @@ struct sim_node {
     uint64_t joined_ms;  /* when its replica was made */
     uint64_t crash_in;   /* effects until it dies, 0: it does not */
     bool is_dying;
-    struct raft_pointer installing; /* for install */
+    struct raft_snapshot_ref installing; /* for install */
 };
 
 struct sim_entry {

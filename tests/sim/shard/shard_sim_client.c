@@ -524,7 +524,7 @@ static void reap(struct sim_replica *leader)
     if (meta_read_orphans(reader, 0, REAPED_MAX, orphans, &n) != 0) {
         sim_violate(world, "orphans cannot be read");
     }
-    shard_reader_give(leader->shard, reader);
+    shard_reader_release(leader->shard, reader);
     for (size_t i = 0; i < n; i++) {
         inos[i] = orphans[i].ino;
     }

@@ -388,7 +388,7 @@ static void answer_early(struct served *served)
         meta_db_rollback(db);
         answer_submit(served, 0, results.results);
         apply_results_free(&results);
-        shard_let_go(shard);
+        shard_release(shard);
     }
 }
 
@@ -409,8 +409,8 @@ static void serve_submit(struct served *served)
         answer_early(served);
     }
     if (served->submit->n_op == 1 &&
-        txn_coordinator_wants(served->replica->coordinator,
-                              served->submit->op[0])) {
+        txn_coordinator_is_cross_shard(served->replica->coordinator,
+                                       served->submit->op[0])) {
         coordinate(served, 0);
     } else {
         shard_submit(shard, &served->request);
@@ -450,7 +450,7 @@ static void answer_read(struct served *served, int rc)
     }
     if (rc == 0) {
         rc = read_now(served, reader, &reply);
-        shard_reader_give(shard, reader);
+        shard_reader_release(shard, reader);
         if (rc != 0) {
             sim_violate(sim_world, "node %u cannot read: %d",
                         served->replica->node->number, rc);

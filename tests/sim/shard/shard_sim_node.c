@@ -377,12 +377,12 @@ void sim_node_boot(struct sim_node *node)
     node->raft.node = node;
     node->reads.node = node;
     node->appliers = (struct thread_pool){ node, POOL_APPLIERS };
-    node->keepers = (struct thread_pool){ node, POOL_KEEPERS };
+    node->checkpointers = (struct thread_pool){ node, POOL_KEEPERS };
     node->installers = (struct thread_pool){ node, POOL_INSTALLERS };
     node->host = (struct shard_host){ .raft = &node->raft,
                                       .reads = &node->reads,
                                       .appliers = &node->appliers,
-                                      .keepers = &node->keepers,
+                                      .checkpointers = &node->checkpointers,
                                       .installers = &node->installers };
     for (uint32_t k = 0; k < node->world->options.n_shards; k++) {
         boot_replica(&node->replicas[k]);

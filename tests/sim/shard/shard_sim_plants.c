@@ -33,7 +33,7 @@ static void remove_move_lock(struct txn_plan *plan)
 
 enum txn_need __wrap_txn_plan(const Gabion__Op *op,
                               const struct txn_map *map,
-                              const struct txn_facts *facts,
+                              const struct txn_peeks *facts,
                               Gabion__TxnPeek *ret_peek,
                               struct txn_plan *ret_plan)
 {
@@ -49,13 +49,13 @@ enum txn_need __wrap_txn_plan(const Gabion__Op *op,
 }
 
 void __wrap_txn_run(struct txn_coordinator *c,
-                    struct txn_carry *carry,
+                    struct txn_op *client_op,
                     int64_t now_ms,
                     const Gabion__OpResult *begun)
 {
     if (is_planted(TXN_PLANT_EARLY_ANSWER)) {
-        c->host->answer(c->context, carry->cookie, 0, begun);
-        carry->cookie = NULL;
+        c->host->answer(c->context, client_op->cookie, 0, begun);
+        client_op->cookie = NULL;
     }
-    __real_txn_run(c, carry, now_ms, begun);
+    __real_txn_run(c, client_op, now_ms, begun);
 }

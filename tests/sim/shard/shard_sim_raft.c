@@ -211,7 +211,7 @@ static void on_apply(void *context, const struct log_entry *entries, size_t n)
 }
 
 static void on_install(void *context,
-                       const struct raft_pointer *snapshot,
+                       const struct raft_snapshot_ref *snapshot,
                        uint64_t from,
                        uint32_t from_node)
 {
@@ -274,7 +274,7 @@ static void drop_handovers(struct sim_replica *replica)
     replica->n_handovers = 0;
 }
 
-/* As replica_hand_over(): in the order in which it was said. */
+/* As replica_deliver(): in the order in which it was said. */
 static void hand_over(struct sim_replica *replica)
 {
     const struct raft_machine *machine = replica->machine;

@@ -241,7 +241,7 @@ static void read_inode(struct sim_node *node, uint64_t ino)
     }
     sim_check_read(world, &call, sim_check_last(world, call.shard), reply);
     gabion__attr_reply__free_unpacked(reply, NULL);
-    shard_reader_give(shard, reader);
+    shard_reader_release(shard, reader);
 }
 
 static int64_t count(struct sim_node *node, const char *sql)

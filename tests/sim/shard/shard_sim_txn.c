@@ -196,7 +196,7 @@ static int host_list(void *context, struct txn_records *ret_records)
 
     if (rc == 0) {
         rc = meta_read_txns(reader, ret_records);
-        shard_reader_give(replica->shard, reader);
+        shard_reader_release(replica->shard, reader);
     }
     return rc;
 }
@@ -283,7 +283,7 @@ void sim_txn_led(void *context, bool leads, uint64_t term)
     struct sim_replica *replica = context;
 
     replica->leads = leads ? term : 0;
-    txn_coordinator_lose(replica->coordinator);
+    txn_coordinator_resign(replica->coordinator);
     if (leads) {
         push_own(replica, EV_LEAD, 0);
     }

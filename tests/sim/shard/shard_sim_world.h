@@ -65,7 +65,7 @@ struct sim_event {
 struct sim_write {
     struct sim_replica *replica;
     struct raft_write write;
-    struct raft_pointer snapshot;
+    struct raft_snapshot_ref snapshot;
     struct log_entry *entries; /* owned, with their data */
 };
 
@@ -74,7 +74,7 @@ struct sim_disk {
     uint64_t replica;
     uint64_t term;
     uint64_t vote;
-    struct raft_pointer snapshot;
+    struct raft_snapshot_ref snapshot;
     struct entry_list log;
 };
 
@@ -96,7 +96,7 @@ struct sim_handover {
         TELL_ROLE
     } kind;
     struct log_entry entry; /* with its data */
-    struct raft_pointer pointer;
+    struct raft_snapshot_ref pointer;
     uint64_t from;
     uint32_t node;
     enum group_role role;
@@ -169,7 +169,7 @@ struct sim_node {
     struct sim_check checks[SIM_READS];
     struct raft_node raft;
     struct read_check reads;
-    struct thread_pool appliers, keepers, installers;
+    struct thread_pool appliers, checkpointers, installers;
     struct shard_host host;
 };
 

@@ -73,14 +73,14 @@ START_TEST(journald_is_told_the_level_as_it_wants)
     (void)snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)stream.st_dev,
                    (uintmax_t)stream.st_ino + 1);
     ck_assert_int_eq(setenv("JOURNAL_STREAM", name, 1), 0);
-    log_heed_journal(send_entry); /* it reads another stderr */
+    log_use_journal(send_entry); /* it reads another stderr */
     log_warn("degraded");
     ck_assert_str_eq(logged() + 24, " warn degraded\n");
 
     (void)snprintf(name, sizeof name, "%ju:%ju", (uintmax_t)stream.st_dev,
                    (uintmax_t)stream.st_ino);
     ck_assert_int_eq(setenv("JOURNAL_STREAM", name, 1), 0);
-    log_heed_journal(send_entry);
+    log_use_journal(send_entry);
     log_error("lost node=%d", 2);
     ck_assert_str_eq(entry, "3 lost node=2");
     ck_assert_str_eq(logged(), "");
@@ -88,7 +88,7 @@ START_TEST(journald_is_told_the_level_as_it_wants)
     log_warn("degraded node=%d", 3);
     ck_assert_str_eq(logged(), "<4>degraded node=3\n");
     ck_assert_int_eq(unsetenv("JOURNAL_STREAM"), 0);
-    log_heed_journal(send_entry);
+    log_use_journal(send_entry);
 }
 END_TEST
 
@@ -147,12 +147,12 @@ START_TEST(a_flood_passes_once_per_period)
     struct log_limit limit = { 0 };
     uint64_t dropped = 77;
 
-    ck_assert_int_eq(log_limit_pass(&limit, 3600000, &dropped), 1);
+    ck_assert_int_eq(log_limit_allow(&limit, 3600000, &dropped), 1);
     ck_assert_uint_eq(dropped, 0);
     for (int i = 0; i < 5; i++) {
-        ck_assert_int_eq(log_limit_pass(&limit, 3600000, &dropped), 0);
+        ck_assert_int_eq(log_limit_allow(&limit, 3600000, &dropped), 0);
     }
-    ck_assert_int_eq(log_limit_pass(&limit, 0, &dropped), 1);
+    ck_assert_int_eq(log_limit_allow(&limit, 0, &dropped), 1);
     ck_assert_uint_eq(dropped, 5);
 }
 END_TEST

@@ -243,7 +243,7 @@ static const struct {
 /* What help is given about. */
 static const struct {
     const char *words[ARGS_MAX];
-    enum command about;
+    enum command help_topic;
 } topics[] = {
     { { "help" }, COMMAND_HELP },
     { { "--help" }, COMMAND_HELP },
@@ -267,7 +267,7 @@ START_TEST(help_is_about_what_was_asked)
     ck_assert_msg(parse(topics[_i].words, &arguments, &msg) == 0, "%s",
                   msg.text);
     ck_assert_int_eq(arguments.command, COMMAND_HELP);
-    ck_assert_int_eq(arguments.about, topics[_i].about);
+    ck_assert_int_eq(arguments.help_topic, topics[_i].help_topic);
     arguments_clear(&arguments);
 }
 END_TEST

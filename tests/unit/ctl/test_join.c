@@ -239,7 +239,7 @@ START_TEST(no_call_fails_when_a_client_gets_another_identity)
     for (size_t i = 0; i < 50; i++) {
         struct identity *next = identity_make("ours", "admin/b");
 
-        ck_assert_int_eq(rpc_client_identify(rpc, next), 0);
+        ck_assert_int_eq(rpc_client_set_identity(rpc, next), 0);
         identity_unref(next);
     }
     for (size_t i = 0; i < 3; i++) {
@@ -299,16 +299,16 @@ static bool never(void *context)
  * days the one that it shows then has left. */
 static int64_t days_left_of(const char *path)
 {
-    struct own_identity own;
+    struct mount_identity own;
     struct rpc_client *rpc = NULL;
     struct errmsg msg = { "" };
     int64_t expires_s;
 
     ck_assert_msg(cluster_client_new(path, &rpc, &msg) == 0, "%s", msg.text);
-    own_identity_init(&own, path, rpc, never, NULL);
-    own_identity_look(&own, map);
+    mount_identity_init(&own, path, rpc, never, NULL);
+    mount_identity_refresh(&own, map);
     expires_s = identity_expires_s(own.identity);
-    own_identity_close(&own);
+    mount_identity_close(&own);
     rpc_client_free(rpc);
     return (expires_s - clock_real_ns() / 1000000000) / DAY_S;
 }

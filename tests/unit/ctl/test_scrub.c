@@ -38,7 +38,7 @@ static struct rpc_client *rpc;
 static struct cluster_view view;
 static struct block_store *store;
 
-static void judge(struct rpc_request *request, void *context)
+static void object_query(struct rpc_request *request, void *context)
 {
     const Gabion__JudgeObjectsRequest *message =
         (const Gabion__JudgeObjectsRequest *)rpc_request_message(request);
@@ -116,8 +116,8 @@ static void setup(void)
     (void)pthread_mutex_init(&shards.lock, NULL);
     shards.method =
         (struct rpc_method){ "/gabion.Meta/JudgeObjects",
-                             &gabion__judge_objects_request__descriptor, judge,
-                             NULL };
+                             &gabion__judge_objects_request__descriptor,
+                             object_query, NULL };
     ck_assert_int_eq(rpc_server_new("127.0.0.1:0", &shards.method, 1, 1,
                                     &shards.server, &msg),
                      0);
@@ -183,7 +183,7 @@ START_TEST(orphans_go_when_they_are_old_and_nothing_else)
     struct block_key keys[6];
     int64_t start_ms = clock_mono_ms();
 
-    shards.verdicts[1] = OBJECT_ASTRAY;
+    shards.verdicts[1] = OBJECT_MISPLACED;
     shards.verdicts[2] = OBJECT_GARBAGE;
     shards.verdicts[3] = OBJECT_UNKNOWN;
     for (uint32_t i = 0; i < 6; i++) {
@@ -216,7 +216,7 @@ START_TEST(surplus_copies_go_when_all_is_settled)
         home = surplus;
         surplus = swapped;
     }
-    shards.verdicts[1] = OBJECT_SETTLED;
+    shards.verdicts[1] = OBJECT_HEALTHY;
     shards.layout = _i == 0 ? 0 : 4711; /* the shard is at another layout */
     inventory = start_inventory();
     if (_i == 0) {
@@ -239,7 +239,7 @@ START_TEST(settled_blocks_are_asked_about_once)
     if (placement_nodes(map->placement, &first.object)[0] != 1) {
         first = put(1, 1);
     }
-    shards.verdicts[1] = OBJECT_SETTLED;
+    shards.verdicts[1] = OBJECT_HEALTHY;
     inventory = start_inventory();
     WAIT_UNTIL(count(shards.n_asked, 1) == 1);
     last = put(2, 0);
@@ -324,13 +324,13 @@ START_TEST(rot_is_found_reported_and_kept_until_it_is_mended)
 
         /* The copy that is assigned to this node. */
         keys[i] = put(i + 1, placement_nodes(map->placement, &object)[0] != 1);
-        shards.verdicts[i + 1] = OBJECT_SETTLED;
+        shards.verdicts[i + 1] = OBJECT_HEALTHY;
     }
     harm(&keys[7]);
     harm(&keys[39]);
     scrubber = start_scrubber();
     ck_assert(!state_of(scrubber).is_running); /* scrub_period is 0 */
-    scrubber_hurry(scrubber);
+    scrubber_request_pass(scrubber);
     WAIT_UNTIL(!state_of(scrubber).is_running);
     ck_assert_uint_eq(state_of(scrubber).n_found, 2);
     ck_assert_uint_eq(state_of(scrubber).done, 40 * SIZE);
@@ -345,7 +345,7 @@ START_TEST(rot_is_found_reported_and_kept_until_it_is_mended)
     end_inventory(inventory);
     (void)put(8, keys[7].index);
     (void)put(40, keys[39].index);
-    scrubber_hurry(scrubber);
+    scrubber_request_pass(scrubber);
     WAIT_UNTIL(!state_of(scrubber).is_running);
     ck_assert_uint_eq(state_of(scrubber).n_found, 0);
     scrubber_stop(scrubber);

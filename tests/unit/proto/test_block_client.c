@@ -193,7 +193,7 @@ static void set_up(void)
 static void tear_down(void)
 {
     if (f.held != NULL) {
-        rpc_refuse(f.held, -EAGAIN, "held");
+        rpc_reject(f.held, -EAGAIN, "held");
     }
     block_client_free(f.client);
     rpc_client_free(f.rpc);

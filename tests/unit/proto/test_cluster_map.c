@@ -233,7 +233,7 @@ static struct cluster_map *decode_good(const Gabion__ClusterMap *message)
  * confined. */
 static void add_clients(struct cluster_map *map)
 {
-    const struct cluster_mounter clients[] = {
+    const struct cluster_client_entry clients[] = {
         { .id = 4, .is_removed = true, .name = "laptop" },
         { .id = 5,
           .name = "laptop",
@@ -261,9 +261,9 @@ static void add_clients(struct cluster_map *map)
 
 static void check_clients(const struct cluster_map *map)
 {
-    const struct cluster_mounter *ann =
+    const struct cluster_client_entry *ann =
         cluster_map_client(map, CLUSTER_CONFINED_BITS | 1);
-    const struct cluster_mounter *web =
+    const struct cluster_client_entry *web =
         cluster_map_client(map, CLUSTER_CONFINED_BITS | 2);
 
     ck_assert_uint_eq(map->n_clients, 4);

@@ -117,12 +117,12 @@ START_TEST(a_node_can_be_spared_when_the_others_have_room)
     for (size_t i = 0; i < space.n; i++) {
         nodes[i].stored = nodes[i].total - nodes[i].available;
     }
-    ck_assert(cluster_space_can_spare(&space, &policy, 8));
+    ck_assert(cluster_space_fits_without(&space, &policy, 8));
     for (size_t i = 0; i < space.n; i++) {
         nodes[i].available = 5 * GIB;
         nodes[i].stored = 55 * GIB;
     }
-    ck_assert(!cluster_space_can_spare(&space, &policy, 8));
+    ck_assert(!cluster_space_fits_without(&space, &policy, 8));
 }
 END_TEST
 

@@ -16,39 +16,39 @@ START_TEST(objects_are_judged_by_their_shard)
     Gabion__JudgeObjectsRequest request = GABION__JUDGE_OBJECTS_REQUEST__INIT;
     Gabion__JudgeObjectsReply reply;
     Gabion__HeldObject object = GABION__HELD_OBJECT__INIT;
-    Gabion__HeldObject *objects[JUDGED_OBJECTS_MAX + 1];
+    Gabion__HeldObject *objects[CLASSIFY_OBJECTS_MAX + 1];
     const struct object_id id = { 1, object_serial(3, 1) };
     uint8_t bytes[OBJECT_ID_SIZE];
     uint32_t verdict = OBJECT_REFUSED;
 
     object_id_encode(&id, bytes);
     object.id = (ProtobufCBinaryData){ sizeof bytes, bytes };
-    for (size_t i = 0; i <= JUDGED_OBJECTS_MAX; i++) {
+    for (size_t i = 0; i <= CLASSIFY_OBJECTS_MAX; i++) {
         objects[i] = &object;
     }
     request.shard = 3;
     request.object = objects;
-    ck_assert_int_eq(validate_judge_request(&request, NULL), -EINVAL);
-    request.n_object = JUDGED_OBJECTS_MAX;
-    ck_assert_int_eq(validate_judge_request(&request, NULL), 0);
+    ck_assert_int_eq(validate_classify_request(&request, NULL), -EINVAL);
+    request.n_object = CLASSIFY_OBJECTS_MAX;
+    ck_assert_int_eq(validate_classify_request(&request, NULL), 0);
     request.n_object++;
-    ck_assert_int_eq(validate_judge_request(&request, NULL), -EINVAL);
+    ck_assert_int_eq(validate_classify_request(&request, NULL), -EINVAL);
     request.n_object = 1;
     request.shard = 2;
-    ck_assert_int_eq(validate_judge_request(&request, NULL), -EINVAL);
+    ck_assert_int_eq(validate_classify_request(&request, NULL), -EINVAL);
     request.shard = 3;
     object.damaged = EC_BLOCKS_MAX + 1;
-    ck_assert_int_eq(validate_judge_request(&request, NULL), -EINVAL);
+    ck_assert_int_eq(validate_classify_request(&request, NULL), -EINVAL);
 
     gabion__judge_objects_reply__init(&reply);
     reply.n_verdict = 1;
     reply.verdict = &verdict;
-    ck_assert_int_eq(validate_judge_reply(&reply, 1, NULL), 0);
-    ck_assert_int_eq(validate_judge_reply(&reply, 2, NULL), -EINVAL);
+    ck_assert_int_eq(validate_classify_reply(&reply, 1, NULL), 0);
+    ck_assert_int_eq(validate_classify_reply(&reply, 2, NULL), -EINVAL);
     verdict++;
-    ck_assert_int_eq(validate_judge_reply(&reply, 1, NULL), -EINVAL);
+    ck_assert_int_eq(validate_classify_reply(&reply, 1, NULL), -EINVAL);
     verdict = 0;
-    ck_assert_int_eq(validate_judge_reply(&reply, 1, NULL), -EINVAL);
+    ck_assert_int_eq(validate_classify_reply(&reply, 1, NULL), -EINVAL);
 }
 END_TEST
 

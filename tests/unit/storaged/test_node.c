@@ -299,7 +299,7 @@ START_TEST(a_cluster_in_one_process_is_founded)
 
     collect_healthy(&status);
     for (size_t i = 0; i < N_NODES; i++) {
-        ck_assert_msg(status.nodes[i].up, "%s", status.nodes[i].trouble.text);
+        ck_assert_msg(status.nodes[i].up, "%s", status.nodes[i].failure.text);
         ck_assert_uint_gt(status.nodes[i].total, 0);
     }
     ck_assert_uint_eq(status.n_shards, 1);

@@ -109,7 +109,7 @@ START_TEST(a_map_is_confirmed_by_a_question_asked_after)
 {
     unsigned n = n_map_asked();
 
-    map_watch_confirm(watch);
+    map_watch_sync(watch);
     ck_assert_uint_gt(n_map_asked(), n);
 }
 END_TEST

@@ -169,11 +169,11 @@ START_TEST(what_is_set_of_a_new_file_comes_with_its_bytes)
                             .ctime_ns = 1 };
 
     ck_assert_int_eq(write_at(file, 0, 100), 0);
-    ck_assert(file_hold(file, &set, false));
+    ck_assert(file_defer_attr(file, &set, false));
     set = (struct file_set){ .valid = FILE_SET_UID, .uid = 7, .ctime_ns = 2 };
-    ck_assert(file_hold(file, &set, false));
+    ck_assert(file_defer_attr(file, &set, false));
     ck_assert_uint_eq(counts_now().n_commits, 0);
-    file_held(file, &set);
+    file_deferred_attr(file, &set);
     ck_assert_uint_eq(set.mode, 0640);
     ck_assert_uint_eq(set.uid, 7);
     ck_assert_int_eq(set.ctime_ns, 2);
@@ -183,9 +183,9 @@ START_TEST(what_is_set_of_a_new_file_comes_with_its_bytes)
     ck_assert_uint_eq(shard_set(1).uid, 7);
     ck_assert_int_eq(shard_attr(1).mtime_ns, 22);
     ck_assert_int_eq(shard_set(1).ctime_ns, 2);
-    file_held(file, &set);
+    file_deferred_attr(file, &set);
     ck_assert_uint_eq(set.valid, 0);
-    ck_assert_msg(!file_hold(file, &set, false), "it is made");
+    ck_assert_msg(!file_defer_attr(file, &set, false), "it is made");
     file_put(file);
 }
 END_TEST
@@ -195,7 +195,7 @@ START_TEST(a_write_after_utimes_moves_the_time)
     struct file *file = create_file(1);
     const struct file_set set = { .valid = FILE_SET_MTIME, .mtime_ns = 22 };
 
-    ck_assert(file_hold(file, &set, false));
+    ck_assert(file_defer_attr(file, &set, false));
     ck_assert_int_eq(write_at(file, 0, 100), 0);
     ck_assert_int_eq(file_flush(file), 0);
     ck_assert_int_gt(shard_attr(1).mtime_ns, 22);
@@ -209,7 +209,7 @@ START_TEST(what_is_set_of_an_empty_file_is_committed)
     const struct file_set set = { .valid = FILE_SET_MODE, .mode = 0604 };
     uint64_t lost;
 
-    ck_assert(file_hold(file, &set, false));
+    ck_assert(file_defer_attr(file, &set, false));
     ck_assert_int_eq(file_store_sync(file_fake_store(fake), &lost), 0);
     ck_assert_uint_eq(shard_set(1).mode, 0604);
     ck_assert_uint_eq(shard_attr(1).data_version, 0);
@@ -223,7 +223,7 @@ START_TEST(a_close_ends_the_making_of_an_empty_file)
     const struct file_set set = { .valid = FILE_SET_MODE, .mode = 0600 };
 
     ck_assert_int_eq(file_flush(file), 0);
-    ck_assert(!file_hold(file, &set, false));
+    ck_assert(!file_defer_attr(file, &set, false));
     ck_assert_uint_eq(counts_now().n_commits, 0);
     file_put(file);
 }
@@ -237,14 +237,14 @@ START_TEST(what_is_set_survives_a_failed_commit)
                             .gid = 3 };
 
     ck_assert_int_eq(write_at(file, 0, 100), 0);
-    ck_assert(file_hold(file, &set, false));
+    ck_assert(file_defer_attr(file, &set, false));
     file_fake_fail_commits(fake, 1, -EIO, false);
-    ck_assert_int_eq(file_settle(file), -EIO);
-    file_held(file, &set);
+    ck_assert_int_eq(file_commit_deferred_attr(file), -EIO);
+    file_deferred_attr(file, &set);
     ck_assert_uint_eq(set.valid, FILE_SET_MODE | FILE_SET_GID);
-    ck_assert_int_eq(file_settle(file), 0);
+    ck_assert_int_eq(file_commit_deferred_attr(file), 0);
     ck_assert_uint_eq(shard_set(1).gid, 3);
-    ck_assert_int_eq(file_settle(file), 0);
+    ck_assert_int_eq(file_commit_deferred_attr(file), 0);
     ck_assert_uint_eq(counts_now().n_commits, 2);
     file_put(file);
 }
@@ -259,7 +259,7 @@ START_TEST(who_shares_extents_is_no_longer_in_the_making)
 
     ck_assert_int_eq(write_at(source, 0, MIB), 0);
     ck_assert_int_eq(file_clone(source, 0, file, 0, MIB, &length), 0);
-    ck_assert(!file_hold(file, &set, false));
+    ck_assert(!file_defer_attr(file, &set, false));
     file_put(source);
     file_put(file);
 }

@@ -64,8 +64,8 @@ static int by_syncfs(struct file *file)
 }
 
 static int (*const flushes[])(struct file *) = {
-    file_flush,           file_show,    file_fsync,
-    file_sync_to_replace, by_writeback, by_syncfs,
+    file_flush,           file_flush_keep_errors, file_fsync,
+    file_sync_to_replace, by_writeback,           by_syncfs,
 };
 
 START_TEST(a_lost_overwrite_fails_and_keeps_the_old_data)
@@ -243,7 +243,7 @@ START_TEST(late_data_does_not_replace_a_write_that_the_mount_has_seen)
     ck_assert_int_eq(file_write(file, 0, 100, NEW, false), 0);
     file_put(synced_file(file_fake_second_store(fake), INO, 200));
     file_put(open_file(INO));
-    file_store_lose(file_fake_store(fake));
+    file_store_session_lost(file_fake_store(fake));
     ck_assert_int_eq(file_fsync(file), -EIO);
     check_stored(INO, 200);
     file_put(file);
@@ -256,7 +256,7 @@ START_TEST(late_data_is_not_refused_for_a_change_of_its_own_mount)
 
     ck_assert_int_eq(write_at(file, 0, 100), 0);
     ck_assert_int_eq(file_truncate(file, 200, 1), 0);
-    file_store_lose(file_fake_store(fake));
+    file_store_session_lost(file_fake_store(fake));
     ck_assert_int_eq(file_fsync(file), 0);
     check_stored(INO, 200);
     file_put(file);

@@ -57,14 +57,14 @@ START_TEST(a_close_that_leaves_bytes_pending_does_not_end_the_making)
 
     ck_assert_int_eq(write_at(file, 0, 100), 0);
     ck_assert_int_eq(file_close(file), 0);
-    ck_assert_msg(!file_hold(file, &set, false), "others may look now");
-    ck_assert(file_hold(file, &set, true));
+    ck_assert_msg(!file_defer_attr(file, &set, false), "others may look now");
+    ck_assert(file_defer_attr(file, &set, true));
     ck_assert_uint_eq(counts_now().n_commits, 0);
     ck_assert_int_eq(file_store_commit(file_fake_store(fake), UINT32_MAX), 0);
     ck_assert_uint_eq(counts_now().n_commits, 1);
     file_fake_set(fake, INO, &at_shard);
     ck_assert_uint_eq(at_shard.mode, 0640);
-    ck_assert_msg(!file_hold(file, &set, true), "it is made");
+    ck_assert_msg(!file_defer_attr(file, &set, true), "it is made");
     file_put(file);
 }
 END_TEST
@@ -367,13 +367,13 @@ START_TEST(who_gives_back_a_lock_leaves_errors_to_who_writes)
     ck_assert_int_eq(write_at(file, 0, 30000), 0);
     /* The first refusal could mean that the file has changed. */
     file_fake_fail_commits(fake, 2, -ESTALE, false);
-    ck_assert_int_eq(file_show(file), -EIO);
-    ck_assert_int_eq(file_show(file), 0);
+    ck_assert_int_eq(file_flush_keep_errors(file), -EIO);
+    ck_assert_int_eq(file_flush_keep_errors(file), 0);
     ck_assert_int_eq(file_fsync(file), -EIO);
     ck_assert_int_eq(write_at(file, 0, 20000), 0);
     file_fake_fail_commits(fake, 1, -ENOSPC, false);
-    ck_assert_int_eq(file_show(file), -ENOSPC);
-    ck_assert_int_eq(file_show(file), 0);
+    ck_assert_int_eq(file_flush_keep_errors(file), -ENOSPC);
+    ck_assert_int_eq(file_flush_keep_errors(file), 0);
     ck_assert_uint_eq(shard_attr(INO).size, 20000);
     ck_assert_int_eq(file_fsync(file), 0);
     file_put(file);
@@ -388,7 +388,7 @@ START_TEST(a_lost_session_keeps_its_bytes_from_replacing_newer_ones)
     ck_assert_int_eq(write_at(file, 0, 100), 0);
     ck_assert_int_eq(file_fsync(file), 0);
     ck_assert_int_eq(write_at(file, 0, 200), 0);
-    file_store_lose(file_fake_store(fake));
+    file_store_session_lost(file_fake_store(fake));
     if (_i == 1) { /* another mount writes to the file */
         other = open_in(file_fake_second_store(fake), INO);
         ck_assert_int_eq(write_at(other, 0, 50), 0);

@@ -84,11 +84,11 @@ START_TEST(a_closed_file_keeps_no_more_inline_than_a_small_one)
     int64_t mtime_ns;
 
     sync_pages(file, 4);
-    file_fold(file, true);
+    file_compact(file, true);
     ck_assert_uint_eq(counts_now().inline_size, FILE_INLINE_MAX);
     sync_pages(file, 5);
     mtime_ns = shard_attr(INO).mtime_ns;
-    file_fold(file, true);
+    file_compact(file, true);
     ck_assert_uint_eq(counts_now().inline_size, 0);
     ck_assert_int_eq(shard_attr(INO).mtime_ns, mtime_ns);
     check_pages(5);
@@ -113,7 +113,7 @@ START_TEST(a_fold_replaces_nothing_that_another_mount_has_written)
     if (_i == 1) {
         ck_assert_int_eq(file_truncate(file, SIZE + 1, 1), 0);
     }
-    file_fold(file, true);
+    file_compact(file, true);
     file_put(file);
 
     file = open_file(INO);
@@ -130,13 +130,13 @@ START_TEST(the_next_mount_folds_what_is_left)
 
     sync_pages(file, 8);
     file_fake_fail_commits(fake, 1, -ETIMEDOUT, _i == 1);
-    file_fold(file, true);
+    file_compact(file, true);
     file_put(file);
     check_pages(8);
 
     file = open_in(file_fake_second_store(fake), INO);
     sync_pages(file, 1);
-    file_fold(file, true);
+    file_compact(file, true);
     ck_assert_uint_le(counts_now().inline_size, PAGE);
     file_put(file);
     check_pages(8);

@@ -15,18 +15,18 @@
 #define ROOM      (1u << 20)
 
 static struct inode_table *inodes;
-static struct dir_ahead *ahead;
+static struct dir_cache *ahead;
 
 static void setup(void)
 {
     ck_assert_int_eq(inode_table_new(1000, 1, &inodes), 0);
-    ck_assert_int_eq(dir_ahead_new(inodes, ROOM, &ahead), 0);
+    ck_assert_int_eq(dir_cache_new(inodes, ROOM, &ahead), 0);
     inode_table_renew(inodes, 0, INT64_MAX);
 }
 
 static void teardown(void)
 {
-    dir_ahead_free(ahead);
+    dir_cache_free(ahead);
     inode_table_free(inodes);
 }
 
@@ -74,15 +74,15 @@ static struct dir_page *page_of(unsigned first, unsigned n, bool end)
 
 static void put(struct dir_page *page)
 {
-    dir_ahead_put(ahead, DIRECTORY, page);
+    dir_cache_put(ahead, DIRECTORY, page);
     dir_page_unref(page);
 }
 
-/* As dir_ahead_find(). Errors also: -ENODATA the attributes are not known */
+/* As dir_cache_find(). Errors also: -ENODATA the attributes are not known */
 static int find(const char *name, uint64_t ino)
 {
     struct dir_page *page;
-    int rc = dir_ahead_find(ahead, DIRECTORY, name, ino, &page);
+    int rc = dir_cache_find(ahead, DIRECTORY, name, ino, &page);
 
     if (rc == 0) {
         const Gabion__DirEntry *entry = dir_page_find(page, name);
@@ -96,7 +96,7 @@ static int find(const char *name, uint64_t ino)
 
 static bool can_read(uint64_t after)
 {
-    struct dir_page *page = dir_ahead_read(ahead, DIRECTORY, after);
+    struct dir_page *page = dir_cache_read(ahead, DIRECTORY, after);
 
     dir_page_unref(page);
     return page != NULL;
@@ -110,7 +110,7 @@ static unsigned n_guessed(unsigned n)
     unsigned n_wanted = 0;
 
     for (unsigned i = 0; i < n; i++) {
-        n_wanted += dir_ahead_is_wanted(ahead, ++last, DIR_AHEAD_ATTR);
+        n_wanted += dir_cache_should_prefetch(ahead, ++last, DIR_CACHE_ATTR);
     }
     return n_wanted;
 }
@@ -128,8 +128,8 @@ START_TEST(the_first_question_fetches_a_directory_as_long_as_that_pays)
     unsigned n = n_guessed(1000);
 
     ck_assert(n > 1 && n < 100);
-    ck_assert(!dir_ahead_is_wanted(ahead, DIRECTORY, DIR_AHEAD_NAME));
-    while (!dir_ahead_is_wanted(ahead, DIRECTORY, DIR_AHEAD_NAME)) {
+    ck_assert(!dir_cache_should_prefetch(ahead, DIRECTORY, DIR_CACHE_NAME));
+    while (!dir_cache_should_prefetch(ahead, DIRECTORY, DIR_CACHE_NAME)) {
     }
     put(page_of(0, 3, true));
     ck_assert_uint_eq(n_guessed(10), 0);
@@ -195,15 +195,15 @@ START_TEST(a_name_is_absent_only_if_all_pages_are_there)
 {
     put(page_of(0, 2, false));
     ck_assert_int_eq(find("f2", 0), -EREMOTE);
-    ck_assert(!dir_ahead_is_wanted(ahead, DIRECTORY, DIR_AHEAD_NAME));
+    ck_assert(!dir_cache_should_prefetch(ahead, DIRECTORY, DIR_CACHE_NAME));
     put(page_of(2, 2, true));
     ck_assert(find("f0", 0) == 0 && find("f3", 0) == 0 && can_read(2));
     ck_assert_int_eq(find("f4", 0), -ENOENT);
     put(page_of(0, 2, false));
     put(page_of(3, 1, true));
     ck_assert_int_eq(find("f2", 0), -EREMOTE);
-    for (unsigned i = 0; i <= DIR_AHEAD_PAGES; i++) {
-        put(page_of(i, 1, i == DIR_AHEAD_PAGES));
+    for (unsigned i = 0; i <= DIR_CACHE_PAGES; i++) {
+        put(page_of(i, 1, i == DIR_CACHE_PAGES));
     }
     ck_assert_int_eq(find("f0", 0), -EREMOTE);
     ck_assert_int_eq(find("f1", 0), 0);
@@ -216,10 +216,10 @@ START_TEST(neighbours_begin_behind_the_file)
 
     put(page_of(0, 4, true));
     ck_assert_uint_eq(
-        dir_ahead_neighbours(ahead, DIRECTORY, DIRECTORY + 3, 4, inos),
+        dir_cache_neighbours(ahead, DIRECTORY, DIRECTORY + 3, 4, inos),
         2); /* the first is empty */
     ck_assert(inos[0] == DIRECTORY + 4 && inos[1] == DIRECTORY + 2);
-    ck_assert_uint_eq(dir_ahead_neighbours(ahead, DIRECTORY, 1, 4, inos), 0);
+    ck_assert_uint_eq(dir_cache_neighbours(ahead, DIRECTORY, 1, 4, inos), 0);
 }
 END_TEST
 

@@ -26,7 +26,7 @@ static void learn(uint64_t ino, uint64_t parent)
     attr.nlink = 2;
     attr.parent = parent;
     ck_assert_int_eq(inode_get(table, ino, &inode), 0);
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     inode_lookup_add(inode);
     inode_put(inode);
 }

@@ -90,13 +90,13 @@ END_TEST
 
 START_TEST(answer_is_kept_when_nothing_happened)
 {
-    inode_stamp asked = inode_table_now(table);
+    inode_stamp request_stamp = inode_table_now(table);
     Gabion__Attr attr = some_attr(3);
     uint64_t version;
 
     ck_assert(!is_fresh(&version));
     ck_assert_uint_eq(inode_mode(inode), 0);
-    ck_assert(inode_attr_answer(inode, asked, &attr));
+    ck_assert(inode_cache_attr(inode, request_stamp, &attr));
     ck_assert(is_fresh(&version));
     ck_assert_uint_eq(version, 3);
     ck_assert_uint_eq(inode_mode(inode), S_IFREG | 0644);
@@ -115,15 +115,15 @@ START_TEST(answer_is_dropped_when_a_change_overlapped)
 
     inode_change_begin(table, 7, &change);
     during = inode_table_now(table);
-    ck_assert(!inode_attr_answer(inode, before, &old));
-    ck_assert(!inode_attr_answer(inode, during, &old));
+    ck_assert(!inode_cache_attr(inode, before, &old));
+    ck_assert(!inode_cache_attr(inode, during, &old));
     ck_assert(!inode_is_untouched(table, 7, during));
     inode_change_end(&change, &new);
-    ck_assert(!inode_attr_answer(inode, before, &old));
-    ck_assert(!inode_attr_answer(inode, during, &old));
+    ck_assert(!inode_cache_attr(inode, before, &old));
+    ck_assert(!inode_cache_attr(inode, during, &old));
     ck_assert(is_fresh(&version));
     ck_assert_uint_eq(version, 4);
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &new));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &new));
     inode_put(inode);
 }
 END_TEST
@@ -137,11 +137,11 @@ START_TEST(answer_does_not_replace_that_to_a_later_question)
     inode_stamp second = inode_table_now(table);
 
     new.mode = S_IFREG | 0600; /* by another mount */
-    ck_assert(inode_attr_answer(inode, second, &new));
-    ck_assert(!inode_attr_answer(inode, first, &old));
+    ck_assert(inode_cache_attr(inode, second, &new));
+    ck_assert(!inode_cache_attr(inode, first, &old));
     ck_assert(inode_attr(inode, &kept));
     ck_assert_uint_eq(kept.mode, new.mode);
-    ck_assert_msg(inode_attr_answer(inode, second, &new), "it is not older");
+    ck_assert_msg(inode_cache_attr(inode, second, &new), "it is not older");
     inode_put(inode);
 }
 END_TEST
@@ -169,7 +169,7 @@ START_TEST(change_of_unknown_outcome_leaves_nothing_fresh)
     struct inode_change change;
     uint64_t version;
 
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     inode_change_begin(table, 7, &change);
     inode_change_end(&change, NULL);
     ck_assert(!is_fresh(&version));
@@ -180,13 +180,13 @@ END_TEST
 START_TEST(changes_outlive_being_forgotten)
 {
     struct inode_change change;
-    inode_stamp asked = inode_table_now(table);
+    inode_stamp request_stamp = inode_table_now(table);
 
-    ck_assert(inode_is_untouched(table, 99, asked));
+    ck_assert(inode_is_untouched(table, 99, request_stamp));
     inode_change_begin(table, 99, &change);
     inode_change_end(&change, NULL);
     ck_assert_ptr_null(inode_find(table, 99));
-    ck_assert(!inode_is_untouched(table, 99, asked));
+    ck_assert(!inode_is_untouched(table, 99, request_stamp));
     ck_assert(inode_is_untouched(table, 99, inode_table_now(table)));
     inode_put(inode);
 }
@@ -207,14 +207,14 @@ START_TEST(attributes_are_fresh_only_under_a_lease)
     Gabion__Attr attr = some_attr(1);
     uint64_t version;
 
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     inode_table_renew(table, 0, clock_boot_ms());
     ck_assert_msg(!is_fresh(&version), "the term is over");
-    ck_assert_int_eq(inode_tell_attr(inode, &attr), 0);
+    ck_assert_int_eq(inode_export_attr(inode, &attr), 0);
     inode_table_renew(table, 0, INT64_MAX);
     ck_assert(is_fresh(&version));
     attr.is_shared = false;
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     ck_assert(!is_fresh(&version));
     inode_put(inode);
 }
@@ -223,18 +223,18 @@ END_TEST
 START_TEST(a_recall_may_overtake_the_answer_that_it_is_about)
 {
     Gabion__Attr attr = some_attr(1);
-    inode_stamp asked = inode_table_now(table);
+    inode_stamp request_stamp = inode_table_now(table);
     uint64_t version;
 
     inode_put(inode);
     inode_recall(table, 7);
-    ck_assert(!inode_is_unchanged(table, 7, asked));
-    ck_assert(inode_is_unchanged(table, 8, asked));
+    ck_assert(!inode_is_unchanged(table, 7, request_stamp));
+    ck_assert(inode_is_unchanged(table, 8, request_stamp));
     ck_assert_int_eq(inode_get(table, 7, &inode), 0);
-    ck_assert(inode_attr_answer(inode, asked, &attr));
+    ck_assert(inode_cache_attr(inode, request_stamp, &attr));
     ck_assert(!is_fresh(&version));
     inode_recall_all(table, 0);
-    ck_assert(!inode_is_unchanged(table, 8, asked));
+    ck_assert(!inode_is_unchanged(table, 8, request_stamp));
     inode_put(inode);
 }
 END_TEST
@@ -243,13 +243,13 @@ START_TEST(the_kernel_forgets_attributes_with_their_lease)
 {
     Gabion__Attr attr = some_attr(1);
 
-    inode_table_trust(table, INT64_MAX);
+    inode_table_extend_ownership(table, INT64_MAX);
     for (unsigned how = 0; how < 3; how++) {
         unsigned n = 0;
 
         inode_table_set_kernel(table, count_invalidation, &n);
-        ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
-        ck_assert_int_gt(inode_tell_attr(inode, &attr), 0);
+        ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
+        ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
         if (how == 0) {
             inode_recall(table, 7);
         } else if (how == 1) {
@@ -259,7 +259,7 @@ START_TEST(the_kernel_forgets_attributes_with_their_lease)
             ck_assert(inode_disown(table, 7));
         }
         ck_assert_uint_gt(n, 0);
-        ck_assert_int_eq(inode_tell_attr(inode, &attr), 0);
+        ck_assert_int_eq(inode_export_attr(inode, &attr), 0);
     }
     inode_put(inode);
 }
@@ -269,7 +269,7 @@ START_TEST(a_file_is_contended_when_a_recall_was_for_its_bytes)
 {
     Gabion__Attr attr = some_attr(1);
 
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     ck_assert(!inode_is_contended(inode, 2));
     inode_recall(table, 7);
     ck_assert(!inode_is_contended(inode, 1));
@@ -280,13 +280,13 @@ END_TEST
 START_TEST(names_that_the_kernel_has_are_waited_out)
 {
     int64_t before_ms = clock_mono_ms();
-    int64_t ms = inode_tell_name(inode, 7, inode_table_now(table), true);
+    int64_t ms = inode_export_name(inode, 7, inode_table_now(table), true);
 
     ck_assert_int_gt(ms, 0);
-    ck_assert_int_eq(inode_tell_name(inode, 7, inode_table_now(table), false),
+    ck_assert_int_eq(inode_export_name(inode, 7, inode_table_now(table), false),
                      0);
     inode_recall(table, 7);
-    ck_assert_int_eq(inode_tell_name(inode, 7, inode_table_now(table), true),
+    ck_assert_int_eq(inode_export_name(inode, 7, inode_table_now(table), true),
                      0);
     inode_await_names(table, 7);
     ck_assert_int_gt(clock_mono_ms(), before_ms + ms);
@@ -303,29 +303,29 @@ START_TEST(xattrs_are_kept_with_fresh_attributes)
     size_t size;
 
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -EAGAIN);
-    ck_assert(inode_attr_answer(inode, now, &attr));
+    ck_assert(inode_cache_attr(inode, now, &attr));
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -ENODATA);
     attr.has_xattrs = true;
-    ck_assert(inode_attr_answer(inode, now, &attr));
+    ck_assert(inode_cache_attr(inode, now, &attr));
     ck_assert(inode_has_xattrs(inode));
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -EAGAIN);
-    inode_xattr_answer(inode, now, "user.a", NULL, 0);
+    inode_cache_xattr(inode, now, "user.a", NULL, 0);
     ck_assert_msg(inode_xattr(inode, "user.a", value, &size) == -EAGAIN,
                   "it was asked for before these attributes came");
     now = inode_table_now(table);
-    inode_xattr_answer(inode, now, "user.a", (const uint8_t *)"xyz", 3);
-    inode_xattr_answer(inode, now, "user.b", NULL, 0);
+    inode_cache_xattr(inode, now, "user.a", (const uint8_t *)"xyz", 3);
+    inode_cache_xattr(inode, now, "user.b", NULL, 0);
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), 0);
     ck_assert_uint_eq(size, 3);
     ck_assert_mem_eq(value, "xyz", 3);
     ck_assert_int_eq(inode_xattr(inode, "user.b", value, &size), -ENODATA);
 
     attr.ctime_ns = 5; /* somebody changed something */
-    ck_assert(inode_attr_answer(inode, now, &attr));
+    ck_assert(inode_cache_attr(inode, now, &attr));
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -EAGAIN);
 
     inode_change_begin(table, 7, &change);
-    inode_xattr_answer(inode, now, "user.a", (const uint8_t *)"old", 3);
+    inode_cache_xattr(inode, now, "user.a", (const uint8_t *)"old", 3);
     inode_change_end(&change, &attr);
     ck_assert_int_eq(inode_xattr(inode, "user.a", value, &size), -EAGAIN);
     inode_put(inode);
@@ -334,19 +334,19 @@ END_TEST
 
 START_TEST(an_answer_does_not_hide_a_later_commit)
 {
-    Gabion__Attr asked = some_attr(1);
+    Gabion__Attr request_stamp = some_attr(1);
     Gabion__Attr committed = some_attr(2);
     struct inode_change change;
 
     committed.size = 100;
     inode_change_begin(table, 7, &change);
     inode_change_end(&change, &committed);
-    inode_later_attr(inode, &asked);
-    ck_assert_uint_eq(asked.size, 100);
-    asked.data_version = 3; /* as another mount has left it since */
-    asked.size = 200;
-    inode_later_attr(inode, &asked);
-    ck_assert_uint_eq(asked.size, 200);
+    inode_later_attr(inode, &request_stamp);
+    ck_assert_uint_eq(request_stamp.size, 100);
+    request_stamp.data_version = 3; /* as another mount has left it since */
+    request_stamp.size = 200;
+    inode_later_attr(inode, &request_stamp);
+    ck_assert_uint_eq(request_stamp.size, 200);
     inode_put(inode);
 }
 END_TEST
@@ -373,7 +373,7 @@ START_TEST(orphan_must_be_asked_for_again)
     Gabion__Attr attr = some_attr(1);
     uint64_t version;
 
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     ck_assert(!inode_orphaned(table, 7));
     ck_assert(!is_fresh(&version));
     inode_put(inode);
@@ -391,14 +391,14 @@ static void *open_it(void *context)
 
 START_TEST(open_waits_for_a_removal)
 {
-    const struct timespec moment = { .tv_nsec = 30000000 };
+    const struct timespec op_position = { .tv_nsec = 30000000 };
     struct inode_change change;
     bool opened = false;
     pthread_t thread;
 
     inode_removal_begin(table, 7, &change);
     ck_assert_int_eq(pthread_create(&thread, NULL, open_it, &opened), 0);
-    (void)nanosleep(&moment, NULL);
+    (void)nanosleep(&op_position, NULL);
     ck_assert(!__atomic_load_n(&opened, __ATOMIC_ACQUIRE));
     inode_change_end(&change, NULL);
     ck_assert_int_eq(pthread_join(thread, NULL), 0);
@@ -412,18 +412,19 @@ START_TEST(no_answer_is_kept_while_a_change_is_deferred)
 {
     const uint64_t inos[] = { 7, 8, 0, 9 };
     Gabion__Attr attr = some_attr(1);
-    inode_stamp asked;
+    inode_stamp request_stamp;
 
     ck_assert_int_eq(inode_defer(table, inos, 2), 0);
-    asked = inode_table_now(table);
-    ck_assert(!inode_attr_answer(inode, asked, &attr));
-    ck_assert(!inode_is_untouched(table, 8, asked));
-    inode_arrived(table, inos, 4);
-    ck_assert(!inode_attr_answer(inode, asked, &attr));
-    ck_assert(!inode_is_untouched(table, 8, asked)); /* forgotten, too */
-    asked = inode_table_now(table);
-    ck_assert(inode_attr_answer(inode, asked, &attr));
-    ck_assert(inode_is_untouched(table, 8, asked));
+    request_stamp = inode_table_now(table);
+    ck_assert(!inode_cache_attr(inode, request_stamp, &attr));
+    ck_assert(!inode_is_untouched(table, 8, request_stamp));
+    inode_deferred_done(table, inos, 4);
+    ck_assert(!inode_cache_attr(inode, request_stamp, &attr));
+    ck_assert(
+        !inode_is_untouched(table, 8, request_stamp)); /* forgotten, too */
+    request_stamp = inode_table_now(table);
+    ck_assert(inode_cache_attr(inode, request_stamp, &attr));
+    ck_assert(inode_is_untouched(table, 8, request_stamp));
     inode_put(inode);
 }
 END_TEST
@@ -439,14 +440,14 @@ START_TEST(what_was_said_before_a_deferred_change_is_not_kept)
     ck_assert_int_eq(inode_defer(table, &ino, 1), 0);
     inode_deferred(table, &ino, 1, 5);
     inode_change_begin_before(table, ino, 5, &change);
-    inode_arrived(table, &ino, 1);
+    inode_deferred_done(table, &ino, 1);
     inode_change_end(&change, &attr);
     ck_assert(is_fresh(&version));
 
     ck_assert_int_eq(inode_defer(table, &ino, 1), 0);
     inode_deferred(table, &ino, 1, 6);
     inode_change_begin_before(table, ino, 5, &change);
-    inode_arrived(table, &ino, 1);
+    inode_deferred_done(table, &ino, 1);
     inode_change_end(&change, &attr);
     ck_assert(!is_fresh(&version));
     inode_put(inode);

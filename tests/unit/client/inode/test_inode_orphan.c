@@ -48,7 +48,7 @@ static void make_orphan(uint64_t ino,
     attr.mode = type;
     attr.allocated = size;
     ck_assert_int_eq(inode_get(table, ino, &inode), 0);
-    ck_assert(inode_attr_answer(inode, inode_table_now(table), &attr));
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
     inode_lookup_add(inode);
     inode_put(inode);
     if (is_here) {
@@ -109,7 +109,7 @@ END_TEST
 START_TEST(only_the_latest_doubtful_orphans_are_held)
 {
     make_orphan(7, S_IFREG, 0, false);
-    for (uint64_t ino = 100; ino <= 100 + INODE_DOUBTFUL_MAX; ino++) {
+    for (uint64_t ino = 100; ino <= 100 + INODE_UNCONFIRMED_MAX; ino++) {
         make_orphan(ino, S_IFDIR, 0, false);
         ck_assert(inode_orphaned(table, ino));
     }

@@ -42,7 +42,7 @@ static void learn(struct inode *of, uint64_t version)
 {
     Gabion__Attr attr = attr_of(of, version);
 
-    (void)inode_attr_answer(of, inode_table_now(table), &attr);
+    (void)inode_cache_attr(of, inode_table_now(table), &attr);
 }
 
 static void wait_for(sem_t *event)
@@ -187,14 +187,14 @@ START_TEST(replies_wait_for_an_invalidation_and_recalls_do_not)
     sync_pages(inode);
     wait_for(&blocked);
     sync_pages(inode);
-    ck_assert_int_eq(inode_tell_attr(inode, &attr), 0);
+    ck_assert_int_eq(inode_export_attr(inode, &attr), 0);
     inode_recall(table, INO);
     ck_assert_int_ne(sem_trywait(&replied), 0);
     (void)sem_post(&unblocked);
     wait_for(&replied);
     wait_for(&replied);
     learn(inode, shard_version);
-    ck_assert_int_gt(inode_tell_attr(inode, &attr), 0);
+    ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
 }
 END_TEST
 
@@ -267,7 +267,7 @@ START_TEST(a_new_size_covers_only_its_own_version)
     inode_recall(table, INO);
     attr.size++;
     ck_assert(inode_pages_are_resized(inode, &attr));
-    (void)inode_tell_attr(inode, &attr);
+    (void)inode_export_attr(inode, &attr);
     ck_assert(inode_pages_are_resized(inode, &attr));
     attr.data_version++;
     ck_assert(!inode_pages_are_resized(inode, &attr));

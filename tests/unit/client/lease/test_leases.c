@@ -24,7 +24,7 @@ static struct rpc_client *rpc;
 static struct meta_client *meta;
 static struct session *session;
 static struct inode_table *inodes;
-static struct dir_ahead *listings;
+static struct dir_cache *listings;
 static struct leases *leases;
 static void (*when_committing)(void); /* may be NULL */
 static void (*when_listing)(void);    /* likewise */
@@ -135,27 +135,27 @@ static void alive(void *context, int64_t until_ms)
 static void refused(void *context, const Gabion__Op *op, int rc)
 {
     (void)context;
-    leases_refused(leases, op, rc);
+    leases_op_rejected(leases, op, rc);
 }
 
 static void arrived(void *context, const uint64_t *inos, size_t n)
 {
     (void)context;
-    inode_arrived(inodes, inos, n);
+    inode_deferred_done(inodes, inos, n);
 }
 
 static void lost(void *context, uint64_t number)
 {
     (void)context;
     (void)number;
-    leases_lost(leases);
+    leases_session_lost(leases);
 }
 
-static int settle(void *context, uint64_t ino)
+static int flush_deferred(void *context, uint64_t ino)
 {
     (void)context;
     (void)ino;
-    return leases_settle(leases);
+    return leases_flush(leases);
 }
 
 static void set_up(void)
@@ -165,7 +165,7 @@ static void set_up(void)
                                              .is_open = is_open,
                                              .refused = refused,
                                              .arrived = arrived,
-                                             .settle = settle,
+                                             .flush_deferred = flush_deferred,
                                              .alive = alive,
                                              .lost = lost };
     struct leases_config leases_config = { .root = 1, .writeback_ms = 1000 };
@@ -182,14 +182,14 @@ static void set_up(void)
     config.map = map;
     ck_assert_int_eq(meta_client_new(&config, &meta), 0);
     ck_assert_int_eq(inode_table_new(60000, 4, &inodes), 0);
-    inode_table_trust(inodes, INT64_MAX);
+    inode_table_extend_ownership(inodes, INT64_MAX);
     session_config.meta = meta;
     ck_assert_msg(session_open(&session_config, &session, &msg) == 0, "%s",
                   msg.text);
     leases_config.meta = meta;
     leases_config.session = session;
     leases_config.inodes = inodes;
-    ck_assert_int_eq(dir_ahead_new(inodes, SIZE_MAX, &listings), 0);
+    ck_assert_int_eq(dir_cache_new(inodes, SIZE_MAX, &listings), 0);
     leases_config.listings = listings;
     ck_assert_int_eq(leases_new(&leases_config, &leases), 0);
 }
@@ -200,7 +200,7 @@ static void tear_down(void)
     meta_client_stop_retrying(meta);
     (void)session_close(session);
     leases_free(leases);
-    dir_ahead_free(listings);
+    dir_cache_free(listings);
     inode_table_free(inodes);
     meta_client_free(meta);
     rpc_client_free(rpc);
@@ -236,7 +236,7 @@ static int find(uint64_t parent, const char *name)
 static bool is_own(uint64_t ino)
 {
     struct inode *inode = inode_find(inodes, ino);
-    bool is_own = inode != NULL && inode_is_own(inode);
+    bool is_own = inode != NULL && inode_is_owned(inode);
 
     inode_put(inode);
     return is_own;
@@ -286,19 +286,19 @@ START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
     struct file *none;
 
     know(DIR);
-    ck_assert(!leases_take_ahead(leases, DIR + 1));
+    ck_assert(!leases_acquire_early(leases, DIR + 1));
     work_in(DIR);
-    ck_assert_msg(!leases_take_ahead(leases, DIR), "it is leased already");
-    ck_assert_msg(!leases_take_ahead(leases, 1), "the root of the mount");
-    ck_assert(leases_take_ahead(leases, DIR + 1));
+    ck_assert_msg(!leases_acquire_early(leases, DIR), "it is leased already");
+    ck_assert_msg(!leases_acquire_early(leases, 1), "the root of the mount");
+    ck_assert(leases_acquire_early(leases, DIR + 1));
     ck_assert(leases_has(leases, DIR + 1));
-    fake.leased_size = OWN_NAMES_MAX;
-    ck_assert(!leases_take_ahead(leases, DIR + 2));
+    fake.leased_size = LEASED_NAMES_MAX;
+    ck_assert(!leases_acquire_early(leases, DIR + 2));
     fake.leased_size = 0;
-    ck_assert(!leases_take_ahead(leases, DIR + 3));
+    ck_assert(!leases_acquire_early(leases, DIR + 3));
     ck_assert_int_eq(inode_get(inodes, DIR + 3, &inode), 0);
     ck_assert_int_eq(inode_open(inode, false, &none), 0);
-    ck_assert_msg(leases_take_ahead(leases, DIR + 3), "as for rm -r");
+    ck_assert_msg(leases_acquire_early(leases, DIR + 3), "as for rm -r");
 }
 END_TEST
 
@@ -323,7 +323,7 @@ static void get_spare(void)
 
     ck_assert_int_eq(__wrap_meta_client_read_dir(meta, &query, &reply), 0);
     ck_assert_int_eq(dir_page_new(&query, reply, 0, &page), 0);
-    dir_ahead_put(listings, DIR, page);
+    dir_cache_put(listings, DIR, page);
     dir_page_unref(page);
     work_in(OTHER);
     leases_note_rmdir(leases);
@@ -341,7 +341,7 @@ START_TEST(a_spare_lease_serves_unless_its_directory_has_changed)
         inode_change_begin(inodes, SUB, &change);
         inode_change_end(&change, NULL);
     }
-    ck_assert(leases_take_ahead(leases, SUB));
+    ck_assert(leases_acquire_early(leases, SUB));
     ck_assert_uint_eq(n_exchanges(), _i == 1 ? 2 : 1);
 }
 END_TEST
@@ -365,7 +365,7 @@ END_TEST
 /* Each handle is told, and one that is opened later if nobody was. */
 START_TEST(fsync_tells_what_was_lost)
 {
-    uint64_t first = leases_losses_told(leases);
+    uint64_t first = leases_error_seq(leases);
     uint64_t second = first;
     uint64_t later;
 
@@ -378,13 +378,13 @@ START_TEST(fsync_tells_what_was_lost)
     (void)pthread_mutex_lock(&fake.lock);
     fake.op_error = EEXIST; /* somebody else was there */
     (void)pthread_mutex_unlock(&fake.lock);
-    ck_assert_int_eq(leases_settle(leases), 0);
-    later = leases_losses_told(leases);
+    ck_assert_int_eq(leases_flush(leases), 0);
+    later = leases_error_seq(leases);
     ck_assert_int_eq(leases_sync(leases, &first), -EIO);
     ck_assert_int_eq(leases_sync(leases, &first), 0);
     ck_assert_int_eq(leases_sync(leases, &second), -EIO);
     ck_assert_int_eq(leases_sync(leases, &later), -EIO);
-    later = leases_losses_told(leases);
+    later = leases_error_seq(leases);
     ck_assert_int_eq(leases_sync(leases, &later), 0);
     ck_assert(!leases_has(leases, DIR));
 }
@@ -468,7 +468,7 @@ START_TEST(inodes_are_not_own_without_the_lease)
     leases_note_name(leases, OTHER, "b", 900, S_IFREG);
     leases_note_name(leases, DIR, "a", 0, 0);
     ck_assert(is_own(900));
-    leases_doubt(leases, OTHER, 0);
+    leases_invalidate(leases, OTHER, 0);
     ck_assert(!is_own(900));
     ck_assert_int_eq(find(OTHER, "b"), -EREMOTE);
 
@@ -481,7 +481,7 @@ END_TEST
 
 START_TEST(a_refused_change_leaves_the_directory_to_its_shard)
 {
-    uint64_t told = leases_losses_told(leases);
+    uint64_t told = leases_error_seq(leases);
 
     know(DIR);
     know(900);
@@ -514,10 +514,10 @@ START_TEST(a_refused_rename_leaves_both_directories_to_their_shards)
     work_in(DIR);
     work_in(OTHER);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_int_eq(leases_rename(leases, DIR, "a", OTHER, "b"), 0);
     refuse_all(ENOENT);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_int_eq(find(DIR, "a"), -EREMOTE);
     ck_assert_int_eq(find(OTHER, "b"), -EREMOTE);
     ck_assert(!is_own(900));
@@ -531,10 +531,10 @@ START_TEST(a_file_that_was_not_removed_is_asked_for)
     know(900);
     work_in(DIR);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_int_eq(leases_remove(leases, DIR, "a", false), 0);
     refuse_all(EPERM);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert(!is_own(900));
 }
 END_TEST
@@ -571,7 +571,7 @@ START_TEST(a_file_that_others_come_to_know_brings_its_bytes)
     know(900);
     work_in(DIR);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     exposed = 0;
     ck_assert_int_eq(leases_expose(leases, 900, DIR), 0);
     ck_assert(is_own(900) && exposed == 0);
@@ -596,7 +596,7 @@ START_TEST(names_do_not_wait_for_bytes_that_lack_nodes)
     lacks_nodes = true;
     when_committing = wait_for_nodes;
     ck_assert_int_eq(create(DIR, "a", 900), 0);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert(lacks_nodes);
     ck_assert_uint_eq(session_n_deferred(session), 0);
     __atomic_store_n(&lacks_nodes, false, __ATOMIC_SEQ_CST);
@@ -616,7 +616,7 @@ START_TEST(changes_do_not_wait_for_a_shard_without_a_leader)
     work_in(DIR);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
     meta_fake_lead(&fake, 0, 0);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_uint_eq(session_n_deferred(session), 1);
     meta_fake_lead(&fake, 0, 1);
     while (session_n_deferred(session) > 0) {
@@ -662,7 +662,7 @@ static void lose_second_shard(void)
 START_TEST(changes_do_not_wait_for_bytes_of_a_shard_without_a_leader)
 {
     lose_second_shard();
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_uint_eq(session_n_deferred(session), 0);
     meta_fake_lead(&fake, 1, 1);
 }
@@ -687,11 +687,11 @@ START_TEST(a_question_waits_for_its_own_shard)
     know(900);
     work_in(DIR);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
-    ck_assert_int_eq(leases_settle_inode(leases, 900), 0);
+    ck_assert_int_eq(leases_flush_inode(leases, 900), 0);
     ck_assert_uint_eq(committed, 0);
     ck_assert_uint_eq(session_n_deferred(session), 0);
     ck_assert_int_eq(create(DIR, "b", 901), 0);
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_uint_eq(committed, UINT32_MAX);
 }
 END_TEST
@@ -740,10 +740,10 @@ START_TEST(names_do_not_go_ahead_of_their_bytes)
     work_in(DIR);
     ck_assert_int_eq(create(DIR, "a", 900), 0);
     when_committing = work_elsewhere;
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_uint_eq(session_n_deferred(session), 1);
     n_commits = 0;
-    ck_assert_int_eq(leases_settle(leases), 0);
+    ck_assert_int_eq(leases_flush(leases), 0);
     ck_assert_uint_eq(session_n_deferred(session), 0);
     ck_assert_uint_eq(n_commits, 1);
 }

@@ -9,33 +9,33 @@
 
 #include "client/lease/own_dirs.h"
 
-static struct own_dirs *dirs;
+static struct leased_dirs *dirs;
 static unsigned n_gone;
 
 static void set_up(void)
 {
-    ck_assert_int_eq(own_dirs_new(&dirs), 0);
-    own_dirs_lock(dirs);
+    ck_assert_int_eq(leased_dirs_new(&dirs), 0);
+    leased_dirs_lock(dirs);
     n_gone = 0;
 }
 
 static void tear_down(void)
 {
-    own_dirs_unlock(dirs);
-    own_dirs_free(dirs);
+    leased_dirs_unlock(dirs);
+    leased_dirs_free(dirs);
 }
 
 static void put(uint64_t parent, const char *name, uint64_t ino)
 {
-    const struct own_name what = { ino, S_IFREG };
+    const struct leased_name what = { ino, S_IFREG };
 
-    ck_assert_int_eq(own_dirs_put(dirs, parent, name, &what), 0);
+    ck_assert_int_eq(leased_dirs_put(dirs, parent, name, &what), 0);
 }
 
 static uint64_t find(uint64_t parent, const char *name)
 {
-    struct own_name what = { .ino = 0 };
-    int rc = own_dirs_find(dirs, parent, name, &what);
+    struct leased_name what = { .ino = 0 };
+    int rc = leased_dirs_find(dirs, parent, name, &what);
 
     ck_assert(rc == 0 || rc == -ENOENT);
     ck_assert_int_eq(rc == 0, what.ino != 0);
@@ -51,22 +51,22 @@ static void count_gone(void *context, uint64_t ino)
 
 START_TEST(what_is_not_leased_is_elsewhere)
 {
-    struct own_name what;
+    struct leased_name what;
 
-    ck_assert_int_eq(own_dirs_find(dirs, 1, "a", &what), -EREMOTE);
-    ck_assert_int_eq(own_dirs_add(dirs, 1), 0);
-    ck_assert_int_eq(own_dirs_add(dirs, 1), -EEXIST);
-    ck_assert_int_eq(own_dirs_find(dirs, 1, "a", &what), -ENOENT);
-    ck_assert(own_dirs_remove(dirs, 1, NULL, NULL));
-    ck_assert(!own_dirs_remove(dirs, 1, NULL, NULL));
-    ck_assert_int_eq(own_dirs_find(dirs, 1, "a", &what), -EREMOTE);
+    ck_assert_int_eq(leased_dirs_find(dirs, 1, "a", &what), -EREMOTE);
+    ck_assert_int_eq(leased_dirs_add(dirs, 1), 0);
+    ck_assert_int_eq(leased_dirs_add(dirs, 1), -EEXIST);
+    ck_assert_int_eq(leased_dirs_find(dirs, 1, "a", &what), -ENOENT);
+    ck_assert(leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert(!leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert_int_eq(leased_dirs_find(dirs, 1, "a", &what), -EREMOTE);
 }
 END_TEST
 
 START_TEST(directories_do_not_share_names)
 {
-    ck_assert_int_eq(own_dirs_add(dirs, 1), 0);
-    ck_assert_int_eq(own_dirs_add(dirs, 2), 0);
+    ck_assert_int_eq(leased_dirs_add(dirs, 1), 0);
+    ck_assert_int_eq(leased_dirs_add(dirs, 2), 0);
     put(1, "a", 10);
     put(1, "b", 11);
     put(2, "a", 12);
@@ -75,13 +75,13 @@ START_TEST(directories_do_not_share_names)
     ck_assert_uint_eq(find(2, "b"), 0);
     put(2, "a", 13); /* another one instead */
     ck_assert_uint_eq(find(2, "a"), 13);
-    ck_assert_uint_eq(own_dirs_count(dirs, 2), 1);
-    own_dirs_take(dirs, 2, "a");
-    own_dirs_take(dirs, 2, "a");
+    ck_assert_uint_eq(leased_dirs_count(dirs, 2), 1);
+    leased_dirs_unlink(dirs, 2, "a");
+    leased_dirs_unlink(dirs, 2, "a");
     ck_assert_uint_eq(find(2, "a"), 0);
-    ck_assert(own_dirs_remove(dirs, 1, count_gone, &n_gone));
+    ck_assert(leased_dirs_remove(dirs, 1, count_gone, &n_gone));
     ck_assert_uint_eq(n_gone, 2);
-    ck_assert_uint_eq(own_dirs_total(dirs), 0);
+    ck_assert_uint_eq(leased_dirs_total(dirs), 0);
 }
 END_TEST
 
@@ -92,24 +92,24 @@ START_TEST(many_names_come_and_go)
     char name[16];
 
     for (uint64_t dir = 1; dir <= 7; dir++) {
-        ck_assert_int_eq(own_dirs_add(dirs, dir), 0);
+        ck_assert_int_eq(leased_dirs_add(dirs, dir), 0);
     }
     for (unsigned i = 0; i < N_NAMES; i++) {
         (void)snprintf(name, sizeof name, "n%u", i / 7);
         put(i % 7 + 1, name, i + 1);
     }
-    ck_assert_uint_eq(own_dirs_total(dirs), N_NAMES);
+    ck_assert_uint_eq(leased_dirs_total(dirs), N_NAMES);
     for (unsigned i = 0; i < N_NAMES; i += 2) {
         (void)snprintf(name, sizeof name, "n%u", i / 7);
-        own_dirs_take(dirs, i % 7 + 1, name);
+        leased_dirs_unlink(dirs, i % 7 + 1, name);
     }
     for (unsigned i = 0; i < N_NAMES; i++) {
         (void)snprintf(name, sizeof name, "n%u", i / 7);
         ck_assert_uint_eq(find(i % 7 + 1, name), i % 2 == 0 ? 0 : i + 1);
     }
-    ck_assert_uint_eq(own_dirs_oldest(dirs), 1);
-    ck_assert(own_dirs_remove(dirs, 1, NULL, NULL));
-    ck_assert_uint_eq(own_dirs_oldest(dirs), 2);
+    ck_assert_uint_eq(leased_dirs_oldest(dirs), 1);
+    ck_assert(leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert_uint_eq(leased_dirs_oldest(dirs), 2);
 }
 END_TEST
 

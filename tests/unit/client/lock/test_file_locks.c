@@ -39,11 +39,11 @@ const Gabion__Attr *__wrap_session_result_attr(
     uint64_t ino);
 uint64_t __wrap_session_number(struct session *session);
 bool __wrap_session_is_current(struct session *session, uint64_t number);
-void __wrap_leases_take_locks(struct leases *leases,
-                              uint64_t ino,
-                              leases_lock_taken *taken,
-                              void *context);
-void __wrap_leases_give_locks(struct leases *leases, uint64_t ino);
+void __wrap_leases_acquire_locks(struct leases *leases,
+                                 uint64_t ino,
+                                 leases_lock_acquired *taken,
+                                 void *context);
+void __wrap_leases_release_locks(struct leases *leases, uint64_t ino);
 int64_t __wrap_session_alive_until(struct session *session);
 bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
 int __wrap_meta_client_find_lock(struct meta_client *client,
@@ -94,10 +94,10 @@ bool __wrap_session_is_current(struct session *session, uint64_t number)
     return number == 1;
 }
 
-void __wrap_leases_take_locks(struct leases *leases,
-                              uint64_t ino,
-                              leases_lock_taken *taken,
-                              void *context)
+void __wrap_leases_acquire_locks(struct leases *leases,
+                                 uint64_t ino,
+                                 leases_lock_acquired *taken,
+                                 void *context)
 {
     Gabion__Attr attr = GABION__ATTR__INIT;
 
@@ -109,7 +109,7 @@ void __wrap_leases_take_locks(struct leases *leases,
     }
 }
 
-void __wrap_leases_give_locks(struct leases *leases, uint64_t ino)
+void __wrap_leases_release_locks(struct leases *leases, uint64_t ino)
 {
     (void)leases;
     ck_assert_uint_eq(ino, INO);
@@ -171,7 +171,7 @@ static Gabion__LockFile lock_of(uint64_t who, uint32_t type)
 static int set(uint64_t who, uint32_t type, struct file_lock_holder *holder)
 {
     Gabion__LockFile file = lock_of(who, type);
-    struct file_lock_view view;
+    struct file_lock_grant view;
 
     return file_locks_set(locks, &file, holder, &view);
 }
@@ -230,20 +230,20 @@ static void tear_down(void)
 struct waiter {
     struct file_lock_wait wait;
     struct file_lock_holder holder;
-    bool is_given_up; /* atomic, as the next */
+    bool is_cancelled; /* atomic, as the next */
     bool is_done;
     int rc;
 };
 
-static bool is_given_up(struct file_lock_wait *wait)
+static bool is_cancelled(struct file_lock_wait *wait)
 {
-    return __atomic_load_n(&((struct waiter *)wait)->is_given_up,
+    return __atomic_load_n(&((struct waiter *)wait)->is_cancelled,
                            __ATOMIC_ACQUIRE);
 }
 
 static void done(struct file_lock_wait *wait,
                  int rc,
-                 const struct file_lock_view *view)
+                 const struct file_lock_grant *view)
 {
     struct waiter *waiter = (struct waiter *)wait;
 
@@ -254,8 +254,8 @@ static void done(struct file_lock_wait *wait,
 
 static void start_wait(struct waiter *waiter, uint64_t who)
 {
-    *waiter =
-        (struct waiter){ .wait = { .is_given_up = is_given_up, .done = done } };
+    *waiter = (struct waiter){ .wait = { .is_cancelled = is_cancelled,
+                                         .done = done } };
     waiter->wait.lock = lock_of(who, FILE_LOCK_EXCLUSIVE);
     waiter->wait.holder = &waiter->holder;
     file_locks_wait(locks, &waiter->wait);
@@ -319,7 +319,7 @@ START_TEST(a_wait_can_be_given_up)
     owner = 100;
     start_wait(&waiters[0], 1);
     start_wait(&waiters[1], 2);
-    __atomic_store_n(&waiters[0].is_given_up, true, __ATOMIC_RELEASE);
+    __atomic_store_n(&waiters[0].is_cancelled, true, __ATOMIC_RELEASE);
     ck_assert_int_eq(end_wait(&waiters[0]), -EINTR);
     ck_assert(!is_done(&waiters[1]));
     file_locks_stop(locks);
@@ -334,7 +334,7 @@ START_TEST(a_close_gives_back_what_there_is)
     struct file_lock_holder first = { 0 };
     struct file_lock_holder second = { 0 };
 
-    file_locks_give(locks, INO, 1);
+    file_locks_release_owner(locks, INO, 1);
     file_locks_close(locks, INO, &first, false);
     ck_assert_msg(n_given == 0, "nothing was there");
     ck_assert(!file_locks_has(locks, INO, 1, false));
@@ -349,7 +349,7 @@ START_TEST(a_close_gives_back_what_there_is)
     file_locks_close(locks, INO, &second, false);
     ck_assert_uint_eq(get_owner(), 0);
     ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &first), 0);
-    file_locks_give(locks, INO, 1);
+    file_locks_release_owner(locks, INO, 1);
     ck_assert_uint_eq(get_owner(), 0);
     file_locks_close(locks, INO, &first, false);
     ck_assert_uint_eq(n_given, 2);
@@ -405,7 +405,7 @@ START_TEST(who_has_lost_a_lock_is_told)
 
     ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &holder), 0);
     ck_assert_int_eq(file_locks_check(locks, INO, &holder), 0);
-    file_locks_lose(locks);
+    file_locks_session_lost(locks);
     ck_assert_int_eq(file_locks_check(locks, INO, &holder), -EIO);
     ck_assert_int_eq(file_locks_check(locks, INO, &without), 0);
     file_locks_close(locks, INO, &holder, false);
@@ -441,7 +441,7 @@ START_TEST(leased_locks_are_no_business_of_the_shard)
     start_wait(&waiter, 2);
     ck_assert_int_eq(set(1, FILE_LOCK_NONE, &first), 0);
     ck_assert_int_eq(end_wait(&waiter), 0);
-    file_locks_give(locks, INO, 2);
+    file_locks_release_owner(locks, INO, 2);
     ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &first), 0);
     ck_assert(!file_locks_has(locks, INO, 1, false));
     ck_assert(!file_locks_begin_close(locks, INO, &first));
@@ -485,7 +485,7 @@ START_TEST(leased_locks_are_lost_with_the_session)
 
     can_lease = true;
     ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &holder), 0);
-    file_locks_lose(locks);
+    file_locks_session_lost(locks);
     ck_assert_int_eq(file_locks_check(locks, INO, &holder), -EIO);
     can_lease = false;
     ck_assert_int_eq(set(2, FILE_LOCK_EXCLUSIVE, &holder), 0);

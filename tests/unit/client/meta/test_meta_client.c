@@ -399,7 +399,7 @@ START_TEST(inodes_of_all_shards_are_counted)
 END_TEST
 
 /* Heartbeats of session 101 to all shards; the last one does not know it. */
-static void send_beats(struct meta_beat *beats, int64_t deadline_ms)
+static void send_beats(struct meta_heartbeat *beats, int64_t deadline_ms)
 {
     for (uint32_t i = 0; i < N_SHARDS; i++) {
         fake.shards[i].attached = i < 2 ? 101 : 100;
@@ -417,7 +417,7 @@ static void send_beats(struct meta_beat *beats, int64_t deadline_ms)
 
 START_TEST(a_shard_without_a_leader_keeps_no_heartbeat_from_the_others)
 {
-    struct meta_beat beats[N_SHARDS];
+    struct meta_heartbeat beats[N_SHARDS];
 
     meta_fake_lead(&fake, 1, 0);
     send_beats(beats, clock_mono_ms() + 500);
@@ -428,7 +428,7 @@ END_TEST
 
 START_TEST(heartbeats_leave_a_silent_leader)
 {
-    struct meta_beat beats[N_SHARDS];
+    struct meta_heartbeat beats[N_SHARDS];
 
     meta_fake_silence(&fake, 2);
     meta_fake_lead(&fake, 1, 3);

@@ -66,15 +66,15 @@ START_TEST(what_is_given_up_is_known_until_the_mark_passes_it)
     for (uint64_t i = 1; i <= SEQUENCE_WINDOW_SIZE; i++) {
         (void)sequence_window_begin(&window);
     }
-    sequence_window_give_up(&window, 3);
-    sequence_window_give_up(&window, 2);
+    sequence_window_abandon(&window, 3);
+    sequence_window_abandon(&window, 2);
     ck_assert_uint_eq(window.n_given_up, 2);
     ck_assert_uint_eq(sequence_window_acked(&window), 0);
     ck_assert_msg(sequence_window_is_full(&window), "they need their places");
     sequence_window_end(&window, 1);
     ck_assert_uint_eq(window.n_given_up, 0);
     ck_assert_uint_eq(sequence_window_acked(&window), 3);
-    sequence_window_give_up(&window, 4);
+    sequence_window_abandon(&window, 4);
     ck_assert_uint_eq(window.n_given_up, 0);
     ck_assert(!sequence_window_is_full(&window));
 }

@@ -49,7 +49,7 @@ static void refused(void *context, const Gabion__Op *op, int rc)
     (void)__atomic_add_fetch(&n_refused, 1, __ATOMIC_SEQ_CST);
 }
 
-static int settle(void *context, uint64_t ino)
+static int flush_deferred(void *context, uint64_t ino)
 {
     (void)context;
     (void)ino;
@@ -64,7 +64,7 @@ static void connect_to(size_t n_nodes, size_t n_shards, int64_t timeout_ms)
     struct session_config session_config = { .host = "test",
                                              .is_open = is_open,
                                              .refused = refused,
-                                             .settle = settle,
+                                             .flush_deferred = flush_deferred,
                                              .ops_max = &ops_max };
     struct errmsg msg = { "" };
 
@@ -152,7 +152,7 @@ static int submit_writes_until(uint64_t first, size_t n, uint64_t last)
 static int submit_writes_of(uint64_t first, size_t n)
 {
     return submit_writes_until(
-        first, n, session_last_about(session, first + n - 1, UINT64_MAX));
+        first, n, session_last_deferred_on(session, first + n - 1, UINT64_MAX));
 }
 
 static int submit_writes(uint64_t ino)
@@ -186,9 +186,9 @@ START_TEST(deferred_ops_go_in_order_when_they_must)
     }
     check_applied(NULL, 0);
     ck_assert_uint_eq(session_n_deferred(session), 3);
-    ck_assert(session_defers(session, 2));
+    ck_assert(session_has_deferred(session, 2));
     ck_assert_int_eq(flush(), 0);
-    ck_assert(!session_defers(session, 2));
+    ck_assert(!session_has_deferred(session, 2));
     check_applied((const uint64_t[]){ 1, 2, 3 }, 3);
     ck_assert_int_eq(flush(), 0);
     check_applied((const uint64_t[]){ 1, 2, 3 }, 3);
@@ -315,10 +315,10 @@ START_TEST(files_fit_into_a_message_with_their_names)
     for (uint64_t i = 1; i <= 600; i++) {
         ck_assert_int_eq(defer(i), 0);
     }
-    ck_assert_uint_eq(session_reach(session, 1, 1), 255);
-    ck_assert_uint_eq(session_reach(session, 1, 10), 255);
-    ck_assert_uint_eq(session_reach(session, 1, 201), 455);
-    ck_assert_uint_eq(session_reach(session, 1, 500), 600);
+    ck_assert_uint_eq(session_message_limit(session, 1, 1), 255);
+    ck_assert_uint_eq(session_message_limit(session, 1, 10), 255);
+    ck_assert_uint_eq(session_message_limit(session, 1, 201), 455);
+    ck_assert_uint_eq(session_message_limit(session, 1, 500), 600);
 }
 END_TEST
 

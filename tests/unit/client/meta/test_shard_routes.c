@@ -78,10 +78,10 @@ START_TEST(the_preferred_leader_is_asked_until_it_refuses)
     struct shard_target target = pick(0);
 
     ck_assert_uint_eq(target.node, 1);
-    shard_routes_answered(routes, &target);
+    shard_routes_replied(routes, &target);
     target = pick(0);
     ck_assert_uint_eq(target.node, 1);
-    ck_assert(shard_routes_refused(routes, &target, 3));
+    ck_assert(shard_routes_not_leader(routes, &target, 3));
     ck_assert_uint_eq(pick(0).node, 3);
     ck_assert_uint_eq(pick(1).node, 1); /* another shard, another leader */
 }
@@ -96,7 +96,7 @@ START_TEST(without_a_hint_replicas_take_turns)
         struct shard_target target = pick(0);
 
         ck_assert_uint_eq(target.node, turns[i]);
-        ck_assert(!shard_routes_refused(routes, &target, hints[i]));
+        ck_assert(!shard_routes_not_leader(routes, &target, hints[i]));
         ck_assert_uint_eq(pick(0).node, turns[i + 1]);
     }
 }
@@ -107,10 +107,10 @@ START_TEST(a_late_refusal_does_not_undo_what_others_have_learnt)
     struct shard_target first = pick(0);
     struct shard_target second = pick(0);
 
-    ck_assert(shard_routes_refused(routes, &first, 3));
+    ck_assert(shard_routes_not_leader(routes, &first, 3));
     first = pick(0);
-    shard_routes_answered(routes, &first);
-    ck_assert(shard_routes_refused(routes, &second, 2));
+    shard_routes_replied(routes, &first);
+    ck_assert(shard_routes_not_leader(routes, &second, 2));
     ck_assert_uint_eq(pick(0).node, 3);
 }
 END_TEST
@@ -120,10 +120,10 @@ START_TEST(a_late_answer_does_not_undo_what_others_have_learnt)
     struct shard_target slow = pick(0);
     struct shard_target quick = pick(0);
 
-    ck_assert(shard_routes_refused(routes, &quick, 2));
+    ck_assert(shard_routes_not_leader(routes, &quick, 2));
     quick = pick(0);
-    shard_routes_answered(routes, &quick);
-    shard_routes_answered(routes, &slow);
+    shard_routes_replied(routes, &quick);
+    shard_routes_replied(routes, &slow);
     ck_assert_uint_eq(pick(0).node, 2);
 }
 END_TEST
@@ -139,13 +139,13 @@ START_TEST(a_node_that_has_failed_is_shunned_for_a_moment)
     ck_assert_uint_eq(pick(0).node, 2);
     ck_assert_uint_eq(pick(1).node, 2); /* by the other shard, too */
     target = pick(0);
-    ck_assert(!shard_routes_refused(routes, &target, 1));
+    ck_assert(!shard_routes_not_leader(routes, &target, 1));
     ck_assert_uint_eq(pick(0).node, 3);
     do {
         target = pick(0);
         ck_assert_int_lt(clock_mono_ms() - start_ms, 20000);
         nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
-    } while (!shard_routes_refused(routes, &target, 1));
+    } while (!shard_routes_not_leader(routes, &target, 1));
     ck_assert_int_ge(clock_mono_ms() - start_ms, 900);
     ck_assert_uint_eq(pick(0).node, 1);
 }
@@ -172,12 +172,12 @@ START_TEST(one_is_stuck_at_a_node_that_answers_nobody)
     /* It answers for another shard: it is only slow. */
     other = pick(1);
     ck_assert_uint_eq(other.node, 1);
-    shard_routes_answered(routes, &other);
+    shard_routes_replied(routes, &other);
     ck_assert(!shard_routes_is_stuck(routes, &stuck, 0));
     /* To refuse is an answer, too. */
     stuck = pick(0);
     other = pick(1);
-    (void)shard_routes_refused(routes, &other, 2);
+    (void)shard_routes_not_leader(routes, &other, 2);
     ck_assert(!shard_routes_is_stuck(routes, &stuck, 0));
 }
 END_TEST
@@ -187,10 +187,10 @@ START_TEST(one_is_stuck_when_others_have_found_another_leader)
     struct shard_target stuck = pick(0);
     struct shard_target other = pick(0);
 
-    ck_assert(shard_routes_refused(routes, &other, 2));
+    ck_assert(shard_routes_not_leader(routes, &other, 2));
     other = pick(0);
     ck_assert(!shard_routes_is_stuck(routes, &stuck, 60000)); /* hearsay */
-    shard_routes_answered(routes, &other);
+    shard_routes_replied(routes, &other);
     ck_assert(shard_routes_is_stuck(routes, &stuck, 60000));
     ck_assert(!shard_routes_is_stuck(routes, &other, 60000));
 }
@@ -200,7 +200,7 @@ START_TEST(a_new_map_keeps_what_was_learnt)
 {
     struct shard_target target = pick(0);
 
-    ck_assert(shard_routes_refused(routes, &target, 3));
+    ck_assert(shard_routes_not_leader(routes, &target, 3));
     shards[0] = (struct cluster_shard){ .id = 0,
                                         .replicas = { 2, 4, 3 },
                                         .n_replicas = 3 };
@@ -212,7 +212,7 @@ START_TEST(a_new_map_keeps_what_was_learnt)
     ck_assert_uint_eq(pick(0).node, 3);
     ck_assert_uint_eq(pick(1).node, 4); /* node 1 is none of its replicas */
     /* Node 1 has been asked before, and answers now: that leads nowhere. */
-    shard_routes_answered(routes, &target);
+    shard_routes_replied(routes, &target);
     ck_assert_uint_eq(pick(0).node, 3);
 }
 END_TEST

@@ -54,7 +54,7 @@ START_TEST(keys_are_derived_as_ever)
     for (unsigned i = 0; i < CIPHER_KEY_SIZE; i++) {
         key.bytes[i] = (uint8_t)i;
     }
-    ck_assert_int_eq(cipher_check(&key, &check), 0);
+    ck_assert_int_eq(cipher_key_check_value(&key, &check), 0);
     ck_assert_int_eq(cipher_realm_key(&key, 0x0123456789abcdef, 5, &key), 0);
     print_hex(key.bytes, CIPHER_KEY_SIZE, text);
     ck_assert_str_eq(text, REALM_KEY);
@@ -277,12 +277,12 @@ START_TEST(a_key_is_asked_for_once)
     struct cipher_key a;
     struct cipher_key b;
 
-    ck_assert_int_eq(key_ring_choose(ring, &first), -ENOKEY);
-    ck_assert_int_eq(key_ring_choose(NULL, &first), -ENOKEY);
+    ck_assert_int_eq(key_ring_assign(ring, &first), -ENOKEY);
+    ck_assert_int_eq(key_ring_assign(NULL, &first), -ENOKEY);
     key_ring_set_newest(ring, 2);
     key_ring_set_newest(ring, 0);
-    ck_assert_int_eq(key_ring_choose(ring, &first), 0);
-    ck_assert_int_eq(key_ring_choose(ring, &second), 0);
+    ck_assert_int_eq(key_ring_assign(ring, &first), 0);
+    ck_assert_int_eq(key_ring_assign(ring, &second), 0);
     ck_assert_uint_eq(object_id_key(&second), 2);
     ck_assert_int_eq(key_ring_get(ring, &first, &a), 0);
     ck_assert_int_eq(key_ring_get(ring, &second, &b), 0);
@@ -302,8 +302,8 @@ START_TEST(inline_bytes_are_decrypted_in_parts)
 {
     static const char text[] = "Gabions are cages of stones. Gabions stand.";
     struct key_ring *ring = new_ring();
-    struct inline_place place;
-    struct inline_place other;
+    struct inline_position place;
+    struct inline_position other;
     uint8_t bytes[sizeof text];
     uint8_t again[sizeof text];
 
@@ -314,7 +314,7 @@ START_TEST(inline_bytes_are_decrypted_in_parts)
     ck_assert_int_eq(inline_encrypt(ring, 8, (const uint8_t *)text, sizeof text,
                                     again, &other),
                      0);
-    ck_assert(inline_place_is_valid(&place));
+    ck_assert(inline_position_is_valid(&place));
     ck_assert_uint_eq(place.stream >> OBJECT_KEY_SHIFT, 3);
     ck_assert_mem_ne(bytes, text, sizeof text);
     ck_assert_mem_ne(bytes, again, sizeof text);
@@ -332,10 +332,10 @@ END_TEST
 
 START_TEST(plain_inline_bytes_stay_as_they_are)
 {
-    const struct inline_place nowhere = { 0, 0 };
+    const struct inline_position nowhere = { 0, 0 };
     uint8_t bytes[4];
 
-    ck_assert(inline_place_is_valid(&nowhere));
+    ck_assert(inline_position_is_valid(&nowhere));
     ck_assert_int_eq(inline_decrypt(NULL, 0, &nowhere, (const uint8_t *)"abc",
                                     sizeof bytes, bytes),
                      0);
@@ -345,7 +345,7 @@ END_TEST
 
 START_TEST(places_that_cannot_be_are_refused)
 {
-    static const struct inline_place bad[] = {
+    static const struct inline_position bad[] = {
         { 0, 1 },
         { 1, 0 },
         { UINT64_C(7) << OBJECT_KEY_SHIFT, 0 },
@@ -354,7 +354,7 @@ START_TEST(places_that_cannot_be_are_refused)
     };
 
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
-        ck_assert(!inline_place_is_valid(&bad[i]));
+        ck_assert(!inline_position_is_valid(&bad[i]));
     }
 }
 END_TEST

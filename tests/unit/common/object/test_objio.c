@@ -475,7 +475,7 @@ START_TEST(what_may_be_gone_is_not_waited_for)
         block_fake_lose(c->fake, node);
     }
     block_fake_set_mode(c->fake, c->nodes[7], FAKE_DOWN);
-    c->info.may_be_gone = _i;
+    c->info.may_be_deleted = _i;
     begin_ms = clock_mono_ms();
     ck_assert_int_eq(read_range(c, 0, 4096), _i ? -EIO : -EHOSTUNREACH);
     ck_assert_int_lt(clock_mono_ms() - begin_ms, SOON_MS);

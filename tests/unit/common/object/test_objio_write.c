@@ -248,7 +248,7 @@ START_TEST(a_node_that_is_behind_is_waited_for_with_patience)
 {
     struct cluster *c = new_cluster(6, &ec42);
 
-    objio_set_patient(c->objio, _i != 0);
+    objio_set_throttled(c->objio, _i != 0);
     begin_object(c, STRIPE);
     block_fake_set_delay(c->fake, c->nodes[2], 3000);
     put_all(c);

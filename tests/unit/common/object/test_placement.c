@@ -52,13 +52,13 @@ static struct placement *new_placement(const struct placement_node *nodes,
 }
 
 static struct placement *edit(const struct placement *old,
-                              uint32_t n_homes,
+                              uint32_t n_assigned,
                               const struct placement_node *nodes,
                               size_t n)
 {
     struct placement *placement = NULL;
 
-    ck_assert_int_eq(placement_edit(old, n_homes, nodes, n, &placement), 0);
+    ck_assert_int_eq(placement_edit(old, n_assigned, nodes, n, &placement), 0);
     return placement;
 }
 
@@ -267,14 +267,14 @@ END_TEST
 /* Homes that differ; each must concern node `id`. */
 static uint32_t count_moves(const struct placement *a,
                             const struct placement *b,
-                            uint32_t n_homes,
+                            uint32_t n_assigned,
                             uint32_t id)
 {
     uint32_t n = 0;
     uint32_t n_others = 0;
 
     for (uint32_t row = 0; row < ROWS; row++) {
-        for (uint32_t position = 0; position < n_homes; position++) {
+        for (uint32_t position = 0; position < n_assigned; position++) {
             uint32_t before = entry(a, row, position);
             uint32_t after = entry(b, row, position);
 
@@ -290,7 +290,7 @@ START_TEST(adding_a_node_moves_its_share_and_nothing_else)
 {
     struct placement_node nodes[101] = { 0 };
     uint32_t n = plain[_i].n_nodes;
-    uint32_t n_homes = n < plain[_i].width ? n : plain[_i].width;
+    uint32_t n_assigned = n < plain[_i].width ? n : plain[_i].width;
     struct placement *before;
     struct placement *after;
     double moves;
@@ -298,15 +298,15 @@ START_TEST(adding_a_node_moves_its_share_and_nothing_else)
 
     plain_nodes(nodes, n + 1);
     before = new_placement(nodes, n, plain[_i].width);
-    after = edit(before, n_homes, nodes, n + 1);
+    after = edit(before, n_assigned, nodes, n + 1);
     ck_assert(lists_are_right(after, nodes, n + 1));
-    moves = count_moves(before, after, n_homes, n + 1);
-    want = (double)ROWS * n_homes / (n + 1);
+    moves = count_moves(before, after, n_assigned, n + 1);
+    want = (double)ROWS * n_assigned / (n + 1);
     ck_assert_double_le(moves, 1.02 * want + 8);
     ck_assert_double_ge(moves, 0.95 * want - 8);
     for (uint32_t i = 0; i <= n; i++) {
-        double share = count(after, i + 1, 0, n_homes);
-        double fair = (double)ROWS * n_homes / (n + 1);
+        double share = count(after, i + 1, 0, n_assigned);
+        double fair = (double)ROWS * n_assigned / (n + 1);
 
         ck_assert_double_ge(share, 0.97 * fair - 2);
         ck_assert_double_le(share, 1.03 * fair + 2);
@@ -320,7 +320,7 @@ START_TEST(removing_a_node_moves_only_its_own)
 {
     struct placement_node nodes[100] = { 0 };
     uint32_t n = plain[_i].n_nodes;
-    uint32_t n_homes = n - 1 < plain[_i].width ? n - 1 : plain[_i].width;
+    uint32_t n_assigned = n - 1 < plain[_i].width ? n - 1 : plain[_i].width;
     struct placement *before;
     struct placement *after;
 
@@ -329,14 +329,14 @@ START_TEST(removing_a_node_moves_only_its_own)
     }
     plain_nodes(nodes, n);
     before = new_placement(nodes, n, plain[_i].width);
-    after = edit(before, n_homes, nodes + 1, n - 1);
+    after = edit(before, n_assigned, nodes + 1, n - 1);
     ck_assert(lists_are_right(after, nodes + 1, n - 1));
-    ck_assert_uint_eq(count_moves(before, after, n_homes, 1),
-                      count(before, 1, 0, n_homes));
+    ck_assert_uint_eq(count_moves(before, after, n_assigned, 1),
+                      count(before, 1, 0, n_assigned));
     for (uint32_t i = 1; i < n; i++) {
         double fair = (double)ROWS / (n - 1);
 
-        for (uint32_t p = 0; p < n_homes; p++) {
+        for (uint32_t p = 0; p < n_assigned; p++) {
             double share = count(after, i + 1, p, p + 1);
 
             ck_assert_double_ge(share, 0.93 * fair - 10);

@@ -67,22 +67,20 @@ START_TEST(a_choice_may_be_encrypted)
     uint32_t m;
 
     ck_assert_int_eq(
-        policy_parse_choice("ec:16+8,encrypted", &k, &m, &is_encrypted, &msg),
-        0);
+        policy_parse_full("ec:16+8,encrypted", &k, &m, &is_encrypted, &msg), 0);
     ck_assert(is_encrypted);
     policy = policy_encrypt(policy_pack(k, m));
     ck_assert(policy_is_valid(policy));
     ck_assert_uint_eq(policy_k(policy), 16);
     ck_assert_uint_eq(policy_m(policy), 8);
-    policy_print_choice(policy, text);
+    policy_print_full(policy, text);
     ck_assert_str_eq(text, "ec:16+8,encrypted");
-    ck_assert_int_eq(
-        policy_parse_choice("default", &k, &m, &is_encrypted, &msg), 0);
+    ck_assert_int_eq(policy_parse_full("default", &k, &m, &is_encrypted, &msg),
+                     0);
     ck_assert(!is_encrypted && k == 0);
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         ck_assert_int_eq(
-            policy_parse_choice(wrong[i], &k, &m, &is_encrypted, &msg),
-            -EINVAL);
+            policy_parse_full(wrong[i], &k, &m, &is_encrypted, &msg), -EINVAL);
     }
 }
 END_TEST

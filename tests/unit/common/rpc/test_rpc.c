@@ -403,7 +403,7 @@ END_TEST
 static void on_any(struct rpc_request *request, void *context)
 {
     (void)context;
-    rpc_refuse(request, -ENOSYS, "never served");
+    rpc_reject(request, -ENOSYS, "never served");
 }
 
 START_TEST(bad_arguments_are_EINVAL)

@@ -280,7 +280,7 @@ static void stop_client(void)
 
 static void setup(void)
 {
-    mem_tune();
+    buf_tune_malloc();
     memset(&hub, 0, sizeof hub);
     connections = 0;
     (void)pthread_mutex_init(&hub.lock, NULL);

@@ -7,25 +7,25 @@
 
 #include "common/thread/turns.h"
 
-static struct turns turns;
+static struct ticket_lock ticket_lock;
 static bool was_there; /* guarded by the turn */
 
 static void *take_one(void *context)
 {
     (void)context;
-    turns_take(&turns);
+    ticket_lock_acquire(&ticket_lock);
     was_there = true;
-    turns_pass(&turns);
+    ticket_lock_release(&ticket_lock);
     return NULL;
 }
 
-static uint64_t n_asked(void)
+static uint64_t n_issued(void)
 {
     uint64_t n;
 
-    (void)pthread_mutex_lock(&turns.lock);
-    n = turns.n_asked;
-    (void)pthread_mutex_unlock(&turns.lock);
+    (void)pthread_mutex_lock(&ticket_lock.lock);
+    n = ticket_lock.n_issued;
+    (void)pthread_mutex_unlock(&ticket_lock.lock);
     return n;
 }
 
@@ -33,19 +33,19 @@ START_TEST(who_has_had_it_comes_after_those_who_wait)
 {
     pthread_t thread;
 
-    turns_init(&turns);
-    turns_take(&turns);
+    ticket_lock_init(&ticket_lock);
+    ticket_lock_acquire(&ticket_lock);
     ck_assert_int_eq(pthread_create(&thread, NULL, take_one, NULL), 0);
-    while (n_asked() < 2) {
+    while (n_issued() < 2) {
         (void)sched_yield();
     }
     ck_assert(!was_there);
-    turns_pass(&turns);
-    turns_take(&turns);
+    ticket_lock_release(&ticket_lock);
+    ticket_lock_acquire(&ticket_lock);
     ck_assert(was_there);
-    turns_pass(&turns);
+    ticket_lock_release(&ticket_lock);
     (void)pthread_join(thread, NULL);
-    turns_close(&turns);
+    ticket_lock_close(&ticket_lock);
 }
 END_TEST
 

@@ -50,7 +50,7 @@ static struct join_token make(char text[JOIN_TOKEN_SIZE])
     struct join_token token;
     struct errmsg msg = { "" };
 
-    ck_assert_int_eq(join_token_make(ours, 3, NOW_MS, HOUR_S, text), 0);
+    ck_assert_int_eq(join_token_issue(ours, 3, NOW_MS, HOUR_S, text), 0);
     ck_assert_msg(join_token_parse(text, &token, &msg) == 0, "%s", msg.text);
     return token;
 }
@@ -155,9 +155,9 @@ START_TEST(a_request_becomes_an_identity)
 
     ck_assert_int_eq(key_request_new(&request), 0);
     ck_assert_int_eq(key_request_new(&another), 0);
-    ck_assert_int_eq(
-        authority_certify(ours, key_request_text(request), &node, HOUR_S, &pem),
-        0);
+    ck_assert_int_eq(authority_sign_request(ours, key_request_text(request),
+                                            &node, HOUR_S, &pem),
+                     0);
     ck_assert_int_eq(key_request_save(another, pem, path, &msg), -EPROTO);
     ck_assert_int_eq(key_request_save(request, pem, path, &msg), 0);
     ck_assert_int_eq(key_request_save(request, pem, path, &msg), 0);
@@ -190,8 +190,8 @@ static void *replace_often(void *context)
 
     writer->rc = key_request_new(&request);
     if (writer->rc == 0) {
-        writer->rc = authority_certify(ours, key_request_text(request), &node,
-                                       HOUR_S, &pem);
+        writer->rc = authority_sign_request(ours, key_request_text(request),
+                                            &node, HOUR_S, &pem);
     }
     for (int i = 0; i < 50 && writer->rc == 0; i++) {
         writer->rc = key_request_save(request, pem, writer->path, &msg);
@@ -241,14 +241,15 @@ START_TEST(a_request_that_is_none_is_refused)
     char *text;
     char *middle;
 
-    ck_assert_int_eq(authority_certify(ours, "", &node, HOUR_S, &pem), -EINVAL);
+    ck_assert_int_eq(authority_sign_request(ours, "", &node, HOUR_S, &pem),
+                     -EINVAL);
     ck_assert_int_eq(key_request_new(&request), 0);
     text = strdup(key_request_text(request));
     /* The signature is at the end. */
     middle =
         text + strlen(text) - strlen("-----END CERTIFICATE REQUEST-----\n") - 8;
     *middle = *middle == 'A' ? 'B' : 'A';
-    ck_assert_int_eq(authority_certify(ours, text, &node, HOUR_S, &pem),
+    ck_assert_int_eq(authority_sign_request(ours, text, &node, HOUR_S, &pem),
                      -EINVAL);
     free(text);
     key_request_free(request);

@@ -121,7 +121,7 @@ static bool compare(void)
         crossing_lists_add(w.crossings, w.dbs[i]);
     }
     ck_assert(crossing_lists_end(w.crossings, reader_of, NULL));
-    ck_assert_int_eq(crossings_judge(w.crossings, &is_settled), 0);
+    ck_assert_int_eq(crossings_end_round(w.crossings, &is_settled), 0);
     return is_settled;
 }
 
@@ -130,7 +130,7 @@ static void expect_finding(const char *text)
     struct errmsg said = { "" };
 
     for (size_t i = 0; i < crossings_n_findings(w.crossings); i++) {
-        crossings_tell(w.crossings, i, &said);
+        crossings_describe(w.crossings, i, &said);
         if (strstr(said.text, text) != NULL) {
             return;
         }

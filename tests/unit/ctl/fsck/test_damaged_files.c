@@ -54,7 +54,7 @@ START_TEST(only_files_with_bytes_in_the_damage_are_concerned)
     add((struct object_extent){ 8, 0, 100, MIB - 50 }, damage);
     add((struct object_extent){ 9, 5000, 3 * MIB, 0 }, damage);
     add((struct object_extent){ 10, 0, MIB, 2 * MIB }, damage);
-    ck_assert_int_eq(damaged_files_gather(&files), 0);
+    ck_assert_int_eq(damaged_files_group(&files), 0);
     ck_assert_uint_eq(files.n_files, 2);
     ck_assert_ptr_null(damaged_files_find(&files, 7));
     ck_assert_ptr_null(damaged_files_find(&files, 10));
@@ -73,8 +73,8 @@ START_TEST(what_lies_side_by_side_is_told_as_one)
     add((struct object_extent){ 7, 0, MIB, 0 },
         (struct data_damage){ 0, MIB, DATA_LOST });
     add((struct object_extent){ 7, 2 * MIB, MIB, 0 },
-        (struct data_damage){ 0, MIB, DATA_TO_REPAIR });
-    ck_assert_int_eq(damaged_files_gather(&files), 0);
+        (struct data_damage){ 0, MIB, DATA_DEGRADED });
+    ck_assert_int_eq(damaged_files_group(&files), 0);
     ck_assert_uint_eq(files.n_files, 1);
     ck_assert_uint_eq(files.files[0].n_ranges, 2);
     ck_assert_uint_eq(files.files[0].first[0].end, 2 * MIB);
@@ -87,10 +87,10 @@ START_TEST(people_read_paths_the_worst_first)
     char *text;
 
     add((struct object_extent){ 7, 0, 10, 0 },
-        (struct data_damage){ 0, 10, DATA_TO_REPAIR });
+        (struct data_damage){ 0, 10, DATA_DEGRADED });
     add((struct object_extent){ 8, 0, 10, 0 },
         (struct data_damage){ 0, 10, DATA_LOST });
-    ck_assert_int_eq(damaged_files_gather(&files), 0);
+    ck_assert_int_eq(damaged_files_group(&files), 0);
     name(7, "/a/first");
     name(7, "/b\n\033[2J");
     name(8, "/c");
@@ -115,7 +115,7 @@ START_TEST(programs_read_any_name)
 
     add((struct object_extent){ 7, 0, 10, 0 },
         (struct data_damage){ 0, 10, DATA_LOST });
-    ck_assert_int_eq(damaged_files_gather(&files), 0);
+    ck_assert_int_eq(damaged_files_group(&files), 0);
     name(7, "/\"caf\xc3\xa9\" \xe2\x82\xac\n\xe9\xed\xa0\x80");
     text = print(print_json);
     ck_assert_ptr_nonnull(strstr(text, "\"/\\\"caf\xc3\xa9\\\" \xe2\x82\xac\\n"
@@ -130,7 +130,7 @@ START_TEST(json_keeps_large_numbers_and_names_that_look_like_escapes)
 
     add((struct object_extent){ 7, UINT64_MAX - 10, 10, 0 },
         (struct data_damage){ 0, 10, DATA_LOST });
-    ck_assert_int_eq(damaged_files_gather(&files), 0);
+    ck_assert_int_eq(damaged_files_group(&files), 0);
     name(7, "\\u0000dc80");
     name(7, "\\u0000#1");
     name(7, "\"\\\xff");
@@ -149,7 +149,7 @@ START_TEST(nothing_is_nothing)
 {
     char *text;
 
-    ck_assert_int_eq(damaged_files_gather(&files), 0);
+    ck_assert_int_eq(damaged_files_group(&files), 0);
     ck_assert_ptr_null(damaged_files_find(&files, 7));
     text = print(damaged_files_print);
     ck_assert_str_eq(text, "");

@@ -204,7 +204,7 @@ START_TEST(a_check_is_waited_for)
                                    { .done = false, .detail = "" },
                                    { .done = true, .detail = "" } };
 
-    expect(list, 3, false, FSCK_SOUND,
+    expect(list, 3, false, FSCK_CLEAN,
            "shard 0 on node 2: clean\nbetween shards: clean\n");
     ck_assert_uint_eq(n_asked, 3);
     ck_assert_uint_eq(asked[0], 0);
@@ -219,7 +219,7 @@ START_TEST(a_check_lost_in_a_restart_is_begun_anew)
                                    { .error = ESTALE, .detail = "" },
                                    { .done = true, .detail = "" } };
 
-    expect(list, 3, true, FSCK_SOUND,
+    expect(list, 3, true, FSCK_CLEAN,
            "{\"shards\":[{\"shard\":0,\"node\":2,\"checked\":true,\"n_"
            "findings\":0,"
            "\"findings\":[]}]," SOUND_JSON);
@@ -233,11 +233,11 @@ START_TEST(findings_are_told)
         { .done = true, .detail = "", .n_findings = 3 }
     };
 
-    expect(list, 1, false, FSCK_FINDINGS,
+    expect(list, 1, false, FSCK_ERRORS,
            "shard 0 on node 2: 3 errors\n"
            "  inode 1: \"odd\"?\n  inode 2\n  ...\n"
            "between shards: clean\n");
-    expect(list, 1, true, FSCK_FINDINGS,
+    expect(list, 1, true, FSCK_ERRORS,
            "{\"shards\":[{\"shard\":0,\"node\":2,\"checked\":true,\"n_"
            "findings\":3,"
            "\"findings\":[\"inode 1: \\\"odd\\\"\\n\",\"inode "
@@ -267,7 +267,7 @@ START_TEST(another_replica_is_checked_when_the_first_is_down)
     cluster_map_unref(map);
     load_map(3, 100);
     ck_assert_uint_eq(map->shards[0].replicas[0], 1);
-    expect(list, 1, false, FSCK_SOUND,
+    expect(list, 1, false, FSCK_CLEAN,
            "shard 0 on node 2: clean\nbetween shards: clean\n");
 }
 END_TEST
@@ -278,7 +278,7 @@ START_TEST(findings_between_shards_are_told)
 
     lists.n_dangling = 2;
     lists.is_there = true;
-    expect(list, 1, false, FSCK_FINDINGS,
+    expect(list, 1, false, FSCK_ERRORS,
            "shard 0 on node 2: clean\nbetween shards: 2 errors\n"
            "  inode 1000: nlink 1, but 2 entries in all shards\n"
            "  directory 1: an entry refers to missing inode 1001\n");
@@ -291,7 +291,7 @@ START_TEST(a_list_lost_between_its_pages_is_begun_anew)
 
     lists.n_dangling = 2;
     lists.n_lost = 1;
-    expect(list, 1, false, FSCK_FINDINGS,
+    expect(list, 1, false, FSCK_ERRORS,
            "shard 0 on node 2: clean\nbetween shards: 2 errors\n"
            "  directory 1: an entry refers to missing inode 1000\n"
            "  directory 1: an entry refers to missing inode 1001\n");
@@ -314,7 +314,7 @@ START_TEST(the_first_hundred_findings_between_shards_are_told)
         fsck_run(rpc, map,
                  &(struct fsck_options){ .metadata = true, .json = false },
                  NULL, file),
-        FSCK_FINDINGS);
+        FSCK_ERRORS);
     ck_assert_int_eq(fclose(file), 0);
     ck_assert_ptr_nonnull(strstr(said, "101 errors"));
     ck_assert_ptr_nonnull(strstr(said, "missing inode 1099\n  ...\n"));

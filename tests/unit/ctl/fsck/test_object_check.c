@@ -34,17 +34,17 @@ static const struct {
     uint32_t good, away;
     enum data_state state;
 } verdicts[] = {
-    { 0x3f, 0, DATA_SOUND },        { 0x3f, 0x3f, DATA_SOUND },
-    { 0x1f, 0x20, DATA_UNCHECKED }, { 0x1f, 0, DATA_TO_REPAIR },
-    { 0x0f, 0x10, DATA_TO_REPAIR }, { 0x0f, 0, DATA_TO_REPAIR },
-    { 0x07, 0x08, DATA_AWAY },      { 0x07, 0x07, DATA_LOST },
-    { 0x07, 0, DATA_LOST },         { 0, 0x3f, DATA_AWAY },
+    { 0x3f, 0, DATA_INTACT },         { 0x3f, 0x3f, DATA_INTACT },
+    { 0x1f, 0x20, DATA_UNCHECKED },   { 0x1f, 0, DATA_DEGRADED },
+    { 0x0f, 0x10, DATA_DEGRADED },    { 0x0f, 0, DATA_DEGRADED },
+    { 0x07, 0x08, DATA_UNAVAILABLE }, { 0x07, 0x07, DATA_LOST },
+    { 0x07, 0, DATA_LOST },           { 0, 0x3f, DATA_UNAVAILABLE },
 };
 
 START_TEST(any_k_blocks_are_enough)
 {
     ck_assert_int_eq(
-        object_check_judge(K, N, verdicts[_i].good, verdicts[_i].away),
+        object_check_classify(K, N, verdicts[_i].good, verdicts[_i].away),
         verdicts[_i].state);
 }
 END_TEST
@@ -55,7 +55,7 @@ START_TEST(object_with_all_blocks_is_sound)
 {
     put_object();
     run();
-    ck_assert_int_eq(check.state, DATA_SOUND);
+    ck_assert_int_eq(check.state, DATA_INTACT);
     ck_assert_uint_eq(check.n_damages, 0);
     ck_assert_uint_eq(check.n_bad, 0);
 }
@@ -67,7 +67,7 @@ START_TEST(block_on_a_spare_is_as_good)
     put_object();
     block_fake_set_mode(fake, home(1), FAKE_UP);
     run();
-    ck_assert_int_eq(check.state, DATA_SOUND);
+    ck_assert_int_eq(check.state, DATA_INTACT);
 }
 END_TEST
 
@@ -78,8 +78,8 @@ START_TEST(flipped_bit_is_found_with_its_place)
     put_object();
     ck_assert(block_fake_flip(fake, home(2), &key, 77777));
     run();
-    ck_assert_int_eq(check.state, DATA_TO_REPAIR);
-    ck_assert_uint_eq(check.n_lacking, 1);
+    ck_assert_int_eq(check.state, DATA_DEGRADED);
+    ck_assert_uint_eq(check.n_missing, 1);
     ck_assert_uint_eq(check.n_bad, 1);
     ck_assert_uint_eq(check.bad[0].node, home(2));
     ck_assert_int_eq(block_key_compare(&check.bad[0].key, &key), 0);
@@ -96,8 +96,8 @@ START_TEST(more_than_m_lost_nodes_lose_the_object)
         block_fake_lose(fake, home(2 * i));
     }
     run();
-    ck_assert_int_eq(check.state, DATA_TO_REPAIR);
-    ck_assert_uint_eq(check.n_lacking, M);
+    ck_assert_int_eq(check.state, DATA_DEGRADED);
+    ck_assert_uint_eq(check.n_missing, M);
     block_fake_lose(fake, home(1));
     run();
     ck_assert_int_eq(check.state, DATA_LOST);
@@ -113,11 +113,11 @@ START_TEST(silent_nodes_lose_nothing)
     block_fake_set_mode(fake, home(0), FAKE_DOWN);
     run();
     ck_assert_int_eq(check.state, DATA_UNCHECKED);
-    ck_assert_uint_eq(check.n_lacking, 0);
+    ck_assert_uint_eq(check.n_missing, 0);
     block_fake_set_mode(fake, home(1), FAKE_UNSEEN);
     block_fake_set_mode(fake, home(5), FAKE_DOWN);
     run();
-    ck_assert_int_eq(check.state, DATA_AWAY);
+    ck_assert_int_eq(check.state, DATA_UNAVAILABLE);
 }
 END_TEST
 
@@ -129,8 +129,8 @@ START_TEST(silent_nodes_do_not_hide_damage)
     ck_assert(block_fake_flip(fake, home(2), &key, 5));
     block_fake_set_mode(fake, home(0), FAKE_DOWN);
     run();
-    ck_assert_int_eq(check.state, DATA_TO_REPAIR);
-    ck_assert_uint_eq(check.n_lacking, 1);
+    ck_assert_int_eq(check.state, DATA_DEGRADED);
+    ck_assert_uint_eq(check.n_missing, 1);
 }
 END_TEST
 
@@ -162,7 +162,7 @@ START_TEST(blocks_that_do_not_fit_together_are_found)
         block_fake_set_mode(fake, i + 1, FAKE_UP);
     }
     run();
-    ck_assert_int_eq(check.state, DATA_AT_ODDS);
+    ck_assert_int_eq(check.state, DATA_PARITY_MISMATCH);
     ck_assert_uint_eq(check.n_bad, 0);
 }
 END_TEST

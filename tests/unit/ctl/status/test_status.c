@@ -227,12 +227,12 @@ START_TEST(an_election_is_no_alarm_unless_it_lasts)
     struct cluster_status status;
 
     fakes[1].n_unelected = 2;
-    ck_assert_int_eq(status_collect_settled(rpc, map, 5000, 60000, &status), 0);
+    ck_assert_int_eq(status_collect_stable(rpc, map, 5000, 60000, &status), 0);
     ck_assert_int_eq(status.health, HEALTH_GOOD);
     status_clear(&status);
 
     fakes[1].leads = false;
-    ck_assert_int_eq(status_collect_settled(rpc, map, 5000, 200, &status), 0);
+    ck_assert_int_eq(status_collect_stable(rpc, map, 5000, 200, &status), 0);
     ck_assert_int_eq(status.health, HEALTH_AT_RISK);
     status_clear(&status);
 }
@@ -595,7 +595,7 @@ START_TEST(another_node_in_its_place_is_not_up)
     fakes[0].id = 9;
     collect(&status);
     ck_assert(!status.nodes[0].up);
-    ck_assert_str_eq(status.nodes[0].trouble.text,
+    ck_assert_str_eq(status.nodes[0].failure.text,
                      "address is in use by node 9");
     status_clear(&status);
 }

@@ -381,7 +381,7 @@ START_TEST(a_confined_client_has_its_directory_and_nothing_else)
     char file[FILE_SIZE];
     struct rpc_client *web;
     struct cluster_map *known;
-    const struct cluster_confines *own;
+    const struct cluster_restrictions *own;
 
     add_client("ann", ann_path, file);
     add_client("web", web_path, file);

@@ -10,28 +10,28 @@
 #define S_NS INT64_C(1000000000)
 #define MIB  (UINT64_C(1) << 20)
 
-static struct allowance allowance;
+static struct token_bucket token_bucket;
 static int64_t now_ns;
 
 static void set_up(void)
 {
-    allowance = (struct allowance){ .ops_full_ns = 0 };
+    token_bucket = (struct token_bucket){ .ops_full_ns = 0 };
     now_ns = 77 * S_NS;
 }
 
 /* Make such calls one after the other for so long. Returns how many. */
 static unsigned call_for(int64_t time_ns,
                          struct cluster_limits limits,
-                         struct call_price price)
+                         struct call_cost cost)
 {
     int64_t end_ns = now_ns + time_ns;
     unsigned n = 0;
 
     while (now_ns < end_ns) {
-        int64_t wait_ns = allowance_wait_ns(&allowance, &price, now_ns);
+        int64_t wait_ns = token_bucket_wait_ns(&token_bucket, &cost, now_ns);
 
         ck_assert_int_ge(wait_ns, 0);
-        allowance_take(&allowance, &limits, &price, now_ns);
+        token_bucket_take(&token_bucket, &limits, &cost, now_ns);
         now_ns += wait_ns + 1000;
         n++;
     }
@@ -41,7 +41,7 @@ static unsigned call_for(int64_t time_ns,
 START_TEST(calls_are_made_at_the_limit_after_a_burst)
 {
     struct cluster_limits limits = { .ops = 100 };
-    unsigned n = call_for(10 * S_NS, limits, (struct call_price){ .ops = 1 });
+    unsigned n = call_for(10 * S_NS, limits, (struct call_cost){ .ops = 1 });
 
     ck_assert_uint_ge(n, 1095);
     ck_assert_uint_le(n, 1105);
@@ -51,8 +51,8 @@ END_TEST
 START_TEST(the_limit_that_is_lower_counts)
 {
     struct cluster_limits limits = { .ops = 1000, .bytes = 20 * MIB };
-    struct call_price price = { .ops = 1, .bytes = MIB };
-    unsigned n = call_for(10 * S_NS, limits, price);
+    struct call_cost cost = { .ops = 1, .bytes = MIB };
+    unsigned n = call_for(10 * S_NS, limits, cost);
 
     ck_assert_uint_ge(n, 218);
     ck_assert_uint_le(n, 222);
@@ -62,35 +62,36 @@ END_TEST
 START_TEST(what_is_not_limited_does_not_wait)
 {
     struct cluster_limits limits = { .ops = 10 };
-    struct call_price price = { .bytes = UINT64_MAX };
+    struct call_cost cost = { .bytes = UINT64_MAX };
 
-    (void)call_for(S_NS / 100, limits, price);
-    ck_assert_int_eq(allowance_wait_ns(&allowance, &price, now_ns), 0);
+    (void)call_for(S_NS / 100, limits, cost);
+    ck_assert_int_eq(token_bucket_wait_ns(&token_bucket, &cost, now_ns), 0);
 }
 END_TEST
 
 START_TEST(what_has_no_bytes_does_not_wait_for_any)
 {
     struct cluster_limits limits = { .ops = 100, .bytes = MIB };
-    struct call_price price = { .ops = 1, .bytes = 3 * MIB };
+    struct call_cost cost = { .ops = 1, .bytes = 3 * MIB };
 
-    allowance_take(&allowance, &limits, &price, now_ns);
-    ck_assert_int_eq(allowance_wait_ns(&allowance, &price, now_ns), 2 * S_NS);
-    price.bytes = 0;
-    ck_assert_int_eq(allowance_wait_ns(&allowance, &price, now_ns), 0);
+    token_bucket_take(&token_bucket, &limits, &cost, now_ns);
+    ck_assert_int_eq(token_bucket_wait_ns(&token_bucket, &cost, now_ns),
+                     2 * S_NS);
+    cost.bytes = 0;
+    ck_assert_int_eq(token_bucket_wait_ns(&token_bucket, &cost, now_ns), 0);
 }
 END_TEST
 
 START_TEST(who_rests_saves_a_second_of_calls_and_no_more)
 {
     struct cluster_limits limits = { .ops = 100 };
-    struct call_price price = { .ops = 1 };
+    struct call_cost cost = { .ops = 1 };
     unsigned n = 0;
 
-    (void)call_for(10 * S_NS, limits, price);
+    (void)call_for(10 * S_NS, limits, cost);
     now_ns += 3600 * S_NS;
-    while (allowance_wait_ns(&allowance, &price, now_ns) == 0) {
-        allowance_take(&allowance, &limits, &price, now_ns);
+    while (token_bucket_wait_ns(&token_bucket, &cost, now_ns) == 0) {
+        token_bucket_take(&token_bucket, &limits, &cost, now_ns);
         n++;
     }
     ck_assert_uint_eq(n, 101);
@@ -100,12 +101,12 @@ END_TEST
 START_TEST(no_call_costs_more_than_four_seconds)
 {
     struct cluster_limits limits = { .ops = 10, .bytes = MIB };
-    struct call_price price = { .ops = 512, .bytes = UINT64_MAX };
+    struct call_cost cost = { .ops = 512, .bytes = UINT64_MAX };
 
     for (int64_t i = 0; i < 10; i++) {
-        ck_assert_int_eq(allowance_wait_ns(&allowance, &price, now_ns),
+        ck_assert_int_eq(token_bucket_wait_ns(&token_bucket, &cost, now_ns),
                          i == 0 ? 0 : (4 * i - 1) * S_NS);
-        allowance_take(&allowance, &limits, &price, now_ns);
+        token_bucket_take(&token_bucket, &limits, &cost, now_ns);
     }
 }
 END_TEST
@@ -114,13 +115,13 @@ END_TEST
 
 static void expect(const ProtobufCMessage *request,
                    uint64_t payload_size,
-                   struct call_price right)
+                   struct call_cost right)
 {
-    struct call_price price = call_price_of(request, payload_size, 4);
+    struct call_cost cost = call_cost_of(request, payload_size, 4);
 
-    ck_assert_uint_eq(price.ops, right.ops);
-    ck_assert_uint_eq(price.bytes, right.bytes);
-    ck_assert_uint_eq(price.kind, right.kind);
+    ck_assert_uint_eq(cost.ops, right.ops);
+    ck_assert_uint_eq(cost.bytes, right.bytes);
+    ck_assert_uint_eq(cost.kind, right.kind);
 }
 
 START_TEST(a_block_stands_for_its_stripe)
@@ -132,9 +133,9 @@ START_TEST(a_block_stands_for_its_stripe)
     get.length = UINT32_MAX;
     put.length = 1; /* it lies */
     expect(&get.base, 0,
-           (struct call_price){ CALL_READ, 1, 4 * (uint64_t)UINT32_MAX });
-    expect(&put.base, MIB, (struct call_price){ CALL_WRITE, 1, 4 * MIB });
-    expect(&sync.base, 0, (struct call_price){ CALL_WRITE, 1, 0 });
+           (struct call_cost){ CALL_READ, 1, 4 * (uint64_t)UINT32_MAX });
+    expect(&put.base, MIB, (struct call_cost){ CALL_WRITE, 1, 4 * MIB });
+    expect(&sync.base, 0, (struct call_cost){ CALL_WRITE, 1, 0 });
 }
 END_TEST
 
@@ -165,7 +166,7 @@ START_TEST(ops_of_one_message_count_each)
     gabion__submit_request__init(&submit);
     submit.op = list;
     submit.n_op = 4;
-    expect(&submit.base, 0, (struct call_price){ CALL_NAMES, 4, 18000 });
+    expect(&submit.base, 0, (struct call_cost){ CALL_METADATA, 4, 18000 });
 }
 END_TEST
 
@@ -175,9 +176,9 @@ START_TEST(sessions_are_kept_for_nothing)
     Gabion__AwaitRecallRequest recall = GABION__AWAIT_RECALL_REQUEST__INIT;
     Gabion__LookupRequest lookup = GABION__LOOKUP_REQUEST__INIT;
 
-    expect(&beat.base, 0, (struct call_price){ .ops = 0 });
-    expect(&recall.base, 0, (struct call_price){ .ops = 0 });
-    expect(&lookup.base, 0, (struct call_price){ .ops = 1 });
+    expect(&beat.base, 0, (struct call_cost){ .ops = 0 });
+    expect(&recall.base, 0, (struct call_cost){ .ops = 0 });
+    expect(&lookup.base, 0, (struct call_cost){ .ops = 1 });
 }
 END_TEST
 

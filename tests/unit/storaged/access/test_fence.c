@@ -24,8 +24,8 @@ enum {
 #define ROOT   ino_in_realm(ino_make(5, 100), A)
 
 static struct cluster_map map;
-static struct cluster_confines confines;
-static struct fence fence;
+static struct cluster_restrictions confines;
+static struct authorizer authorizer;
 static struct valid_op f;
 static uint8_t object[OBJECT_ID_SIZE];
 
@@ -34,17 +34,17 @@ static void set_up(void)
     static char path[] = "/a";
 
     memset(&map, 0, sizeof map);
-    map.realm_above[B] = A;
-    confines = (struct cluster_confines){ .number = CLIENT,
-                                          .path = path,
-                                          .root = ROOT };
-    fence = (struct fence){ &map, &confines };
+    map.realm_parent[B] = A;
+    confines = (struct cluster_restrictions){ .number = CLIENT,
+                                              .path = path,
+                                              .root = ROOT };
+    authorizer = (struct authorizer){ &map, &confines };
 }
 
 static int check(const ProtobufCMessage *request, const char *words)
 {
     struct errmsg why = { "" };
-    int rc = fence_check(&fence, request, &why);
+    int rc = authorize_request(&authorizer, request, &why);
 
     ck_assert(rc == 0 || rc == -EACCES);
     ck_assert_msg(rc == 0 || strstr(why.text, words) != NULL, "%s", why.text);

@@ -39,7 +39,7 @@ static void set_up(void)
 
 static void await_sweep(void)
 {
-    (void)poll(NULL, 0, 2 * GATE_SWEEP_MS);
+    (void)poll(NULL, 0, 2 * CONNECTION_LIMIT_SWEEP_MS);
 }
 
 static void release_all(void)
@@ -88,7 +88,8 @@ static int flood(uint32_t host)
         int fd;
 
         call(host);
-        fd = gate_accept(listener, (struct sockaddr *)&from, &size, 0);
+        fd = connection_limit_accept(listener, (struct sockaddr *)&from, &size,
+                                     0);
         if (fd == -EAGAIN) {
             return n;
         }
@@ -119,12 +120,12 @@ START_TEST(without_descriptors_callers_are_sent_away)
 {
     int rc;
 
-    ck_assert_int_eq(gate_accept(listener, NULL, NULL, 0), -EAGAIN);
+    ck_assert_int_eq(connection_limit_accept(listener, NULL, NULL, 0), -EAGAIN);
     call(1);
     for (int fd = dup(listener); fd >= 0; fd = dup(listener)) {
         held[n_held++] = fd;
     }
-    rc = gate_accept(listener, NULL, NULL, 0);
+    rc = connection_limit_accept(listener, NULL, NULL, 0);
     release_all();
     ck_assert_int_eq(rc, -EAGAIN);
     ck_assert(!is_called(0));

@@ -55,16 +55,17 @@ static void setup(void)
     meta_fixture_reopen(&f);
     (void)snprintf(backup, sizeof backup, "%s/backup", dir);
     run("mkdir -p %s/meta", backup);
-    path = backup_list_path(backup, 0);
+    path = backup_manifest_shard_path(backup, 0);
     ck_assert_int_eq(file_copy_database(f.path, path), 0);
-    ck_assert_int_eq(backup_list_sum(path, &shard.size, &shard.checksum), 0);
+    ck_assert_int_eq(
+        backup_manifest_checksum(path, &shard.size, &shard.checksum), 0);
     free(path);
     shard.first_slot = meta_fixture_id.first_slot;
     shard.last_slot = meta_fixture_id.last_slot;
     list.cluster = FIXTURE_CLUSTER;
     list.n_shard = 1;
     list.shard = &shards;
-    ck_assert_int_eq(backup_list_save(backup, &list), 0);
+    ck_assert_int_eq(backup_manifest_save(backup, &list), 0);
 }
 
 static void teardown(void)
@@ -95,7 +96,7 @@ static struct numbers restore(bool saves_map)
                                   .cluster = FIXTURE_CLUSTER,
                                   .node = 1,
                                   .incarnation = 5 };
-    char *path = backup_list_path(data_dir(0), 0);
+    char *path = backup_manifest_shard_path(data_dir(0), 0);
     struct errmsg msg = { "" };
     struct numbers numbers;
     int64_t taken_ns;
@@ -177,9 +178,9 @@ static Gabion__Batch *recover_once(void)
                             .shards = "0",
                             .file = tmpfile() };
     struct raft_saved saved = { .replica = 7, .term = 1 };
-    struct raft_pointer snapshot = { .index = 1,
-                                     .term = 1,
-                                     .members_index = 1 };
+    struct raft_snapshot_ref snapshot = { .index = 1,
+                                          .term = 1,
+                                          .members_index = 1 };
     struct raft_write write = { .serial = 1, .snapshot = &snapshot };
     char *path = metadata_log_path(what.dir);
     struct errmsg msg = { "" };

@@ -159,13 +159,14 @@ START_TEST(what_makes_room_may_take_of_the_reserve)
     block_store_close(store);
     fixture_options.reserve = free_bytes / 8 * 9;
     store = fixture_open();
-    ck_assert_int_eq(block_store_put_for_room(store, &key, &payload), 0);
+    ck_assert_int_eq(block_store_put_using_reserve(store, &key, &payload), 0);
     key.index++;
     ck_assert_int_eq(block_store_put(store, &key, &payload), -ENOSPC);
     block_store_close(store);
     fixture_options.reserve = free_bytes / 2 * 3;
     store = fixture_open();
-    ck_assert_int_eq(block_store_put_for_room(store, &key, &payload), -ENOSPC);
+    ck_assert_int_eq(block_store_put_using_reserve(store, &key, &payload),
+                     -ENOSPC);
     block_store_close(store);
 }
 END_TEST

@@ -207,7 +207,7 @@ START_TEST(metadata_older_than_the_blocks_is_not_everything)
     file_copy_remove(database);
     ck_assert_int_eq(rmdir(meta), 0);
     ck_assert_int_eq(rmdir(to), 0);
-    ck_assert_msg(result == EXTRACT_PART, "%s", msg.text);
+    ck_assert_msg(result == EXTRACT_INCOMPLETE, "%s", msg.text);
     ck_assert_ptr_nonnull(strstr(text, "end in -wal"));
 }
 END_TEST

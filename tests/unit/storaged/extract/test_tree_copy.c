@@ -127,8 +127,8 @@ START_TEST(what_is_left_of_a_file_never_bears_its_name)
     make_torn("torn");
     make_torn(long_name);
     run();
-    ck_assert_uint_eq(copy.n_part, 2);
-    ck_assert_uint_eq(copy.n_whole, 0);
+    ck_assert_uint_eq(copy.n_incomplete, 2);
+    ck_assert_uint_eq(copy.n_missing, 0);
     ck_assert_ptr_nonnull(strstr(
         report, "/torn: 20000 of 20010 bytes are missing, the first at offset "
                 "10; they are zero-filled in torn.partial2\n"));
@@ -156,7 +156,7 @@ START_TEST(long_and_odd_paths_are_told_whole)
                    "/%s/%s/a\\012c: missing: no such file or directory\n", name,
                    name);
     ck_assert_str_eq(report, expected);
-    ck_assert_uint_eq(copy.n_whole, 1);
+    ck_assert_uint_eq(copy.n_missing, 1);
     ck_assert_int_eq(
         unlinkat(openat(copy.to, name, O_RDONLY), name, AT_REMOVEDIR), 0);
     ck_assert_int_eq(unlinkat(copy.to, name, AT_REMOVEDIR), 0);
@@ -170,7 +170,8 @@ START_TEST(file_is_copied_to_a_target_without_owners)
     run();
     ck_assert_str_eq(report, "");
     ck_assert_uint_eq(copy.n_files, 1);
-    ck_assert_uint_eq(copy.n_bare, geteuid() == 0 ? 2 : 0); /* and the root */
+    ck_assert_uint_eq(copy.n_without_attrs,
+                      geteuid() == 0 ? 2 : 0); /* and the root */
     take_away("file");
 }
 END_TEST

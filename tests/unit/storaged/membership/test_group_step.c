@@ -50,26 +50,26 @@ static const struct row rows[] = {
       "remove 31" },
 };
 
-static void read_members(const char *text, struct group_facts *facts)
+static void read_members(const char *text, struct group_view *view)
 {
-    memset(facts, 0, sizeof *facts);
+    memset(view, 0, sizeof *view);
     while (*text != '\0') {
         char *end;
-        size_t place = facts->members.n++;
-        struct raft_member *member = &facts->members.member[place];
+        size_t place = view->members.n++;
+        struct raft_member *member = &view->members.member[place];
 
         member->id = strtoull(text, &end, 10);
         member->node = (uint32_t)(member->id / 10);
         member->role = *end == 'V' ? MEMBER_VOTER : MEMBER_STANDBY;
-        facts->keeps_up[place] = end[1] != '-';
+        view->is_caught_up[place] = end[1] != '-';
         text = end + 1 + (end[1] == '-');
         text += *text == ' ';
     }
-    facts->self = facts->members.member[0].id;
+    view->self = view->members.member[0].id;
 }
 
 static void read_listed(const char *text,
-                        struct group_facts *facts,
+                        struct group_view *view,
                         struct cluster_shard *shard)
 {
     memset(shard, 0, sizeof *shard);
@@ -79,7 +79,7 @@ static void read_listed(const char *text,
 
         shard->replica_ids[place] = strtoull(text, &end, 10);
         shard->replicas[place] = (uint32_t)(shard->replica_ids[place] / 10);
-        facts->is_up[place] = *end != '-';
+        view->is_up[place] = *end != '-';
         text = end + (*end == '-');
         text += *text == ' ';
     }
@@ -94,14 +94,14 @@ START_TEST(each_step_follows_from_what_is_there)
         [GROUP_STEP_TRANSFER] = "transfer",
     };
     const struct row *row = &rows[_i];
-    struct group_facts facts;
+    struct group_view view;
     struct cluster_shard shard;
     struct group_step step;
     char text[32] = "none";
 
-    read_members(row->members, &facts);
-    read_listed(row->listed, &facts, &shard);
-    step = group_step_next(&facts, &shard);
+    read_members(row->members, &view);
+    read_listed(row->listed, &view, &shard);
+    step = group_step_next(&view, &shard);
     if (step.kind != GROUP_STEP_NONE) {
         (void)snprintf(text, sizeof text, "%s %llu", names[step.kind],
                        (unsigned long long)step.member.id);
@@ -130,7 +130,8 @@ static unsigned draw(struct walk *walk, unsigned n)
     return (unsigned)rand_r(&walk->seed) % n;
 }
 
-static bool keeps_up(const struct walk *walk, const struct raft_member *member)
+static bool is_caught_up(const struct walk *walk,
+                         const struct raft_member *member)
 {
     return walk->is_up[member->node] && walk->has_log[member->node] &&
            walk->disks[member->node] == member->id;
@@ -143,7 +144,7 @@ static bool has_quorum(const struct walk *walk)
 
     for (size_t i = 0; i < walk->members.n; i++) {
         n_good += walk->members.member[i].role == MEMBER_VOTER &&
-                  keeps_up(walk, &walk->members.member[i]);
+                  is_caught_up(walk, &walk->members.member[i]);
     }
     return n_good > raft_members_voters(&walk->members) / 2;
 }
@@ -174,7 +175,7 @@ static void elect(struct walk *walk)
     const struct raft_member *leader =
         raft_members_find(&walk->members, walk->leader);
 
-    for (size_t i = 0; leader == NULL || !keeps_up(walk, leader); i++) {
+    for (size_t i = 0; leader == NULL || !is_caught_up(walk, leader); i++) {
         ck_assert_uint_lt(i, walk->members.n);
         leader = &walk->members.member[i];
         if (leader->role != MEMBER_VOTER) {
@@ -186,16 +187,15 @@ static void elect(struct walk *walk)
 
 static struct group_step next_step(const struct walk *walk)
 {
-    struct group_facts facts = { .self = walk->leader,
-                                 .members = walk->members };
+    struct group_view view = { .self = walk->leader, .members = walk->members };
 
     for (size_t i = 0; i < walk->members.n; i++) {
-        facts.keeps_up[i] = keeps_up(walk, &walk->members.member[i]);
+        view.is_caught_up[i] = is_caught_up(walk, &walk->members.member[i]);
     }
     for (size_t i = 0; i < walk->shard.n_replicas; i++) {
-        facts.is_up[i] = walk->is_up[walk->shard.replicas[i]];
+        view.is_up[i] = walk->is_up[walk->shard.replicas[i]];
     }
-    return group_step_next(&facts, &walk->shard);
+    return group_step_next(&view, &walk->shard);
 }
 
 static void take_step(struct walk *walk, const struct group_step *step)

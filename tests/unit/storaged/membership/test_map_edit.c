@@ -458,11 +458,11 @@ START_TEST(a_node_gets_blocks_once_it_is_there)
     uint32_t node;
 
     make_map("00000", "");
-    ck_assert(!map_place_is_due(map));
+    ck_assert(!map_place_is_stale(map));
     ck_assert_int_eq(map_edit_add_node(map, "a:6", 0, 100, &node), 0);
     ck_assert_int_eq(map_rearrange(map), -EALREADY);
     ck_assert_int_eq(map_edit_announce(map, 6, 66, "a:6"), 0);
-    ck_assert(map_place_is_due(map));
+    ck_assert(map_place_is_stale(map));
     ck_assert_int_eq(map_rearrange(map), 0);
     ck_assert_uint_ge(count_lists(6, false), 2000); /* 3 * 4096 / 6 */
     ck_assert_uint_le(count_lists(6, false), 2100);
@@ -478,7 +478,7 @@ START_TEST(blocks_leave_a_dead_node_when_there_is_where_to)
     ck_assert_uint_eq(count_lists(3, false), 0);
     ck_assert_uint_eq(count_lists(3, true), PLACEMENT_PARTITIONS);
     ck_assert_int_eq(map_edit_declare_dead(map, 1), 0);
-    ck_assert(!map_place_is_due(map)); /* three are needed */
+    ck_assert(!map_place_is_stale(map)); /* three are needed */
     ck_assert_int_eq(map_place(map), -ENOSPC);
     ck_assert_uint_eq(count_lists(1, false), PLACEMENT_PARTITIONS);
     ck_assert_int_eq(map_edit_announce(map, 3, 3, "a:3"), 0);
@@ -539,8 +539,12 @@ START_TEST(a_node_has_data_by_its_weight)
 }
 END_TEST
 
-/* Have homes for another policy. The first `n_homes` of each list must stay. */
-static int admit(uint32_t k, uint32_t m, uint32_t n_homes, struct errmsg *msg)
+/* Have homes for another policy. The first `n_assigned` of each list must stay.
+ */
+static int admit(uint32_t k,
+                 uint32_t m,
+                 uint32_t n_assigned,
+                 struct errmsg *msg)
 {
     size_t n = map->n_placement;
     uint32_t width = map->placement_width;
@@ -548,15 +552,15 @@ static int admit(uint32_t k, uint32_t m, uint32_t n_homes, struct errmsg *msg)
     int rc;
 
     memcpy(old, map->placement, n * sizeof *old);
-    rc = map_place_admit(map, policy_pack(k, m), msg);
+    rc = map_place_add_policy(map, policy_pack(k, m), msg);
     if (rc == 0) {
         bool stays = true;
 
         for (size_t i = 0; i < n; i++) {
             size_t j = i / width * map->placement_width + i % width;
 
-            stays =
-                stays && (i % width >= n_homes || old[i] == map->placement[j]);
+            stays = stays &&
+                    (i % width >= n_assigned || old[i] == map->placement[j]);
         }
         ck_assert(stays);
     }
@@ -579,16 +583,16 @@ START_TEST(a_wider_policy_leaves_blocks_where_they_are)
     version = map->version;
     ck_assert_int_eq(admit(4, 2, 3, &msg), 0);
     ck_assert_uint_eq(map->version, version + 1);
-    ck_assert_uint_eq(cluster_map_count_homes(map), 6);
+    ck_assert_uint_eq(cluster_map_count_assigned(map), 6);
     ck_assert_int_eq(admit(6, 1, 6, &msg), 0);
-    ck_assert_uint_eq(cluster_map_count_homes(map), 7);
+    ck_assert_uint_eq(cluster_map_count_assigned(map), 7);
     ck_assert_int_eq(admit(2, 1, 7, &msg), -EALREADY);
     ck_assert_uint_eq(map->version, version + 2);
     for (size_t i = 0; i < map->n_placement; i++) {
         n_drained += i % map->placement_width < 7 && map->placement[i] == 4;
     }
     ck_assert_uint_eq(n_drained, 0);
-    ck_assert(!map_place_is_due(map));
+    ck_assert(!map_place_is_stale(map));
 }
 END_TEST
 
@@ -624,11 +628,11 @@ START_TEST(blocks_leave_a_dead_node_although_the_widest_policy_lacks_one)
     make_map("000000", "replicas=1");
     ck_assert_int_eq(admit(4, 2, 3, &msg), 0);
     ck_assert_int_eq(map_edit_declare_dead(map, 5), 0);
-    ck_assert(map_place_is_due(map));
+    ck_assert(map_place_is_stale(map));
     ck_assert_int_eq(map_rearrange(map), 0);
     ck_assert_uint_eq(count_lists(5, false), 0);
-    ck_assert_uint_eq(cluster_map_count_homes(map), 6);
-    ck_assert(!map_place_is_due(map));
+    ck_assert_uint_eq(cluster_map_count_assigned(map), 6);
+    ck_assert(!map_place_is_stale(map));
     expect_refusal(-EBUSY, GABION__NODE_CHANGE__NODE_REMOVE, 5, 0);
 }
 END_TEST

@@ -329,7 +329,7 @@ START_TEST(a_wider_policy_gets_its_places_or_a_reason)
                      "ec:8+3 needs 11 nodes, but only 4 are usable");
     ck_assert_int_eq(admit_policy(policy_pack(3, 1), &detail), 0);
     map = node_world_get_map(&world);
-    ck_assert_uint_eq(map->n_homes, 4);
+    ck_assert_uint_eq(map->n_assigned, 4);
     cluster_map_unref(map);
     ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_DRAIN), ENOSPC);
 }

@@ -540,7 +540,7 @@ START_TEST(bad_states_do_not_start)
     saved.entries[0].index = 2;
     ck_assert_int_eq(raft_group_new(&config, &saved, 0, now, &group), -EINVAL);
     saved.entries[0].index = 1;
-    saved.snapshot = (struct raft_pointer){ 1, 1, 1, members };
+    saved.snapshot = (struct raft_snapshot_ref){ 1, 1, 1, members };
     ck_assert_int_eq(raft_group_new(&config, &saved, 0, now, &group), -EINVAL);
     ck_assert_int_eq(raft_group_new(&config, &saved, 1, now, &group), 0);
     raft_saved_close(&saved);

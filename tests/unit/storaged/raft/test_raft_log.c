@@ -140,7 +140,7 @@ static void write_snapshot(struct raft_log *log,
                            uint64_t term,
                            uint64_t drop_to)
 {
-    struct raft_pointer snapshot = { index, term, 1, members };
+    struct raft_snapshot_ref snapshot = { index, term, 1, members };
     struct raft_write write = { .snapshot = &snapshot, .drop_to = drop_to };
 
     ck_assert_int_eq(raft_log_write(log, group, &write), 0);
@@ -219,7 +219,7 @@ START_TEST(tidying_keeps_the_log_of_sqlite_short)
 
     for (uint64_t index = 2; index <= 30; index++) {
         write_big(index);
-        ck_assert_int_eq(raft_log_tidy(raft_log), 0);
+        ck_assert_int_eq(raft_log_checkpoint(raft_log), 0);
     }
     (void)snprintf(wal, sizeof wal, "%s-wal", path);
     ck_assert_int_eq(stat(wal, &st), 0);

@@ -13,7 +13,7 @@ static const struct raft_members members = {
     .n = 2,
 };
 static struct entry_list entries;
-static struct raft_pointer snapshot;
+static struct raft_snapshot_ref snapshot;
 static struct raft_sender sender;
 
 static void append(uint64_t index, enum entry_kind kind, size_t size)
@@ -38,7 +38,7 @@ static void setup(void)
     append(12, ENTRY_OPS, 0);
     append(13, ENTRY_OPS, 13);
     append(14, ENTRY_NOOP, 8);
-    snapshot = (struct raft_pointer){ 9, 2, 5, members };
+    snapshot = (struct raft_snapshot_ref){ 9, 2, 5, members };
     sender = (struct raft_sender){ 4, 11, 1, &entries, &snapshot };
 }
 

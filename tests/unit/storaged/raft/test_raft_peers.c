@@ -245,7 +245,7 @@ static int set_map(struct world_node *node, char *address)
 
 static void setup(void)
 {
-    mem_tune();
+    buf_tune_malloc();
     open_node(&one, 1);
     open_node(&two, 2);
 }

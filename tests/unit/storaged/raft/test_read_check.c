@@ -94,7 +94,7 @@ static void on_question(struct rpc_request *rpc, void *context)
     node->n_groups = request->n_group;
     if (node->is_silent) {
         if (node->held != NULL) {
-            rpc_refuse(node->held, -EAGAIN, "given up long ago");
+            rpc_reject(node->held, -EAGAIN, "given up long ago");
         }
         node->held = rpc;
         node->held_term = node->term;

@@ -17,7 +17,7 @@
 
 #define PATIENCE_MS 30000
 #define MUCH        ((uint64_t)1 << 40)
-#define LITTLE      (LEADER_BALANCE_ROOM - 4096)
+#define LITTLE      (LEADER_BALANCE_SPACE_MIN - 4096)
 
 static struct metadata_world world;
 static uint64_t n_free[WORLD_NODES_MAX + 1]; /* bytes, by node; atomic */
@@ -153,7 +153,7 @@ START_TEST(a_node_with_room_again_gets_its_lead_back)
     while (metadata_world_leader(&world, 0) == 1) {
         ck_assert_int_eq(create(&mount), 0);
     }
-    set_free(1, LEADER_BALANCE_ROOM_BACK);
+    set_free(1, LEADER_BALANCE_SPACE_RETURN);
     wait_for_leader(0, 1);
     ck_assert_int_eq(create(&mount), 0);
 }

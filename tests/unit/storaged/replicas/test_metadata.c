@@ -253,7 +253,7 @@ END_TEST
  * founded is not founded again. */
 START_TEST(replicas_are_founded_once)
 {
-    struct metadata_founding founding = { .created_ns = 1 };
+    struct metadata_bootstrap_info bootstrap = { .created_ns = 1 };
     struct raft_log *log;
     struct errmsg msg = { "" };
     uint32_t *groups;
@@ -261,10 +261,11 @@ START_TEST(replicas_are_founded_once)
     char path[128];
 
     metadata_world_init(&world, NULL, 3, 2);
-    founding.map = world.map;
+    bootstrap.map = world.map;
     for (unsigned times = 0; times < 2; times++) {
         ck_assert_int_eq(
-            metadata_found(world.dir, times == 0 ? 9 : 1, &founding, &msg), 0);
+            metadata_bootstrap(world.dir, times == 0 ? 9 : 1, &bootstrap, &msg),
+            0);
         (void)snprintf(path, sizeof path, "%s/raft.db", world.dir);
         ck_assert_int_eq(raft_log_open(path, WORLD_CLUSTER, &log, &msg), 0);
         ck_assert_int_eq(raft_log_groups(log, &groups, &n), 0);

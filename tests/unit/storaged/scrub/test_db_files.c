@@ -126,8 +126,8 @@ static void scrub_now(void)
 {
     int64_t end_ms = clock_mono_ms() + WAIT_MS;
 
-    db_scrubber_hurry(scrubber);
-    while (db_scrubber_is_hurried(scrubber)) {
+    db_scrubber_request_pass(scrubber);
+    while (db_scrubber_has_request(scrubber)) {
         ck_assert_int_lt(clock_mono_ms(), end_ms);
         (void)usleep(10000);
     }

@@ -36,8 +36,8 @@ static struct fake {
     enum behavior behavior;
 } fakes[REPLICAS];
 
-static _Atomic enum object_verdict claimed; /* by the leader, for serial 1 */
-static unsigned n_judged;                   /* atomic: JudgeObjects calls */
+static _Atomic enum object_state claimed; /* by the leader, for serial 1 */
+static unsigned n_judged;                 /* atomic: JudgeObjects calls */
 static unsigned n_reports; /* atomic: objects reported as damaged */
 static struct cluster_map *map;
 static struct rpc_client *rpc;
@@ -50,7 +50,7 @@ static void reply_as(struct rpc_request *request, enum behavior behavior)
     const Gabion__JudgeObjectsRequest *message =
         (const Gabion__JudgeObjectsRequest *)rpc_request_message(request);
     Gabion__JudgeObjectsReply reply;
-    uint32_t verdicts[JUDGED_OBJECTS_MAX];
+    uint32_t verdicts[CLASSIFY_OBJECTS_MAX];
 
     for (size_t i = 0; i < message->n_object; i++) {
         struct object_id id;
@@ -59,7 +59,7 @@ static void reply_as(struct rpc_request *request, enum behavior behavior)
         (void)__atomic_add_fetch(&n_reports, message->object[i]->damaged > 0,
                                  __ATOMIC_SEQ_CST);
         verdicts[i] = id.serial != 1          ? OBJECT_REFUSED
-                      : behavior == DISAGREES ? OBJECT_ASTRAY
+                      : behavior == DISAGREES ? OBJECT_MISPLACED
                                               : claimed;
     }
     gabion__judge_objects_reply__init(&reply);
@@ -192,7 +192,7 @@ static uint64_t held_blocks(void)
 }
 
 static const struct {
-    enum object_verdict verdict;
+    enum object_state verdict;
     enum behavior behaviors[REPLICAS];
     bool is_deleted;
 } ballots[] = {
@@ -201,9 +201,9 @@ static const struct {
     { OBJECT_REFUSED, { AGREES, DISAGREES, OLD_RELEASE }, false },
     { OBJECT_REFUSED, { AGREES, FAILS, AGREES }, true },
     { OBJECT_REFUSED, { AGREES, OLD_RELEASE, OLD_RELEASE }, true },
-    { OBJECT_SETTLED, { AGREES, DISAGREES, DISAGREES }, false },
-    { OBJECT_SETTLED, { AGREES, OTHER_LAYOUT, OTHER_LAYOUT }, false },
-    { OBJECT_SETTLED, { DISAGREES, AGREES, AGREES }, true },
+    { OBJECT_HEALTHY, { AGREES, DISAGREES, DISAGREES }, false },
+    { OBJECT_HEALTHY, { AGREES, OTHER_LAYOUT, OTHER_LAYOUT }, false },
+    { OBJECT_HEALTHY, { DISAGREES, AGREES, AGREES }, true },
 };
 
 START_TEST(a_block_is_deleted_only_with_a_majority)
@@ -262,7 +262,7 @@ static uint64_t scrub(void)
     struct scrub_state state;
 
     ck_assert_int_eq(scrubber_new(&config, &scrubber), 0);
-    scrubber_hurry(scrubber);
+    scrubber_request_pass(scrubber);
     ck_assert_int_eq(scrubber_start(scrubber), 0);
     WAIT_UNTIL((scrubber_get_state(scrubber, &state), !state.is_running));
     scrubber_stop(scrubber);
@@ -291,14 +291,13 @@ static void start_with_damaged_block(bool is_assigned)
 }
 
 /* The last case is a surplus copy. */
-static const enum object_verdict unneeded[] = { OBJECT_UNKNOWN, OBJECT_GARBAGE,
-                                                OBJECT_REFUSED,
-                                                OBJECT_SETTLED };
+static const enum object_state unneeded[] = { OBJECT_UNKNOWN, OBJECT_GARBAGE,
+                                              OBJECT_REFUSED, OBJECT_HEALTHY };
 
 START_TEST(scrub_stops_reporting_a_damaged_block_that_no_file_needs)
 {
     claimed = unneeded[_i];
-    start_with_damaged_block(claimed != OBJECT_SETTLED);
+    start_with_damaged_block(claimed != OBJECT_HEALTHY);
     WAIT_UNTIL(scrub() == 0);
     ck_assert_uint_eq(stored_blocks(), 1);
     ck_assert_uint_eq(__atomic_load_n(&n_reports, __ATOMIC_SEQ_CST), 0);
@@ -310,7 +309,7 @@ START_TEST(damage_is_reported_again_when_the_object_is_committed)
     claimed = OBJECT_UNKNOWN;
     start_with_damaged_block(true);
     WAIT_UNTIL(scrub() == 0);
-    claimed = OBJECT_SETTLED;
+    claimed = OBJECT_HEALTHY;
     inventory_wake(inventory);
     WAIT_UNTIL(__atomic_load_n(&n_reports, __ATOMIC_SEQ_CST) > 0);
     ck_assert_uint_eq(scrub(), 1);
@@ -332,19 +331,23 @@ static bool never(void *context)
 /* Run a pass over `n` blocks with that verdict. Returns how many may go. */
 static unsigned run_pass(struct deletion_guard *guard,
                          unsigned n,
-                         enum object_verdict verdict,
+                         enum object_state verdict,
                          int64_t now_ms)
 {
-    const struct judge judge = { .rpc = rpc, .map = map, .is_over = never };
+    const struct object_query object_query = { .rpc = rpc,
+                                               .map = map,
+                                               .should_abort = never };
     unsigned n_admitted = 0;
 
     map->shards[0].n_replicas = 1;
     deletion_guard_begin_pass(guard);
     for (unsigned i = 0; i < n; i++) {
         struct block_info block = { .key = fixture_key(2 + i, 0, 0) };
-        struct judged object = { .id = block.key.object, .verdict = verdict };
+        struct queried_object object = { .id = block.key.object,
+                                         .verdict = verdict };
 
-        if (deletion_guard_filter(guard, &judge, &block, 1, &object, 1) != 0) {
+        if (deletion_guard_filter(guard, &object_query, &block, 1, &object,
+                                  1) != 0) {
             ck_abort();
         }
         n_admitted += object.verdict != 0;
@@ -408,7 +411,7 @@ START_TEST(the_alarm_ends_when_the_shards_know_the_objects_again)
     (void)run_pass(&guard, 6000, OBJECT_REFUSED, 1);
     (void)run_pass(&guard, 6000, 0, 2); /* the shards do not reply */
     ck_assert_uint_eq(guard.n_held, 6000);
-    (void)run_pass(&guard, 6000, OBJECT_ASTRAY, 3);
+    (void)run_pass(&guard, 6000, OBJECT_MISPLACED, 3);
     ck_assert_uint_eq(guard.n_held, 0);
 }
 END_TEST
@@ -420,7 +423,7 @@ START_TEST(surplus_copies_do_not_raise_the_alarm)
 
     start_replicas(unanimous);
     map->layout = 0;
-    ck_assert_uint_eq(run_pass(&guard, 7000, OBJECT_SETTLED, 1), 7000);
+    ck_assert_uint_eq(run_pass(&guard, 7000, OBJECT_HEALTHY, 1), 7000);
     ck_assert_uint_eq(guard.n_held, 0);
 }
 END_TEST

@@ -39,7 +39,7 @@ static int admit(uint32_t expected)
     Gabion__ClusterMap *message = cluster_map_encode(map);
     struct errmsg msg = { "" };
     uint32_t number = 0;
-    int rc = data_keys_admit(keys, message, &number, &msg);
+    int rc = data_keys_activate(keys, message, &number, &msg);
 
     if (rc == 0) {
         ck_assert_uint_eq(number, expected);
@@ -79,11 +79,11 @@ START_TEST(a_key_is_used_once_the_cluster_knows_it)
     struct object_id id = { 1, 1 };
 
     ck_assert_int_eq(find(1, "does not have key 1"), -EAGAIN);
-    ck_assert_int_eq(key_ring_choose(data_keys_ring(keys), &id), -ENOKEY);
+    ck_assert_int_eq(key_ring_assign(data_keys_ring(keys), &id), -ENOKEY);
     ck_assert_int_eq(admit(1), 0);
     ck_assert_int_eq(admit(1), -EALREADY);
     ck_assert_int_eq(find(1, ""), 0);
-    ck_assert_int_eq(key_ring_choose(data_keys_ring(keys), &id), 0);
+    ck_assert_int_eq(key_ring_assign(data_keys_ring(keys), &id), 0);
     ck_assert_uint_eq(object_id_key(&id), 1);
 }
 END_TEST

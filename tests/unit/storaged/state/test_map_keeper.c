@@ -23,7 +23,7 @@
 #define SOON_MS 30000
 
 struct host {
-    struct map_keeper *keeper;
+    struct map_tracker *tracker;
     struct cluster_service *service;
     struct rpc_server *server;
     pthread_mutex_t lock; /* guards what follows */
@@ -52,7 +52,7 @@ static void offer(size_t i, uint64_t version, uint32_t weight)
 {
     struct cluster_map *made = make_version(version, weight);
 
-    map_keeper_offer(hosts[i].keeper, made);
+    map_tracker_offer(hosts[i].tracker, made);
     cluster_map_unref(made);
 }
 
@@ -70,11 +70,11 @@ static void hear(void *context, struct cluster_map *heard)
 
 static int open_keeper(size_t i, struct cluster_map *conf, struct errmsg *msg)
 {
-    struct map_keeper_config config = {
+    struct map_tracker_config config = {
         .dir = data_dir(i), .node = (uint32_t)i + 1, .map = conf, .rpc = rpc
     };
 
-    return map_keeper_new(&config, &hosts[i].keeper, msg);
+    return map_tracker_new(&config, &hosts[i].tracker, msg);
 }
 
 static void start_with(size_t i, struct cluster_map *conf)
@@ -85,15 +85,15 @@ static void start_with(size_t i, struct cluster_map *conf)
     size_t n;
 
     ck_assert_msg(open_keeper(i, conf, &msg) == 0, "%s", msg.text);
-    map_keeper_listen(host->keeper, hear, host);
+    map_tracker_listen(host->tracker, hear, host);
     ck_assert_int_eq(
-        cluster_service_new(CLUSTER, host->keeper, NULL, &host->service), 0);
+        cluster_service_new(CLUSTER, host->tracker, NULL, &host->service), 0);
     methods = cluster_service_methods(host->service, &n);
     ck_assert_msg(
         rpc_server_new(addresses[i], methods, n, 1, &host->server, &msg) == 0,
         "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(host->server), 0);
-    ck_assert_int_eq(map_keeper_start(host->keeper), 0);
+    ck_assert_int_eq(map_tracker_start(host->tracker), 0);
 }
 
 static void start(size_t i)
@@ -106,19 +106,19 @@ static void stop(size_t i)
     struct host *host = &hosts[i];
 
     if (host->server != NULL) {
-        map_keeper_stop(host->keeper);
+        map_tracker_stop(host->tracker);
         rpc_server_stop(host->server, 0);
         rpc_server_free(host->server);
         cluster_service_free(host->service);
     }
-    map_keeper_free(host->keeper);
-    host->keeper = NULL;
+    map_tracker_free(host->tracker);
+    host->tracker = NULL;
     host->server = NULL;
 }
 
 static uint64_t version(size_t i)
 {
-    struct cluster_map *now = map_keeper_get(hosts[i].keeper);
+    struct cluster_map *now = map_tracker_get(hosts[i].tracker);
     uint64_t number = now->version;
 
     ck_assert_uint_eq(now->id, CLUSTER);
@@ -265,7 +265,7 @@ START_TEST(versions_only_grow)
     offer(0, 4, 4);
     offer(0, 5, 6);
     await(0, 5);
-    now = map_keeper_get(hosts[0].keeper);
+    now = map_tracker_get(hosts[0].tracker);
     ck_assert_uint_eq(now->nodes[0].weight, 5);
     cluster_map_unref(now);
 }
@@ -430,7 +430,7 @@ START_TEST(of_too_many_questions_the_last_are_answered_at_once)
         waits[i].known = 1;
         waits[i].deadline_ms = INT64_MAX;
         waits[i].done = count_done;
-        map_keeper_wait(hosts[0].keeper, &waits[i]);
+        map_tracker_wait(hosts[0].tracker, &waits[i]);
     }
     ck_assert_uint_eq(waits[MAP_WAITS_MAX].known, 101);
     ck_assert_uint_eq(waits[MAP_WAITS_MAX - 1].known, 1);

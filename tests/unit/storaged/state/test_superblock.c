@@ -137,9 +137,9 @@ static uint64_t start(bool beware)
     uint64_t incarnation;
 
     ck_assert_int_eq(superblock_open(dir, CLUSTER, NODE, &superblock, &msg), 0);
-    ck_assert_int_eq(metadata_lost_heed(superblock, &msg), 0);
+    ck_assert_int_eq(metadata_lost_check(superblock, &msg), 0);
     if (beware) {
-        ck_assert_int_eq(metadata_lost_beware(superblock, &msg), 0);
+        ck_assert_int_eq(metadata_lost_write_marker(superblock, &msg), 0);
     }
     incarnation = superblock_incarnation(superblock);
     superblock_close(superblock);
@@ -244,13 +244,13 @@ START_TEST(readers_and_daemons_keep_each_other_out)
     struct errmsg msg = { "" };
     int lock = -1;
 
-    ck_assert_int_eq(superblock_keep_out(dir, &lock, &msg), 0);
+    ck_assert_int_eq(superblock_lock_shared(dir, &lock, &msg), 0);
     ck_assert_int_eq(lock, -1);
     ck_assert_int_eq(superblock_open(dir, CLUSTER, NODE, &superblock, &msg), 0);
-    ck_assert_int_eq(superblock_keep_out(dir, &lock, &msg), -EBUSY);
+    ck_assert_int_eq(superblock_lock_shared(dir, &lock, &msg), -EBUSY);
     check_says(&msg, "in use");
     superblock_close(superblock);
-    ck_assert_int_eq(superblock_keep_out(dir, &lock, &msg), 0);
+    ck_assert_int_eq(superblock_lock_shared(dir, &lock, &msg), 0);
     ck_assert_int_ge(lock, 0);
     ck_assert_int_eq(open_as(CLUSTER, NODE, &msg), -EBUSY);
     ck_assert_int_eq(close(lock), 0);

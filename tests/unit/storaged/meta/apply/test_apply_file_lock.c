@@ -202,7 +202,7 @@ static void give_lease(uint64_t session)
 
 START_TEST(a_session_can_lease_the_locks_of_a_file)
 {
-    struct meta_leased leased;
+    struct meta_lease_conflict leased;
 
     ck_assert_int_eq(set(0, SHARED, 0, 9), 0);
     ck_assert_msg(lease(2, false) == EBUSY, "there are locks of others");
@@ -215,7 +215,7 @@ START_TEST(a_session_can_lease_the_locks_of_a_file)
     ck_assert_uint_eq(f.results.results[0]->leased, file);
     ck_assert_uint_eq(f.results.results[0]->holder, 1);
     (void)find(2, SHARED, 20, 29);
-    leased = meta_reader_leased(f.reader);
+    leased = meta_reader_take_conflict(f.reader);
     ck_assert_uint_eq(leased.ino, file);
     ck_assert_uint_eq(leased.holder, 1);
     ck_assert_int_eq(set(0, EXCLUSIVE, 20, 29), 0);

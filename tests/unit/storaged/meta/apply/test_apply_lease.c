@@ -159,7 +159,7 @@ static int read_xattr(uint64_t ino, uint64_t session)
 START_TEST(reads_of_others_meet_the_lease)
 {
     static const char *const names[] = { "a", "none", ".", ".." };
-    struct meta_leased leased;
+    struct meta_lease_conflict leased;
     uint32_t nlink;
     unsigned n;
 
@@ -172,10 +172,10 @@ START_TEST(reads_of_others_meet_the_lease)
     ck_assert_int_eq(list(dir, OTHER, &n), EINPROGRESS);
     ck_assert_int_eq(read_xattr(dir, OTHER), EINPROGRESS);
     ck_assert_int_eq(read_attr(dir, OTHER), EINPROGRESS);
-    leased = meta_reader_leased(f.reader);
+    leased = meta_reader_take_conflict(f.reader);
     ck_assert_uint_eq(leased.ino, dir);
     ck_assert_uint_eq(leased.holder, HOLDER);
-    ck_assert_uint_eq(meta_reader_leased(f.reader).ino, 0);
+    ck_assert_uint_eq(meta_reader_take_conflict(f.reader).ino, 0);
 
     ck_assert_int_eq(list(dir, HOLDER, &n), 0);
     ck_assert_uint_eq(n, 1);

@@ -304,16 +304,16 @@ END_TEST
 
 /* ------------------------------------------------------------------- notes */
 
-static struct meta_note note_of(uint64_t ino)
+static struct meta_rewrite_item note_of(uint64_t ino)
 {
-    struct meta_note note;
-    int rc = meta_read_note(f.reader, ino - 1, &note);
+    struct meta_rewrite_item note;
+    int rc = meta_read_rewrite_item(f.reader, ino - 1, &note);
 
     ck_assert(rc == 0 || rc == -ENOENT);
-    return rc == 0 && note.ino == ino ? note : (struct meta_note){ 0 };
+    return rc == 0 && note.ino == ino ? note : (struct meta_rewrite_item){ 0 };
 }
 
-static void settle(const struct meta_note *note)
+static void settle(const struct meta_rewrite_item *note)
 {
     Gabion__SettleFiles body = GABION__SETTLE_FILES__INIT;
     Gabion__NotedFile noted = GABION__NOTED_FILE__INIT;
@@ -328,7 +328,7 @@ static void settle(const struct meta_note *note)
 
 START_TEST(short_writes_to_a_longer_file_are_noted)
 {
-    struct meta_note note = note_of(file);
+    struct meta_rewrite_item note = note_of(file);
 
     ck_assert_uint_eq(note.why, META_REWRITE_FRAGMENTS);
     ck_assert_int_eq(note.changed_ns, meta_fixture_attr(&f, file).ctime_ns);
@@ -352,7 +352,7 @@ static void set_policy(uint64_t ino, uint32_t policy)
 
 START_TEST(a_note_of_a_changed_policy_is_not_lost)
 {
-    struct meta_note note = note_of(file);
+    struct meta_rewrite_item note = note_of(file);
 
     for (int i = 0; i < 2; i++) {
         set_policy(file, i == 0 ? policy_pack(1, 2) : 0);
@@ -395,7 +395,7 @@ END_TEST
 START_TEST(bytes_of_another_code_are_noted_whenever_they_come)
 {
     uint64_t copy = meta_fixture_file(&f, META_ROOT_INO, "copy");
-    struct meta_note note;
+    struct meta_rewrite_item note;
 
     set_policy(other, policy_pack(4, 2));
     write_file(other, 0, 1000);

@@ -87,10 +87,10 @@ START_TEST(committed_object_is_never_refused)
 {
     ck_assert_int_eq(commit(5), 0);
     refuse(5);
-    ck_assert_uint_eq(verdict(5), OBJECT_ASTRAY);
+    ck_assert_uint_eq(verdict(5), OBJECT_MISPLACED);
     ck_assert_int_eq(commit(5), 0); /* named again: its answer was lost */
     refuse(9);
-    ck_assert_uint_eq(verdict(5), OBJECT_ASTRAY);
+    ck_assert_uint_eq(verdict(5), OBJECT_MISPLACED);
     ck_assert_int_eq(commit(5), 0);
 }
 END_TEST
@@ -166,14 +166,14 @@ START_TEST(object_is_settled_only_when_the_pass_is_over)
     layout.pass = 1;
     run_own(GABION__OP__BODY_SET_LAYOUT, &layout);
     ck_assert_int_eq(commit(1), 0); /* marked: no layout is told */
-    ck_assert_uint_eq(verdict(1), OBJECT_ASTRAY);
+    ck_assert_uint_eq(verdict(1), OBJECT_MISPLACED);
     ck_assert_int_eq(meta_fixture_query(&f, "SELECT count(*) FROM repair"), 1);
     ck_assert_int_eq(
         sqlite3_exec(f.sqlite, "DELETE FROM repair", NULL, NULL, NULL), 0);
-    ck_assert_uint_eq(verdict(1), OBJECT_ASTRAY);
+    ck_assert_uint_eq(verdict(1), OBJECT_MISPLACED);
     layout.layout = 0;
     run_own(GABION__OP__BODY_SET_LAYOUT, &layout);
-    ck_assert_uint_eq(verdict(1), OBJECT_SETTLED);
+    ck_assert_uint_eq(verdict(1), OBJECT_HEALTHY);
 }
 END_TEST
 

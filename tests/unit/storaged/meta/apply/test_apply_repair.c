@@ -109,7 +109,7 @@ static void write_object(uint64_t layout, uint32_t missing)
 static const char *marked(void)
 {
     static char text[256];
-    struct meta_stored objects[8];
+    struct meta_stored_object objects[8];
     size_t length = 0;
     size_t n;
 
@@ -124,9 +124,9 @@ static const char *marked(void)
     return text;
 }
 
-static struct meta_stored first_marked(void)
+static struct meta_stored_object first_marked(void)
 {
-    struct meta_stored object;
+    struct meta_stored_object object;
     size_t n;
 
     ck_assert_int_eq(meta_read_repairs(f.reader, NULL, 1, &object, &n), 0);
@@ -149,7 +149,7 @@ END_TEST
 
 START_TEST(an_object_is_settled_as_it_was_seen)
 {
-    struct meta_stored seen;
+    struct meta_stored_object seen;
 
     ck_assert_int_eq(set_layout(LAYOUT, 5), 0);
     write_object(0, 2);
@@ -212,7 +212,8 @@ static void check_place(uint64_t layout, uint64_t pass)
     uint64_t found_layout;
     uint64_t found_pass;
 
-    ck_assert_int_eq(meta_read_place(f.reader, &found_layout, &found_pass), 0);
+    ck_assert_int_eq(
+        meta_read_target_layout(f.reader, &found_layout, &found_pass), 0);
     ck_assert_uint_eq(found_layout, layout);
     ck_assert_uint_eq(found_pass, pass);
     ck_assert_int_eq(meta_read_stats(f.reader, &stats), 0);
@@ -238,8 +239,8 @@ END_TEST
 
 START_TEST(objects_come_in_portions)
 {
-    struct meta_stored objects[4];
-    struct meta_stored after;
+    struct meta_stored_object objects[4];
+    struct meta_stored_object after;
     size_t n;
 
     ck_assert_int_eq(set_layout(LAYOUT, 5), 0);

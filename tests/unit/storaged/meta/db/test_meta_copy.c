@@ -596,7 +596,7 @@ START_TEST(source_that_is_gone_for_good_is_left)
     memset(&trouble, 0, sizeof trouble);
     trouble.happens = close_server;
     fetch.progress = progress;
-    fetch.patience_ms = 300;
+    fetch.stall_timeout_ms = 300;
     ck_assert_int_eq(copy_fetch_run(&fetch, &applied, &msg), -EHOSTUNREACH);
     ck_assert(!exists(install));
     ck_assert_int_eq(copy_fetch_run(&fetch, &applied, &msg), -EHOSTUNREACH);
@@ -689,7 +689,7 @@ START_TEST(lies_are_found_out)
     peers[0] = peer_of(liar);
     peers[1] = peer;
     fetch.peers = peers;
-    fetch.patience_ms = 2000;
+    fetch.stall_timeout_ms = 2000;
     rc = copy_fetch_run(&fetch, &applied, &msg);
     ck_assert_msg(rc == lies[_i].rc, "lie %d: %d %s", (int)lies[_i].lie, rc,
                   msg.text);

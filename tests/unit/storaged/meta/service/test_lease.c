@@ -343,7 +343,7 @@ START_TEST(what_is_wanted_is_not_leased_for_a_while)
     ck_assert_int_eq(waiter_join(&waiter), 0);
     ck_assert_int_eq(take(&holder, dir), EBUSY);
     ck_assert_int_eq(take(&other, dir), EBUSY);
-    end_ms = clock_mono_ms() + RECALL_REST_MS + PATIENCE_MS;
+    end_ms = clock_mono_ms() + RECALL_COOLDOWN_MS + PATIENCE_MS;
     while (take(&other, dir) != 0) {
         ck_assert_int_lt(clock_mono_ms(), end_ms);
         pause_ms(50);
@@ -580,7 +580,7 @@ START_TEST(sessions_that_fight_for_a_directory_all_get_on)
                                         &fighters[i]),
                          0);
     }
-    pause_ms(3 * RECALL_REST_MS);
+    pause_ms(3 * RECALL_COOLDOWN_MS);
     __atomic_store_n(&is_over, true, __ATOMIC_SEQ_CST);
     for (unsigned i = 0; i < 4; i++) {
         ck_assert_int_eq(pthread_join(fighters[i / 2].threads[i % 2], NULL), 0);
@@ -637,7 +637,7 @@ START_TEST(a_session_has_only_so_many_locks_and_leases)
         sql, sizeof sql,
         "WITH n(i) AS (SELECT 2 UNION ALL SELECT i + 1 FROM n WHERE i < %u)"
         " INSERT INTO file_lock SELECT -i, 0, %llu, 1, 0, 0, 1, 1 FROM n",
-        SESSION_HOLDINGS_MAX, (unsigned long long)holder.session);
+        SESSION_LOCKS_MAX, (unsigned long long)holder.session);
     (void)query(&world, 1, 0, sql);
     dir = holder.next_ino;
     init_create(&box, &holder, 1, "last", true);

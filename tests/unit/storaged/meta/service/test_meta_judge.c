@@ -56,10 +56,13 @@ START_TEST(old_unknown_objects_are_refused_before_they_are_given_up)
     uint64_t ino = mount_create(&mount, "file");
 
     mount_write(&mount, ino, &committed);
-    check_verdicts(ask(mount.session, false, 0), OBJECT_ASTRAY, OBJECT_UNKNOWN);
-    check_verdicts(ask(mount.session, true, 0), OBJECT_ASTRAY, OBJECT_REFUSED);
+    check_verdicts(ask(mount.session, false, 0), OBJECT_MISPLACED,
+                   OBJECT_UNKNOWN);
+    check_verdicts(ask(mount.session, true, 0), OBJECT_MISPLACED,
+                   OBJECT_REFUSED);
     /* And stay so. */
-    check_verdicts(ask(mount.session, false, 0), OBJECT_ASTRAY, OBJECT_REFUSED);
+    check_verdicts(ask(mount.session, false, 0), OBJECT_MISPLACED,
+                   OBJECT_REFUSED);
 }
 END_TEST
 
@@ -70,7 +73,8 @@ START_TEST(damage_is_noted_before_the_answer)
 
     mount_write(&mount, mount_create(&mount, "file"), &committed);
     ck_assert_int_eq(fixture_stats().margin, 1);
-    check_verdicts(ask(mount.session, false, 1), OBJECT_ASTRAY, OBJECT_UNKNOWN);
+    check_verdicts(ask(mount.session, false, 1), OBJECT_MISPLACED,
+                   OBJECT_UNKNOWN);
     ck_assert_int_eq(fixture_stats().margin, 0);
 }
 END_TEST

@@ -55,11 +55,11 @@ START_TEST(a_standstill_gives_a_full_period_again)
     for (unsigned leads = 0; leads < 2; leads++) {
         ck_assert_int_eq(sessions_add(sessions, 1), 0);
         now_ms += EXPIRY_MS; /* before the first look */
-        ck_assert_int_eq(sessions_attend(sessions, GAP_MS), 0);
+        ck_assert_int_eq(sessions_detect_stall(sessions, GAP_MS), 0);
         ck_assert_uint_eq(sessions_expired(sessions, ids, 4), 0);
         ck_assert_int_eq(sessions_next_expiry_ms(sessions), EXPIRY_MS);
         now_ms += EXPIRY_MS; /* between two */
-        ck_assert_int_eq(sessions_attend(sessions, GAP_MS), EXPIRY_MS);
+        ck_assert_int_eq(sessions_detect_stall(sessions, GAP_MS), EXPIRY_MS);
         ck_assert_uint_eq(sessions_expired(sessions, ids, 4), 0);
         ck_assert_int_eq(sessions_next_expiry_ms(sessions), EXPIRY_MS);
         sessions_clear(sessions);
@@ -74,12 +74,12 @@ START_TEST(silence_counts_while_somebody_attends)
     ck_assert_int_eq(sessions_add(sessions, 1), 0);
     for (int64_t ms = 0; ms < EXPIRY_MS; ms += GAP_MS) {
         ck_assert_uint_eq(sessions_expired(sessions, ids, 4), 0);
-        ck_assert_int_eq(sessions_attend(sessions, GAP_MS), 0);
+        ck_assert_int_eq(sessions_detect_stall(sessions, GAP_MS), 0);
         now_ms += GAP_MS;
     }
     ck_assert_uint_eq(sessions_expired(sessions, ids, 4), 1);
     now_ms += EXPIRY_MS;
-    ck_assert_int_gt(sessions_attend(sessions, GAP_MS), 0);
+    ck_assert_int_gt(sessions_detect_stall(sessions, GAP_MS), 0);
     ck_assert_int_eq(sessions_touch(sessions, 1), -ESTALE); /* for good */
 }
 END_TEST

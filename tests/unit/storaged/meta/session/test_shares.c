@@ -17,8 +17,8 @@ enum {
     FAR_INO
 };
 
-static struct shares *shares;
-static struct shares_recalled recalled;
+static struct shared_leases *shared_leases;
+static struct shared_leases_recalled recalled;
 static int64_t now_ms;
 
 static int64_t test_clock(void)
@@ -28,19 +28,20 @@ static int64_t test_clock(void)
 
 static bool grant(uint64_t session, uint64_t ino)
 {
-    return shares_grant(shares, session, ino, shares_moment(shares));
+    return shared_leases_grant(shared_leases, session, ino,
+                               shared_leases_commit_seq(shared_leases));
 }
 
 static void change(uint64_t session, uint64_t ino)
 {
-    shares_change(shares, session, ino, true);
-    shares_commit(shares);
+    shared_leases_change(shared_leases, session, ino, true);
+    shared_leases_commit(shared_leases);
 }
 
 static bool waits(uint64_t session)
 {
     uint64_t ticket = 0;
-    int rc = shares_check(shares, session, &ticket);
+    int rc = shared_leases_check(shared_leases, session, &ticket);
 
     ck_assert(rc == 0 || rc == -EAGAIN);
     return rc != 0;
@@ -48,30 +49,31 @@ static bool waits(uint64_t session)
 
 static void hear(uint64_t session)
 {
-    ck_assert_int_eq(shares_list_recalled(shares, session, &recalled), 0);
+    ck_assert_int_eq(
+        shared_leases_list_recalled(shared_leases, session, &recalled), 0);
 }
 
 static void heed(uint64_t session)
 {
     hear(session);
-    shares_acknowledge(shares, session, recalled.number);
+    shared_leases_acknowledge(shared_leases, session, recalled.number);
 }
 
 /* The reader has a share of INO. */
 static void set_up(void)
 {
     now_ms = 1000;
-    ck_assert_int_eq(shares_new(test_clock, &shares), 0);
-    ck_assert_int_eq(shares_lead(shares, 1, NULL, 0), 0);
+    ck_assert_int_eq(shared_leases_new(test_clock, &shared_leases), 0);
+    ck_assert_int_eq(shared_leases_lead(shared_leases, 1, NULL, 0), 0);
     for (uint64_t session = READER; session <= THIRD; session++) {
-        shares_open(shares, session);
+        shared_leases_open(shared_leases, session);
     }
     ck_assert(grant(READER, INO));
 }
 
 static void tear_down(void)
 {
-    shares_free(shares);
+    shared_leases_free(shared_leases);
 }
 
 START_TEST(a_change_is_answered_when_the_holder_has_heard_of_it)
@@ -101,23 +103,25 @@ END_TEST
 START_TEST(a_holder_is_waited_for_no_longer_than_its_term)
 {
     change(WRITER, INO);
-    now_ms += SHARE_TERM_MS - 1;
-    ck_assert(shares_renew(shares, READER));
+    now_ms += SHARED_LEASE_TERM_MS - 1;
+    ck_assert(shared_leases_renew(shared_leases, READER));
     ck_assert(waits(WRITER));
     now_ms++;
     ck_assert(!waits(WRITER));
-    now_ms += SHARE_TERM_MS;
-    ck_assert_msg(!shares_renew(shares, READER), "it does not acknowledge");
+    now_ms += SHARED_LEASE_TERM_MS;
+    ck_assert_msg(!shared_leases_renew(shared_leases, READER),
+                  "it does not acknowledge");
     ck_assert(!grant(READER, OTHER_INO));
     heed(READER);
-    ck_assert(shares_renew(shares, READER) && grant(READER, OTHER_INO));
+    ck_assert(shared_leases_renew(shared_leases, READER) &&
+              grant(READER, OTHER_INO));
 }
 END_TEST
 
 START_TEST(a_closed_session_is_not_waited_for)
 {
     change(WRITER, INO);
-    shares_close(shares, READER);
+    shared_leases_close(shared_leases, READER);
     ck_assert(!waits(WRITER));
     ck_assert(!grant(READER, INO));
 }
@@ -125,12 +129,12 @@ END_TEST
 
 START_TEST(a_read_that_may_have_missed_a_change_brings_no_share)
 {
-    uint64_t moment = shares_moment(shares);
+    uint64_t moment = shared_leases_commit_seq(shared_leases);
 
-    shares_change(shares, WRITER, OTHER_INO, true);
+    shared_leases_change(shared_leases, WRITER, OTHER_INO, true);
     ck_assert_msg(!grant(READER, OTHER_INO), "it is not committed");
-    shares_commit(shares);
-    ck_assert(!shares_grant(shares, READER, OTHER_INO, moment));
+    shared_leases_commit(shared_leases);
+    ck_assert(!shared_leases_grant(shared_leases, READER, OTHER_INO, moment));
     ck_assert(grant(READER, OTHER_INO));
 }
 END_TEST
@@ -147,14 +151,14 @@ END_TEST
 
 START_TEST(who_sees_a_part_of_a_change_waits_for_all_of_it)
 {
-    shares_change(shares, WRITER, OTHER_INO, true);
+    shared_leases_change(shared_leases, WRITER, OTHER_INO, true);
     change(WRITER, INO);
     for (uint64_t i = 0; i < 1000000; i++) {
-        shares_see(shares, THIRD, FAR_INO + i);
+        shared_leases_observe(shared_leases, THIRD, FAR_INO + i);
     }
     ck_assert(!waits(THIRD));
-    shares_see(shares, THIRD, OTHER_INO);
-    shares_see(shares, READER, OTHER_INO);
+    shared_leases_observe(shared_leases, THIRD, OTHER_INO);
+    shared_leases_observe(shared_leases, READER, OTHER_INO);
     ck_assert(waits(THIRD) && waits(READER));
     heed(READER);
     ck_assert(!waits(THIRD) && !waits(READER));
@@ -176,11 +180,12 @@ START_TEST(later_debts_do_not_hold_an_answer_up)
 
     ck_assert(grant(READER, OTHER_INO));
     change(WRITER, INO);
-    ck_assert_int_eq(shares_check(shares, WRITER, &ticket), -EAGAIN);
+    ck_assert_int_eq(shared_leases_check(shared_leases, WRITER, &ticket),
+                     -EAGAIN);
     hear(READER);
     change(WRITER, OTHER_INO);
-    shares_acknowledge(shares, READER, recalled.number);
-    ck_assert_int_eq(shares_check(shares, WRITER, &ticket), 0);
+    shared_leases_acknowledge(shared_leases, READER, recalled.number);
+    ck_assert_int_eq(shared_leases_check(shared_leases, WRITER, &ticket), 0);
     ck_assert(waits(WRITER));
 }
 END_TEST
@@ -188,16 +193,18 @@ END_TEST
 START_TEST(a_new_leader_recalls_everything)
 {
     const uint64_t sessions[] = { READER, WRITER };
-    uint64_t moment = shares_moment(shares);
+    uint64_t moment = shared_leases_commit_seq(shared_leases);
     uint64_t ticket = 0;
 
     change(WRITER, INO);
-    ck_assert_int_eq(shares_check(shares, WRITER, &ticket), -EAGAIN);
+    ck_assert_int_eq(shared_leases_check(shared_leases, WRITER, &ticket),
+                     -EAGAIN);
     hear(READER);
-    ck_assert_int_eq(shares_lead(shares, 2, sessions, 2), 0);
-    ck_assert_int_eq(shares_check(shares, WRITER, &ticket), -EREMCHG);
-    ck_assert(!shares_grant(shares, READER, FAR_INO, moment));
-    shares_acknowledge(shares, READER, recalled.number);
+    ck_assert_int_eq(shared_leases_lead(shared_leases, 2, sessions, 2), 0);
+    ck_assert_int_eq(shared_leases_check(shared_leases, WRITER, &ticket),
+                     -EREMCHG);
+    ck_assert(!shared_leases_grant(shared_leases, READER, FAR_INO, moment));
+    shared_leases_acknowledge(shared_leases, READER, recalled.number);
     heed(WRITER);
     ck_assert_msg(waits(WRITER), "that number was the old leader's");
     heed(READER);
@@ -208,14 +215,15 @@ END_TEST
 
 START_TEST(a_session_that_is_alone_does_not_wait_at_a_new_leader)
 {
-    ck_assert_int_eq(shares_lead(shares, 2, (uint64_t[]){ WRITER }, 1), 0);
+    ck_assert_int_eq(
+        shared_leases_lead(shared_leases, 2, (uint64_t[]){ WRITER }, 1), 0);
     ck_assert(!waits(WRITER));
 }
 END_TEST
 
 START_TEST(many_recalls_become_one_of_all)
 {
-    for (uint64_t i = 0; i <= SHARE_RECALLS_MAX; i++) {
+    for (uint64_t i = 0; i <= SHARED_LEASE_RECALLS_MAX; i++) {
         ck_assert(grant(READER, FAR_INO + i));
         change(WRITER, FAR_INO + i);
     }
@@ -230,10 +238,11 @@ START_TEST(who_has_too_many_must_give_all_back)
 {
     uint64_t n = 1;
 
-    while (shares_grant(shares, READER, INO + n, SHARES_NOW)) {
+    while (shared_leases_grant(shared_leases, READER, INO + n,
+                               SHARED_LEASES_NOW)) {
         n++;
     }
-    ck_assert_uint_eq(n, SHARES_OF_SESSION_MAX);
+    ck_assert_uint_eq(n, SHARED_LEASES_PER_SESSION_MAX);
     ck_assert(!waits(WRITER) && grant(THIRD, FAR_INO));
     change(WRITER, INO);
     ck_assert_msg(waits(WRITER), "until then they count");
@@ -246,13 +255,14 @@ START_TEST(who_does_not_give_back_keeps_nobody_out)
 {
     uint64_t ino = FAR_INO;
 
-    for (uint64_t i = 1; i <= SHARES_MAX / SHARES_OF_SESSION_MAX; i++) {
-        shares_open(shares, THIRD + i);
+    for (uint64_t i = 1; i <= SHARED_LEASES_MAX / SHARED_LEASES_PER_SESSION_MAX;
+         i++) {
+        shared_leases_open(shared_leases, THIRD + i);
         while (grant(THIRD + i, ino++)) {
         }
     }
-    now_ms += SHARE_TERM_MS;
-    ck_assert(shares_renew(shares, WRITER));
+    now_ms += SHARED_LEASE_TERM_MS;
+    ck_assert(shared_leases_renew(shared_leases, WRITER));
     ck_assert(!grant(WRITER, INO));
     ck_assert(grant(WRITER, INO));
 }

@@ -309,7 +309,7 @@ START_TEST(without_leading_requests_and_reads_are_refused)
     ck_assert_uint_eq(shard_leader_node(world.shard), 0);
     /* The database can be looked at all the same. */
     ck_assert_int_eq(shard_reader_take(world.shard, &reader), 0);
-    shard_reader_give(world.shard, reader);
+    shard_reader_release(world.shard, reader);
 }
 END_TEST
 

@@ -58,7 +58,7 @@ START_TEST(a_long_wal_is_checkpointed)
     }
     db = shard_hold(world.shard);
     ck_assert_uint_le(meta_db_wal_pages(db), 50 + 400);
-    shard_let_go(world.shard);
+    shard_release(world.shard);
 }
 END_TEST
 
@@ -447,7 +447,7 @@ START_TEST(answered_ops_survive_kill)
     }
     ck_assert_int_eq(meta_check(shard_hold(world.shard), NULL, NULL, &findings),
                      0);
-    shard_let_go(world.shard);
+    shard_release(world.shard);
     ck_assert_uint_eq(findings.n, 0);
     meta_findings_clear(&findings);
     free(all);

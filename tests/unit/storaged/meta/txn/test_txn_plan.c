@@ -33,7 +33,7 @@ static struct {
     Gabion__Link link;
     Gabion__Unlink unlink;
     Gabion__Rename rename;
-    struct txn_facts facts;
+    struct txn_peeks peeks;
     struct txn_plan plan;
     Gabion__TxnPeek peek;
 } w;
@@ -42,19 +42,21 @@ static void setup(void)
 {
     memset(&w, 0, sizeof w);
     gabion__op__init(&w.op);
-    w.facts.here = (struct txn_sight){
-        .is_known = true, .is_there = true, .mode = S_IFDIR | 0755, .nlink = 2
+    w.peeks.here = (struct txn_peek_result){
+        .is_known = true, .exists = true, .mode = S_IFDIR | 0755, .nlink = 2
     };
-    w.facts.there = w.facts.here;
-    w.facts.moves = w.facts.here;
+    w.peeks.there = w.peeks.here;
+    w.peeks.moves = w.peeks.here;
 }
 
 static enum txn_need plan(void)
 {
-    return txn_plan(&w.op, &map, &w.facts, &w.peek, &w.plan);
+    return txn_plan(&w.op, &map, &w.peeks, &w.peek, &w.plan);
 }
 
-static void set_entry(struct txn_sight *sight, uint64_t ino, uint32_t type)
+static void set_entry(struct txn_peek_result *sight,
+                      uint64_t ino,
+                      uint32_t type)
 {
     sight->entry = ino;
     sight->entry_type = type;
@@ -155,22 +157,22 @@ END_TEST
 
 START_TEST(what_is_not_known_is_asked_for)
 {
-    w.facts = (struct txn_facts){ .here = { .is_known = false } };
+    w.peeks = (struct txn_peeks){ .here = { .is_known = false } };
     set_rename(NEW_PARENT, 0);
     ck_assert_int_eq(plan(), TXN_NEEDS_PEEK);
     ck_assert_uint_eq(w.peek.ino, PARENT);
-    ck_assert_ptr_eq(txn_facts_next(&w.facts), &w.facts.here);
+    ck_assert_ptr_eq(txn_peeks_next(&w.peeks), &w.peeks.here);
     setup();
-    w.facts.there.is_known = w.facts.moves.is_known = false;
+    w.peeks.there.is_known = w.peeks.moves.is_known = false;
     set_rename(NEW_PARENT, 0);
-    set_entry(&w.facts.here, DIR_HERE, S_IFDIR);
+    set_entry(&w.peeks.here, DIR_HERE, S_IFDIR);
     ck_assert_int_eq(plan(), TXN_NEEDS_PEEK);
     ck_assert_uint_eq(w.peek.ino, NEW_PARENT);
-    ck_assert_ptr_eq(txn_facts_next(&w.facts), &w.facts.there);
-    w.facts.there.is_known = true;
+    ck_assert_ptr_eq(txn_peeks_next(&w.peeks), &w.peeks.there);
+    w.peeks.there.is_known = true;
     ck_assert_int_eq(plan(), TXN_NEEDS_PEEK);
     ck_assert_msg(w.peek.ino == 0, "the lock of directory moves");
-    ck_assert_ptr_eq(txn_facts_next(&w.facts), &w.facts.moves);
+    ck_assert_ptr_eq(txn_peeks_next(&w.peeks), &w.peeks.moves);
 }
 END_TEST
 
@@ -181,14 +183,14 @@ START_TEST(simple_ops_have_two_parts)
     expect_parts("1:name 3:insert");
     ck_assert_uint_eq(w.plan.insert, DIR_THERE);
     set_link(FILE_THERE);
-    w.facts.there.mode = S_IFREG | 0644;
+    w.peeks.there.mode = S_IFREG | 0644;
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name 3:link");
     set_unlink(true);
-    set_entry(&w.facts.here, DIR_THERE, S_IFDIR);
+    set_entry(&w.peeks.here, DIR_THERE, S_IFDIR);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name 3:drop");
-    set_entry(&w.facts.here, DIR_HERE, S_IFDIR);
+    set_entry(&w.peeks.here, DIR_HERE, S_IFDIR);
     ck_assert_int_eq(plan(), TXN_IS_SINGLE);
 }
 END_TEST
@@ -197,26 +199,26 @@ START_TEST(errors_are_found_under_locks)
 {
     set_unlink(false);
     expect_refusal(0, ENOENT);
-    set_entry(&w.facts.here, DIR_THERE, S_IFDIR);
+    set_entry(&w.peeks.here, DIR_THERE, S_IFDIR);
     expect_refusal(0, EISDIR);
     set_mkdir(DIR_THERE);
     expect_refusal(0, EEXIST);
     set_link(FILE_THERE);
     expect_refusal(0, EEXIST);
-    set_entry(&w.facts.here, 0, 0);
+    set_entry(&w.peeks.here, 0, 0);
     expect_refusal(0, EPERM); /* it is a directory */
     set_rename(NEW_PARENT, 0);
     expect_refusal(0, ENOENT);
-    set_entry(&w.facts.here, FILE_HERE, S_IFREG);
+    set_entry(&w.peeks.here, FILE_HERE, S_IFREG);
     w.rename.flags = 2;
     expect_refusal(1, ENOENT);
-    set_entry(&w.facts.there, VICTIM, S_IFDIR);
+    set_entry(&w.peeks.there, VICTIM, S_IFDIR);
     w.rename.flags = 1;
     expect_refusal(1, EEXIST);
     w.rename.flags = 0;
     expect_refusal(1, EISDIR);
-    set_entry(&w.facts.here, DIR_HERE, S_IFDIR);
-    set_entry(&w.facts.there, VICTIM, S_IFREG);
+    set_entry(&w.peeks.here, DIR_HERE, S_IFDIR);
+    set_entry(&w.peeks.there, VICTIM, S_IFREG);
     expect_refusal(1, ENOTDIR);
 }
 END_TEST
@@ -224,16 +226,16 @@ END_TEST
 START_TEST(a_parent_that_is_gone_needs_no_lock)
 {
     set_mkdir(DIR_THERE);
-    w.facts.here.nlink = 0;
+    w.peeks.here.nlink = 0;
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     ck_assert_uint_eq(w.plan.error, ENOENT);
     ck_assert_uint_eq(w.plan.n_parts, 0);
-    w.facts.here.mode = S_IFREG | 0644;
+    w.peeks.here.mode = S_IFREG | 0644;
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     ck_assert_uint_eq(w.plan.error, ENOTDIR);
     setup();
     set_rename(NEW_PARENT, 0);
-    w.facts.there.is_there = false;
+    w.peeks.there.exists = false;
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     ck_assert_uint_eq(w.plan.error, ENOENT);
 }
@@ -242,22 +244,22 @@ END_TEST
 START_TEST(a_rename_of_a_file_has_as_few_parts_as_it_can)
 {
     set_rename(NEW_PARENT, 0);
-    set_entry(&w.facts.here, FILE_HERE, S_IFREG);
+    set_entry(&w.peeks.here, FILE_HERE, S_IFREG);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name,move 2:name");
-    set_entry(&w.facts.there, 207, S_IFREG);
+    set_entry(&w.peeks.there, 207, S_IFREG);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name,move 2:name,drop");
-    set_entry(&w.facts.there, VICTIM, S_IFREG);
+    set_entry(&w.peeks.there, VICTIM, S_IFREG);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name,move 2:name 4:drop");
-    set_entry(&w.facts.here, FILE_THERE, S_IFREG);
+    set_entry(&w.peeks.here, FILE_THERE, S_IFREG);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name 2:name 4:drop 3:move");
     w.rename.flags = 2;
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name 2:name 3:move 4:move");
-    set_entry(&w.facts.there, FILE_THERE, S_IFREG);
+    set_entry(&w.peeks.there, FILE_THERE, S_IFREG);
     w.rename.flags = 0;
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name 2:name 3:read");
@@ -269,8 +271,8 @@ END_TEST
 START_TEST(a_directory_moves_with_the_lock_and_after_a_walk)
 {
     set_rename(NEW_PARENT, 0);
-    set_entry(&w.facts.here, DIR_THERE, S_IFDIR);
-    set_entry(&w.facts.there, 207, S_IFDIR);
+    set_entry(&w.peeks.here, DIR_THERE, S_IFDIR);
+    set_entry(&w.peeks.there, 207, S_IFDIR);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name 0:moves 2:name 3:move 2:drop");
     ck_assert_uint_eq(w.plan.last, 1);
@@ -291,7 +293,7 @@ END_TEST
 START_TEST(a_directory_that_stays_with_its_parent_needs_neither)
 {
     set_rename(PARENT, 0);
-    set_entry(&w.facts.here, DIR_THERE, S_IFDIR);
+    set_entry(&w.peeks.here, DIR_THERE, S_IFDIR);
     ck_assert_int_eq(plan(), TXN_IS_PLANNED);
     expect_parts("1:name,name 3:move");
     ck_assert_uint_eq(w.plan.last, 0);
