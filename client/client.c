@@ -12,7 +12,7 @@
 #include "common/log.h"
 #include "proto/cluster_client.h"
 
-#include "client/cluster/confines.h"
+#include "client/cluster/restrictions.h"
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 

@@ -18,17 +18,17 @@
 #include "client/cluster/statfs.h"
 #include "client/file/file.h"
 #include "client/fs_cache.h"
-#include "client/inode/dir_ahead.h"
+#include "client/inode/atime_writer.h"
+#include "client/inode/dir_cache.h"
 #include "client/inode/file_meta.h"
 #include "client/inode/inode.h"
+#include "client/inode/lease_renewer.h"
 #include "client/inode/name_hints.h"
-#include "client/inode/read_times.h"
-#include "client/inode/share_keeper.h"
 #include "client/lease/leases.h"
 #include "client/lock/file_locks.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
-#include "client/meta/session_mark.h"
+#include "client/meta/session_marker.h"
 
 /* All members are owned, and set for the lifetime of the client. */
 struct client {

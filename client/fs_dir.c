@@ -10,7 +10,7 @@
  * enough for readdir(3), but attributes must not undo a change made since the
  * page was requested. Such entries are returned without attributes, as are
  * those whose inodes are in another shard. Pages also serve later lookups and
- * listings (client/inode/dir_ahead.h).
+ * listings (client/inode/dir_cache.h).
  *
  * A namespace change is durable once its shard has it, so fs_fsyncdir() only
  * has to flush the changes that were made locally under leases. */

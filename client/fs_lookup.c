@@ -3,12 +3,12 @@
  * A lookup tries its sources from the cheapest to the most expensive, and
  * anticipates the next ones. Applications that walk a tree look up one name of
  * a directory after another, so the directory's entries are fetched instead,
- * with their attributes (client/inode/dir_ahead.h). A directory whose inode is
+ * with their attributes (client/inode/dir_cache.h). A directory whose inode is
  * in another shard than its name needs an RPC to that shard anyway, which then
  * also fetches its entries. The result is one RPC per directory.
  *
  * Replies are cached under the leases that come with them. The kernel caches
- * hardly any names (see inode_share.c), so most lookups end in that cache. */
+ * hardly any names (see inode_lease.c), so most lookups end in that cache. */
 #include <string.h>
 
 #include "client/fs_impl.h"

@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/ino.h"
 
 #define ROOT_INO UINT64_C(1)

@@ -9,7 +9,7 @@
 #include "common/progress.h"
 #include "ctl/scrub_replicas.h"
 #include "ctl/util/json.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
 
 #define POLL_NS 500000000

@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "common/clock.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/validate.h"
 

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "fusefs/log_carrier.h"
+#include "fusefs/syslog_forwarder.h"
 
 /* The child's report: the exit code in the first byte, then the message. */
 #define REPORT_MAX 1024u

@@ -1,6 +1,6 @@
 fusefs_sources = files(
   'daemon.c',
-  'log_carrier.c',
+  'syslog_forwarder.c',
   'mount.c',
   'mount_source.c',
   'mountpoint.c',

@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #include "common/err.h"
-#include "fusefs/ops/saved.h"
+#include "fusefs/ops/flush_request.h"
 
 /* Exit codes of mount(8). */
 #define EXIT_USAGE  1

@@ -19,7 +19,7 @@ foreach g : generated
 endforeach
 
 proto_sources = files(
-  'birth.c',
+  'initial_attr.c',
   'block_client.c',
   'cluster_client.c',
   'cluster_map.c',

@@ -8,7 +8,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
 #include "storaged/state/data_keys.h"
-#include "storaged/state/map_keeper.h"
+#include "storaged/state/map_tracker.h"
 
 struct cluster_service;
 

@@ -3,8 +3,8 @@
  *
  *   superblock, lock       superblock.h
  *   formation              formation.h: the cluster's initial members
- *   map                    map_keeper.h: the newest cluster map known
- *   identity.pem           identity_keeper.h: a newer certificate of this node
+ *   map                    map_tracker.h: the newest cluster map known
+ *   identity.pem           identity_renewer.h: a newer certificate of this node
  *   joins                  join_log.h: join tokens used before the bootstrap
  *   blocks/                block_store.h
  *   meta/raft.db           raft_log.h: the log of all replicas
@@ -29,7 +29,7 @@
 #include "common/rpc/rpc_server.h"
 #include "proto/validate.h"
 #include "storaged/access/access.h"
-#include "storaged/access/identity_keeper.h"
+#include "storaged/access/identity_renewer.h"
 #include "storaged/access/throttle.h"
 #include "storaged/block/block_store.h"
 #include "storaged/block/service/block_service.h"
@@ -42,10 +42,10 @@
 #include "storaged/join/registrar.h"
 #include "storaged/node_metrics.h"
 #include "storaged/replicas/metadata.h"
-#include "storaged/scrub/caretaker.h"
 #include "storaged/scrub/db_files.h"
+#include "storaged/scrub/scrub_service.h"
 #include "storaged/state/data_keys.h"
-#include "storaged/state/map_keeper.h"
+#include "storaged/state/map_tracker.h"
 #include "storaged/state/superblock.h"
 
 #define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */

@@ -9,7 +9,7 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/block/block_store.h"
 #include "storaged/block/service/restore_service.h"
-#include "storaged/scrub/caretaker.h"
+#include "storaged/scrub/scrub_service.h"
 
 /* The sources of the metrics. All pointers are borrowed. */
 struct node_metrics {

@@ -10,7 +10,7 @@
 #include "common/thread/worker.h"
 #include "proto/map_follow.h"
 
-#include "client/cluster/own_identity.h"
+#include "client/cluster/mount_identity.h"
 
 /* Delay before a map that could not be applied is tried again. */
 #define REFUSED_MS 3000

@@ -1,7 +1,7 @@
 /* A background thread that keeps the mount's cluster map and identity current.
  * It polls for newer maps (proto/map_follow.h) and passes them to a callback,
  * and presents a newer identity to the cluster when there is one
- * (client/cluster/own_identity.h). */
+ * (client/cluster/mount_identity.h). */
 #pragma once
 
 #include "common/err.h"

@@ -1,8 +1,8 @@
 client_sources += files(
-  'confines.c',
+  'restrictions.c',
   'map_watch.c',
   'mount_keys.c',
-  'own_identity.c',
+  'mount_identity.c',
   'policies.c',
   'statfs.c',
 )

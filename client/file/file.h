@@ -15,7 +15,7 @@
  * committed as inline extents instead. These cover only the written bytes,
  * because another mount may write adjacent ones. Synced writes of a few pages
  * to any file are also stored inline, until they are compacted into an
- * object (file_fold.c). */
+ * object (file_compact.c). */
 #pragma once
 
 #include <stdbool.h>

@@ -49,7 +49,7 @@
 enum flush_how {
     FLUSH_COMMIT, /* the data is visible to other mounts */
     FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
-    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_fold.c */
+    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_compact.c */
 };
 
 struct file {
@@ -255,7 +255,8 @@ MUST_CHECK int file_flush_many(struct file_store *store,
 /* Flush one file whose flush_lock is held. */
 MUST_CHECK int file_flush_held(struct file *file, enum flush_how how);
 
-/* file_fold.c ---------------------------------------------------------------
+/* file_compact.c
+ * ---------------------------------------------------------------
  */
 
 /* Whether a small synced write may be committed inline. */

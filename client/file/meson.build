@@ -3,7 +3,7 @@ client_sources += files(
   'file_change.c',
   'file_fence.c',
   'file_flush.c',
-  'file_fold.c',
+  'file_compact.c',
   'file_layout.c',
   'file_order.c',
   'file_outcome.c',

@@ -7,7 +7,7 @@
 
 #include "client/file/file.h"
 #include "client/inode/inode.h"
-#include "client/inode/layout_ahead.h"
+#include "client/inode/layout_cache.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 

@@ -172,7 +172,7 @@ void inode_pages_export_attr_locked(struct inode *inode,
 /* The inode's attributes are the result of a commit of data by this mount. */
 void inode_pages_committed_locked(struct inode *inode);
 
-/* inode_share.c -------------------------------------------------------------
+/* inode_lease.c -------------------------------------------------------------
  */
 
 /* Whether a shared lease requested at `asked` is still valid. */

@@ -1,5 +1,5 @@
 client_sources += files(
-  'dir_ahead.c',
+  'dir_cache.c',
   'dir_page.c',
   'dir_slot.c',
   'file_meta.c',
@@ -8,11 +8,11 @@ client_sources += files(
   'inode_orphan.c',
   'inode_own.c',
   'inode_pages.c',
-  'inode_read.c',
-  'inode_share.c',
+  'inode_atime.c',
+  'inode_lease.c',
   'inode_xattr.c',
-  'layout_ahead.c',
+  'layout_cache.c',
   'name_hints.c',
-  'read_times.c',
-  'share_keeper.c',
+  'atime_writer.c',
+  'lease_renewer.c',
 )

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
-#include "proto/birth.h"
+#include "proto/initial_attr.h"
 #include "proto/wire.h"
 
 #include "client/lease/leases_internal.h"

@@ -21,9 +21,9 @@
 #include "proto/metadata.pb-c.h"
 
 #include "client/file/file.h"
-#include "client/inode/dir_ahead.h"
+#include "client/inode/dir_cache.h"
 #include "client/inode/inode.h"
-#include "client/lease/own_dirs.h"
+#include "client/lease/leased_dirs.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 

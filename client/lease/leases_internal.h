@@ -95,7 +95,7 @@ bool leases_are_valid(const struct leases *leases);
  * leased_dirs must be locked. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
-/* lease_keeper.c ------------------------------------------------------------
+/* lease_acquire.c ------------------------------------------------------------
  */
 
 /* Errors: -EAGAIN no thread */

@@ -1,8 +1,8 @@
 client_sources += files(
   'lease_changes.c',
-  'lease_keeper.c',
+  'lease_acquire.c',
   'lease_spares.c',
   'lease_writeback.c',
   'leases.c',
-  'own_dirs.c',
+  'leased_dirs.c',
 )

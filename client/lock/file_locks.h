@@ -1,7 +1,7 @@
 /* The fcntl(2) and flock(2) locks held by processes on this mount.
  *
  * The file's shard grants and stores locks, unless this mount is the file's
- * only user and has leased its locks (own_locks.c). This module tracks held
+ * only user and has leased its locks (leased_locks.c). This module tracks held
  * locks, so that a close releases them, and waiting requests. A background
  * worker retries waiting requests, and releases that did not
  * reach the shard.

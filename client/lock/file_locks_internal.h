@@ -118,7 +118,7 @@ MUST_CHECK int held_record_locked(struct file_locks *locks,
  * shard could not be notified */
 MUST_CHECK int held_release_file_locked(struct file_locks *locks, uint64_t ino);
 
-/* lock_keeper.c --------------------------------------------------------------
+/* lock_retry.c --------------------------------------------------------------
  */
 
 /* The worker_step of `retrier`; its context is the struct file_locks. */
@@ -130,7 +130,8 @@ void lock_retry_pause_locked(struct file_locks *locks);
 /* Make the requests that wait for a lock on the file retry immediately. */
 void lock_retry_wake_locked(struct file_locks *locks, uint64_t ino);
 
-/* own_locks.c ----------------------------------------------------------------
+/* leased_locks.c
+ * ----------------------------------------------------------------
  */
 
 /* Wait until the file's lease is not being acquired or released. Then return

@@ -1,8 +1,8 @@
 client_sources += files(
   'file_locks.c',
   'held_locks.c',
-  'lock_keeper.c',
+  'lock_retry.c',
   'lock_ranges.c',
   'lost_locks.c',
-  'own_locks.c',
+  'leased_locks.c',
 )

@@ -217,7 +217,8 @@ MUST_CHECK int session_submit_queued(struct session *session,
                                      uint64_t last,
                                      struct session_result *ret_result);
 
-/* session_keeper.c ----------------------------------------------------------
+/* session_heartbeat.c
+ * ----------------------------------------------------------
  */
 
 /* Send one heartbeat to each of the shards concurrently, and set their

@@ -1,5 +1,5 @@
 common_sources += files(
   'thread_pool.c',
-  'turns.c',
+  'ticket_lock.c',
   'worker.c',
 )

@@ -1,6 +1,6 @@
 common_sources += files(
   'authority.c',
-  'first_contact.c',
+  'trust_bootstrap.c',
   'identity.c',
   'join_token.c',
   'key_request.c',

@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "common/clock.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 

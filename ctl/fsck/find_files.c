@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/array.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
 

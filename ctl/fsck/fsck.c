@@ -8,7 +8,7 @@
 #include "ctl/fsck/compare_shards.h"
 #include "ctl/fsck/fsck_data.h"
 #include "ctl/util/json.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 
 #define POLL_NS 100000000

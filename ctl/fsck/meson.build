@@ -7,5 +7,5 @@ ctl_sources += files(
   'fsck_data.c',
   'object_check.c',
   'page_check.c',
-  'survey.c',
+  'quick_check.c',
 )

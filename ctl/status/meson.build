@@ -1,6 +1,6 @@
 ctl_sources += files(
   'df.c',
-  'healing.c',
+  'repair_wait.c',
   'host_tolerance.c',
   'node_list.c',
   'status.c',

@@ -2,6 +2,6 @@ ctl_sources += files(
   'json.c',
   'map_change.c',
   'newest_map.c',
-  'shard_ask.c',
+  'shard_call.c',
   'size_text.c',
 )

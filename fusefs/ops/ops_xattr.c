@@ -4,8 +4,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/ops.h"
-#include "fusefs/ops/saved.h"
 
 void ops_setxattr(fuse_req_t req,
                   fuse_ino_t node,

@@ -6,9 +6,9 @@
 
 #include "common/rpc/rpc_caller.h"
 #include "proto/cluster_map.h"
-#include "storaged/access/fence.h"
+#include "storaged/access/authorize.h"
 #include "storaged/access/throttle.h"
-#include "storaged/state/map_keeper.h"
+#include "storaged/state/map_tracker.h"
 
 #define REFUSALS_PERIOD_MS 1000
 

@@ -29,7 +29,7 @@ struct access_wrapper {
 };
 
 /* Wrap the handler of `method`. Each request is first authorized against its
- * client's confinement (storaged/access/fence.h),
+ * client's confinement (storaged/access/authorize.h),
  * then delayed if the client has rate limits (storaged/access/throttle.h). For
  * servers that have an identity. `ret_wrapper` must live as long as the method;
  * it is unused for methods that no client may call. */

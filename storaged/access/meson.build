@@ -1,9 +1,9 @@
 storaged_sources += files(
   'access.c',
-  'allowance.c',
-  'call_price.c',
-  'fence.c',
-  'gate.c',
-  'identity_keeper.c',
+  'token_bucket.c',
+  'call_cost.c',
+  'authorize.c',
+  'connection_limit.c',
+  'identity_renewer.c',
   'throttle.c',
 )

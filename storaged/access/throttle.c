@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/worker.h"
-#include "storaged/access/allowance.h"
+#include "storaged/access/token_bucket.h"
 
 #define MS_NS 1000000
 

@@ -12,12 +12,12 @@
 #include "common/fd_io.h"
 #include "common/progress.h"
 #include "common/thread/thread_pool.h"
-#include "storaged/backup/backup_list.h"
+#include "storaged/backup/backup_manifest.h"
 #include "storaged/backup/backup_point.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "storaged/meta/query/meta_check.h"
-#include "storaged/meta/shard/copy_taker.h"
+#include "storaged/meta/shard/copy_fetch.h"
 
 /* Generous, because a node creates its copies one at a time. */
 #define COPY_TIMEOUT_MS 600000

@@ -11,7 +11,7 @@
 struct backup {
     struct rpc_client *rpc;  /* borrowed */
     struct cluster_map *map; /* borrowed: the newest */
-    const char *dir;         /* the directory to create (backup_list.h) */
+    const char *dir;         /* the directory to create (backup_manifest.h) */
     FILE *progress;          /* receives progress output; NULL: none */
 };
 

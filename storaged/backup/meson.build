@@ -1,6 +1,6 @@
 storaged_sources += files(
   'backup.c',
-  'backup_list.c',
+  'backup_manifest.c',
   'backup_point.c',
   'restore.c',
 )

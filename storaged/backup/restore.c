@@ -8,14 +8,14 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "storaged/backup/backup_list.h"
+#include "storaged/backup/backup_manifest.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/raft/raft_log.h"
-#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/state/state_file.h"
 

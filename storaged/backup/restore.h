@@ -13,7 +13,7 @@
 #include "common/err.h"
 
 struct restore {
-    const char *backup; /* the directory (backup_list.h) */
+    const char *backup; /* the directory (backup_manifest.h) */
     /* the node's data directory, locked by superblock_open() */
     const char *data;
     uint64_t cluster;

@@ -18,11 +18,11 @@
 
 #include "common/log.h"
 #include "common/metrics.h"
+#include "storaged/block/block_flusher.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
-#include "storaged/block/erasure.h"
+#include "storaged/block/erase_tracker.h"
 #include "storaged/block/group_sync.h"
-#include "storaged/block/index_keeper.h"
 #include "storaged/block/pending.h"
 #include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set.h"

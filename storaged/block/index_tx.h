@@ -8,7 +8,7 @@
  * and lose the commit, which is not synced. Recovery then finds the deletion,
  * or the new copy of the block, in the log above the offset that the index
  * covers, and repeats the transaction. Until the commit, readers distinguish
- * erased places from damage with erasure.h.
+ * erased places from damage with erase_tracker.h.
  *
  * Erasing follows all changes, because the erased range around a dead record
  * extends to the next live record, so all live records must be known.

@@ -19,7 +19,7 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/join_log.h"
-#include "storaged/state/map_keeper.h"
+#include "storaged/state/map_tracker.h"
 
 #define CALL_MS            15000
 #define STOP_GRACE_MS      1000

@@ -6,9 +6,9 @@ storaged_sources += files(
   'map_place.c',
   'map_spread.c',
   'node_change.c',
-  'node_holdings.c',
+  'node_usage.c',
   'reconciler.c',
-  'replica_keeper.c',
+  'replica_manager.c',
   'replica_poll.c',
   'verdict_quorum.c',
 )

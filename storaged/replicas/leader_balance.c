@@ -9,8 +9,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "storaged/meta/service/meta_room.h"
 #include "storaged/meta/service/meta_router.h"
+#include "storaged/meta/service/meta_space.h"
 
 /* A preferred leader that lags by more entries is left to catch up first:
  * nothing can be submitted while leadership is handed over. */

@@ -1,7 +1,7 @@
 storaged_sources += files(
   'leader_balance.c',
   'metadata.c',
-  'metadata_found.c',
+  'metadata_bootstrap.c',
   'metadata_metrics.c',
   'metadata_replicas.c',
   'recover.c',

@@ -11,7 +11,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 
 #define APPLIERS   2u

@@ -6,10 +6,10 @@
 #include <stdbool.h>
 
 #include "storaged/membership/reconciler.h"
-#include "storaged/membership/replica_keeper.h"
-#include "storaged/meta/service/meta_room.h"
+#include "storaged/membership/replica_manager.h"
 #include "storaged/meta/service/meta_router.h"
 #include "storaged/meta/service/meta_service.h"
+#include "storaged/meta/service/meta_space.h"
 #include "storaged/meta/shard/copy_source.h"
 #include "storaged/raft/raft_node.h"
 #include "storaged/raft/raft_peers.h"

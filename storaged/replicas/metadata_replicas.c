@@ -7,7 +7,7 @@
 
 #include "common/log.h"
 #include "storaged/meta/db/meta_migrate.h"
-#include "storaged/meta/shard/copy_taker.h"
+#include "storaged/meta/shard/copy_fetch.h"
 #include "storaged/replicas/metadata_internal.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/sql/meta_create.h"

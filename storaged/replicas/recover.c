@@ -13,7 +13,7 @@
 #include "storaged/meta/apply/apply.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/raft/raft_members.h"
-#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 
 /* Far above any term that the other replicas can have reached. */
 #define TERM_LEAP ((uint64_t)1 << 20)

@@ -22,7 +22,7 @@
 
 #include "common/err.h"
 #include "storaged/block/block_store.h"
-#include "storaged/scrub/judge.h"
+#include "storaged/scrub/object_query.h"
 
 #define DELETION_ALLOWANCE     1024u /* blocks */
 #define DELETION_PERCENT_MAX   5u

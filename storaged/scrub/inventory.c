@@ -32,7 +32,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/scrub/deletion_guard.h"
-#include "storaged/scrub/judge.h"
+#include "storaged/scrub/object_query.h"
 
 /* Blocks per step, and the pause between steps: at most about ten thousand
  * blocks a second. */

@@ -1,9 +1,9 @@
 storaged_sources += files(
-  'caretaker.c',
+  'scrub_service.c',
   'db_files.c',
   'db_scrubber.c',
   'deletion_guard.c',
   'inventory.c',
-  'judge.c',
+  'object_query.c',
   'scrubber.c',
 )

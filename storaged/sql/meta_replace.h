@@ -4,7 +4,7 @@
 #include "common/err.h"
 
 /* Replace the database `path` with `copy`, which is in the same directory and
- * is complete, durable and closed (copy_taker.h). This process must not have
+ * is complete, durable and closed (copy_fetch.h). This process must not have
  * `path` open. If `path` does not exist, `copy` is simply renamed. The result
  * is durable on return.
  *

@@ -2,7 +2,7 @@ storaged_sources += files(
   'data_dir.c',
   'data_keys.c',
   'disk_probe.c',
-  'map_keeper.c',
+  'map_tracker.c',
   'space.c',
   'state_file.c',
   'superblock.c',

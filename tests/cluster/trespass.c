@@ -15,7 +15,7 @@
 
 #include "common/clock.h"
 #include "common/object_id.h"
-#include "ctl/util/shard_ask.h"
+#include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
 #include "proto/cluster_client.h"
 #include "proto/ino.h"

@@ -14,7 +14,7 @@
 
 #include "common/checksum.h"
 #include "common/fd_io.h"
-#include "storaged/backup/backup_list.h"
+#include "storaged/backup/backup_manifest.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/join_log.h"
 #include "storaged/state/state_file.h"

@@ -13,7 +13,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/block_client.h"
 #include "proto/validate.h"
-#include "storaged/block/block_held.h"
+#include "storaged/block/block_presence.h"
 #include "storaged/block/service/request_job.h"
 
 #define OBJECTS_MAX 1024u

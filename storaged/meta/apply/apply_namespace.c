@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/birth.h"
+#include "proto/initial_attr.h"
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 

@@ -11,7 +11,7 @@
 #include "common/thread/worker.h"
 #include "storaged/meta/jobs/heal_verify.h"
 #include "storaged/meta/jobs/heal_work.h"
-#include "storaged/meta/jobs/speed.h"
+#include "storaged/meta/jobs/rate_meter.h"
 
 /* Minimum time between steps. */
 #define PERIOD_MS 1000

@@ -7,11 +7,11 @@ storaged_sources += files(
   'inline_copy.c',
   'instance_poll.c',
   'object_copier.c',
-  'put_off.c',
+  'backoff_set.c',
   'reaper.c',
   'replica_compare.c',
   'rewrite_plan.c',
   'rewriter.c',
   'sparse_objects.c',
-  'speed.c',
+  'rate_meter.c',
 )

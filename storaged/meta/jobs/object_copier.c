@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "common/clock.h"
-#include "common/thread/turns.h"
+#include "common/thread/ticket_lock.h"
 
 /* The rest after a stripe that had company: so many times its time, but not
  * longer than REST_MS_MAX. */

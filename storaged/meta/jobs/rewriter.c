@@ -10,10 +10,10 @@
 #include "common/object/policy.h"
 #include "common/thread/worker.h"
 #include "proto/ino.h"
+#include "storaged/meta/jobs/backoff_set.h"
 #include "storaged/meta/jobs/inline_copy.h"
-#include "storaged/meta/jobs/put_off.h"
+#include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
-#include "storaged/meta/jobs/speed.h"
 #include "storaged/state/data_keys.h"
 
 /* Between steps, at least, and between looks for work. */

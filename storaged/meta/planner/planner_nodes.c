@@ -8,7 +8,7 @@
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/node_change.h"
-#include "storaged/membership/node_holdings.h"
+#include "storaged/membership/node_usage.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 #define PROBE_MS 1000 /* for the answer of a node that may be alive */

@@ -4,7 +4,7 @@ storaged_sources += files(
   'meta_read.c',
   'meta_read_file_lock.c',
   'meta_read_find.c',
-  'meta_read_judge.c',
+  'meta_read_verdict.c',
   'meta_read_map.c',
   'meta_read_repair.c',
   'meta_read_rewrite.c',

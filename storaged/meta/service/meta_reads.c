@@ -11,7 +11,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
-#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How long a read waits for a transaction or a lease, and the bounds of the

@@ -11,7 +11,7 @@
 #include "common/rpc/rpc_server.h"
 #include "storaged/meta/jobs/healer.h"
 #include "storaged/meta/jobs/rewriter.h"
-#include "storaged/meta/service/share_service.h"
+#include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"

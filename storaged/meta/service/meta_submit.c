@@ -7,8 +7,8 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/validate.h"
+#include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/session_limits.h"
-#include "storaged/meta/session/share_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_serve.h"
 

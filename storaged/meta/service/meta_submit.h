@@ -13,8 +13,8 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
+#include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/service/recall.h"
-#include "storaged/meta/service/share_service.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"

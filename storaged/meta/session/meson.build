@@ -1,6 +1,6 @@
 storaged_sources += files(
   'session_limits.c',
   'sessions.c',
-  'share_rules.c',
-  'shares.c',
+  'lease_rules.c',
+  'shared_leases.c',
 )

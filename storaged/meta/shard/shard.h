@@ -133,7 +133,7 @@ struct shard_config {
      * applied yet. May be NULL. */
     void (*led)(void *context, bool leads, uint64_t term);
 
-    /* Fetch a copy of the database and verify it (copy_taker.h). Blocks, on a
+    /* Fetch a copy of the database and verify it (copy_fetch.h). Blocks, on a
      * thread of host->installers, and retries until it succeeds or
      * *fetch->cancel is set (-ECANCELED). Errors, described in `msg`: those of
      * this node's disk. */

@@ -1,5 +1,5 @@
 storaged_sources += files(
-  'txn_carry.c',
+  'txn_op.c',
   'txn_coordinator.c',
   'txn_plan.c',
   'txn_run.c',

@@ -1,4 +1,4 @@
-/* Declarations shared by txn_coordinator.c (the public interface), txn_carry.c
+/* Declarations shared by txn_coordinator.c (the public interface), txn_op.c
  * (client ops) and txn_run.c (transactions). */
 #pragma once
 
@@ -148,7 +148,7 @@ void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms);
 /* Free the transactions in state TXN_GONE. */
 void txn_drop_gone(struct txn_coordinator *c);
 
-/* txn_carry.c */
+/* txn_op.c */
 
 /* Make the next attempt at the op. */
 void txn_op_attempt(struct txn_coordinator *c,

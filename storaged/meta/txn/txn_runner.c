@@ -10,7 +10,7 @@
 #include "common/container.h"
 #include "common/thread/worker.h"
 #include "proto/ino.h"
-#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "storaged/meta/txn/txn_serve.h"

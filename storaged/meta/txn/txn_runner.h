@@ -18,7 +18,7 @@
 #include "common/rpc/rpc_server.h"
 #include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/session/shares.h"
+#include "storaged/meta/session/shared_leases.h"
 #include "storaged/meta/shard/shard.h"
 
 struct txn_runner;

@@ -13,7 +13,7 @@
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/query/meta_check.h"
 #include "storaged/meta/query/meta_read.h"
-#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/shares_sim.h"
 #include "tests/sim/mount/thread_sim.h"

@@ -5,7 +5,7 @@
 
 #include "common/clock.h"
 #include "proto/ino.h"
-#include "storaged/meta/session/share_rules.h"
+#include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"

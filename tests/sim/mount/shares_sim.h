@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "storaged/meta/db/meta_db.h"
-#include "storaged/meta/session/shares.h"
+#include "storaged/meta/session/shared_leases.h"
 
 /* They observe the database, which is borrowed. */
 void shares_sim_open(struct meta_db *db, uint32_t n_shards);

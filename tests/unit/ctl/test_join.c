@@ -18,7 +18,7 @@
 #include "tests/lib/loopback.h"
 #include "tests/run_suite.h"
 
-#include "client/cluster/own_identity.h"
+#include "client/cluster/mount_identity.h"
 
 #define DAY_S       86400
 #define PATIENCE_MS 20000

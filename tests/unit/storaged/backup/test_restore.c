@@ -10,14 +10,14 @@
 #include <check.h>
 #include <sqlite3.h>
 
-#include "storaged/backup/backup_list.h"
+#include "storaged/backup/backup_manifest.h"
 #include "storaged/backup/restore.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/offline.h"
 #include "storaged/raft/raft_log.h"
-#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/state/state_file.h"
 #include "tests/lib/host_dirs.h"

@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/raft/raft_log.h"
-#include "storaged/replicas/metadata_found.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
 

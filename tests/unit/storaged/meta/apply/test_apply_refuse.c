@@ -6,7 +6,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
-#include "storaged/meta/query/meta_read_judge.h"
+#include "storaged/meta/query/meta_read_verdict.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 

@@ -1,0 +1,107 @@
+#include "client/cluster/mount_identity.h"
+
+#include <errno.h>
+
+#include "common/log.h"
+
+/* Authenticate with `identity` from now on, taking over the reference. */
+static void use_identity(struct mount_identity *own, struct identity *identity)
+{
+    bool is_first = own->identity == NULL;
+
+    identity_unref(own->identity);
+    own->identity = identity;
+    if (rpc_client_set_identity(own->renewal.rpc, identity) != 0) {
+        log_warn("cannot apply the new identity, some connections still use "
+                 "the old one");
+    } else if (!is_first) {
+        log_info("identity reloaded");
+    }
+}
+
+/* Reload the file if it has changed. An invalid file is logged once. */
+static void reload_file(struct mount_identity *own)
+{
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = identity_load_changed(own->path, &own->stamp, &identity, &msg);
+
+    if (rc == 0) {
+        use_identity(own, identity);
+    } else if (rc != -EALREADY && rc != -ENOENT) {
+        log_warn("cannot reload the identity file, keeping the current "
+                 "identity error=\"%s\"",
+                 msg.text);
+    }
+}
+
+/* renewal.keep */
+static int keep(void *context,
+                const struct key_request *key,
+                const char *certificates)
+{
+    struct mount_identity *own = context;
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = key_request_save(key, certificates, own->path, &msg);
+
+    if (rc == 0) {
+        reload_file(own);
+        return 0;
+    }
+    log_warn("cannot save the renewed certificate, it will be lost at unmount "
+             "error=\"%s\"",
+             msg.text);
+    rc = key_request_to_identity(key, certificates, &identity, &msg);
+    if (rc == 0) {
+        use_identity(own, identity);
+    }
+    return rc;
+}
+
+/* renewal.should_abort */
+static bool should_abort(void *context)
+{
+    const struct mount_identity *own = context;
+
+    return own->should_abort(own->context);
+}
+
+void mount_identity_init(struct mount_identity *own,
+                         const char *path,
+                         struct rpc_client *rpc,
+                         bool (*is_over_now)(void *context),
+                         void *context)
+{
+    *own = (struct mount_identity){
+        .path = path,
+        .renewal = { .rpc = rpc,
+                     .should_abort = should_abort,
+                     .keep = keep,
+                     .context = own },
+        .should_abort = is_over_now,
+        .context = context,
+    };
+}
+
+void mount_identity_close(struct mount_identity *own)
+{
+    identity_unref(own->identity);
+}
+
+void mount_identity_refresh(struct mount_identity *own,
+                            const struct cluster_map *map)
+{
+    int rc = -EALREADY;
+
+    if (own->path != NULL) {
+        reload_file(own);
+    }
+    if (own->identity != NULL) {
+        rc = renewal_step(&own->renewal, own->identity, map);
+    }
+    if (rc != 0 && rc != -EALREADY) {
+        log_warn("certificate renewal failed, retrying error=\"%s\"",
+                 err_text(rc));
+    }
+}

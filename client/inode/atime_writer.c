@@ -1,0 +1,179 @@
+#include "client/inode/atime_writer.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/worker.h"
+
+/* Interval at which access times are sent to the shards. */
+#define SAVE_MS 60000
+
+/* Maximum number of inodes with an unsaved access time. At half of this they
+ * are sent immediately; above it, reads are not recorded. */
+#define READS_MAX 16384u
+
+/* Inodes per op. Other ops wait while it is applied. */
+#define OP_READS_MAX 512u
+
+struct atime_writer {
+    struct atime_writer_config config;
+    struct worker worker;
+    pthread_mutex_t lock; /* guards `n` and `read` */
+    size_t n;
+    struct inode *read[READS_MAX];  /* counted */
+    struct inode *taken[READS_MAX]; /* counted: being saved */
+};
+
+/* ------------------------------------------------------------------- saving */
+
+/* Move the inodes of the first one's shard to the front, at most OP_READS_MAX.
+ * Returns how many they are. */
+static size_t gather_shard(const struct meta_client *meta,
+                           struct inode **read,
+                           size_t n)
+{
+    uint32_t shard = meta_client_shard(meta, inode_number(read[0]));
+    size_t n_found = 1;
+
+    for (size_t i = 1; i < n && n_found < OP_READS_MAX; i++) {
+        if (meta_client_shard(meta, inode_number(read[i])) == shard) {
+            struct inode *found = read[i];
+
+            read[i] = read[n_found];
+            read[n_found++] = found;
+        }
+    }
+    return n_found;
+}
+
+/* Send the access times of one shard. A failure loses only these times. */
+static void save_shard(struct session *session, struct inode **read, size_t n)
+{
+    uint64_t inos[OP_READS_MAX];
+    int64_t times[OP_READS_MAX];
+    Gabion__NoteReads body = GABION__NOTE_READS__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct session_result result;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        inos[i] = inode_number(read[i]);
+        times[i] = inode_take_atime(read[i]);
+    }
+    body.n_ino = n;
+    body.ino = inos;
+    body.n_atime_ns = n;
+    body.atime_ns = times;
+    op.body_case = GABION__OP__BODY_NOTE_READS;
+    op.note_reads = &body;
+    rc = session_submit(session, inode_number(read[0]), &op, &result);
+    session_result_clear(&result);
+    if (rc != 0) {
+        log_debug("cannot save access times inodes=%zu error=%s", n,
+                  err_text(rc));
+    }
+}
+
+static void save(struct atime_writer *times, struct inode **read, size_t n)
+{
+    while (n > 0) {
+        size_t n_shard = gather_shard(times->config.meta, read, n);
+
+        save_shard(times->config.session, read, n_shard);
+        for (size_t i = 0; i < n_shard; i++) {
+            inode_put(read[i]);
+        }
+        read += n_shard;
+        n -= n_shard;
+    }
+}
+
+/* A worker_step. */
+static int64_t save_all(void *context)
+{
+    struct atime_writer *times = context;
+    size_t n;
+
+    (void)pthread_mutex_lock(&times->lock);
+    n = times->n;
+    memcpy(times->taken, times->read, n * sizeof(void *));
+    times->n = 0;
+    (void)pthread_mutex_unlock(&times->lock);
+    save(times, times->taken, n);
+    return SAVE_MS;
+}
+
+/* ------------------------------------------------------------------ reading */
+
+/* Queue the inode for the worker. */
+static void keep(struct atime_writer *times, struct inode *inode)
+{
+    bool is_kept;
+
+    (void)pthread_mutex_lock(&times->lock);
+    is_kept = times->n < READS_MAX &&
+              inode_get(times->config.inodes, inode_number(inode),
+                        &times->read[times->n]) == 0;
+    times->n += is_kept ? 1 : 0;
+    if (times->n == READS_MAX / 2) {
+        worker_wake(&times->worker);
+    }
+    (void)pthread_mutex_unlock(&times->lock);
+    if (!is_kept) {
+        (void)inode_take_atime(inode);
+    }
+}
+
+bool atime_writer_record(struct atime_writer *times, struct inode *inode)
+{
+    bool is_kept;
+
+    if (times == NULL ||
+        (times->config.no_directories && S_ISDIR(inode_mode(inode))) ||
+        !inode_touch_atime(inode, clock_real_ns(), times->config.is_strict,
+                           &is_kept)) {
+        return false;
+    }
+    if (!is_kept) {
+        keep(times, inode);
+    }
+    return true;
+}
+
+/* --------------------------------------------------------------------- life */
+
+int atime_writer_new(const struct atime_writer_config *config,
+                     struct atime_writer **ret_times)
+{
+    struct atime_writer *times = calloc(1, sizeof *times);
+    int rc;
+
+    if (times == NULL) {
+        return -ENOMEM;
+    }
+    times->config = *config;
+    (void)pthread_mutex_init(&times->lock, NULL);
+    rc = worker_start(&times->worker, "atime", save_all, times, 0);
+    if (rc != 0) {
+        atime_writer_free(times);
+        return rc;
+    }
+    *ret_times = times;
+    return 0;
+}
+
+void atime_writer_free(struct atime_writer *times)
+{
+    if (times == NULL) {
+        return;
+    }
+    worker_stop(&times->worker);
+    (void)save_all(times);
+    (void)pthread_mutex_destroy(&times->lock);
+    free(times);
+}

@@ -1,0 +1,380 @@
+#include "client/inode/dir_cache.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/queue.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/hash_table.h"
+
+/* Approximate size of an entry, with its name and attributes. */
+#define ENTRY_SIZE 320u
+
+/* A directory is prefetched after this many lookups within PERIOD_MS. One that
+ * keeps changing is not fetched again within REST_MS. */
+#define LOOKUPS_MIN 4u
+#define PERIOD_MS   1000
+#define REST_MS     250
+
+/* Prefetching a directory on its first request costs one credit. A prefetch
+ * that also serves a later request earns CREDIT_EARNED. So prefetching
+ * continues during a tree walk, and stops soon otherwise. */
+#define CREDIT_MAX    16u
+#define CREDIT_EARNED 2u
+
+struct cached {
+    struct hash_link link;
+    TAILQ_ENTRY(cached) by_use;
+    uint64_t ino;       /* of the directory */
+    int64_t since_ms;   /* of the period */
+    unsigned n_lookups; /* cache misses in the period */
+    int64_t rest_ms;    /* earliest time of the next prefetch */
+    bool is_large;      /* it had more entries than are fetched */
+    bool is_unpaid;     /* its next use earns credits */
+    size_t n_pages;
+    struct dir_page *pages[DIR_CACHE_PAGES]; /* counted; consecutive */
+};
+
+struct dir_cache {
+    struct inode_table *inodes; /* borrowed */
+    size_t size_max;
+    pthread_mutex_t lock;        /* guards what follows */
+    size_t size;                 /* of all that is watched */
+    unsigned credit;             /* see CREDIT_MAX */
+    TAILQ_HEAD(, cached) by_use; /* owned, in LRU order */
+    struct hash_table by_ino;    /* the same, by inode */
+};
+
+/* ----------------------------------------------------------------- keeping */
+
+static size_t size_of(const struct dir_page *page)
+{
+    return (page->reply->n_entry + 1) * ENTRY_SIZE;
+}
+
+/* Drop the first `n` pages. */
+static void drop_pages_locked(struct dir_cache *cache,
+                              struct cached *cached,
+                              size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        cache->size -= size_of(cached->pages[i]);
+        dir_page_unref(cached->pages[i]);
+    }
+    cached->n_pages -= n;
+    memmove(cached->pages, cached->pages + n,
+            cached->n_pages * sizeof(struct dir_page *));
+}
+
+static void shrink_locked(struct dir_cache *cache, size_t size)
+{
+    struct cached *next = TAILQ_FIRST(&cache->by_use);
+
+    while (cache->size > size) {
+        struct cached *oldest = next;
+
+        next = TAILQ_NEXT(oldest, by_use);
+        drop_pages_locked(cache, oldest, oldest->n_pages);
+        TAILQ_REMOVE(&cache->by_use, oldest, by_use);
+        hash_table_remove(&cache->by_ino, &oldest->link);
+        cache->size -= sizeof *oldest;
+        free(oldest);
+    }
+}
+
+/* Find the directory and mark it as used; NULL if it is not cached. */
+static struct cached *find_locked(struct dir_cache *cache, uint64_t ino)
+{
+    struct cached *cached = HASH_ENTRY(
+        hash_table_find(&cache->by_ino, hash_u64(ino)), struct cached, link);
+
+    if (cached != NULL) {
+        TAILQ_REMOVE(&cache->by_use, cached, by_use);
+        TAILQ_INSERT_TAIL(&cache->by_use, cached, by_use);
+    }
+    return cached;
+}
+
+/* As find_locked(), but adds the directory. NULL when out of memory. */
+static struct cached *find_or_add_locked(struct dir_cache *cache, uint64_t ino)
+{
+    struct cached *cached = find_locked(cache, ino);
+
+    if (cached != NULL) {
+        return cached;
+    }
+    cached = calloc(1, sizeof *cached);
+    if (cached != NULL) {
+        cached->ino = ino;
+        cache->size += sizeof *cached;
+        hash_table_insert(&cache->by_ino, &cached->link, hash_u64(ino));
+        TAILQ_INSERT_TAIL(&cache->by_use, cached, by_use);
+    }
+    return cached;
+}
+
+static bool is_continued_by(const struct cached *cached,
+                            const struct dir_page *page)
+{
+    const Gabion__ReadDirReply *last =
+        cached->n_pages > 0 ? cached->pages[cached->n_pages - 1]->reply : NULL;
+
+    return last != NULL && !last->end &&
+           last->entry[last->n_entry - 1]->cookie == page->after;
+}
+
+static void put_locked(struct dir_cache *cache,
+                       struct cached *cached,
+                       struct dir_page *page)
+{
+    cached->is_large = page->after != 0 || !page->reply->end;
+    if (!page->reply->is_shared) {
+        return;
+    }
+    if (!is_continued_by(cached, page)) {
+        drop_pages_locked(cache, cached, cached->n_pages);
+    } else if (cached->n_pages == DIR_CACHE_PAGES) {
+        drop_pages_locked(cache, cached, 1);
+    }
+    cached->pages[cached->n_pages++] = dir_page_ref(page);
+    cache->size += size_of(page);
+}
+
+void dir_cache_put(struct dir_cache *cache,
+                   uint64_t directory,
+                   struct dir_page *page)
+{
+    struct cached *cached;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_or_add_locked(cache, directory);
+    if (cached != NULL) {
+        put_locked(cache, cached, page);
+    }
+    shrink_locked(cache, cache->size_max);
+    (void)pthread_mutex_unlock(&cache->lock);
+}
+
+/* --------------------------------------------------------------- answering */
+
+static bool is_valid(const struct dir_cache *cache,
+                     const struct cached *cached,
+                     size_t index)
+{
+    return inode_is_unchanged(cache->inodes, cached->ino,
+                              cached->pages[index]->request_stamp);
+}
+
+/* Whether the pages are valid and contain all names of the directory. */
+static bool is_whole(const struct dir_cache *cache, const struct cached *cached)
+{
+    size_t n = cached->n_pages;
+    bool is = n > 0 && cached->pages[0]->after == 0 &&
+              cached->pages[n - 1]->reply->end;
+
+    for (size_t i = 0; i < n && is; i++) {
+        is = is_valid(cache, cached, i);
+    }
+    return is;
+}
+
+/* Take a reference to a page that serves a request. */
+static struct dir_page *use_locked(struct dir_cache *cache,
+                                   struct cached *cached,
+                                   size_t index)
+{
+    if (cached->is_unpaid && cache->credit < CREDIT_MAX) {
+        cache->credit += CREDIT_EARNED;
+    }
+    cached->is_unpaid = false;
+    return dir_page_ref(cached->pages[index]);
+}
+
+int dir_cache_find(struct dir_cache *cache,
+                   uint64_t parent,
+                   const char *name,
+                   uint64_t ino,
+                   struct dir_page **ret_page)
+{
+    struct cached *cached;
+    int rc = -EREMOTE;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, parent);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages && rc != 0; i++) {
+        const Gabion__DirEntry *entry = dir_page_find(cached->pages[i], name);
+
+        if (entry != NULL &&
+            (ino != 0 ? entry->ino == ino : is_valid(cache, cached, i))) {
+            *ret_page = use_locked(cache, cached, i);
+            rc = 0;
+        } else if (entry != NULL) {
+            cached = NULL;
+        }
+    }
+    if (rc != 0 && ino == 0 && cached != NULL && is_whole(cache, cached)) {
+        rc = -ENOENT;
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    return rc;
+}
+
+struct dir_page *dir_cache_read(struct dir_cache *cache,
+                                uint64_t directory,
+                                uint64_t after)
+{
+    struct dir_page *page = NULL;
+    struct cached *cached;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages; i++) {
+        if (cached->pages[i]->after == after && is_valid(cache, cached, i)) {
+            page = use_locked(cache, cached, i);
+        }
+    }
+    if (page == NULL && cache->credit == 0) {
+        cache->credit = 1; /* a prefetch would have helped */
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    return page;
+}
+
+static size_t list_neighbours(const Gabion__ReadDirReply *reply,
+                              uint64_t ino,
+                              size_t max,
+                              uint64_t *ret_inos)
+{
+    size_t at = 0;
+    size_t n = 0;
+
+    while (at < reply->n_entry && reply->entry[at]->ino != ino) {
+        at++;
+    }
+    for (size_t i = 1; at < reply->n_entry && i < reply->n_entry && n < max;
+         i++) {
+        const Gabion__Attr *attr =
+            reply->entry[(at + i) % reply->n_entry]->attr;
+
+        if (attr != NULL && S_ISREG(attr->mode) && attr->size > 0) {
+            ret_inos[n++] = attr->ino;
+        }
+    }
+    return n;
+}
+
+size_t dir_cache_neighbours(struct dir_cache *cache,
+                            uint64_t directory,
+                            uint64_t ino,
+                            size_t max,
+                            uint64_t *ret_inos)
+{
+    const struct cached *cached;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages && n == 0; i++) {
+        n = list_neighbours(cached->pages[i]->reply, ino, max, ret_inos);
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    return n;
+}
+
+size_t dir_cache_directories(struct dir_cache *cache,
+                             uint64_t directory,
+                             uint64_t after,
+                             size_t max,
+                             uint64_t *ret_inos)
+{
+    const struct cached *cached;
+    bool is_behind = after == 0;
+    size_t n = 0;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_locked(cache, directory);
+    for (size_t i = 0; cached != NULL && i < cached->n_pages; i++) {
+        const Gabion__ReadDirReply *reply = cached->pages[i]->reply;
+
+        for (size_t j = 0; j < reply->n_entry && n < max; j++) {
+            if (is_behind && S_ISDIR(reply->entry[j]->mode)) {
+                ret_inos[n++] = reply->entry[j]->ino;
+            }
+            is_behind = is_behind || reply->entry[j]->ino == after;
+        }
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    return n;
+}
+
+/* ---------------------------------------------------------------- fetching */
+
+static bool is_wanted_locked(struct dir_cache *cache,
+                             struct cached *cached,
+                             enum dir_cache_request request)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    if (now_ms - cached->since_ms > PERIOD_MS) {
+        cached->since_ms = now_ms;
+        cached->n_lookups = 0;
+    }
+    cached->n_lookups += request == DIR_CACHE_NAME;
+    if (cached->is_large || now_ms < cached->rest_ms ||
+        (cache->credit == 0 && cached->n_lookups < LOOKUPS_MIN)) {
+        return false;
+    }
+    cache->credit -= cached->n_lookups < LOOKUPS_MIN ? 1 : 0;
+    cached->is_unpaid = true;
+    cached->rest_ms = now_ms + REST_MS;
+    cached->n_lookups = 0;
+    return true;
+}
+
+bool dir_cache_should_prefetch(struct dir_cache *cache,
+                               uint64_t directory,
+                               enum dir_cache_request request)
+{
+    struct cached *cached;
+    bool is_wanted;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    cached = find_or_add_locked(cache, directory);
+    is_wanted = cached != NULL && is_wanted_locked(cache, cached, request);
+    shrink_locked(cache, cache->size_max);
+    (void)pthread_mutex_unlock(&cache->lock);
+    return is_wanted;
+}
+
+/* -------------------------------------------------------------------- life */
+
+int dir_cache_new(struct inode_table *inodes,
+                  size_t size_max,
+                  struct dir_cache **ret_ahead)
+{
+    struct dir_cache *cache = calloc(1, sizeof *cache);
+
+    if (cache == NULL) {
+        return -ENOMEM;
+    }
+    cache->inodes = inodes;
+    cache->size_max = size_max;
+    cache->credit = CREDIT_MAX;
+    TAILQ_INIT(&cache->by_use);
+    (void)pthread_mutex_init(&cache->lock, NULL);
+    *ret_ahead = cache;
+    return 0;
+}
+
+void dir_cache_free(struct dir_cache *cache)
+{
+    if (cache != NULL) {
+        shrink_locked(cache, 0);
+        hash_table_close(&cache->by_ino);
+        (void)pthread_mutex_destroy(&cache->lock);
+        free(cache);
+    }
+}

@@ -1,0 +1,40 @@
+/* Prefetched file layouts.
+ *
+ * An application that reads one file of a directory often reads the others next
+ * (cp, tar, grep, a compiler). Their layouts, which include the data of small
+ * files, are fetched with the first one. The more of them are used, the more
+ * are fetched. A layout is valid while its file has the same data version.
+ * Thread-safe. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/err.h"
+#include "proto/metadata.pb-c.h"
+#include "proto/validate.h"
+
+#include "client/inode/dir_cache.h"
+#include "client/inode/inode.h"
+
+struct layout_cache;
+
+/* `inodes` and `directories` are borrowed. Errors: -ENOMEM */
+MUST_CHECK int layout_cache_new(struct inode_table *inodes,
+                                struct dir_cache *directories,
+                                struct layout_cache **ret_ahead);
+void layout_cache_free(struct layout_cache *ahead); /* NULL is allowed */
+
+/* Take the file's complete, current layout from the cache, or return NULL. The
+ * caller frees it. */
+Gabion__GetLayoutReply *layout_cache_take(struct layout_cache *ahead,
+                                          uint64_t ino);
+
+/* Choose the files whose layouts to prefetch with a request for the layout of
+ * `ino`. Returns their number. */
+size_t layout_cache_choose(struct layout_cache *ahead,
+                           uint64_t ino,
+                           uint64_t ret_inos[LAYOUTS_ALSO_MAX]);
+
+/* Cache the prefetched layouts in the reply. Invalid ones are skipped. */
+void layout_cache_put(struct layout_cache *ahead,
+                      const Gabion__GetLayoutReply *reply);

@@ -1,0 +1,191 @@
+#include "client/inode/lease_renewer.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/thread/worker.h"
+#include "proto/validate.h"
+
+/* How long a shard holds a renewal request, which must be shorter than the RPC
+ * timeout for an unresponsive node; and the delay after a failure. */
+#define AWAIT_MS 700
+#define RETRY_MS 250
+
+/* Safety margin at the end of a term, for clock drift. */
+#define DRIFT_MS 30
+
+/* See lease_renewer_op_abandoned(). */
+#define RECALL_ALL_MS 60000
+
+/* The shared leases from one shard. */
+struct watch {
+    struct lease_renewer *renewer; /* borrowed */
+    uint32_t shard;
+    struct worker worker;
+    /* Guarded by lease_renewer.lock. */
+    bool is_running;
+    uint64_t session;            /* that holds the leases; 0: none */
+    uint64_t acked;              /* RenewSharesRequest.acked */
+    int64_t until_ms;            /* end of the term; clock_boot_ms() */
+    int64_t recall_all_until_ms; /* clock_mono_ms() */
+};
+
+struct lease_renewer {
+    struct meta_client *meta;   /* borrowed */
+    struct inode_table *inodes; /* borrowed */
+    pthread_mutex_t lock;       /* guards all below; before the table's */
+    struct watch watches[SHARDS_MAX];
+};
+
+/* `sent_ms` precedes the start of the term at the shard. */
+static void begin_term_locked(struct watch *watch, int64_t sent_ms)
+{
+    watch->until_ms = sent_ms + SHARED_LEASE_TERM_MS - DRIFT_MS;
+    inode_table_renew(watch->renewer->inodes, watch->shard, watch->until_ms);
+}
+
+static void apply_recalls(const struct watch *watch,
+                          const Gabion__RenewSharesReply *reply,
+                          bool must_recall_all)
+{
+    struct inode_table *inodes = watch->renewer->inodes;
+
+    for (size_t i = 0; i < reply->n_ino; i++) {
+        inode_recall(inodes, reply->ino[i]);
+    }
+    if (reply->is_all || must_recall_all) {
+        inode_recall_all(inodes, watch->shard);
+    }
+    for (size_t i = 0; i < reply->n_ino; i++) {
+        inode_await_names(inodes, reply->ino[i]);
+    }
+}
+
+/* The lock is dropped meanwhile. Errors: those of meta_client_renew_leases() */
+static int renew_locked(struct watch *watch)
+{
+    struct lease_renewer *renewer = watch->renewer;
+    Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
+    bool must_recall_all = clock_mono_ms() < watch->recall_all_until_ms;
+    int64_t sent_ms = clock_boot_ms();
+    Gabion__RenewSharesReply *reply;
+    int rc;
+
+    request.shard = watch->shard;
+    request.session = watch->session;
+    request.acked = watch->acked;
+    request.wait_ms =
+        watch->until_ms - sent_ms > SHARED_LEASE_TERM_MS / 2 ? AWAIT_MS : 0;
+    (void)pthread_mutex_unlock(&renewer->lock);
+    rc = meta_client_renew_leases(renewer->meta, &request, &reply);
+    if (rc == 0) {
+        apply_recalls(watch, reply, must_recall_all);
+    }
+    (void)pthread_mutex_lock(&renewer->lock);
+    if (rc != 0) {
+        return rc;
+    }
+    if (watch->session == request.session) {
+        watch->acked = reply->number;
+        if (reply->is_renewed) {
+            begin_term_locked(watch, sent_ms);
+        }
+    }
+    gabion__renew_shares_reply__free_unpacked(reply, NULL);
+    return 0;
+}
+
+/* A worker_step. */
+static int64_t renew(void *context)
+{
+    struct watch *watch = context;
+    int64_t delay_ms = WORKER_NO_TIMER;
+
+    (void)pthread_mutex_lock(&watch->renewer->lock);
+    if (watch->session != 0) {
+        delay_ms = renew_locked(watch) == 0 ? 0 : RETRY_MS;
+    }
+    (void)pthread_mutex_unlock(&watch->renewer->lock);
+    return delay_ms;
+}
+
+void lease_renewer_attach(struct lease_renewer *renewer,
+                          uint32_t shard,
+                          uint64_t session,
+                          int64_t since_ms)
+{
+    struct watch *watch = &renewer->watches[shard];
+
+    (void)pthread_mutex_lock(&renewer->lock);
+    if (watch->until_ms != 0) { /* cached under an earlier session */
+        (void)pthread_mutex_unlock(&renewer->lock);
+        inode_recall_all(renewer->inodes, shard);
+        (void)pthread_mutex_lock(&renewer->lock);
+    }
+    watch->session = session;
+    watch->acked = 0;
+    begin_term_locked(watch, since_ms);
+    if (!watch->is_running) {
+        watch->is_running =
+            worker_start(&watch->worker, "lease-renew", renew, watch, 0) == 0;
+    }
+    worker_wake(&watch->worker);
+    (void)pthread_mutex_unlock(&renewer->lock);
+}
+
+void lease_renewer_session_lost(struct lease_renewer *renewer)
+{
+    (void)pthread_mutex_lock(&renewer->lock);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
+        renewer->watches[i].session = 0;
+        inode_table_renew(renewer->inodes, i, 0);
+    }
+    (void)pthread_mutex_unlock(&renewer->lock);
+}
+
+void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard)
+{
+    (void)pthread_mutex_lock(&renewer->lock);
+    renewer->watches[shard].recall_all_until_ms =
+        clock_mono_ms() + RECALL_ALL_MS;
+    (void)pthread_mutex_unlock(&renewer->lock);
+}
+
+int lease_renewer_new(struct meta_client *meta,
+                      struct inode_table *inodes,
+                      struct lease_renewer **ret_renewer)
+{
+    struct lease_renewer *renewer = calloc(1, sizeof *renewer);
+
+    if (renewer == NULL) {
+        return -ENOMEM;
+    }
+    renewer->meta = meta;
+    renewer->inodes = inodes;
+    (void)pthread_mutex_init(&renewer->lock, NULL);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
+        renewer->watches[i] = (struct watch){ .renewer = renewer, .shard = i };
+    }
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        inode_table_set_shard(inodes, slot, meta_client_slot_shard(meta, slot));
+    }
+    *ret_renewer = renewer;
+    return 0;
+}
+
+void lease_renewer_free(struct lease_renewer *renewer)
+{
+    if (renewer == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker_request_stop(&renewer->watches[i].worker);
+    }
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        worker_stop(&renewer->watches[i].worker);
+    }
+    (void)pthread_mutex_destroy(&renewer->lock);
+    free(renewer);
+}

@@ -1,0 +1,294 @@
+#include "client/meta/session_marker.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+
+/* Timeout for closing all dead sessions, and the polling interval while another
+ * mount does so. */
+#define CLOSE_MS 5000
+#define LOOK_MS  20
+
+/* No session outlives its mount for so long, unless its cluster is down. */
+#define AGE_MAX_S 86400
+
+/* CLUSTER-SESSION, both in hex. */
+#define NAME_SIZE 34u
+
+struct session_marker {
+    int folder;
+    int file; /* locked */
+    uint64_t cluster;
+    char name[NAME_SIZE];
+};
+
+static void name_of(uint64_t cluster, uint64_t number, char ret_name[NAME_SIZE])
+{
+    (void)snprintf(ret_name, NAME_SIZE, "%016" PRIx64 "-%016" PRIx64, cluster,
+                   number);
+}
+
+/* ------------------------------------------------------------- the folder */
+
+/* Owned by the caller; NULL: out of memory, or there is no place. */
+static char *folder_path(void)
+{
+    bool is_root = geteuid() == 0;
+    const char *base =
+        getenv(is_root ? "XDG_STATE_HOME" : "XDG_RUNTIME_DIR"); /* NOLINT */
+    char *path = NULL;
+
+    if (base == NULL && is_root) {
+        base = "/var/lib";
+    }
+    return base != NULL && *base == '/' &&
+                   asprintf(&path, "%s/gabion/sessions", base) >= 0
+               ? path
+               : NULL;
+}
+
+/* Make the folder and all above it. */
+static int make_folder(char *path)
+{
+    for (char *end = strchr(path + 1, '/'); end != NULL;
+         end = strchr(end + 1, '/')) {
+        *end = '\0';
+        (void)mkdir(path, 0755);
+        *end = '/';
+    }
+    return mkdir(path, 0700) == 0 || errno == EEXIST ? 0 : -errno;
+}
+
+/* Exclude other mounts that are closing sessions. The timeout protects against
+ * one that hangs.
+ * Errors: -ETIMEDOUT */
+static int lock_folder(int folder)
+{
+    const struct timespec pause = { .tv_nsec = LOOK_MS * 1000000L };
+    int64_t deadline_ms = clock_mono_ms() + INT64_C(2) * CLOSE_MS;
+
+    while (flock(folder, LOCK_EX | LOCK_NB) != 0) {
+        if (errno != EWOULDBLOCK) {
+            return -errno;
+        }
+        if (clock_mono_ms() >= deadline_ms) {
+            return -ETIMEDOUT;
+        }
+        (void)nanosleep(&pause, NULL);
+    }
+    return 0;
+}
+
+/* Open and lock it. */
+static int enter_folder(int *ret_folder)
+{
+    char *path = folder_path();
+    int rc = path != NULL ? make_folder(path) : -ENOENT;
+    int folder = -1;
+
+    if (rc == 0) {
+        folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        rc = folder >= 0 ? lock_folder(folder) : -errno;
+    }
+    free(path);
+    if (rc != 0 && folder >= 0) {
+        (void)close(folder);
+    }
+    *ret_folder = folder;
+    return rc;
+}
+
+/* ---------------------------------------------------------------- the dead */
+
+static int close_at(struct meta_client *meta,
+                    uint32_t shard,
+                    uint64_t number,
+                    int64_t deadline_ms)
+{
+    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *first = &op;
+    struct meta_submission submission = {
+        .shard = shard, .ops = &first, .n_ops = 1, .deadline_ms = deadline_ms
+    };
+    Gabion__SubmitReply *reply = NULL;
+    int rc;
+
+    op.session = number;
+    op.sequence = INT64_MAX; /* after all that it has done */
+    op.now_ns = clock_real_ns();
+    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+    op.close_session = &body;
+    rc = meta_client_submit(meta, &submission, &reply);
+    if (rc == 0) {
+        rc = -reply->result[0]->error;
+        gabion__submit_reply__free_unpacked(reply, NULL);
+    }
+    return rc == -ESTALE ? 0 : rc; /* not known there (any more) */
+}
+
+/* Whether no shard knows the session any more. The one that numbers sessions is
+ * the last to forget it. */
+static bool close_session(struct meta_client *meta,
+                          uint64_t number,
+                          int64_t deadline_ms)
+{
+    int first_rc = 0;
+
+    for (size_t i = meta_client_n_shards(meta); i-- > 0;) {
+        int rc = close_at(meta, (uint32_t)i, number, deadline_ms);
+
+        first_rc = first_rc != 0 ? first_rc : rc;
+    }
+    if (first_rc != 0) {
+        log_warn("cannot close the session of a dead mount, its locks remain "
+                 "until it expires session=%" PRIx64 " error=\"%s\"",
+                 number, err_text(first_rc));
+    } else {
+        log_info("closed the session of a dead mount session=%" PRIx64, number);
+    }
+    return first_rc == 0;
+}
+
+/* Whether the mount that created the file has died. If so, the caller now holds
+ * the file's lock. */
+static bool is_dead(int file)
+{
+    return file >= 0 && flock(file, LOCK_EX | LOCK_NB) == 0;
+}
+
+static bool is_old(int file)
+{
+    struct stat attr;
+
+    return fstat(file, &attr) == 0 && time(NULL) - attr.st_mtime > AGE_MAX_S;
+}
+
+static bool parse_name(const char *name,
+                       uint64_t *ret_cluster,
+                       uint64_t *ret_number)
+{
+    char *end;
+
+    *ret_cluster = strtoull(name, &end, 16);
+    if (*end != '-') {
+        return false;
+    }
+    *ret_number = strtoull(end + 1, &end, 16);
+    return *end == '\0';
+}
+
+static void close_dead(struct meta_client *meta, uint64_t cluster, int folder)
+{
+    int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
+    int copy = dup(folder);
+    DIR *list = copy >= 0 ? fdopendir(copy) : NULL;
+    const struct dirent *entry;
+
+    while (list != NULL && (entry = readdir(list)) != NULL) { /* NOLINT */
+        uint64_t its_cluster;
+        uint64_t number;
+        int file;
+
+        if (!parse_name(entry->d_name, &its_cluster, &number)) {
+            continue;
+        }
+        file = openat(folder, entry->d_name, O_RDONLY | O_CLOEXEC);
+        if (is_dead(file) && ((its_cluster == cluster &&
+                               close_session(meta, number, deadline_ms)) ||
+                              is_old(file))) {
+            (void)unlinkat(folder, entry->d_name, 0);
+        }
+        if (file >= 0) {
+            (void)close(file);
+        }
+    }
+    if (list != NULL) {
+        (void)closedir(list);
+    } else if (copy >= 0) {
+        (void)close(copy);
+    }
+}
+
+/* --------------------------------------------------------------- the living */
+
+static int make_file(struct session_marker *mark)
+{
+    mark->file = openat(mark->folder, mark->name,
+                        O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return mark->file >= 0 && flock(mark->file, LOCK_EX) == 0 &&
+                   fsync(mark->folder) == 0
+               ? 0
+               : -errno;
+}
+
+int session_marker_new(struct meta_client *meta,
+                       uint64_t cluster,
+                       uint64_t number,
+                       struct session_marker **ret_mark)
+{
+    struct session_marker *mark = calloc(1, sizeof *mark);
+    int rc;
+
+    if (mark == NULL) {
+        return -ENOMEM;
+    }
+    mark->file = -1;
+    mark->cluster = cluster;
+    name_of(cluster, number, mark->name);
+    rc = enter_folder(&mark->folder);
+    if (rc != 0) {
+        free(mark);
+        return rc;
+    }
+    close_dead(meta, cluster, mark->folder);
+    rc = make_file(mark);
+    (void)flock(mark->folder, LOCK_UN);
+    if (rc != 0) {
+        session_marker_free(mark, true);
+        return rc;
+    }
+    *ret_mark = mark;
+    return 0;
+}
+
+void session_marker_set(struct session_marker *mark, uint64_t number)
+{
+    char name[NAME_SIZE];
+
+    if (mark == NULL) {
+        return;
+    }
+    name_of(mark->cluster, number, name);
+    if (renameat(mark->folder, mark->name, mark->folder, name) == 0) {
+        memcpy(mark->name, name, NAME_SIZE);
+        (void)fsync(mark->folder);
+    }
+}
+
+void session_marker_free(struct session_marker *mark, bool is_closed)
+{
+    if (mark == NULL) {
+        return;
+    }
+    if (mark->file >= 0 && is_closed) {
+        (void)unlinkat(mark->folder, mark->name, 0);
+    }
+    if (mark->file >= 0) {
+        (void)close(mark->file);
+    }
+    (void)close(mark->folder);
+    free(mark);
+}

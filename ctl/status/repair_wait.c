@@ -1,0 +1,202 @@
+#include "ctl/status/repair_wait.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/progress.h"
+#include "ctl/status/status.h"
+#include "ctl/util/newest_map.h"
+#include "ctl/util/shard_call.h"
+#include "proto/metadata.pb-c.h"
+#include "proto/validate.h"
+
+#define STATS_TIMEOUT_MS 3000
+#define POLL_NS          500000000
+
+/* A repair pass that was requested from a leader. */
+struct pass_request {
+    uint64_t term; /* the leader's term; 0: not requested yet */
+    uint64_t pass; /* see RepairReply */
+};
+
+struct waiter {
+    struct rpc_client *rpc;  /* borrowed */
+    struct cluster_map *map; /* counted: the newest */
+    struct progress progress;
+    struct pass_request requests[SHARDS_MAX];
+    uint64_t n_peak; /* peak number of objects to repair */
+};
+
+/* ------------------------------------------------------------------- passes */
+
+/* Request a pass, once from each leader. A failed request is retried at the
+ * next poll. */
+static void request_pass(struct waiter *waiter,
+                         const struct shard_status *shard)
+{
+    struct pass_request *pending = &waiter->requests[shard->id];
+    Gabion__RepairRequest request = GABION__REPAIR_REQUEST__INIT;
+    ProtobufCMessage *reply;
+
+    if (shard->leader == NULL || shard->leader->term == pending->term) {
+        return;
+    }
+    request.cluster = waiter->map->id;
+    request.shard = shard->id;
+    if (shard_call(waiter->rpc, waiter->map,
+                   &(struct call_spec){ shard->id, "/gabion.Meta/Repair",
+                                        &request.base,
+                                        &gabion__repair_reply__descriptor },
+                   &reply, NULL) == 0) {
+        *pending =
+            (struct pass_request){ shard->leader->term,
+                                   ((const Gabion__RepairReply *)reply)->pass };
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+}
+
+/* Whether the shard's leader has finished the requested pass. */
+static bool is_pass_done(const struct waiter *waiter,
+                         const struct shard_status *shard)
+{
+    const struct pass_request *pending = &waiter->requests[shard->id];
+
+    return pending->term == shard->leader->term &&
+           shard->leader->n_passes >= pending->pass;
+}
+
+/* ------------------------------------------------------------------- polling
+ */
+
+/* The first node that is down but not dead; NULL: none. */
+static const struct node_status *find_down(const struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        if (status_is_node_down(status, i)) {
+            return &status->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+/* Whether nothing is left to be done. */
+static bool is_finished(const struct waiter *waiter,
+                        const struct cluster_status *status,
+                        bool now)
+{
+    uint64_t layout = cluster_map_layout(status->map);
+
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+
+        if (shard->leader == NULL || shard->leader->layout != layout ||
+            shard->leader->n_repair > shard->leader->n_lost ||
+            (now && !is_pass_done(waiter, shard))) {
+            return false;
+        }
+    }
+    return find_down(status) == NULL && status->repair.n_absent == 0 &&
+           status->repair.n_unverified == 0;
+}
+
+static void show(struct waiter *waiter, const struct cluster_status *status)
+{
+    const struct repair_status *repair = &status->repair;
+    const struct node_status *down = find_down(status);
+    struct errmsg words;
+
+    if (repair->n_objects > waiter->n_peak) {
+        waiter->n_peak = repair->n_objects;
+    }
+    if (repair->n_objects > repair->n_lost &&
+        (repair->bytes_per_s > 0 || down == NULL)) {
+        status_describe_repair(repair, &words);
+    } else if (down != NULL) {
+        errmsg_set(
+            &words,
+            "waiting for node %" PRIu32
+            " to return or to be declared dead (gabion node dead %" PRIu32 ")",
+            down->id, down->id);
+    } else if (repair->n_nodes_needed > 0) {
+        errmsg_set(&words, "waiting for %d more node%s (gabion node add)",
+                   repair->n_nodes_needed,
+                   repair->n_nodes_needed > 1 ? "s" : "");
+    } else {
+        errmsg_set(&words, "checking block locations");
+    }
+    progress_show(&waiter->progress, waiter->n_peak - repair->n_objects,
+                  waiter->n_peak + 1, words.text);
+}
+
+static void print(const struct cluster_status *status, bool json, FILE *file)
+{
+    if (json) {
+        json_t *object =
+            json_pack("{s:b}", "whole", status->repair.n_objects == 0);
+
+        status_put_repair(&status->repair, &object);
+        json_print(object, file);
+        return;
+    }
+    status_print_repair(status, file);
+}
+
+/* Check the state once. Errors: -EAGAIN repair is not finished; those of
+ * status_collect() */
+static int poll_once(struct waiter *waiter,
+                     const struct repair_wait_options *options,
+                     FILE *file,
+                     enum repair_wait_result *ret_result)
+{
+    struct cluster_status status;
+    int rc = newest_map(waiter->rpc, &waiter->map);
+
+    if (rc == 0) {
+        rc = status_collect(waiter->rpc, waiter->map,
+                            clock_mono_ms() + STATS_TIMEOUT_MS, &status);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < status.n_shards && options->now; i++) {
+        request_pass(waiter, &status.shards[i]);
+    }
+    if (is_finished(waiter, &status, options->now)) {
+        progress_clear(&waiter->progress);
+        print(&status, options->json, file);
+        *ret_result =
+            status.repair.n_objects == 0 ? REPAIR_WAIT_DONE : REPAIR_WAIT_LOST;
+    } else {
+        show(waiter, &status);
+        rc = -EAGAIN;
+    }
+    status_clear(&status);
+    return rc;
+}
+
+enum repair_wait_result repair_wait(struct rpc_client *rpc,
+                                    struct cluster_map *map,
+                                    const struct repair_wait_options *options,
+                                    FILE *progress,
+                                    FILE *file,
+                                    struct errmsg *msg)
+{
+    const struct timespec pause = { .tv_nsec = POLL_NS };
+    struct waiter waiter = { .rpc = rpc, .map = cluster_map_ref(map) };
+    enum repair_wait_result result = REPAIR_WAIT_FAILED;
+    int rc;
+
+    progress_init(&waiter.progress, progress);
+    while ((rc = poll_once(&waiter, options, file, &result)) == -EAGAIN) {
+        (void)nanosleep(&pause, NULL);
+    }
+    if (rc != 0) {
+        progress_clear(&waiter.progress);
+        errmsg_set(msg, "%s", err_text(rc));
+    }
+    cluster_map_unref(waiter.map);
+    return result;
+}

@@ -1,0 +1,66 @@
+#include "ctl/util/shard_call.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "common/clock.h"
+#include "proto/leader_call.h"
+
+/* Longer than an election. */
+#define CALL_TIMEOUT_MS 10000
+
+int shard_call(struct rpc_client *rpc,
+               const struct cluster_map *map,
+               const struct call_spec *spec,
+               ProtobufCMessage **ret_reply,
+               struct errmsg *msg)
+{
+    struct leader_call call = { .rpc = rpc,
+                                .map = map,
+                                .shard = spec->shard,
+                                .method = spec->method,
+                                .request = spec->request,
+                                .reply_type = spec->reply_type,
+                                .deadline_ms =
+                                    clock_mono_ms() + CALL_TIMEOUT_MS };
+    const char *detail;
+    int rc = leader_call_run(&call, ret_reply);
+
+    if (rc != 0) {
+        errmsg_set(msg, "shard %" PRIu32 ": %s", spec->shard,
+                   rc == -EHOSTUNREACH ? "no leader is reachable"
+                                       : err_text(rc));
+        return rc;
+    }
+    rc = -leader_call_error(*ret_reply, &detail);
+    if (rc != 0) {
+        errmsg_set(msg, "shard %" PRIu32 ": %s", spec->shard,
+                   *detail != '\0' ? detail : err_text(rc));
+        protobuf_c_message_free_unpacked(*ret_reply, NULL);
+    }
+    return rc;
+}
+
+int node_call(struct rpc_client *rpc,
+              const struct cluster_node *node,
+              const struct call_spec *spec,
+              ProtobufCMessage **ret_reply)
+{
+    struct rpc_call call = { .method = spec->method,
+                             .lane = RPC_CONTROL,
+                             .request = spec->request,
+                             .reply_type = spec->reply_type,
+                             .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS };
+    struct rpc_peer *peer;
+    int rc = rpc_client_peer(rpc, node->address, &peer);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = rpc_call_sync(rpc, peer, &call);
+    if (rc == 0) {
+        *ret_reply = rpc_call_take_reply(&call);
+    }
+    rpc_call_clear(&call);
+    return rc;
+}

@@ -1,0 +1,564 @@
+#include "storaged/access/authorize.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "proto/ino.h"
+#include "proto/root_only.h"
+#include "proto/session_number.h"
+
+#define NOBODY 65534u
+
+/* Bits of SetAttr.valid. */
+#define VALID_MODE 1u
+#define VALID_UID  2u
+#define VALID_GID  4u
+
+/* ---------------------------------------------------------------- ownership */
+
+static bool is_unconfined(const struct authorizer *authorizer)
+{
+    return authorizer->confines->path[0] == '\0';
+}
+
+static bool has_realm(const struct authorizer *authorizer, uint32_t realm)
+{
+    uint32_t own = ino_realm(authorizer->confines->root);
+
+    return is_unconfined(authorizer) ||
+           (own != 0 && cluster_map_is_within(authorizer->map, realm, own));
+}
+
+static int check_ino(const struct authorizer *authorizer,
+                     uint64_t ino,
+                     struct errmsg *why)
+{
+    if (has_realm(authorizer, ino_realm(ino))) {
+        return 0;
+    }
+    errmsg_set(why, "inode %" PRIu64 " is not in %s", ino,
+               authorizer->confines->path);
+    return -EACCES;
+}
+
+static int check_inos(const struct authorizer *authorizer,
+                      const uint64_t *inos,
+                      size_t n,
+                      struct errmsg *why)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = check_ino(authorizer, inos[i], why);
+    }
+    return rc;
+}
+
+static int check_session(const struct authorizer *authorizer,
+                         uint64_t session,
+                         struct errmsg *why)
+{
+    if (session == 0 ||
+        session_number_client(session) == authorizer->confines->number) {
+        return 0;
+    }
+    errmsg_set(why, "session %" PRIx64 " belongs to another client", session);
+    return -EACCES;
+}
+
+static int check_writer(const struct authorizer *authorizer, struct errmsg *why)
+{
+    if (!authorizer->confines->is_read_only) {
+        return 0;
+    }
+    errmsg_set(why, "the client is read-only");
+    return -EACCES;
+}
+
+/* Check that the client may read the object or, with `is_new`, create it. A
+ * malformed id is left for the service to reject. */
+static int check_object(const struct authorizer *authorizer,
+                        const ProtobufCBinaryData *bytes,
+                        bool is_new,
+                        struct errmsg *why)
+{
+    struct object_id id;
+
+    if (bytes->len != OBJECT_ID_SIZE) {
+        return 0;
+    }
+    object_id_decode(bytes->data, &id);
+    if (!has_realm(authorizer, object_id_realm(&id))) {
+        errmsg_set(why, "object %016" PRIx64 "%016" PRIx64 " is not in %s",
+                   id.session, id.serial, authorizer->confines->path);
+        return -EACCES;
+    }
+    return is_new ? check_session(authorizer, object_id_session(&id), why) : 0;
+}
+
+/* ---------------------------------------------------------------------- ops */
+
+static uint32_t squash(const struct authorizer *authorizer, uint32_t owner)
+{
+    switch (authorizer->confines->squash) {
+    case GABION__SQUASH__SQUASH_ALL:
+        return NOBODY;
+    case GABION__SQUASH__SQUASH_ROOT:
+        return owner == 0 ? NOBODY : owner;
+    default:
+        return owner;
+    }
+}
+
+/* A squashed client may not create setuid files. */
+static uint32_t squash_mode(const struct authorizer *authorizer, uint32_t mode)
+{
+    return authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE
+               ? mode & ~(uint32_t)S_ISUID
+               : mode;
+}
+
+static void squash_attr(const struct authorizer *authorizer,
+                        Gabion__SetAttr *set)
+{
+    if ((set->valid & VALID_UID) != 0) {
+        set->uid = squash(authorizer, set->uid);
+    }
+    if ((set->valid & VALID_GID) != 0) {
+        set->gid = squash(authorizer, set->gid);
+    }
+    if ((set->valid & VALID_MODE) != 0) {
+        set->mode = squash_mode(authorizer, set->mode);
+    }
+}
+
+static bool is_root_only(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        return root_only_node(op->create->mode, op->create->rdev);
+    case GABION__OP__BODY_SET_XATTR:
+        return root_only_xattr(op->set_xattr->name.data,
+                               op->set_xattr->name.len);
+    default:
+        return false;
+    }
+}
+
+/* Only administrators may create a realm. */
+static int check_create(const struct authorizer *authorizer,
+                        Gabion__Create *create,
+                        struct errmsg *why)
+{
+    int rc = check_ino(authorizer, create->parent, why);
+
+    if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
+        errmsg_set(why, "only administrators may create client directories");
+        rc = -EACCES;
+    }
+    create->uid = squash(authorizer, create->uid);
+    create->gid = squash(authorizer, create->gid);
+    create->mode = squash_mode(authorizer, create->mode);
+    return rc;
+}
+
+static int check_commit(const struct authorizer *authorizer,
+                        const Gabion__CommitWrites *commit,
+                        struct errmsg *why)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < commit->n_object && rc == 0; i++) {
+        rc = check_object(authorizer, &commit->object[i]->id, true, why);
+    }
+    for (size_t i = 0; i < commit->n_file && rc == 0; i++) {
+        rc = check_ino(authorizer, commit->file[i]->ino, why);
+        if (commit->file[i]->set != NULL) {
+            squash_attr(authorizer, commit->file[i]->set);
+        }
+    }
+    return rc;
+}
+
+/* Inode numbers are finite, so a client gets one range at a time. */
+static int check_reserve(const struct authorizer *authorizer,
+                         const Gabion__ReserveInodes *reserve,
+                         struct errmsg *why)
+{
+    int rc = check_writer(authorizer, why);
+
+    if (rc == 0 && reserve->count > INO_RANGE) {
+        errmsg_set(why, "too many inode numbers requested");
+        rc = -EACCES;
+    }
+    return rc;
+}
+
+/* Updating access times requires write access. */
+static int check_reads(const struct authorizer *authorizer,
+                       const Gabion__NoteReads *reads,
+                       struct errmsg *why)
+{
+    int rc = check_writer(authorizer, why);
+
+    return rc != 0 ? rc : check_inos(authorizer, reads->ino, reads->n_ino, why);
+}
+
+/* Ops that change no file. Read-only clients may take locks too. */
+static int check_other_op(const struct authorizer *authorizer,
+                          const Gabion__Op *op,
+                          struct errmsg *why)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_OPEN_SESSION:
+        op->open_session->client = authorizer->confines->number;
+        return 0;
+    case GABION__OP__BODY_CLOSE_SESSION:
+        return 0;
+    case GABION__OP__BODY_RESERVE_INODES:
+        return check_reserve(authorizer, op->reserve_inodes, why);
+    case GABION__OP__BODY_TAKE_LEASE:
+        return check_ino(authorizer, op->take_lease->ino, why);
+    case GABION__OP__BODY_GIVE_LEASES:
+        return check_inos(authorizer, op->give_leases->ino,
+                          op->give_leases->n_ino, why);
+    case GABION__OP__BODY_NOTE_READS:
+        return check_reads(authorizer, op->note_reads, why);
+    case GABION__OP__BODY_LOCK_FILE:
+        return check_ino(authorizer, op->lock_file->ino, why);
+    default:
+        errmsg_set(why, "only nodes may do that");
+        return -EACCES;
+    }
+}
+
+/* Return the inodes of an op on one or two inodes; false for any other op. */
+static bool find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_LINK:
+        ret_inos[0] = op->link->ino;
+        ret_inos[1] = op->link->parent;
+        return true;
+    case GABION__OP__BODY_UNLINK:
+        ret_inos[0] = ret_inos[1] = op->unlink->parent;
+        return true;
+    case GABION__OP__BODY_RENAME:
+        ret_inos[0] = op->rename->parent;
+        ret_inos[1] = op->rename->new_parent;
+        return true;
+    case GABION__OP__BODY_SET_ATTR:
+        ret_inos[0] = ret_inos[1] = op->set_attr->ino;
+        return true;
+    case GABION__OP__BODY_SET_XATTR:
+        ret_inos[0] = ret_inos[1] = op->set_xattr->ino;
+        return true;
+    case GABION__OP__BODY_REMOVE_XATTR:
+        ret_inos[0] = ret_inos[1] = op->remove_xattr->ino;
+        return true;
+    case GABION__OP__BODY_ALLOCATE:
+        ret_inos[0] = ret_inos[1] = op->allocate->ino;
+        return true;
+    case GABION__OP__BODY_CLONE:
+        ret_inos[0] = op->clone->source;
+        ret_inos[1] = op->clone->ino;
+        return true;
+    default:
+        return false;
+    }
+}
+
+static int check_op(const struct authorizer *authorizer,
+                    const Gabion__Op *op,
+                    struct errmsg *why)
+{
+    bool is_create = op->body_case == GABION__OP__BODY_CREATE;
+    bool is_commit = op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+    uint64_t inos[2] = { 0, 0 };
+    int rc;
+
+    if (!is_create && !is_commit && !find_inos(op, inos)) {
+        return check_other_op(authorizer, op, why);
+    }
+    rc = check_writer(authorizer, why);
+    if (rc != 0) {
+        return rc;
+    }
+    if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE &&
+        is_root_only(op)) {
+        errmsg_set(why, "root is squashed, and may not create device files or "
+                        "set file capabilities");
+        return -EACCES;
+    }
+    if (is_create) {
+        return check_create(authorizer, op->create, why);
+    }
+    if (is_commit) {
+        return check_commit(authorizer, op->commit_writes, why);
+    }
+    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        squash_attr(authorizer, op->set_attr);
+    }
+    return check_inos(authorizer, inos, 2, why);
+}
+
+/* The request is validated first, so that its ops are safe to inspect. */
+static int check_submit(const struct authorizer *authorizer,
+                        const ProtobufCMessage *message,
+                        struct errmsg *why)
+{
+    const Gabion__SubmitRequest *request =
+        (const Gabion__SubmitRequest *)message;
+    int rc = 0;
+
+    if (validate_submit(request, why) != 0) {
+        return -EACCES;
+    }
+    for (size_t i = 0; i < request->n_op && rc == 0; i++) {
+        const Gabion__Op *op = request->op[i];
+        bool is_first = op->body_case == GABION__OP__BODY_OPEN_SESSION;
+
+        /* Shard 0 assigns the session number, and ignores the request's. */
+        rc = is_first && request->shard == 0
+                 ? 0
+                 : check_session(authorizer, op->session, why);
+        if (rc == 0) {
+            rc = check_op(authorizer, op, why);
+        }
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------ queries */
+
+static int check_lookup(const struct authorizer *authorizer,
+                        const ProtobufCMessage *message,
+                        struct errmsg *why)
+{
+    const Gabion__LookupRequest *request =
+        (const Gabion__LookupRequest *)message;
+    bool is_up =
+        request->name.len == 2 && memcmp(request->name.data, "..", 2) == 0;
+    int rc = check_session(authorizer, request->session, why);
+
+    if (rc == 0) {
+        rc = check_ino(authorizer, request->parent, why);
+    }
+    if (rc == 0 && is_up && request->parent == authorizer->confines->root) {
+        errmsg_set(why, "the client may not access the parent of %s",
+                   authorizer->confines->path);
+        rc = -EACCES;
+    }
+    return rc;
+}
+
+static int check_get_attr(const struct authorizer *authorizer,
+                          const ProtobufCMessage *message,
+                          struct errmsg *why)
+{
+    const Gabion__GetAttrRequest *request =
+        (const Gabion__GetAttrRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
+}
+
+static int check_read_dir(const struct authorizer *authorizer,
+                          const ProtobufCMessage *message,
+                          struct errmsg *why)
+{
+    const Gabion__ReadDirRequest *request =
+        (const Gabion__ReadDirRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
+}
+
+static int check_read_link(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    return check_ino(authorizer,
+                     ((const Gabion__ReadLinkRequest *)message)->ino, why);
+}
+
+static int check_get_xattr(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__GetXattrRequest *request =
+        (const Gabion__GetXattrRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
+}
+
+static int check_get_layout(const struct authorizer *authorizer,
+                            const ProtobufCMessage *message,
+                            struct errmsg *why)
+{
+    const Gabion__GetLayoutRequest *request =
+        (const Gabion__GetLayoutRequest *)message;
+    int rc = check_ino(authorizer, request->ino, why);
+
+    if (rc == 0 && request->session != 0) {
+        rc = check_session(authorizer, request->session, why);
+    }
+    return rc != 0
+               ? rc
+               : check_inos(authorizer, request->also, request->n_also, why);
+}
+
+static int check_find_lock(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__FindLockRequest *request =
+        (const Gabion__FindLockRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0 || request->lock == NULL
+               ? rc
+               : check_ino(authorizer, request->lock->ino, why);
+}
+
+static int check_heartbeat(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__HeartbeatRequest *request =
+        (const Gabion__HeartbeatRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0
+               ? rc
+               : check_inos(authorizer, request->held, request->n_held, why);
+}
+
+static int check_await(const struct authorizer *authorizer,
+                       const ProtobufCMessage *message,
+                       struct errmsg *why)
+{
+    return check_session(authorizer,
+                         ((const Gabion__AwaitRecallRequest *)message)->session,
+                         why);
+}
+
+static int check_renew_shares(const struct authorizer *authorizer,
+                              const ProtobufCMessage *message,
+                              struct errmsg *why)
+{
+    return check_session(authorizer,
+                         ((const Gabion__RenewSharesRequest *)message)->session,
+                         why);
+}
+
+/* ------------------------------------------------------------------- blocks */
+
+static int check_get_block(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__GetBlockRequest *request =
+        (const Gabion__GetBlockRequest *)message;
+
+    return request->key == NULL
+               ? 0
+               : check_object(authorizer, &request->key->object, false, why);
+}
+
+static int check_put_block(const struct authorizer *authorizer,
+                           const ProtobufCMessage *message,
+                           struct errmsg *why)
+{
+    const Gabion__PutBlockRequest *request =
+        (const Gabion__PutBlockRequest *)message;
+    int rc = check_writer(authorizer, why);
+
+    if (rc == 0 && request->makes_room) {
+        errmsg_set(why, "only nodes may use the reserved disk space");
+        rc = -EACCES;
+    }
+    return rc != 0 || request->key == NULL
+               ? rc
+               : check_object(authorizer, &request->key->object, true, why);
+}
+
+static int check_admit_policy(const struct authorizer *authorizer,
+                              const ProtobufCMessage *message,
+                              struct errmsg *why)
+{
+    (void)message;
+    return check_writer(authorizer, why);
+}
+
+static int check_get_key(const struct authorizer *authorizer,
+                         const ProtobufCMessage *message,
+                         struct errmsg *why)
+{
+    uint32_t realm = ((const Gabion__GetKeyRequest *)message)->realm;
+
+    if (has_realm(authorizer, realm)) {
+        return 0;
+    }
+    errmsg_set(why,
+               "the key of realm %" PRIu32
+               " is not available to a client confined to %s",
+               realm, authorizer->confines->path);
+    return -EACCES;
+}
+
+/* For requests that reveal nothing about files. */
+static int check_nothing(const struct authorizer *authorizer,
+                         const ProtobufCMessage *message,
+                         struct errmsg *why)
+{
+    (void)authorizer;
+    (void)message;
+    (void)why;
+    return 0;
+}
+
+/* All request types that mounts send. */
+static const struct {
+    const ProtobufCMessageDescriptor *type;
+    int (*check)(const struct authorizer *authorizer,
+                 const ProtobufCMessage *message,
+                 struct errmsg *why);
+} checks[] = {
+    { &gabion__get_block_request__descriptor, check_get_block },
+    { &gabion__put_block_request__descriptor, check_put_block },
+    { &gabion__sync_blocks_request__descriptor, check_nothing },
+    { &gabion__submit_request__descriptor, check_submit },
+    { &gabion__lookup_request__descriptor, check_lookup },
+    { &gabion__get_attr_request__descriptor, check_get_attr },
+    { &gabion__get_layout_request__descriptor, check_get_layout },
+    { &gabion__read_dir_request__descriptor, check_read_dir },
+    { &gabion__read_link_request__descriptor, check_read_link },
+    { &gabion__get_xattr_request__descriptor, check_get_xattr },
+    { &gabion__find_lock_request__descriptor, check_find_lock },
+    { &gabion__heartbeat_request__descriptor, check_heartbeat },
+    { &gabion__await_recall_request__descriptor, check_await },
+    { &gabion__renew_shares_request__descriptor, check_renew_shares },
+    { &gabion__shard_stats_request__descriptor, check_nothing },
+    { &gabion__node_stats_request__descriptor, check_nothing },
+    { &gabion__get_map_request__descriptor, check_nothing },
+    { &gabion__admit_policy_request__descriptor, check_admit_policy },
+    { &gabion__renew_request__descriptor, check_nothing },
+    { &gabion__get_key_request__descriptor, check_get_key },
+};
+
+int authorize_request(const struct authorizer *authorizer,
+                      const ProtobufCMessage *request,
+                      struct errmsg *why)
+{
+    for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
+        if (checks[i].type == request->descriptor) {
+            return checks[i].check(authorizer, request, why);
+        }
+    }
+    errmsg_set(why, "this request type is not allowed for confined clients");
+    return -EACCES;
+}

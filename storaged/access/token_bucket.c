@@ -1,0 +1,45 @@
+#include "storaged/access/token_bucket.h"
+
+#define BURST_NS    INT64_C(1000000000)
+#define COST_NS_MAX (4 * BURST_NS)
+
+static int64_t later(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
+                             const struct call_cost *cost,
+                             int64_t now_ns)
+{
+    int64_t full_ns = token_bucket->ops_full_ns;
+
+    if (cost->bytes > 0) {
+        full_ns = later(full_ns, token_bucket->bytes_full_ns);
+    }
+    return later(full_ns - BURST_NS - now_ns, 0);
+}
+
+/* Return when the bucket will be full again after `amount` is taken. A `per_s`
+ * of 0 means unlimited. */
+static int64_t take(int64_t full_ns,
+                    uint64_t amount,
+                    uint64_t per_s,
+                    int64_t now_ns)
+{
+    double cost_ns = per_s != 0 ? (double)amount / (double)per_s * 1e9 : 0;
+
+    return later(full_ns, now_ns) +
+           (cost_ns < (double)COST_NS_MAX ? (int64_t)cost_ns : COST_NS_MAX);
+}
+
+void token_bucket_take(struct token_bucket *token_bucket,
+                       const struct cluster_limits *limits,
+                       const struct call_cost *cost,
+                       int64_t now_ns)
+{
+    token_bucket->ops_full_ns =
+        take(token_bucket->ops_full_ns, cost->ops, limits->ops, now_ns);
+    token_bucket->bytes_full_ns =
+        take(token_bucket->bytes_full_ns, cost->bytes, limits->bytes, now_ns);
+}

@@ -1,0 +1,72 @@
+#include "storaged/block/block_flusher.h"
+
+#include "common/clock.h"
+#include "storaged/block/block_state.h"
+#include "storaged/block/index_tx.h"
+
+/* Pending rows are indexed after this time, or when there are this many. */
+#define FLUSH_MS   200
+#define FLUSH_ROWS 1024u
+
+/* Delay after a failure, which usually means a full disk. */
+#define RETRY_MS 1000
+
+/* Changes that no client syncs are synced after this time. */
+#define SYNC_MS 10000
+
+/* Bytes that a stream of puts may write before writeback starts. */
+#define WRITEBACK_SIZE (8u << 20)
+
+/* Delay while there is no work. */
+#define IDLE_MS 3600000
+
+void block_flusher_notify(struct block_store *store,
+                          size_t n_rows,
+                          uint32_t backlog)
+{
+    if (n_rows == 1 || n_rows % FLUSH_ROWS == 0 || backlog >= WRITEBACK_SIZE) {
+        worker_wake(&store->flusher.worker);
+    }
+}
+
+/* Milliseconds until the next flush or sync is due. */
+static int64_t next_delay_ms(struct block_store *store)
+{
+    int64_t dirty_ms = segment_set_dirty_ms(&store->set);
+    int64_t delay_ms = IDLE_MS;
+
+    if (pending_count(&store->pending) > 0) {
+        delay_ms = store->flusher.flush_ms - clock_mono_ms();
+    }
+    if (dirty_ms > 0 && !block_store_has_failed(store) &&
+        SYNC_MS - dirty_ms < delay_ms) {
+        delay_ms = SYNC_MS - dirty_ms;
+    }
+    return delay_ms > 0 ? delay_ms : 0;
+}
+
+/* worker_step */
+static int64_t step(void *context)
+{
+    struct block_store *store = context;
+    size_t n_rows = pending_count(&store->pending);
+    bool is_due = clock_mono_ms() >= store->flusher.flush_ms;
+
+    segment_set_start_writeback(&store->set, WRITEBACK_SIZE);
+    if (segment_set_dirty_ms(&store->set) >= SYNC_MS &&
+        !block_store_has_failed(store) && block_store_sync(store) == 0) {
+        (void)index_tx_flush(store);
+    }
+    if (n_rows >= FLUSH_ROWS || (n_rows > 0 && is_due)) {
+        int rc = index_tx_flush(store);
+
+        store->flusher.flush_ms =
+            clock_mono_ms() + (rc == 0 ? FLUSH_MS : RETRY_MS);
+    }
+    return next_delay_ms(store);
+}
+
+int block_flusher_start(struct block_store *store)
+{
+    return worker_start(&store->flusher.worker, "block-flush", step, store, 0);
+}

@@ -1,0 +1,235 @@
+#include "storaged/membership/replica_manager.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/worker.h"
+#include "proto/leader_call.h"
+#include "proto/metadata.pb-c.h"
+
+#define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
+#define RETRY_MS 500
+#define REST_MS  20
+#define CALL_MS  1000
+
+#define RECLAIM_MS 3000
+
+struct replica_manager {
+    struct replica_manager_config config;
+    struct worker worker;
+};
+
+/* announce.should_abort */
+static bool should_abort(void *context)
+{
+    const struct replica_manager *manager = context;
+
+    return worker_is_stopping(&manager->worker);
+}
+
+/* --------------------------------------------------------- removed replicas */
+
+/* Whether the node leads the group and confirms that the replica is not a
+ * member. A leader with an older term than the replica's does not count. */
+static bool confirms_removal(struct replica_manager *manager,
+                             const struct cluster_map *map,
+                             uint32_t node,
+                             uint32_t shard,
+                             const struct raft_view *view)
+{
+    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
+    struct rpc_client *rpc = manager->config.announce.rpc;
+    struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
+                             .lane = RPC_CONTROL,
+                             .request = &request.base,
+                             .reply_type =
+                                 &gabion__shard_stats_reply__descriptor,
+                             .deadline_ms = clock_mono_ms() + CALL_MS };
+    const Gabion__ShardStatsReply *reply;
+    struct rpc_peer *peer;
+    bool is_removed = false;
+
+    request.cluster = map->id;
+    request.shard = shard;
+    if (rpc_client_peer(rpc, cluster_map_node(map, node)->address, &peer) !=
+            0 ||
+        rpc_call_sync(rpc, peer, &call) != 0) {
+        rpc_call_clear(&call);
+        return false;
+    }
+    reply = (const Gabion__ShardStatsReply *)call.reply;
+    is_removed = reply->error == 0 && reply->leads && reply->settled &&
+                 reply->n_member > 0 && reply->term >= view->term;
+    for (size_t i = 0; i < reply->n_member; i++) {
+        is_removed = is_removed && reply->member[i] != view->replica;
+    }
+    rpc_call_clear(&call);
+    return is_removed;
+}
+
+static bool is_removed(struct replica_manager *manager,
+                       const struct cluster_map *map,
+                       const struct cluster_shard *shard,
+                       const struct raft_view *view)
+{
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        if (shard->replicas[i] != manager->config.announce.node &&
+            confirms_removal(manager, map, shard->replicas[i], shard->id,
+                             view)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ------------------------------------------------------- recovered replicas */
+
+/* Request that the map list a recovered replica, and replace the shard's other
+ * replicas. */
+static void reclaim(struct replica_manager *manager,
+                    const struct cluster_map *map,
+                    uint32_t shard,
+                    uint64_t replica)
+{
+    const struct announce *announce = &manager->config.announce;
+    Gabion__ReclaimRequest request = GABION__RECLAIM_REQUEST__INIT;
+    struct leader_call call = { .rpc = announce->rpc,
+                                .map = map,
+                                .method = "/gabion.Cluster/Reclaim",
+                                .request = &request.base,
+                                .reply_type =
+                                    &gabion__reclaim_reply__descriptor,
+                                .deadline_ms = clock_mono_ms() + RECLAIM_MS,
+                                .should_abort = should_abort,
+                                .context = manager };
+    ProtobufCMessage *reply = NULL;
+    int rc;
+
+    request.cluster = map->id;
+    request.node = announce->node;
+    request.group = shard;
+    request.replica_id = replica;
+    rc = leader_call_run(&call, &reply);
+    if (rc == 0) {
+        rc = -leader_call_error(reply, NULL);
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    if (rc != 0) {
+        log_warn("cannot record a recovered replica in the cluster map, "
+                 "retrying shard=%" PRIu32 " error=\"%s\"",
+                 shard, err_text(rc));
+    }
+}
+
+/* -------------------------------------------------------------- the thread */
+
+/* Create or delete the shard's replica to match the map. Returns whether to
+ * retry soon. */
+static bool reconcile_shard(struct replica_manager *manager,
+                            const struct cluster_map *map,
+                            const struct cluster_shard *shard,
+                            uint64_t wanted)
+{
+    const struct replica_manager_config *config = &manager->config;
+    struct raft_view view;
+
+    if (config->has(config->context, shard->id)) {
+        if (raft_node_view(config->raft, shard->id, &view) != 0) {
+            return true; /* failed or starting, so its id is unknown */
+        }
+        if (view.replica == wanted) {
+            config->reclaimed(config->context, shard->id);
+            if (view.is_leader) {
+                config->migrate(config->context, shard->id, map->feature_level);
+            }
+            return false;
+        }
+        if (view.replica == config->recovered(config->context, shard->id)) {
+            reclaim(manager, map, shard->id, view.replica);
+            return true;
+        }
+        if (!is_removed(manager, map, shard, &view)) {
+            return true;
+        }
+        log_info("deleting a replica that is no longer assigned to this node "
+                 "shard=%" PRIu32 " replica=%016" PRIx64,
+                 shard->id, view.replica);
+        config->destroy(config->context, shard->id);
+    }
+    if (wanted != 0 && !config->has(config->context, shard->id)) {
+        log_info("creating a replica that is newly assigned to this node "
+                 "shard=%" PRIu32 " replica=%016" PRIx64,
+                 shard->id, wanted);
+        config->create(config->context, shard->id, wanted);
+    }
+    return wanted != 0 && !config->has(config->context, shard->id);
+}
+
+/* worker_step. Replica ids that the map lists for another data directory of
+ * this node must not be used. */
+static int64_t reconcile_all(void *context)
+{
+    struct replica_manager *manager = context;
+    struct replica_manager_config *config = &manager->config;
+    struct cluster_map *map = config->map(config->context);
+    const struct cluster_node *node =
+        cluster_map_node(map, config->announce.node);
+    bool is_own =
+        node != NULL && node->incarnation == config->announce.incarnation;
+    bool is_busy = false;
+
+    for (size_t i = 0; i < map->n_shards; i++) {
+        const struct cluster_shard *shard = &map->shards[i];
+
+        if (cluster_shard_has_ids(shard) &&
+            !worker_is_stopping(&manager->worker)) {
+            uint64_t wanted =
+                is_own ? cluster_shard_replica_on(shard, node->id) : 0;
+
+            is_busy = reconcile_shard(manager, map, shard, wanted) || is_busy;
+        }
+    }
+    is_busy = announce_run(&config->announce, map) || is_busy;
+    cluster_map_unref(map);
+    return is_busy ? RETRY_MS : IDLE_MS;
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int replica_manager_new(const struct replica_manager_config *config,
+                        struct replica_manager **ret_manager)
+{
+    struct replica_manager *manager = calloc(1, sizeof *manager);
+    int rc;
+
+    if (manager == NULL) {
+        return -ENOMEM;
+    }
+    manager->config = *config;
+    manager->config.announce.should_abort = should_abort;
+    manager->config.announce.context = manager;
+    rc = worker_start(&manager->worker, "replicas", reconcile_all, manager,
+                      REST_MS);
+    if (rc != 0) {
+        free(manager);
+        return rc;
+    }
+    *ret_manager = manager;
+    return 0;
+}
+
+void replica_manager_free(struct replica_manager *manager)
+{
+    if (manager != NULL) {
+        worker_stop(&manager->worker);
+        free(manager);
+    }
+}
+
+void replica_manager_wake(struct replica_manager *manager)
+{
+    worker_wake(&manager->worker);
+}

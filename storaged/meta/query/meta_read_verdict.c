@@ -1,0 +1,84 @@
+#include "storaged/meta/query/meta_read_verdict.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/query/meta_read_repair.h"
+
+/* An object without a row. */
+static int judge_unknown(struct meta_reader *reader,
+                         const struct object_id *id,
+                         uint32_t *ret_verdict)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_REFUSED,
+        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+    int rc = meta_sql_row(row);
+
+    *ret_verdict = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
+    if (rc == 0) {
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* `is_sure`: unmarked objects are at home. */
+static int judge(struct meta_reader *reader,
+                 const struct object_id *id,
+                 bool is_sure,
+                 uint32_t *ret_verdict)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_HELD,
+        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+    int rc = meta_sql_row(row);
+
+    if (rc == -ENOENT) {
+        return judge_unknown(reader, id, ret_verdict);
+    }
+    if (rc == 0) {
+        bool is_live = sqlite3_column_int64(row, 0) != 0;
+        bool is_marked = sqlite3_column_int64(row, 1) != 0;
+
+        *ret_verdict = !is_live                ? OBJECT_GARBAGE
+                       : is_marked || !is_sure ? OBJECT_MISPLACED
+                                               : OBJECT_HEALTHY;
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int meta_read_verdicts(struct meta_reader *reader,
+                       const struct object_id *ids,
+                       size_t n,
+                       uint32_t *ret_verdicts,
+                       uint64_t *ret_layout)
+{
+    uint64_t pass;
+    int rc = meta_sql_run(reader->sql.statements[READ_BEGIN]);
+    int end_rc;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = meta_read_target_layout(reader, ret_layout, &pass);
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = judge(reader, &ids[i], *ret_layout != 0 && pass == 0,
+                   &ret_verdicts[i]);
+    }
+    end_rc = meta_sql_run(reader->sql.statements[READ_END]);
+    return rc != 0 ? rc : end_rc;
+}
+
+int meta_read_kept_until(struct meta_reader *reader, int64_t *ret_ns)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_KEPT_UNTIL, NULL, 0);
+    int rc = meta_sql_row(row);
+
+    *ret_ns = 0;
+    if (rc == 0) {
+        *ret_ns = sqlite3_column_int64(row, 0);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}

@@ -1,0 +1,160 @@
+#include "storaged/meta/service/meta_space.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "proto/raft.pb-c.h"
+#include "storaged/state/space.h"
+
+#define METHOD "/gabion.Raft/Room"
+
+struct meta_space {
+    struct meta_space_config config; /* without its dir */
+    int dir;                         /* owned: the directory; -1 none */
+    bool has_space;                  /* `space` is to be closed */
+    struct space space;              /* of the filesystem there */
+};
+
+/* ---------------------------------------------------------------- answering */
+
+static void handle_room(struct rpc_request *rpc, void *context)
+{
+    const Gabion__RoomRequest *request =
+        (const Gabion__RoomRequest *)rpc_request_message(rpc);
+    struct meta_space *room = context;
+    struct space_usage figures = { 0 };
+    Gabion__RoomReply reply;
+    int rc = request->cluster == room->config.cluster ? 0 : -ESTALE;
+
+    if (rc == 0) {
+        rc = space_measure(&room->space, &figures);
+    }
+    gabion__room_reply__init(&reply);
+    reply.error = -rc;
+    reply.available = figures.available;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+struct rpc_method meta_space_method(struct meta_space *room)
+{
+    return (struct rpc_method){
+        .path = METHOD,
+        .request_type = &gabion__room_request__descriptor,
+        .handler = handle_room,
+        .context = room,
+    };
+}
+
+/* ------------------------------------------------------------------- asking */
+
+static void finished(struct rpc_call *call)
+{
+    (void)call; /* is_finished says so */
+}
+
+/* Start to ask the node. Returns whether there is a call to wait for. */
+static bool ask(struct meta_space *room,
+                struct rpc_queue *queue,
+                uint32_t node,
+                struct rpc_call *ret_call)
+{
+    struct rpc_peer *peer = room->config.peer(room->config.context, node);
+    Gabion__RoomRequest request;
+
+    if (peer == NULL) {
+        return false;
+    }
+    gabion__room_request__init(&request);
+    request.cluster = room->config.cluster;
+    *ret_call = (struct rpc_call){
+        .method = METHOD,
+        .lane = RPC_CONTROL,
+        .request = &request.base,
+        .reply_type = &gabion__room_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + META_SPACE_QUERY_MS,
+        .done = finished,
+    };
+    rpc_call_start(queue, peer, ret_call);
+    return true;
+}
+
+static uint64_t answered(const struct rpc_call *call)
+{
+    const Gabion__RoomReply *reply = (const void *)call->reply;
+
+    return call->rc == 0 && reply->error == 0 ? reply->available
+                                              : META_SPACE_UNKNOWN;
+}
+
+void meta_space_query(struct meta_space *room,
+                      const uint32_t *nodes,
+                      size_t n,
+                      uint64_t *ret_bytes)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(room->config.rpc);
+    struct rpc_call *calls = calloc(n + 1, sizeof *calls);
+    bool *is_asked = calloc(n + 1, sizeof *is_asked);
+
+    for (size_t i = 0; i < n; i++) {
+        ret_bytes[i] = META_SPACE_UNKNOWN;
+        if (queue != NULL && calls != NULL && is_asked != NULL) {
+            is_asked[i] = ask(room, queue, nodes[i], &calls[i]);
+        }
+    }
+    for (size_t i = 0; i < n && is_asked != NULL; i++) {
+        if (is_asked[i]) {
+            while (!calls[i].is_finished) {
+                (void)rpc_queue_wait(queue, INT64_MAX);
+            }
+            ret_bytes[i] = answered(&calls[i]);
+            rpc_call_clear(&calls[i]);
+        }
+    }
+    free(is_asked);
+    free(calls);
+}
+
+/* --------------------------------------------------------------------- life */
+
+int meta_space_new(const struct meta_space_config *config,
+                   struct meta_space **ret_room)
+{
+    struct meta_space *room = calloc(1, sizeof *room);
+    int rc;
+
+    if (room == NULL) {
+        return -ENOMEM;
+    }
+    room->config = *config;
+    room->config.dir = NULL;
+    room->dir = open(config->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    rc = room->dir < 0 ? -errno : 0;
+    if (rc == 0) {
+        room->has_space = true;
+        rc = space_init(&room->space, room->dir, config->reserve);
+    }
+    if (rc != 0) {
+        meta_space_free(room);
+        return rc;
+    }
+    *ret_room = room;
+    return 0;
+}
+
+void meta_space_free(struct meta_space *room)
+{
+    if (room == NULL) {
+        return;
+    }
+    if (room->has_space) {
+        space_close(&room->space);
+    }
+    if (room->dir >= 0) {
+        (void)close(room->dir);
+    }
+    free(room);
+}

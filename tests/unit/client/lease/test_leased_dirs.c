@@ -1,0 +1,128 @@
+/* Leased directories and their names, against a plain list. */
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include <check.h>
+
+#include "tests/run_suite.h"
+
+#include "client/lease/leased_dirs.h"
+
+static struct leased_dirs *dirs;
+static unsigned n_gone;
+
+static void set_up(void)
+{
+    ck_assert_int_eq(leased_dirs_new(&dirs), 0);
+    leased_dirs_lock(dirs);
+    n_gone = 0;
+}
+
+static void tear_down(void)
+{
+    leased_dirs_unlock(dirs);
+    leased_dirs_free(dirs);
+}
+
+static void put(uint64_t parent, const char *name, uint64_t ino)
+{
+    const struct leased_name what = { ino, S_IFREG };
+
+    ck_assert_int_eq(leased_dirs_put(dirs, parent, name, &what), 0);
+}
+
+static uint64_t find(uint64_t parent, const char *name)
+{
+    struct leased_name what = { .ino = 0 };
+    int rc = leased_dirs_find(dirs, parent, name, &what);
+
+    ck_assert(rc == 0 || rc == -ENOENT);
+    ck_assert_int_eq(rc == 0, what.ino != 0);
+    return what.ino;
+}
+
+static void count_gone(void *context, uint64_t ino)
+{
+    ck_assert_ptr_eq(context, &n_gone);
+    ck_assert(ino == 10 || ino == 11);
+    n_gone++;
+}
+
+START_TEST(what_is_not_leased_is_elsewhere)
+{
+    struct leased_name what;
+
+    ck_assert_int_eq(leased_dirs_find(dirs, 1, "a", &what), -EREMOTE);
+    ck_assert_int_eq(leased_dirs_add(dirs, 1), 0);
+    ck_assert_int_eq(leased_dirs_add(dirs, 1), -EEXIST);
+    ck_assert_int_eq(leased_dirs_find(dirs, 1, "a", &what), -ENOENT);
+    ck_assert(leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert(!leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert_int_eq(leased_dirs_find(dirs, 1, "a", &what), -EREMOTE);
+}
+END_TEST
+
+START_TEST(directories_do_not_share_names)
+{
+    ck_assert_int_eq(leased_dirs_add(dirs, 1), 0);
+    ck_assert_int_eq(leased_dirs_add(dirs, 2), 0);
+    put(1, "a", 10);
+    put(1, "b", 11);
+    put(2, "a", 12);
+    ck_assert_uint_eq(find(1, "a"), 10);
+    ck_assert_uint_eq(find(2, "a"), 12);
+    ck_assert_uint_eq(find(2, "b"), 0);
+    put(2, "a", 13); /* another one instead */
+    ck_assert_uint_eq(find(2, "a"), 13);
+    ck_assert_uint_eq(leased_dirs_count(dirs, 2), 1);
+    leased_dirs_unlink(dirs, 2, "a");
+    leased_dirs_unlink(dirs, 2, "a");
+    ck_assert_uint_eq(find(2, "a"), 0);
+    ck_assert(leased_dirs_remove(dirs, 1, count_gone, &n_gone));
+    ck_assert_uint_eq(n_gone, 2);
+    ck_assert_uint_eq(leased_dirs_total(dirs), 0);
+}
+END_TEST
+
+#define N_NAMES 20000u
+
+START_TEST(many_names_come_and_go)
+{
+    char name[16];
+
+    for (uint64_t dir = 1; dir <= 7; dir++) {
+        ck_assert_int_eq(leased_dirs_add(dirs, dir), 0);
+    }
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        (void)snprintf(name, sizeof name, "n%u", i / 7);
+        put(i % 7 + 1, name, i + 1);
+    }
+    ck_assert_uint_eq(leased_dirs_total(dirs), N_NAMES);
+    for (unsigned i = 0; i < N_NAMES; i += 2) {
+        (void)snprintf(name, sizeof name, "n%u", i / 7);
+        leased_dirs_unlink(dirs, i % 7 + 1, name);
+    }
+    for (unsigned i = 0; i < N_NAMES; i++) {
+        (void)snprintf(name, sizeof name, "n%u", i / 7);
+        ck_assert_uint_eq(find(i % 7 + 1, name), i % 2 == 0 ? 0 : i + 1);
+    }
+    ck_assert_uint_eq(leased_dirs_oldest(dirs), 1);
+    ck_assert(leased_dirs_remove(dirs, 1, NULL, NULL));
+    ck_assert_uint_eq(leased_dirs_oldest(dirs), 2);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("own_dirs");
+    TCase *tcase = tcase_create("own_dirs");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, what_is_not_leased_is_elsewhere);
+    tcase_add_test(tcase, directories_do_not_share_names);
+    tcase_add_test(tcase, many_names_come_and_go);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
