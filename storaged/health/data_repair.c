@@ -73,7 +73,7 @@ static const Gabion__Founder *find_founder(const struct evidence *evidence,
                : NULL;
 }
 
-/* Whether the directory still is that initial member. The formation file says
+/* Whether the directory still is that initial member. The formation file has
  * `joins` before the superblock gets another incarnation (metadata_lost.c). */
 static bool is_proven(const struct evidence *evidence,
                       const Gabion__Founder *founder)

@@ -40,8 +40,8 @@ uint64_t entry_list_term(const struct entry_list *list, uint64_t index)
     return entry != NULL ? entry->term : 0;
 }
 
-/* Make room behind the last entry: by moving all to the front when at least
- * half of the array is free there, else by a bigger array. */
+/* Make room for one more entry: move the entries to the front if at least half
+ * of the array is free there, otherwise grow the array. */
 static int make_room(struct entry_list *list)
 {
     if (list->start + list->n < list->capacity) {

@@ -46,7 +46,7 @@ int raft_group_get_match(const struct raft_group *group,
     return rc;
 }
 
-/* Whether members may be changed now. */
+/* Check that the membership may be changed now. */
 static int check_changeable(const struct raft_group *group)
 {
     uint64_t commit = raft_commit_index(&group->raft);
@@ -96,7 +96,7 @@ static int append_change(struct raft_group *group,
     return rc;
 }
 
-/* Put `member` into `members`. */
+/* Add `member` to `members`, or update it. */
 static int set_member(struct raft_members *members,
                       const struct raft_member *member)
 {

@@ -1,5 +1,6 @@
-/* Life of a group, its log and its snapshots. Steps are in raft_step.c,
- * messages in raft_receive.c, members and reads in raft_change.c. */
+/* The life cycle of a group, its log and its snapshots. Steps are in
+ * raft_step.c, messages in raft_receive.c, membership changes and reads in
+ * raft_change.c. */
 #include "storaged/raft/raft_group.h"
 
 #include <assert.h>
@@ -54,8 +55,8 @@ static int copy_log(struct raft_group *group, const struct raft_saved *saved)
     return 0;
 }
 
-/* The log as libraft takes it at the start: it wants one batch that it may
- * free, and looks only at the data of changes. */
+/* Convert the log for RAFT_START. libraft needs one batch that it may free, and
+ * reads only the data of membership changes. */
 static int start_entries(const struct raft_group *group,
                          struct raft_entry **ret_entries)
 {
@@ -86,7 +87,7 @@ static int start_entries(const struct raft_group *group,
     return 0;
 }
 
-/* G17: have the next term written, with a vote for itself. */
+/* G17: persist the next term, with a vote for this replica. */
 static void write_next_term(struct raft_group *group, uint64_t term)
 {
     struct raft_write write = { .serial = ++group->serial,
@@ -98,7 +99,7 @@ static void write_next_term(struct raft_group *group, uint64_t term)
     group->config.ops->persist(group->config.context, &write);
 }
 
-/* Whether the replica is the only voter by what was saved. */
+/* Whether the saved state makes this replica the sole voter. */
 static bool starts_alone(const struct raft_group *group,
                          const struct raft_saved *saved)
 {
@@ -114,7 +115,7 @@ static bool starts_alone(const struct raft_group *group,
     return group_is_sole_voter(group, &members) && GUARD(G17);
 }
 
-/* The RAFT_START event. */
+/* Run the RAFT_START event. */
 static int start(struct raft_group *group, const struct raft_saved *saved)
 {
     struct raft_snapshot_metadata metadata = {
@@ -162,7 +163,7 @@ static int init_raft(struct raft_group *group)
     const struct raft_group_config *config = &group->config;
     char address[RAFT_ADDRESS_MAX];
 
-    /* raft_init() leaves some of it as it was. */
+    /* raft_init() leaves some fields uninitialised. */
     memset(&group->raft, 0, sizeof group->raft);
     raft_members_address(group->replica, config->node, address);
     if (raft_init(&group->raft, NULL, NULL, group->replica, address) != 0) {
@@ -289,8 +290,8 @@ uint64_t raft_group_timeout_ms(const struct raft_group *group)
     return timeout;
 }
 
-/* G13: a follower that has not heard of its leader for so long that it would
- * stand for election, but must not, has none to which it owes its vote. */
+/* G13: a non-voter cannot start an election when its election timeout expires.
+ * It forgets the leader instead, so that it may vote for another. */
 static void forget_leader(struct raft_group *group)
 {
     struct raft *raft = &group->raft;
@@ -302,7 +303,7 @@ static void forget_leader(struct raft_group *group)
     }
 }
 
-/* G17: a lone voter is about to stand for election. */
+/* G17: a sole voter is about to start an election. */
 static void enter_next_term(struct raft_group *group)
 {
     struct raft *raft = &group->raft;
@@ -342,8 +343,8 @@ int raft_group_tick(struct raft_group *group, uint64_t now_ms)
     return group_leave(group, rc);
 }
 
-/* G6: highest index whose entry, and all before it, are on the disk as they
- * are in the log. Serials do not fall with the index. */
+/* G6: the highest index up to which the log on disk equals the one in memory.
+ * Serials never decrease as the index grows. */
 static uint64_t stored_here(const struct raft_group *group)
 {
     uint64_t index = entry_list_last(&group->log);
@@ -355,7 +356,7 @@ static uint64_t stored_here(const struct raft_group *group)
     return index;
 }
 
-/* The record of an installed snapshot is on the disk. */
+/* Finish an installation once the snapshot record is durable. */
 static int finish_install(struct raft_group *group)
 {
     struct raft_snapshot_ref *install = &group->install;
@@ -439,8 +440,8 @@ static uint64_t trailing_of(const struct raft_group *group, uint64_t index)
     return retained <= index - n ? index - retained + 1 : n;
 }
 
-/* The pointer for a snapshot at `index`: with the members as of then, which
- * may not be the newest. */
+/* Build the record of a snapshot at `index`. It has the membership at that
+ * index, which may not be the newest. */
 static int make_pointer(const struct raft_group *group,
                         uint64_t index,
                         struct raft_snapshot_ref *ret_pointer)
@@ -478,8 +479,7 @@ static int take_snapshot(struct raft_group *group, uint64_t index)
     metadata->configuration_index = pointer.members_index;
     event.snapshot.trailing = (unsigned)trailing;
     group->snapshot = pointer;
-    /* As libraft does it: nothing is dropped unless what is kept begins here.
-     */
+    /* Like libraft, trim only if the first entry to keep is in the log. */
     if (index - trailing >= group->log.first) {
         write.drop_to = index - trailing;
         entry_list_drop_to(&group->log, write.drop_to);

@@ -62,8 +62,8 @@ static void note_reply(struct raft_group *group, uint64_t replica)
     }
 }
 
-/* A follower's log has caught up when it has all that the leader had committed
- * at the time of a message. */
+/* A follower has caught up when it has all entries that the leader had
+ * committed when it sent a message. */
 static void note_append(struct raft_group *group,
                         const Gabion__RaftAppendEntries *append)
 {

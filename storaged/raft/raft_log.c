@@ -22,13 +22,14 @@
 #define LOG_APPLICATION_ID 0x4761624c /* "GabL" */
 #define LOG_CACHE_KIB      8192u
 
-/* Of SQLite's log, each with a header of 24 bytes: with some room for the last
- * transaction that is the length the file has anyway. */
+/* The checkpoint threshold, in frames (a page and a 24-byte header). It leaves
+ * room for the last transaction within the file's preallocated size. */
 #define WAL_PAGES_MAX ((int)(WAL_VFS_SIZE / 4120u) * 9 / 10)
 
-/* Term and vote are one row: never seen one without the other. Entries have
- * rowids: in a table without, SQLite reads a whole row, which may be megabytes,
- * to compare its key. The statements work with either kind. */
+/* Term and vote share a row, so that they change atomically. Entries have
+ * rowids, because in a WITHOUT ROWID table SQLite reads a whole row, which may
+ * be megabytes, to compare its key. The statements work with either kind of
+ * table. */
 static const char schema[] =
     "CREATE TABLE meta(key TEXT PRIMARY KEY, value) WITHOUT ROWID;"
     "CREATE TABLE replica(grp INTEGER PRIMARY KEY, id, term, vote, checksum);"
@@ -104,7 +105,7 @@ static int quick_check_row(void *context, int n, char **values, char **names)
     return 0;
 }
 
-/* Whether it is ours and whole. */
+/* Check that the file is an intact Raft log of this cluster. */
 static int check_store(struct raft_log *log,
                        const char *path,
                        uint64_t cluster,
@@ -154,7 +155,7 @@ static int check_store(struct raft_log *log,
     return rc;
 }
 
-/* An empty file would be a fresh database to SQLite. */
+/* Reject an empty file, which SQLite would treat as a new database. */
 static int check_file(const char *path, struct errmsg *msg)
 {
     struct stat st;
@@ -235,7 +236,7 @@ void raft_log_close(struct raft_log *log)
 
 /* -------------------------------------------------------------------- turns */
 
-/* The error of a write: it ends the store. */
+/* Any write error fails the log until it is reopened. Returns `rc`. */
 static int fail(struct raft_log *log, int rc)
 {
     if (rc != 0 && !log->failed) {
@@ -305,7 +306,7 @@ static int put_replica(struct raft_log *log,
     return meta_sql_run(statement);
 }
 
-/* Id of the group's replica. -ENOENT there is none. */
+/* Get the id of the group's replica. Errors: -ENOENT there is none */
 static int get_replica(struct raft_log *log, uint32_t group, int64_t *ret_id)
 {
     sqlite3_stmt *statement = log_statement(log, LOG_REPLICA_GET);

@@ -36,8 +36,8 @@ int raft_log_groups(struct raft_log *log, uint32_t **ret_groups, size_t *ret_n)
     return 0;
 }
 
-/* Whether the current row's integers, the group put before them, and the bytes
- * of `bytes_column` (-1: none) have the checksum that stands in `column`. */
+/* Verify the checksum in `column` of the current row. It covers the group, the
+ * preceding columns and the bytes of `bytes_column` (-1: none). */
 static bool is_row_whole(sqlite3_stmt *statement,
                          uint32_t group,
                          int column,
@@ -113,7 +113,7 @@ static int load_snapshot(struct raft_log *log,
     return rc;
 }
 
-/* The current row of LOG_ENTRY_ALL. */
+/* Load the current row of LOG_ENTRY_ALL. */
 static int load_entry(sqlite3_stmt *statement,
                       uint32_t group,
                       struct log_entry *ret_entry,

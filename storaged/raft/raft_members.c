@@ -8,7 +8,7 @@
 
 #define FORM_VERSION 1
 
-/* Bytes yet to be read; what is short leaves `data` NULL. */
+/* The unread input. Reading past its end sets `data` to NULL. */
 struct reader {
     const uint8_t *data; /* borrowed */
     size_t size;

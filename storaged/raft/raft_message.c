@@ -1,5 +1,5 @@
-/* From and to libraft's structs, and frames. The checks are in
- * raft_message_check.c. */
+/* Conversion of messages to and from libraft's structs, and framing. Validation
+ * is in raft_message_check.c. */
 #include "storaged/raft/raft_message.h"
 
 #include <errno.h>
@@ -236,7 +236,7 @@ int raft_message_encode(const struct raft_sender *sender,
         gabion__raft_message__free_unpacked(out, NULL);
         return rc;
     }
-    /* The address is ours, "NODE/ID". */
+    /* The address has the form "NODE/ID". */
     *ret_node = (uint32_t)strtoul(message->server_address, NULL, 10);
     *ret_message = out;
     return 0;
@@ -377,7 +377,7 @@ static void decode_append_entries_result(
     };
 }
 
-/* The data is not used: the pointer's index says it all. */
+/* The message carries no snapshot data: the index identifies the snapshot. */
 static int decode_install_snapshot(const Gabion__RaftInstallSnapshot *in,
                                    struct raft_message *out)
 {

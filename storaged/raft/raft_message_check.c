@@ -3,7 +3,7 @@
 
 #include "storaged/raft/raft_message.h"
 
-/* Say what is wrong unless it is right. */
+/* Return 0 if `is_right`, otherwise -EINVAL with `what` in `msg`. */
 static int check(bool is_right, struct errmsg *msg, const char *what)
 {
     if (is_right) {
@@ -23,8 +23,8 @@ static bool is_term(uint64_t value)
     return value > 0 && is_number(value);
 }
 
-/* Whether there is an entry `index` exactly when it has a term, and one that a
- * sender in `term` may know. */
+/* Whether `index` and `index_term` are a valid log position for a sender in
+ * `term`: both are 0 or neither is, and the entry is not from a later term. */
 static bool is_position(uint64_t index, uint64_t index_term, uint64_t term)
 {
     return is_number(index) && index_term <= term &&

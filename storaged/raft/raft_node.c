@@ -63,7 +63,7 @@ int node_run_job(struct raft_node *node, struct node_job *job)
 
     (void)pthread_mutex_lock(&inbox->lock);
     if (inbox->state == NODE_NEW) {
-        /* Nobody else is there yet. */
+        /* The raft thread has not started yet. */
         (void)pthread_mutex_unlock(&inbox->lock);
         return job->run(node, job) ? job->rc : -ECANCELED;
     }
@@ -91,7 +91,7 @@ void raft_node_receive(struct raft_node *node, Gabion__RaftFrame *frame)
     struct node_frame *item = malloc(sizeof *item);
     struct node_input *input = &node->inbox.input;
 
-    if (item == NULL) { /* lost, as on the way */
+    if (item == NULL) { /* dropped, like a frame lost in the network */
         gabion__raft_frame__free_unpacked(frame, NULL);
         return;
     }
@@ -132,7 +132,7 @@ void raft_node_submit(struct raft_node *node,
 }
 
 struct call_job {
-    struct node_job job; /* the first */
+    struct node_job job; /* must be first */
     raft_node_function *function;
     void *context;
 };
@@ -201,7 +201,7 @@ int raft_node_view(struct raft_node *node,
     return rc;
 }
 
-/* ------------------------------------------------------- giving up the lead */
+/* ----------------------------------------------------- leadership transfer */
 
 static int transfer(struct raft_group *group, uint64_t now_ms, void *context)
 {
@@ -209,7 +209,7 @@ static int transfer(struct raft_group *group, uint64_t now_ms, void *context)
     return raft_group_transfer(group, now_ms, 0);
 }
 
-/* A group that is led here and has other voters; false when there is none. */
+/* Find a group that this node leads and that has other voters. */
 static bool find_led_locked(const struct raft_node *node,
                             uint32_t from,
                             uint32_t *ret_group)
@@ -246,7 +246,7 @@ void raft_node_resign(struct raft_node *node, int64_t deadline_ms)
     for (uint32_t from = 0; find_led(node, from, &group); from = group + 1) {
         int refused = raft_node_call(node, group, transfer, NULL);
 
-        (void)refused; /* nobody to hand over to: it leads to the end */
+        (void)refused; /* without a successor, it leads until it stops */
     }
     (void)pthread_mutex_lock(&node->table_lock);
     while (rc == 0 && find_led_locked(node, 0, &group)) {
@@ -364,7 +364,7 @@ int raft_node_start(struct raft_node *node)
         assert(node->inbox.state == NODE_NEW);
         node->inbox.state = NODE_RUNNING;
         (void)pthread_mutex_unlock(&node->inbox.lock);
-        node->next_due_ms = 0; /* what was added is to be told at once */
+        node->next_due_ms = 0; /* process the added replicas immediately */
         if (pthread_create(&node->thread, NULL, node_raft_thread, node) != 0) {
             node->inbox.state = NODE_NEW;
             rc = -EAGAIN;
@@ -377,7 +377,7 @@ int raft_node_start(struct raft_node *node)
     return rc;
 }
 
-/* Nobody has anything to expect any more. All threads have ended. */
+/* Cancel all pending work. All threads have ended. */
 static void cancel_all(struct raft_node *node)
 {
     for (size_t i = 0; i < node->n_replicas; i++) {

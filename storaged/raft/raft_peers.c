@@ -20,8 +20,8 @@
 
 #define METHOD "/gabion.Raft/Messages"
 
-/* Nodes that are remembered; ids are checked by whoever sends, not known here:
- * a node may be in the map before this one hears of it. */
+/* The limit on remembered senders. Their ids are not checked against the map,
+ * because a new node may connect before this one has received its map. */
 #define SENDERS_MAX 1024u
 
 #define LOG_PERIOD_MS 60000
@@ -29,7 +29,7 @@
 /* Bytes that a message takes in a frame besides its own: tag and length. */
 #define MESSAGE_PREFIX 6u
 
-/* A node that is sent to. */
+/* A node to which messages are sent. */
 struct target {
     struct target *next;       /* in peers->targets */
     struct raft_peers *peers;  /* borrowed */
@@ -41,7 +41,7 @@ struct target {
 
 struct incoming_stream;
 
-/* A node that has sent. */
+/* A node that has opened a stream to this one. */
 struct sender {
     struct sender *next;                  /* in peers->senders */
     uint32_t node;                        /* id */
@@ -49,7 +49,7 @@ struct sender {
     const struct incoming_stream *newest; /* borrowed; NULL: it has closed */
 };
 
-/* A stream that somebody has opened to us. */
+/* A stream that a peer has opened to this node. */
 struct incoming_stream {
     struct raft_peers *peers; /* borrowed */
     struct sender *sender;    /* borrowed; NULL before the opening */
@@ -63,13 +63,13 @@ struct raft_peers {
     struct log_limit too_long;
 
     pthread_mutex_t map_lock; /* one map at a time; taken first */
-    bool is_closed;           /* under map_lock: no target comes any more */
+    bool is_closed;           /* under map_lock: no more targets are added */
 
     pthread_mutex_t out_lock; /* guards targets */
     struct target *targets;   /* owned */
 
-    pthread_mutex_t in_lock; /* guards what follows; held by `receive`, so that
-                                no two streams of a node can overtake */
+    pthread_mutex_t in_lock; /* guards what follows; held during `receive`, to
+                                keep a node's streams in order */
     struct sender *senders;  /* owned; only ever grows */
     size_t n_senders;
     bool is_stopped;
@@ -304,7 +304,7 @@ static int on_opened(void *context, void **ret_state)
     return 0;
 }
 
-/* The sender, remembered from now on; NULL when there are too many. */
+/* Find or add the sender; NULL when there are too many. */
 static struct sender *get_sender_locked(struct raft_peers *peers, uint32_t node)
 {
     struct sender *sender = peers->senders;
@@ -435,7 +435,7 @@ static int on_frame(void *state, const uint8_t *data, size_t size)
     int rc = stream->sender == NULL ? receive_opening(stream, data, size, &msg)
                                     : receive_frame(stream, data, size, &msg);
 
-    /* An older stream is refused without a reason: that is no fault. */
+    /* A superseded stream is normal, and is refused without a message. */
     if (rc != 0 && msg.text[0] != '\0') {
         log_refusal(stream->peers, stream->sender, msg.text);
     }

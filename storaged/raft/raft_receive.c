@@ -9,8 +9,7 @@
 
 #define COMPLAINT_PERIOD_MS 60000
 
-/* The term of the last entry that is known to be there at `index`, 0 if none.
- */
+/* The term of the entry or snapshot at `index`; 0 if unknown. */
 static uint64_t known_term(const struct raft_group *group, uint64_t index)
 {
     if (index == group->snapshot.index && index > 0) {
@@ -19,9 +18,9 @@ static uint64_t known_term(const struct raft_group *group, uint64_t index)
     return entry_list_term(&group->log, index);
 }
 
-/* G4. A change is about to be delivered as the entry behind prev_index. If it
- * is new and follows what is in the log, the change before it, which the log
- * has too, is committed: else no leader would have begun this one. */
+/* G4. A membership change is about to be delivered after prev_log_index. If it
+ * is new and extends the log, the previous change in the log is committed,
+ * because no leader would have started this one otherwise. */
 static int settle_before(struct raft_group *group,
                          const struct raft_append_entries *append)
 {
@@ -40,8 +39,9 @@ static int settle_before(struct raft_group *group,
     return group_commit_change(group, pending);
 }
 
-/* G15: whether a refusal of entries may be true. What a follower has stored in
- * this term it does not refuse, and its log does not end before. */
+/* G15: whether a rejection of entries can be current. A follower does not
+ * reject entries that it has stored in this term, and its log does not end
+ * before them. */
 static bool is_fresh(const struct raft_group *group,
                      uint64_t from,
                      struct raft_append_entries_result *result)
@@ -59,7 +59,7 @@ static bool is_fresh(const struct raft_group *group,
     return result->rejected > match;
 }
 
-/* One message or part of one. */
+/* Pass a message to libraft, with `n` of its entries from `skip`. */
 static int deliver(struct raft_group *group,
                    const Gabion__RaftMessage *message,
                    size_t skip,
@@ -90,8 +90,8 @@ static int deliver(struct raft_group *group,
     return rc;
 }
 
-/* How many entries from `skip` on can be delivered together: a change comes
- * alone (G2). */
+/* How many entries from `skip` on can be delivered together. A membership
+ * change is delivered alone (G2). */
 static size_t part_of(const Gabion__RaftAppendEntries *append, size_t skip)
 {
     size_t end = skip;
@@ -105,9 +105,9 @@ static size_t part_of(const Gabion__RaftAppendEntries *append, size_t skip)
     return end - skip;
 }
 
-/* G1: the first of them are compacted, so committed, and every leader from here
- * on has them. In their place it is told by a heartbeat's answer what is here;
- * it may never have got the answers to these, and would send them for ever. */
+/* G1: the first entries are compacted, hence committed, so every later leader
+ * has them. Reply as to a heartbeat, which reports the state of this log: the
+ * leader may have missed the earlier replies, and would resend indefinitely. */
 static int answer_compacted(struct raft_group *group,
                             const Gabion__RaftMessage *message)
 {
@@ -128,9 +128,9 @@ static int answer_compacted(struct raft_group *group,
     return deliver(group, &heartbeat, 0, 0);
 }
 
-/* Whether entries behind `index` begin where the log has been compacted, or so
- * close behind it that the term at `index` is not known any more: libraft would
- * refuse them, and the leader not believe it (G15). */
+/* Whether the entries after `index` start in the compacted part of the log, or
+ * so soon after it that the term at `index` is no longer known. libraft would
+ * reject them, and the leader would ignore the rejection (G15). */
 static bool is_compacted_at(const struct raft_group *group, uint64_t index)
 {
     uint64_t next = index + 1;
@@ -158,7 +158,7 @@ static int receive_entries(struct raft_group *group,
         is_compacted = false;
         rc = deliver(group, message, skip, n);
         skip += n;
-        /* Refused: the rest would be, too. */
+        /* If this part was rejected, the rest would be too. */
         if (rc != 0 || (skip < append->n_entry &&
                         known_term(group, append->prev_log_index + skip) !=
                             append->entry[skip - 1]->term)) {
@@ -218,7 +218,7 @@ static int receive(struct raft_group *group, const Gabion__RaftMessage *message)
 
         group_members(group, &members);
         if (group_is_sole_voter(group, &members)) {
-            return 0; /* G17: its own timeout does better */
+            return 0; /* G17: its own timeout starts the election */
         }
     }
     if (message->body_case == GABION__RAFT_MESSAGE__BODY_APPEND_ENTRIES &&

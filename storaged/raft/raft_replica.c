@@ -35,8 +35,7 @@ struct node_replica *node_find(struct raft_node *node, uint32_t group)
                : NULL;
 }
 
-/* ---------------------------------------------------- what the group says
- */
+/* --------------------------------------------------------- group callbacks */
 
 static void on_persist(void *context, const struct raft_write *write)
 {
@@ -54,7 +53,8 @@ static void on_send(void *context, uint32_t node, Gabion__RaftMessage *message)
     node_queue_message(replica->node, node, message);
 }
 
-/* The next handover; NULL without memory, and then the replica is broken. */
+/* Append a handover. Without memory, mark the replica broken and return
+ * NULL. */
 static struct handover *add_handover(struct node_replica *replica,
                                      enum handover_kind kind)
 {
@@ -135,8 +135,7 @@ static const struct raft_group_ops group_ops = {
     .role = on_role,
 };
 
-/* ---------------------------------------------------- what others get to see
- */
+/* ---------------------------------------------------------- published view */
 
 static void make_view(const struct node_replica *replica,
                       struct raft_view *ret_view)
@@ -163,7 +162,7 @@ static void make_view(const struct node_replica *replica,
             ret_view->voters[ret_view->n_voters++] = *member;
         }
     }
-    /* A majority of all voters, less this one. */
+    /* A majority of all voters, minus this one. */
     ret_view->n_needed = status.is_voter ? (ret_view->n_voters + 1) / 2
                                          : ret_view->n_voters / 2 + 1;
 }
@@ -231,8 +230,7 @@ void replica_deliver(struct node_replica *replica)
     drop_handovers(replica);
 }
 
-/* --------------------------------------------------------------- life, death
- */
+/* -------------------------------------------------------------- life cycle */
 
 static unsigned make_seed(const struct node_replica *replica)
 {
@@ -265,7 +263,7 @@ int replica_begin(struct node_replica *replica,
         .node = node->config.node,
         .seed = make_seed(replica),
         .election_ms = node->config.election_ms,
-        /* Rounded up to the grid it is that of the node. */
+        /* Rounded up to the grid, this gives the node's heartbeat interval. */
         .heartbeat_ms = (unsigned)(node->leader_grid_ms - node->grid_ms),
         .trailing = node->config.trailing,
         .trailing_bytes = TRAILING_BYTES,
@@ -330,7 +328,7 @@ void replica_halt(struct node_replica *replica)
     drop_handovers(replica);
 }
 
-/* Say why it has failed, unless that has just been said. */
+/* Log why the replica has failed. Repeats are rate-limited. */
 static void complain(struct node_replica *replica, const char *why)
 {
     bool is_new = strcmp(why, replica->last_logged.text) != 0;
@@ -355,7 +353,7 @@ void replica_wait(struct node_replica *replica, const char *why)
 
     replica->state = REPLICA_FAILED;
     replica->due_ms = node->now_ms + node->config.restart_ms;
-    /* It must not be loaded while something of it is still being written. */
+    /* It must not be reloaded while its writes are in flight. */
     replica->barrier = node->is_writing ? node->n_batches : 0;
     node_note_due(replica);
     complain(replica, why);
@@ -365,7 +363,7 @@ void replica_fail(struct node_replica *replica, const char *why)
 {
     struct errmsg copy;
 
-    errmsg_set(&copy, "%s", why); /* it may be the group's */
+    errmsg_set(&copy, "%s", why); /* replica_halt() may free `why` */
     replica_halt(replica);
     replica_wait(replica, copy.text);
     replica->machine->failed(replica->context, copy.text);

@@ -48,8 +48,8 @@ static int load_locked(struct raft_node *node,
     return raft_log_load(log, group, ret_saved, msg);
 }
 
-/* What the log has of the group; when it has nothing, `first`, if that is not
- * NULL, is put there. */
+/* Load the group's saved state. If the log has none, store `first`, unless that
+ * is NULL. */
 static int load(struct raft_node *node,
                 uint32_t group,
                 const struct raft_saved *first,
@@ -138,12 +138,12 @@ static void erase(struct node_replica *replica)
 }
 
 struct add_job {
-    struct node_job job; /* the first */
+    struct node_job job; /* must be first */
     struct node_replica *replica;
     struct errmsg *msg;
 };
 
-/* Take the place of the group. */
+/* Reserve the group's slot in the replica table. */
 static bool run_reserve(struct raft_node *node, struct node_job *job)
 {
     const struct add_job *add = (const struct add_job *)job;
@@ -222,7 +222,7 @@ static int add(struct node_replica *replica,
     }
     if (rc != 0) {
         add.job.run = run_erase;
-        (void)node_run_job(node, &add.job); /* stopped: raft_node_free() does */
+        (void)node_run_job(node, &add.job); /* or raft_node_free() will */
     }
     return rc;
 }
@@ -254,11 +254,10 @@ int raft_node_add(struct raft_node *node,
     return add(replica, first, msg);
 }
 
-/* ---------------------------------------------------------------- taking out
- */
+/* ---------------------------------------------------------------- removing */
 
 struct remove_job {
-    struct node_job job; /* the first */
+    struct node_job job; /* must be first */
     bool forget;
 };
 
@@ -307,8 +306,7 @@ int raft_node_remove(struct raft_node *node, uint32_t group, bool forget)
     return is_new ? -ECANCELED : node_run_job(node, &remove.job);
 }
 
-/* ---------------------------------------------------------- starting again
- */
+/* -------------------------------------------------------------- restarting */
 
 /* The restart thread has finished with the replica. */
 static bool run_restarted(struct raft_node *node, struct node_job *job)

@@ -78,7 +78,7 @@ void group_release_held(struct raft_group *group)
     }
 }
 
-/* G14: let a refused candidate know that its term is behind. */
+/* G14: report the voter's higher term to a rejected candidate. */
 static void show_term(const struct raft_group *group,
                       struct raft_message *message)
 {
@@ -143,11 +143,11 @@ static unsigned that_fit(const struct raft_group *group,
         }
         fit++;
     }
-    return fit > 0 ? fit : n; /* what is not here is found out later */
+    return fit > 0 ? fit : n; /* missing entries are detected when encoding */
 }
 
-/* Entries that are too much for one message go in several: each is one that
- * libraft might have sent. */
+/* Split entries that exceed the size of one message into several messages, each
+ * of which libraft might have sent. */
 static int send_entries(struct raft_group *group,
                         const struct raft_message *message)
 {
@@ -187,8 +187,7 @@ static int send_one(struct raft_group *group, struct raft_message *message)
     return send_whole(group, message);
 }
 
-/* -------------------------------------------------------------------- duties
- */
+/* ----------------------------------------------------------------- updates */
 
 /* Put libraft's new entries into the log. */
 static int take_entries(struct raft_group *group,
@@ -223,7 +222,7 @@ static int take_entries(struct raft_group *group,
     return 0;
 }
 
-/* Have term, vote and entries written. */
+/* Submit term, vote and entries for writing. */
 static int write_update(struct raft_group *group,
                         const struct raft_update *update)
 {
@@ -258,8 +257,8 @@ static int write_update(struct raft_group *group,
     return 0;
 }
 
-/* Start to install. The log is empty from here on in memory; on disk it stays
- * until the snapshot has been recorded. */
+/* Start installing a snapshot. The log in memory is emptied now; the one on
+ * disk stays until the snapshot has been recorded. */
 static int start_install(struct raft_group *group, struct raft_update *update)
 {
     struct raft_snapshot_metadata *metadata = &update->snapshot.metadata;
@@ -321,7 +320,7 @@ static void change_role(struct raft_group *group)
                             raft_current_term(&group->raft));
 }
 
-/* Highest index that is committed and here. */
+/* The highest committed index that is in this log. */
 static uint64_t committed_here(const struct raft_group *group)
 {
     uint64_t commit = raft_commit_index(&group->raft);
@@ -330,7 +329,7 @@ static uint64_t committed_here(const struct raft_group *group)
     return commit < last ? commit : last;
 }
 
-/* Give what is committed to apply. */
+/* Pass the newly committed entries to the `apply` callback. */
 static int deliver(struct raft_group *group)
 {
     uint64_t commit = raft_commit_index(&group->raft);
@@ -353,8 +352,7 @@ static int deliver(struct raft_group *group)
     return 0;
 }
 
-/* The duties in the order that safety wants: what must be durable, what may be
- * sent, what may be applied. */
+/* Safety requires this order: persist, then send, then apply. */
 static int handle_update(struct raft_group *group, struct raft_update *update)
 {
     int rc = write_update(group, update);
@@ -378,8 +376,8 @@ static int handle_update(struct raft_group *group, struct raft_update *update)
     return rc;
 }
 
-/* G13: whether the event asks a follower for its vote that is no voter by its
- * own log. */
+/* G13: whether the event is a vote request to a follower whose own log does not
+ * list it as a voter. */
 static bool is_unwitting_voter(struct raft_group *group,
                                const struct raft_event *event)
 {
@@ -388,8 +386,8 @@ static bool is_unwitting_voter(struct raft_group *group,
            raft_role(&group->raft) != RAFT_VOTER && GUARD(G13);
 }
 
-/* raft_step() with members of whom this replica is a voter. A follower that is
- * asked for its vote looks for nothing else in them. */
+/* Run raft_step() with a temporary membership in which this replica is a voter.
+ * A follower that handles a vote request reads nothing else from it. */
 static int vote_unwittingly(struct raft_group *group,
                             struct raft_event *event,
                             struct raft_update *update)
@@ -446,7 +444,7 @@ int group_commit_change(struct raft_group *group, uint64_t index)
     return step_once(group, &event, false);
 }
 
-/* G8: settle the changes that have been committed. */
+/* G8: report the committed membership changes to libraft. */
 static int settle_all(struct raft_group *group)
 {
     uint64_t end = committed_here(group);
@@ -475,7 +473,7 @@ int group_append(struct raft_group *group,
     struct raft_event event = { .type = RAFT_SUBMIT };
     int rc;
 
-    /* libraft frees the batch, or we do; the data itself is in `data`. */
+    /* A dummy, freed by libraft or here. The payload is in `data`. */
     entry.batch = raft_malloc(8);
     if (entry.batch == NULL) {
         return -ENOMEM;

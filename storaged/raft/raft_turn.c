@@ -37,13 +37,13 @@ void node_queue_message(struct raft_node *node,
                         uint32_t peer,
                         Gabion__RaftMessage *message)
 {
-    /* To the own node: an earlier life of a replica that is here. */
+    /* A message to this node is for a former local replica: drop it. */
     struct node_peer *to =
         peer != node->config.node ? find_peer(node, peer) : NULL;
 
     if (to == NULL ||
         ARRAY_RESERVE(&to->messages, &to->capacity, to->n_messages + 1) != 0) {
-        gabion__raft_message__free_unpacked(message, NULL); /* lost */
+        gabion__raft_message__free_unpacked(message, NULL); /* dropped */
         return;
     }
     to->messages[to->n_messages++] = message;
@@ -130,7 +130,7 @@ static void submit(struct raft_node *node, struct raft_submission *submission)
         submission->done(submission);
         return;
     }
-    /* What was said of the leadership until now does not concern it. */
+    /* Earlier role changes must not affect this submission. */
     replica_deliver(replica);
     submission->rc =
         raft_group_submit(replica->raft, node->now_ms, submission->data,
@@ -165,7 +165,7 @@ static void do_jobs(struct raft_node *node, struct node_job *jobs)
     }
 }
 
-/* Those that somebody has given up by raft_node_fail(). */
+/* Fail the replicas that raft_node_fail() has marked. */
 static void do_failures(struct raft_node *node)
 {
     for (size_t i = 0; i < node->n_replicas; i++) {
@@ -308,7 +308,7 @@ static bool has_timer(const struct node_replica *replica)
            replica->state == REPLICA_FAILED;
 }
 
-/* Do what is due, and find out when something will be. */
+/* Run the timers that are due, and compute the next deadline. */
 static void do_timers(struct raft_node *node)
 {
     uint64_t next = UINT64_MAX;
@@ -317,7 +317,7 @@ static void do_timers(struct raft_node *node)
         return;
     }
     if (node->log_due_ms != 0 && node->log_due_ms <= node->now_ms) {
-        if (node->is_writing) { /* it will fail, too */
+        if (node->is_writing) { /* that write will fail too */
             node->log_due_ms = node->now_ms + node->leader_grid_ms;
         } else {
             node->log_due_ms = 0;
@@ -424,7 +424,7 @@ static bool is_empty(const struct node_input *input)
            !input->log_failed;
 }
 
-/* Wait for something to do. Says false when it is to end. */
+/* Wait for input or a timer. Returns false when the thread must stop. */
 static bool wait_for_input(struct raft_node *node, struct node_input *ret_input)
 {
     struct node_inbox *inbox = &node->inbox;

@@ -6,7 +6,7 @@
 
 #include "storaged/raft/raft_members.h"
 
-/* Whether the entry can stand behind one of `term`. */
+/* Check that the entry is valid after an entry of `term`. */
 static int check_entry(const struct log_entry *entry,
                        uint64_t term,
                        struct errmsg *msg)

@@ -69,7 +69,7 @@ static int copy_entries(struct log_item *item, const struct raft_write *write)
     return 0;
 }
 
-/* Whether the write only appends to what the item, the last one, writes. */
+/* Whether the write only appends entries to those of the last item. */
 static bool continues(const struct log_item *item,
                       const struct node_replica *replica,
                       const struct raft_write *write)

@@ -236,10 +236,10 @@ static void choose_locked(struct read_check *check,
     }
 }
 
-/* ------------------------------------------------------------------- asking */
+/* ---------------------------------------------------------------- querying */
 
-/* The index in view.voters of the voter at a node that has not answered yet;
- * n_voters: there is none. */
+/* The index in view.voters of the node's voter if it has not replied yet,
+ * otherwise n_voters. */
 static size_t find_voter(const struct read_request *request, uint32_t node)
 {
     size_t i = 0;
@@ -367,7 +367,7 @@ static void query_wanted_locked(struct read_check *check)
     }
 }
 
-/* ------------------------------------------------------------------ answers */
+/* ----------------------------------------------------------------- replies */
 
 /* Count the reply of voter `i`. Returns whether that decides the read, whose
  * result is then `*ret_rc`. */

@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-/* SplitMix64's finaliser: one to one, and 0 stays 0. */
+/* SplitMix64's finaliser: a bijection that maps 0 to 0. */
 static uint64_t mix64(uint64_t x)
 {
     x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9u;
@@ -12,8 +12,8 @@ static uint64_t mix64(uint64_t x)
 
 uint64_t replica_id(uint64_t incarnation, uint32_t group)
 {
-    /* One to one for each group. The one incarnation that would give 0 gives
-     * what 0, which is none, would have given. */
+    /* Unique per incarnation within a group. The one incarnation that would map
+     * to 0 gets the id of incarnation 0, which never occurs. */
     uint64_t id = mix64(mix64(incarnation) + group);
 
     assert(incarnation != 0);

@@ -12,8 +12,8 @@
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
 
-/* The files of a database. The seal is last: it keeps a database that has been
- * removed in part from being used. */
+/* The files of a database. The seal is last, so that a partly removed database
+ * cannot be used. */
 static const char *const suffixes[] = { "", "-journal", "-wal", "-shm",
                                         PAGE_SEAL_SUFFIX };
 
@@ -83,7 +83,7 @@ static int fill(const char *path, const char *sql)
     return meta_sql_errno(code);
 }
 
-/* link(2) refuses to replace what is there. */
+/* link(2) fails if the target exists. */
 static int publish(const char *temporary, const char *path)
 {
     if (link(temporary, path) != 0) {

@@ -54,7 +54,7 @@ static int64_t size_of(const char *path)
     return st.st_size;
 }
 
-/* Errors: -EBUSY, -EBADMSG nothing to be kept; others of SQLite */
+/* Errors: -EBUSY; -EBADMSG the database is damaged; others of SQLite */
 static int checkpoint_old(const struct replace *replace)
 {
     struct meta_sql sql = { 0 };
@@ -68,7 +68,7 @@ static int checkpoint_old(const struct replace *replace)
         rc = (code & 0xff) == SQLITE_BUSY ? -EBUSY : meta_sql_errno(code);
     }
     meta_sql_close(&sql);
-    /* The last one that closes it removes the log. */
+    /* Closing the last connection removes the log. */
     return rc == 0 && size_of(replace->wal) != -ENOENT ? -EBUSY : rc;
 }
 
@@ -78,7 +78,7 @@ static int save_old(const struct replace *replace)
     int rc;
 
     if (size == -ENOENT || size == 0) {
-        return 0; /* what is left of its log belongs to nothing */
+        return 0; /* any remaining log is orphaned */
     }
     if (size < 0) {
         return (int)size;

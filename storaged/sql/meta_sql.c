@@ -21,7 +21,7 @@ int meta_sql_errno(int code)
     case SQLITE_NOTADB:
     case SQLITE_CONSTRAINT:
     case SQLITE_SCHEMA:
-    case SQLITE_ERROR: /* a table or column of ours is not there */
+    case SQLITE_ERROR: /* a table or column is missing */
         return -EBADMSG;
     default:
         return -EIO;

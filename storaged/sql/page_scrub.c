@@ -54,7 +54,7 @@ static int check_frame(struct page_file *file,
         return -EIO;
     }
     if ((n == PAGE_BYTES && page_file_accepts_frame(file, number, page)) ||
-        page_file_get_wal(file).salt != wal->salt /* it has restarted */) {
+        page_file_get_wal(file).salt != wal->salt /* the log has restarted */) {
         return 0;
     }
     return page_file_damage(

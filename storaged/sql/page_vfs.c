@@ -60,7 +60,7 @@ static int code_of(int rc)
     }
 }
 
-/* --------------------------------------------------------------- passed on */
+/* -------------------------------------------------------------- forwarding */
 
 static int pass_file_size(sqlite3_file *base, sqlite3_int64 *ret_size)
 {

@@ -14,25 +14,24 @@
 #define NAME         "gabion-wal"
 #define DURABLE_NAME "gabion-wal-durable"
 
-/* The file is written in pieces that end where a page of it ends. */
+/* Writes end at a page boundary of the file. */
 #define FILE_PAGE 4096u
 
-/* What is collected at most; a larger transaction takes several writes. With
- * the padding it stays below the 128 KiB that SQLite's own files can write at a
- * time. */
+/* The buffer limit; a larger transaction takes several writes. With the padding
+ * it stays below the 128 KiB that SQLite's own VFS can write at a time. */
 #define COLLECT_MAX ((size_t)30 * FILE_PAGE)
 
 /* An open log. `bytes` is the content of the file from `start` on. */
 struct wal_file {
     sqlite3_file file;  /* what SQLite sees */
-    sqlite3_file *disk; /* what it would see without us; lies behind this */
+    sqlite3_file *disk; /* of the underlying VFS; stored after this */
     uint8_t *bytes;     /* owned; room for COLLECT_MAX and one page */
     sqlite3_int64 start;
     size_t size;
-    size_t n_written;      /* of them, the first ones: on disk as well */
-    sqlite3_int64 end;     /* behind all that was written since the start */
-    bool is_starting_over; /* nothing but the log's header was written yet */
-    bool is_durable;       /* a sync is one */
+    size_t n_written;      /* leading bytes that are already on disk */
+    sqlite3_int64 end;     /* of all writes since the log restarted */
+    bool is_starting_over; /* only the log header has been written */
+    bool is_durable;       /* every sync reaches the disk */
 };
 
 static struct {
@@ -47,10 +46,10 @@ static struct wal_file *wal_file(sqlite3_file *file)
     return (struct wal_file *)file;
 }
 
-/* ------------------------------------------------------------- collecting */
+/* --------------------------------------------------------------- buffering */
 
-/* Go on behind what is on disk, with the page that it ends in: the next write
- * shall hold the whole of that page. */
+/* Keep the last, partial page in the buffer, so that the next write covers that
+ * whole page. */
 static void keep_last_page(struct wal_file *wal)
 {
     size_t tail = (size_t)(wal->start + (sqlite3_int64)wal->size) % FILE_PAGE;
@@ -63,8 +62,8 @@ static void keep_last_page(struct wal_file *wal)
     wal->n_written = wal->size;
 }
 
-/* Bytes by which to lengthen the write so that it ends with a page. What lies
- * behind the end is left from an older log, and no frame of this one. */
+/* The padding that makes the write end at a page boundary. It overwrites only
+ * leftovers of an older log, never a frame of this one. */
 static size_t padding(const struct wal_file *wal)
 {
     sqlite3_int64 end = wal->start + (sqlite3_int64)wal->size;
@@ -72,7 +71,7 @@ static size_t padding(const struct wal_file *wal)
     return end < wal->end ? 0 : (size_t)(-end & (FILE_PAGE - 1));
 }
 
-/* After a failure nothing is left: the transaction will be rolled back. */
+/* A failure discards the buffer: the transaction will be rolled back. */
 static int write_collected(struct wal_file *wal)
 {
     size_t pad = padding(wal);
@@ -95,7 +94,7 @@ static int write_collected(struct wal_file *wal)
     return SQLITE_OK;
 }
 
-/* Be ready to collect `n` bytes that belong at `offset`. */
+/* Prepare to buffer `n` bytes for `offset`. */
 static int make_ready(struct wal_file *wal, size_t n, sqlite3_int64 offset)
 {
     bool is_append = offset == wal->start + (sqlite3_int64)wal->size;
@@ -144,13 +143,13 @@ static int wal_sync(sqlite3_file *file, int flags)
     return code;
 }
 
-/* ------------------------------------ what is first written, then passed on */
+/* ------------------------------------------------ forwarding after a flush */
 
 static int wal_close(sqlite3_file *file)
 {
     struct wal_file *wal = wal_file(file);
 
-    /* What is collected now belongs to no commit. */
+    /* Bytes that are still buffered belong to no commit. */
     free(wal->bytes);
     return wal->disk->pMethods->xClose(wal->disk);
 }
@@ -185,7 +184,7 @@ static int wal_file_size(sqlite3_file *file, sqlite3_int64 *ret_size)
                : wal->disk->pMethods->xFileSize(wal->disk, ret_size);
 }
 
-/* -------------------------------------------------------------- passed on */
+/* -------------------------------------------------------------- forwarding */
 
 static int wal_lock(sqlite3_file *file, int level)
 {
@@ -247,7 +246,7 @@ static const sqlite3_io_methods wal_methods = {
 
 /* -------------------------------------------------------------------- VFS */
 
-/* Have the disk's own content read, not what the page cache believes. */
+/* Sync the file and drop its cached pages, so that reads come from the disk. */
 static int sync_and_forget(const char *path)
 {
     int fd = open(path, O_RDWR | O_CLOEXEC);
@@ -264,8 +263,8 @@ static int sync_and_forget(const char *path)
     return code;
 }
 
-/* Lengthen the log. No frame of it is made of zeros. A file that cannot be as
- * long as that only makes syncs slower. */
+/* Preallocate the log with zeros, which never form a valid frame. A failure
+ * only makes syncs slower. */
 static void lengthen(const struct wal_file *wal)
 {
     sqlite3_file *disk = wal->disk;
@@ -332,8 +331,8 @@ static int open_file(sqlite3_vfs *vfs,
     return SQLITE_OK;
 }
 
-/* Everything but opening a file is the base's: its functions take ours for
- * their own, as they find in it what they look for. */
+/* Override only xOpen. The base's other methods work on this copy, because it
+ * has all the fields that they read. */
 static void register_vfs(void)
 {
     if (sqlite3_initialize() != SQLITE_OK) {
