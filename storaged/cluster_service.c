@@ -7,8 +7,7 @@
 #include "common/container.h"
 #include "common/rpc/rpc_caller.h"
 #include "proto/cluster.pb-c.h"
-
-#define PROTOCOL 1u /* major version of the wire */
+#include "proto/cluster_client.h"
 
 #define WAIT_MS_MAX 60000u /* upper limit of a long poll */
 
@@ -30,11 +29,11 @@ static int check_request(const struct cluster_service *service,
                          const Gabion__GetMapRequest *request,
                          struct errmsg *msg)
 {
-    if (request->protocol != PROTOCOL) {
+    if (request->protocol != CLUSTER_PROTOCOL) {
         errmsg_set(msg,
                    "protocol version mismatch: this node uses version %u, the "
                    "caller version %u; upgrade the older side",
-                   PROTOCOL, request->protocol);
+                   CLUSTER_PROTOCOL, request->protocol);
         return EPROTONOSUPPORT;
     }
     if (request->cluster != 0 && request->cluster != service->cluster) {
@@ -95,9 +94,7 @@ static void reply_with_map(struct rpc_request *rpc,
     }
     reply.map = message;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
-    if (message != NULL) {
-        gabion__cluster_map__free_unpacked(message, NULL);
-    }
+    gabion__cluster_map__free_unpacked(message, NULL);
 }
 
 /* map_wait.done */

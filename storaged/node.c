@@ -91,21 +91,25 @@ struct node {
     bool is_started;
 };
 
-/* The path of an entry of the data directory. Errors: -ENOMEM */
-static int join_path(const char *dir, const char *name, char **ret_path)
+/* Create `name` in the data directory if it is missing. The parent is synced in
+ * any case, because an interrupted start may have created the directory. The
+ * caller frees `*ret_path`, also on failure. */
+static int make_dir(const char *data,
+                    const char *name,
+                    char **ret_path,
+                    struct errmsg *msg)
 {
-    return asprintf(ret_path, "%s/%s", dir, name) >= 0 ? 0 : -ENOMEM;
-}
+    int rc;
 
-/* Create a directory if it is missing. The parent is synced in any case,
- * because an interrupted start may have created the directory. */
-static int make_dir(const char *path, struct errmsg *msg)
-{
-    int rc = mkdir(path, 0755) == 0 || errno == EEXIST ? fd_sync_parent(path)
-                                                       : -errno;
-
+    if (asprintf(ret_path, "%s/%s", data, name) < 0) {
+        *ret_path = NULL;
+        return -ENOMEM;
+    }
+    rc = mkdir(*ret_path, 0755) == 0 || errno == EEXIST
+             ? fd_sync_parent(*ret_path)
+             : -errno;
     if (rc != 0) {
-        errmsg_set(msg, "cannot create %s: %s", path, err_text(rc));
+        errmsg_set(msg, "cannot create %s: %s", *ret_path, err_text(rc));
     }
     return rc;
 }
@@ -136,18 +140,20 @@ static int find_reserve(const struct node_config *config,
 
 static int open_store(struct node *node,
                       const struct node_config *config,
-                      const char *path,
                       struct errmsg *msg)
 {
-    struct block_store_options options = { .dir = path };
-    int rc = make_dir(path, msg);
+    struct block_store_options options = { .dir = NULL };
+    char *path;
+    int rc = make_dir(config->data, "blocks", &path, msg);
 
     if (rc == 0) {
         rc = find_reserve(config, &options.reserve, msg);
     }
     if (rc == 0) {
+        options.dir = path;
         rc = block_store_open(&options, &node->store, msg);
     }
+    free(path);
     return rc;
 }
 
@@ -160,14 +166,8 @@ static int make_blocks(struct node *node,
         .node = config->id,
         .incarnation = superblock_incarnation(node->superblock)
     };
-    char *path = NULL;
-    int rc = join_path(config->data, "blocks", &path);
+    int rc = open_store(node, config, msg);
 
-    if (rc != 0) {
-        return rc;
-    }
-    rc = open_store(node, config, path, msg);
-    free(path);
     if (rc != 0) {
         return rc;
     }
@@ -276,10 +276,7 @@ static int make_meta(struct node *node,
     int rc = find_reserve(config, &reserve, msg);
 
     if (rc == 0) {
-        rc = join_path(config->data, "meta", &dir);
-    }
-    if (rc == 0) {
-        rc = make_dir(dir, msg);
+        rc = make_dir(config->data, "meta", &dir, msg);
     }
     if (rc == 0) {
         uint64_t log_pages =
@@ -345,7 +342,8 @@ static int make_maps(struct node *node,
     return rc;
 }
 
-static int make_caretaker(struct node *node, const struct node_config *config)
+static int make_scrub_service(struct node *node,
+                              const struct node_config *config)
 {
     const struct scrub_service_config scrub_service = { .store = node->store,
                                                         .blocks = node->blocks,
@@ -557,7 +555,7 @@ static int make_parts(struct node *node,
                                  &node->cluster);
     }
     if (rc == 0) {
-        rc = make_caretaker(node, config);
+        rc = make_scrub_service(node, config);
     }
     if (rc == 0) {
         rc = make_registrar(node, config, msg);

@@ -65,7 +65,7 @@ static void write_store(FILE *page, struct block_store *store)
         block_store_syncs(store));
 }
 
-static void write_care(FILE *page, struct scrub_service *scrub_service)
+static void write_scrub(FILE *page, struct scrub_service *scrub_service)
 {
     struct inventory_stats inventory;
     struct scrub_state scrub;
@@ -104,7 +104,7 @@ void node_metrics_write(const struct node_metrics *metrics, FILE *page)
     metric_write(page, "gabion_repair_restored_bytes_total", METRIC_COUNTER,
                  "Bytes of blocks that this node has restored",
                  (double)restore_service_bytes(metrics->restores));
-    write_care(page, metrics->scrub_service);
+    write_scrub(page, metrics->scrub_service);
     rpc_metrics_write_server(page, metrics->server);
     rpc_metrics_write_client(page, metrics->rpc);
 }

@@ -40,6 +40,7 @@ struct shard_job {
 struct backup_run {
     const struct backup *backup; /* borrowed */
     char *dir;                   /* owned: DIR.partial */
+    char *meta;                  /* owned: DIR.partial/meta */
     struct backup_source sources[SHARDS_MAX];
     struct shard_job jobs[SHARDS_MAX];
     size_t n_shards;
@@ -281,7 +282,6 @@ static int write_list(struct backup_run *run)
 /* Remove DIR.partial, whether this run or an interrupted one created it. */
 static void remove_partial(const struct backup_run *run)
 {
-    char *meta = NULL;
     char *list = NULL;
 
     for (uint32_t i = 0; i < SHARDS_MAX; i++) {
@@ -292,10 +292,7 @@ static void remove_partial(const struct backup_run *run)
         }
         free(path);
     }
-    if (asprintf(&meta, "%s/meta", run->dir) >= 0) {
-        (void)rmdir(meta);
-        free(meta);
-    }
+    (void)rmdir(run->meta);
     if (asprintf(&list, "%s/backup", run->dir) >= 0) {
         (void)unlink(list);
         free(list);
@@ -305,7 +302,6 @@ static void remove_partial(const struct backup_run *run)
 
 static int make_partial(struct backup_run *run)
 {
-    char *meta = NULL;
     int rc;
 
     if (access(run->backup->dir, F_OK) == 0) {
@@ -314,25 +310,15 @@ static int make_partial(struct backup_run *run)
         return -EEXIST;
     }
     remove_partial(run);
-    if (asprintf(&meta, "%s/meta", run->dir) < 0) {
-        return -ENOMEM;
-    }
-    rc = mkdir(run->dir, 0700) == 0 && mkdir(meta, 0700) == 0 ? 0 : -errno;
-    free(meta);
+    rc = mkdir(run->dir, 0700) == 0 && mkdir(run->meta, 0700) == 0 ? 0 : -errno;
     return fail(run, rc, run->dir);
 }
 
 static int publish(struct backup_run *run)
 {
     const char *dir = run->backup->dir;
-    char *meta;
-    int rc;
+    int rc = file_copy_sync(run->meta);
 
-    if (asprintf(&meta, "%s/meta", run->dir) < 0) {
-        return -ENOMEM;
-    }
-    rc = file_copy_sync(meta);
-    free(meta);
     if (rc == 0) {
         rc = rename(run->dir, dir) == 0 ? fd_sync_parent(run->dir) : -errno;
     }
@@ -353,6 +339,10 @@ static int begin(struct backup_run *run)
         run->dir = NULL;
         return -ENOMEM;
     }
+    if (asprintf(&run->meta, "%s/meta", run->dir) < 0) {
+        run->meta = NULL;
+        return -ENOMEM;
+    }
     for (uint32_t i = 0; i < run->n_shards; i++) {
         struct shard_job *job = &run->jobs[i];
 
@@ -371,6 +361,7 @@ static void end(struct backup_run *run)
     for (size_t i = 0; i < run->n_shards; i++) {
         free(run->jobs[i].path);
     }
+    free(run->meta);
     free(run->dir);
     (void)pthread_mutex_destroy(&run->lock);
     free(run);

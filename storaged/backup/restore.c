@@ -270,9 +270,7 @@ static int make_map(struct work *work, struct meta_db *db)
         work->map = saved;
         saved = old;
     }
-    if (saved != NULL) {
-        gabion__cluster_map__free_unpacked(saved, NULL);
-    }
+    gabion__cluster_map__free_unpacked(saved, NULL);
     work->shards.map = work->map;
     return rc == 0 ? edit_map(work) : rc;
 }
@@ -484,12 +482,8 @@ int restore_run(const struct restore *restore,
     if (rc == 0) {
         *ret_taken_ns = work.list->taken_ns;
     }
-    if (work.list != NULL) {
-        gabion__backup__free_unpacked(work.list, NULL);
-    }
-    if (work.map != NULL) {
-        gabion__cluster_map__free_unpacked(work.map, NULL);
-    }
+    gabion__backup__free_unpacked(work.list, NULL);
+    gabion__cluster_map__free_unpacked(work.map, NULL);
     free(work.meta);
     free(work.dir);
     free(work.new_meta);

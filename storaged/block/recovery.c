@@ -1,7 +1,6 @@
 #include "storaged/block/recovery.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -14,13 +13,6 @@
 #include "common/log.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
-
-/* A segment file that was found in the directory. */
-struct found {
-    uint64_t number;
-    uint64_t salt;
-    uint32_t size; /* bytes, at most SEGMENT_SIZE_MAX */
-};
 
 struct recovery {
     struct block_store *store; /* borrowed */
@@ -52,75 +44,11 @@ struct scan {
     bool check_payload;        /* verify payloads as well as headers */
 };
 
-static int compare_found(const void *a, const void *b)
-{
-    uint64_t first = ((const struct found *)a)->number;
-    uint64_t second = ((const struct found *)b)->number;
-
-    return (first > second) - (first < second);
-}
-
-static int push_found(DIR *dir,
-                      const char *name,
-                      struct found **list,
-                      size_t *n)
-{
-    struct found found;
-    struct stat status;
-
-    if (!segment_parse_name(name, &found.number, &found.salt)) {
-        return 0;
-    }
-    if (fstatat(dirfd(dir), name, &status, 0) < 0) {
-        return -errno;
-    }
-    found.size = status.st_size < (off_t)SEGMENT_SIZE_MAX
-                     ? (uint32_t)status.st_size
-                     : SEGMENT_SIZE_MAX;
-    if (ARRAY_GROW(list, *n) < 0) {
-        return -ENOMEM;
-    }
-    (*list)[(*n)++] = found;
-    return 0;
-}
-
-/* List all segment files, sorted by number. The caller frees the list, also on
- * failure. */
-static int read_directory(int dir_fd, struct found **list, size_t *n)
-{
-    const struct dirent *entry;
-    int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-    int rc = 0;
-
-    if (dir == NULL) {
-        rc = -errno;
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return rc;
-    }
-    errno = 0;
-    /* Each stream is read by one thread. */
-    while (rc == 0 && (entry = readdir(dir)) != NULL) { /* NOLINT */
-        rc = push_found(dir, entry->d_name, list, n);
-        errno = 0;
-    }
-    if (rc == 0) {
-        rc = -errno;
-    }
-    (void)closedir(dir);
-    if (*n > 0) {
-        qsort(*list, *n, sizeof **list, compare_found);
-    }
-    return rc;
-}
-
 int recovery_find_segments(struct block_store *store, struct errmsg *msg)
 {
-    struct found *list = NULL;
+    struct segment_file *list = NULL;
     size_t n = 0;
-    int rc = read_directory(store->set.dir_fd, &list, &n);
+    int rc = segment_list(store->set.dir_fd, false, &list, &n);
 
     if (rc < 0) {
         errmsg_set(msg, "cannot read the segment directory: %s", err_text(rc));

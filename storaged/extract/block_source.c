@@ -1,34 +1,24 @@
 #include "storaged/extract/block_source.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/array.h"
 #include "common/log.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/segment/segment.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/sql/page_scrub.h"
 
-/* A segment file. */
-struct source_segment {
-    uint64_t number;
-    uint64_t salt;
-    uint32_t size; /* bytes */
-};
-
 struct block_source {
-    int dir;                         /* owned: segments/ */
-    char *index_path;                /* owned: of the copy */
-    struct block_index *index;       /* owned */
-    struct source_segment *segments; /* owned, by number */
+    int dir;                       /* owned: segments/ */
+    char *index_path;              /* owned: of the copy */
+    struct block_index *index;     /* owned */
+    struct segment_file *segments; /* owned, by number */
     size_t n_segments;
     struct segment open; /* the one that was read last; fd -1: none */
     uint64_t n_blocks;
@@ -38,74 +28,21 @@ struct block_source {
 /* ------------------------------------------------------------------ segments
  */
 
-static int compare_segments(const void *a, const void *b)
-{
-    uint64_t first = ((const struct source_segment *)a)->number;
-    uint64_t second = ((const struct source_segment *)b)->number;
-
-    return (first > second) - (first < second);
-}
-
-static int add_segment(struct block_source *source, const char *name)
-{
-    struct source_segment segment;
-    struct stat st;
-
-    if (!segment_parse_name(name, &segment.number, &segment.salt)) {
-        return 0;
-    }
-    if (fstatat(source->dir, name, &st, 0) != 0) {
-        return -errno;
-    }
-    segment.size = st.st_size < (off_t)SEGMENT_SIZE_MAX ? (uint32_t)st.st_size
-                                                        : SEGMENT_SIZE_MAX;
-    if (ARRAY_GROW(&source->segments, source->n_segments) != 0) {
-        return -ENOMEM;
-    }
-    source->segments[source->n_segments++] = segment;
-    return 0;
-}
-
-static int list_segments(struct block_source *source)
-{
-    const struct dirent *entry;
-    int fd = openat(source->dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-    int rc = 0;
-
-    if (dir == NULL) {
-        rc = -errno;
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return rc;
-    }
-    while (rc == 0 && (entry = readdir(dir)) != NULL) { /* NOLINT: one thread */
-        rc = add_segment(source, entry->d_name);
-    }
-    (void)closedir(dir);
-    if (source->n_segments > 0) {
-        qsort(source->segments, source->n_segments, sizeof *source->segments,
-              compare_segments);
-    }
-    return rc;
-}
-
-static const struct source_segment *find_segment(
+static const struct segment_file *find_segment(
     const struct block_source *source,
     uint64_t number)
 {
-    const struct source_segment key = { .number = number };
+    const struct segment_file key = { .number = number };
 
     return source->n_segments > 0
                ? bsearch(&key, source->segments, source->n_segments, sizeof key,
-                         compare_segments)
+                         segment_file_compare)
                : NULL;
 }
 
 /* Open the segment unless it is open. Errors: those of open(2) */
 static int use_segment(struct block_source *source,
-                       const struct source_segment *segment)
+                       const struct segment_file *segment)
 {
     char name[SEGMENT_NAME_SIZE];
     int fd;
@@ -131,7 +68,7 @@ static int use_segment(struct block_source *source,
  */
 
 /* What the index covers of the segment; 0 when it does not know it. */
-static uint32_t covered_of(const struct source_segment *segment,
+static uint32_t covered_of(const struct segment_file *segment,
                            const struct index_segment *known,
                            size_t n)
 {
@@ -146,7 +83,7 @@ static uint32_t covered_of(const struct source_segment *segment,
 
 /* Index the segment's records from offset `from`. */
 static int scan_segment(struct block_source *source,
-                        const struct source_segment *segment,
+                        const struct segment_file *segment,
                         uint32_t from)
 {
     struct record record;
@@ -182,7 +119,7 @@ static int complete_index(struct block_source *source)
         rc = block_index_begin(source->index);
     }
     for (size_t i = 0; i < source->n_segments && rc == 0; i++) {
-        const struct source_segment *segment = &source->segments[i];
+        const struct segment_file *segment = &source->segments[i];
         uint32_t covered = covered_of(segment, known, n);
         int use_rc = use_segment(source, segment);
 
@@ -259,7 +196,10 @@ int block_source_open(const char *dir,
         asprintf(&segments, "%s/blocks/segments", dir) >= 0 &&
         asprintf(&original, "%s/blocks/index.db", dir) >= 0) {
         source->dir = open(segments, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        rc = source->dir >= 0 ? list_segments(source) : -errno;
+        rc = source->dir >= 0
+                 ? segment_list(source->dir, true, &source->segments,
+                                &source->n_segments)
+                 : -errno;
         if (rc == 0) {
             rc = open_index(source, original, msg);
         }
@@ -334,7 +274,7 @@ static int find_block(struct block_source *source,
                       const struct block_key *key,
                       struct index_row *ret_row)
 {
-    const struct source_segment *segment;
+    const struct segment_file *segment;
     int rc = block_index_lookup(source->index, key, ret_row);
 
     if (rc != 0) {
@@ -361,7 +301,7 @@ void block_source_prefetch(struct block_source *source,
 
         disk->prefetch(disk, source->open.fd, start, header);
         disk->prefetch(disk, source->open.fd, (off_t)start + header + offset,
-                     length);
+                       length);
     }
 }
 

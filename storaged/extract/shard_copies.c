@@ -74,9 +74,7 @@ static int replay_entry(struct meta_db *db, const struct log_entry *entry)
     }
     batch = gabion__batch__unpack(NULL, entry->data->size, entry->data->data);
     rc = batch != NULL ? apply_next(db, batch) : -EBADMSG;
-    if (batch != NULL) {
-        gabion__batch__free_unpacked(batch, NULL);
-    }
+    gabion__batch__free_unpacked(batch, NULL);
     return rc;
 }
 

@@ -417,9 +417,7 @@ static int copy_entry(struct tree_copy *copy,
         }
         rc = rc != 0 ? report_or_fail(copy, place->path, rc) : 0;
     }
-    if (reply != NULL) {
-        gabion__attr_reply__free_unpacked(reply, NULL);
-    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
     errmsg_set(&words, "%" PRIu64 " files, %" PRIu64 " MiB", copy->n_files,
                copy->bytes >> 20);
     progress_show(copy->progress, copy->n_files + copy->n_directories,
@@ -559,9 +557,7 @@ static bool has_pending_parent(struct tree_copy *copy,
         return false; /* the parent was copied, and has no such entry */
     }
     parent = find_attr(copy, directory->parent);
-    if (parent != NULL) {
-        gabion__attr_reply__free_unpacked(parent, NULL);
-    }
+    gabion__attr_reply__free_unpacked(parent, NULL);
     return parent != NULL;
 }
 

@@ -177,7 +177,6 @@ int mount_record_update(const char *record,
 {
     const char *slash = strrchr(record, '/');
     struct content content = { "", "" };
-    char parent[PATH_MAX];
     char top[PATH_MAX];
     int dir = -1;
     int rc = find_mount_point(data, top);
@@ -188,12 +187,10 @@ int mount_record_update(const char *record,
         return 0;
     }
     if (rc == 0) {
-        (void)snprintf(parent, sizeof parent, "%s", record);
-        cut_to_parent(parent);
-        dir = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        dir = fd_open_parent(record);
         rc = dir >= 0
                  ? store(dir, slash != NULL ? slash + 1 : record, data, top)
-                 : -errno;
+                 : dir;
     }
     if (dir >= 0) {
         (void)close(dir);

@@ -115,7 +115,7 @@ static bool save_choice(struct formation *formation, Gabion__Formation *choice)
         log_error("cannot save the list of initial members dir=%s error=\"%s\"",
                   formation->dir, err_text(rc));
         cluster_map_unref(list.map);
-        if (choice != NULL && choice != old) {
+        if (choice != old) {
             gabion__formation__free_unpacked(choice, NULL);
         }
         return false;
@@ -125,7 +125,7 @@ static bool save_choice(struct formation *formation, Gabion__Formation *choice)
     formation->state = state;
     formation->list = list;
     (void)pthread_mutex_unlock(&formation->lock);
-    if (old != NULL && old != choice) {
+    if (old != choice) {
         gabion__formation__free_unpacked(old, NULL);
     }
     return true;
@@ -652,9 +652,7 @@ void formation_free(struct formation *formation)
     }
     free(formation->peers);
     cluster_map_unref(formation->list.map);
-    if (formation->choice != NULL) {
-        gabion__formation__free_unpacked(formation->choice, NULL);
-    }
+    gabion__formation__free_unpacked(formation->choice, NULL);
     (void)pthread_mutex_destroy(&formation->lock);
     cluster_map_unref(formation->map);
     free(formation->dir);

@@ -267,9 +267,7 @@ int formation_file_load(const char *dir,
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: %s", dir, NAME,
                    why.text[0] != '\0' ? why.text : err_text(rc));
-        if (message != NULL) {
-            protobuf_c_message_free_unpacked(message, NULL);
-        }
+        protobuf_c_message_free_unpacked(message, NULL);
         return rc;
     }
     *ret_choice = (Gabion__Formation *)message;

@@ -69,9 +69,7 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
     if (rc != 0 && rc != -ECANCELED) {
         log_once(announce, -rc, detail);
     }
-    if (reply != NULL) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
+    protobuf_c_message_free_unpacked(reply, NULL);
     return rc;
 }
 

@@ -306,17 +306,17 @@ static int put_replica(struct raft_log *log,
     return meta_sql_run(statement);
 }
 
-/* Get the id of the group's replica. Errors: -ENOENT there is none */
-static int get_replica(struct raft_log *log, uint32_t group, int64_t *ret_id)
+/* Read the first column of a query for the group. Errors: -ENOENT no row */
+static int get_number(struct raft_log *log,
+                      enum log_statement which,
+                      uint32_t group,
+                      int64_t *ret_number)
 {
-    sqlite3_stmt *statement = log_statement(log, LOG_REPLICA_GET);
-    int64_t key = group;
-    int rc;
+    sqlite3_stmt *statement = log_query(log, which, group);
+    int rc = meta_sql_row(statement);
 
-    meta_sql_bind(statement, &key, 1);
-    rc = meta_sql_row(statement);
     if (rc == 0) {
-        *ret_id = sqlite3_column_int64(statement, 0);
+        *ret_number = sqlite3_column_int64(statement, 0);
         (void)sqlite3_reset(statement);
     }
     return rc;
@@ -325,30 +325,17 @@ static int get_replica(struct raft_log *log, uint32_t group, int64_t *ret_id)
 /* Index of the next entry to be stored. */
 static int get_next(struct raft_log *log, uint32_t group, uint64_t *ret_next)
 {
-    sqlite3_stmt *statement = log_statement(log, LOG_ENTRY_LAST);
-    int64_t key = group;
-    int rc;
+    int64_t last = 0;
+    int rc = get_number(log, LOG_ENTRY_LAST, group, &last);
 
-    meta_sql_bind(statement, &key, 1);
-    rc = meta_sql_row(statement);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
     }
-    *ret_next = (uint64_t)sqlite3_column_int64(statement, 0);
-    (void)sqlite3_reset(statement);
-    if (*ret_next == 0) {
-        statement = log_statement(log, LOG_SNAPSHOT_GET);
-        meta_sql_bind(statement, &key, 1);
-        rc = meta_sql_row(statement);
-        if (rc == 0) {
-            *ret_next = (uint64_t)sqlite3_column_int64(statement, 0);
-            (void)sqlite3_reset(statement);
-        } else if (rc != -ENOENT) {
-            return rc;
-        }
+    if (last == 0) {
+        rc = get_number(log, LOG_SNAPSHOT_GET, group, &last);
     }
-    *ret_next += 1;
-    return 0;
+    *ret_next = (uint64_t)last + 1;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 static int append(struct raft_log *log,
@@ -402,7 +389,7 @@ static int write_parts(struct raft_log *log,
                        const struct raft_write *write)
 {
     int64_t id = 0;
-    int rc = get_replica(log, group, &id);
+    int rc = get_number(log, LOG_REPLICA_GET, group, &id);
 
     if (rc != 0) {
         return rc == -ENOENT ? -EINVAL : rc;
@@ -452,7 +439,7 @@ int raft_log_add(struct raft_log *log,
     if (log->failed) {
         return -EIO;
     }
-    rc = get_replica(log, group, &id);
+    rc = get_number(log, LOG_REPLICA_GET, group, &id);
     if (rc != -ENOENT) {
         return fail(log, rc == 0 ? -EEXIST : rc);
     }
@@ -491,7 +478,7 @@ int raft_log_renumber(struct raft_log *log,
     int rc;
 
     assert(log->in_transaction);
-    rc = log->failed ? -EIO : get_replica(log, group, &id);
+    rc = log->failed ? -EIO : get_number(log, LOG_REPLICA_GET, group, &id);
     if (rc == 0) {
         rc = run_with(log, LOG_REPLICA_DELETE, group, 0);
     }

@@ -38,6 +38,15 @@ static inline sqlite3_stmt *log_statement(const struct raft_log *log,
     return log->sql.statements[which];
 }
 
+/* Get a statement whose only parameter is the group, with that bound. */
+static inline sqlite3_stmt *log_query(const struct raft_log *log,
+                                      enum log_statement which,
+                                      int64_t group)
+{
+    meta_sql_bind(log_statement(log, which), &group, 1);
+    return log_statement(log, which);
+}
+
 /* Checksum of a row: its integers and its bytes. */
 int64_t log_row_checksum(const int64_t values[],
                          size_t n,

@@ -64,12 +64,9 @@ static int load_replica(struct raft_log *log,
                         struct raft_saved *saved,
                         struct errmsg *msg)
 {
-    sqlite3_stmt *statement = log_statement(log, LOG_REPLICA_GET);
-    int64_t key = group;
-    int rc;
+    sqlite3_stmt *statement = log_query(log, LOG_REPLICA_GET, group);
+    int rc = meta_sql_row(statement);
 
-    meta_sql_bind(statement, &key, 1);
-    rc = meta_sql_row(statement);
     if (rc != 0) {
         return rc;
     }
@@ -89,13 +86,10 @@ static int load_snapshot(struct raft_log *log,
                          struct raft_saved *saved,
                          struct errmsg *msg)
 {
-    sqlite3_stmt *statement = log_statement(log, LOG_SNAPSHOT_GET);
+    sqlite3_stmt *statement = log_query(log, LOG_SNAPSHOT_GET, group);
     struct raft_snapshot_ref *snapshot = &saved->snapshot;
-    int64_t key = group;
-    int rc;
+    int rc = meta_sql_row(statement);
 
-    meta_sql_bind(statement, &key, 1);
-    rc = meta_sql_row(statement);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
@@ -147,11 +141,9 @@ static int load_entries(struct raft_log *log,
                         struct raft_saved *saved,
                         struct errmsg *msg)
 {
-    sqlite3_stmt *statement = log_statement(log, LOG_ENTRY_ALL);
-    int64_t key = group;
+    sqlite3_stmt *statement = log_query(log, LOG_ENTRY_ALL, group);
     int rc;
 
-    meta_sql_bind(statement, &key, 1);
     while ((rc = meta_sql_row(statement)) == 0) {
         rc = ARRAY_GROW(&saved->entries, saved->n_entries);
         if (rc != 0) {

@@ -238,10 +238,8 @@ static bool find_led(struct raft_node *node, uint32_t from, uint32_t *ret_group)
 
 void raft_node_resign(struct raft_node *node, int64_t deadline_ms)
 {
-    struct timespec until = { .tv_sec = deadline_ms / 1000,
-                              .tv_nsec = deadline_ms % 1000 * 1000000 };
+    bool is_in_time = true;
     uint32_t group;
-    int rc = 0;
 
     for (uint32_t from = 0; find_led(node, from, &group); from = group + 1) {
         int refused = raft_node_call(node, group, transfer, NULL);
@@ -249,9 +247,9 @@ void raft_node_resign(struct raft_node *node, int64_t deadline_ms)
         (void)refused; /* without a successor, it leads until it stops */
     }
     (void)pthread_mutex_lock(&node->table_lock);
-    while (rc == 0 && find_led_locked(node, 0, &group)) {
-        rc = pthread_cond_clockwait(&node->view_changed, &node->table_lock,
-                                    CLOCK_MONOTONIC, &until);
+    while (is_in_time && find_led_locked(node, 0, &group)) {
+        is_in_time = clock_cond_wait(&node->view_changed, &node->table_lock,
+                                     deadline_ms);
     }
     (void)pthread_mutex_unlock(&node->table_lock);
 }
@@ -316,7 +314,7 @@ static void init_locks(struct raft_node *node)
     (void)pthread_mutex_init(&node->restarter.lock, NULL);
     (void)pthread_mutex_init(&node->log_lock, NULL);
     (void)pthread_mutex_init(&node->table_lock, NULL);
-    (void)pthread_cond_init(&node->view_changed, NULL);
+    clock_cond_init(&node->view_changed);
 }
 
 int raft_node_new(const struct raft_node_config *config,

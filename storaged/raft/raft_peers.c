@@ -36,7 +36,6 @@ struct target {
     uint32_t node;             /* id */
     char *address;             /* owned */
     struct rpc_stream *stream; /* owned */
-    bool is_kept;              /* by the map that is being set */
 };
 
 struct incoming_stream;
@@ -195,7 +194,6 @@ static int add_target(struct raft_peers *peers, const struct cluster_node *node)
     if (target != NULL) {
         target->peers = peers;
         target->node = node->id;
-        target->is_kept = true;
         target->address = strdup(node->address);
     }
     if (target != NULL && target->address != NULL) {
@@ -216,56 +214,38 @@ static int add_target(struct raft_peers *peers, const struct cluster_node *node)
     return 0;
 }
 
-/* Whether the node is connected at its address; then it is kept. */
-static bool keep_target(struct raft_peers *peers,
-                        const struct cluster_node *node)
-{
-    struct target *target = find_target(peers, node->id);
-
-    if (target == NULL || strcmp(target->address, node->address) != 0) {
-        return false;
-    }
-    target->is_kept = true;
-    return true;
-}
-
-/* Take out the targets that are not kept; forget who is. */
-static struct target *take_strays(struct raft_peers *peers)
+/* Unlink and return the targets that the map does not list at their address. */
+static struct target *take_obsolete(struct raft_peers *peers,
+                                    const struct cluster_map *map)
 {
     struct target **link = &peers->targets;
-    struct target *strays = NULL;
+    struct target *obsolete = NULL;
     struct target *target;
 
     while ((target = *link) != NULL) {
-        if (target->is_kept) {
-            target->is_kept = false;
+        const struct cluster_node *node = cluster_map_node(map, target->node);
+
+        if (node != NULL && strcmp(target->address, node->address) == 0) {
             link = &target->next;
         } else {
             *link = target->next;
-            target->next = strays;
-            strays = target;
+            target->next = obsolete;
+            obsolete = target;
         }
     }
-    return strays;
+    return obsolete;
 }
 
 static int set_map_locked(struct raft_peers *peers,
                           const struct cluster_map *map)
 {
-    struct target *strays;
+    struct target *obsolete;
     int rc = 0;
 
     (void)pthread_mutex_lock(&peers->out_lock);
-    for (struct target *target = peers->targets; target != NULL;
-         target = target->next) {
-        target->is_kept = false;
-    }
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        (void)keep_target(peers, &map->nodes[i]);
-    }
-    strays = take_strays(peers);
+    obsolete = take_obsolete(peers, map);
     (void)pthread_mutex_unlock(&peers->out_lock);
-    free_targets(strays);
+    free_targets(obsolete);
 
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];

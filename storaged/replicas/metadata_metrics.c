@@ -125,10 +125,7 @@ void metadata_write_metrics(struct metadata *metadata, FILE *page)
         write_column(page, &all, &shard_columns[i], true);
     }
     for (size_t i = 0; i < all.n; i++) {
-        if (all.replicas[i].stats != NULL) {
-            gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats,
-                                                     NULL);
-        }
+        gabion__shard_stats_reply__free_unpacked(all.replicas[i].stats, NULL);
     }
     if (raft != NULL) {
         metric_write_calls(

@@ -91,9 +91,7 @@ static int save(struct map_tracker *tracker, struct cluster_map *map)
                  ? state_file_save(tracker->dir, NAME, &message->base)
                  : -ENOMEM;
 
-    if (message != NULL) {
-        gabion__cluster_map__free_unpacked(message, NULL);
-    }
+    gabion__cluster_map__free_unpacked(message, NULL);
     if (rc != 0) {
         log_error("cannot save the cluster map, retrying version=%" PRIu64
                   " error=\"%s\"",

@@ -259,9 +259,8 @@ static int take_lock(struct superblock *superblock,
     if (rc != 0) {
         errmsg_set(msg, "%s/%s: cannot be written: %s", path, LOCK_NAME,
                    err_text(rc));
-        return rc;
     }
-    return 0;
+    return rc;
 }
 
 /* Errors: -EIO no randomness */
@@ -456,9 +455,9 @@ static int take_directory(const char *dir,
     if (superblock->dir < 0) {
         rc = -errno;
         errmsg_set(msg, "data directory %s: %s", dir, err_text(rc));
-        goto fail;
+    } else if (!rebuilds) {
+        rc = check_directory(superblock->dir, dir, msg);
     }
-    rc = rebuilds ? 0 : check_directory(superblock->dir, dir, msg);
     if (rc == 0) {
         rc = take_lock(superblock, dir, msg);
     }
@@ -467,14 +466,11 @@ static int take_directory(const char *dir,
                       : claim(superblock, dir, identity, msg);
     }
     if (rc != 0) {
-        goto fail;
+        superblock_close(superblock);
+        return rc;
     }
     *ret_superblock = superblock;
     return 0;
-
-fail:
-    superblock_close(superblock);
-    return rc;
 }
 
 int superblock_open(const char *dir,

@@ -1,13 +1,17 @@
 #include "storaged/block/segment/segment.h"
 
 #include <assert.h>
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
+
+#include "common/array.h"
 
 /* Maximum iov parts per system call, and bytes per step of a search or
  * verification. */
@@ -43,6 +47,71 @@ bool segment_parse_name(const char *name,
     *ret_number = number;
     *ret_salt = salt;
     return true;
+}
+
+int segment_file_compare(const void *a, const void *b)
+{
+    uint64_t first = ((const struct segment_file *)a)->number;
+    uint64_t second = ((const struct segment_file *)b)->number;
+
+    return (first > second) - (first < second);
+}
+
+static int add_file(DIR *dir,
+                    const char *name,
+                    struct segment_file **list,
+                    size_t *n)
+{
+    struct segment_file found;
+    struct stat status;
+
+    if (!segment_parse_name(name, &found.number, &found.salt)) {
+        return 0;
+    }
+    if (fstatat(dirfd(dir), name, &status, 0) < 0) {
+        return -errno;
+    }
+    found.size = status.st_size < (off_t)SEGMENT_SIZE_MAX
+                     ? (uint32_t)status.st_size
+                     : SEGMENT_SIZE_MAX;
+    if (ARRAY_GROW(list, *n) < 0) {
+        return -ENOMEM;
+    }
+    (*list)[(*n)++] = found;
+    return 0;
+}
+
+int segment_list(int dir_fd,
+                 bool allow_partial,
+                 struct segment_file **list,
+                 size_t *n)
+{
+    const struct dirent *entry;
+    int fd = openat(dir_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    int rc = 0;
+
+    if (dir == NULL) {
+        rc = -errno;
+        if (fd >= 0) {
+            (void)close(fd);
+        }
+        return rc;
+    }
+    errno = 0;
+    /* Each stream is read by one thread. */
+    while (rc == 0 && (entry = readdir(dir)) != NULL) { /* NOLINT */
+        rc = add_file(dir, entry->d_name, list, n);
+        errno = 0;
+    }
+    if (rc == 0 && !allow_partial) {
+        rc = -errno;
+    }
+    (void)closedir(dir);
+    if (*n > 0) {
+        qsort(*list, *n, sizeof **list, segment_file_compare);
+    }
+    return rc;
 }
 
 /* Fill `window` with the header and payload that remain after the first `skip`

@@ -111,6 +111,24 @@ bool segment_parse_name(const char *name,
                         uint64_t *ret_number,
                         uint64_t *ret_salt);
 
+/* A segment file in a directory listing. */
+struct segment_file {
+    uint64_t number;
+    uint64_t salt;
+    uint32_t size; /* bytes, at most SEGMENT_SIZE_MAX */
+};
+
+/* Order segment files by number, for qsort(3) and bsearch(3). */
+int segment_file_compare(const void *a, const void *b);
+
+/* Fill the empty array `*list` with the directory's segment files, sorted by
+ * number. The caller frees it, also on failure. With `allow_partial`, an error
+ * of readdir(3) only ends the list. */
+MUST_CHECK int segment_list(int dir_fd,
+                            bool allow_partial,
+                            struct segment_file **list,
+                            size_t *n);
+
 /* Write a whole record at `offset`. After an error, any part of it may have
  * been written.
  * Errors: -ENOSPC, -EIO and others of pwritev(2). */

@@ -9,6 +9,7 @@
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/container.h"
 #include "common/log.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
@@ -25,16 +26,7 @@
 #define PUT_SLOW_MS  5
 #define PUT_AVOID_MS 1000
 
-enum method {
-    PUT,
-    GET,
-    SYNC,
-    DELETE,
-    LIST,
-    VERIFY,
-    STATS,
-    N_METHODS
-};
+#define N_METHODS 7u
 
 struct block_service {
     struct block_store *store;     /* borrowed */
@@ -258,8 +250,7 @@ static void reply_sync(struct block_service *service,
 static void run_sync(struct pool_job *job)
 {
     struct block_service *service =
-        (struct block_service *)((char *)job -
-                                 offsetof(struct block_service, sync_job));
+        CONTAINER_OF(job, struct block_service, sync_job);
     struct outcome outcome = { 0, { "" } };
     struct sync_waiter *waiters;
 
@@ -643,26 +634,24 @@ static void on_stats(struct rpc_request *request, void *context)
 
 static void set_methods(struct block_service *service)
 {
-    const struct rpc_method methods[N_METHODS] = {
-        [PUT] = { "/gabion.Block/PutBlock",
-                  &gabion__put_block_request__descriptor, on_put, service },
-        [GET] = { "/gabion.Block/GetBlock",
-                  &gabion__get_block_request__descriptor, on_get, service },
-        [SYNC] = { "/gabion.Block/SyncBlocks",
-                   &gabion__sync_blocks_request__descriptor, on_sync, service },
-        [DELETE] = { "/gabion.Block/DeleteObjects",
-                     &gabion__delete_objects_request__descriptor, on_delete,
-                     service },
-        [LIST] = { "/gabion.Block/ListBlocks",
-                   &gabion__list_blocks_request__descriptor, on_list, service },
-        [VERIFY] = { "/gabion.Block/VerifyBlock",
-                     &gabion__verify_block_request__descriptor, on_verify,
-                     service },
-        [STATS] = { "/gabion.Block/NodeStats",
-                    &gabion__node_stats_request__descriptor, on_stats,
-                    service },
+    const struct rpc_method methods[] = {
+        { "/gabion.Block/PutBlock", &gabion__put_block_request__descriptor,
+          on_put, service },
+        { "/gabion.Block/GetBlock", &gabion__get_block_request__descriptor,
+          on_get, service },
+        { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
+          on_sync, service },
+        { "/gabion.Block/DeleteObjects",
+          &gabion__delete_objects_request__descriptor, on_delete, service },
+        { "/gabion.Block/ListBlocks", &gabion__list_blocks_request__descriptor,
+          on_list, service },
+        { "/gabion.Block/VerifyBlock",
+          &gabion__verify_block_request__descriptor, on_verify, service },
+        { "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
+          on_stats, service },
     };
 
+    _Static_assert(sizeof methods == sizeof service->methods, "N_METHODS");
     memcpy(service->methods, methods, sizeof methods);
 }
 
