@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -30,18 +31,9 @@ struct address {
 static int parse_port(const char *text, char *port)
 {
     size_t n = strlen(text);
-    unsigned value = 0;
 
-    if (n == 0 || n > 5) {
-        return -EINVAL;
-    }
-    for (size_t i = 0; i < n; i++) {
-        if (!isdigit((unsigned char)text[i])) {
-            return -EINVAL;
-        }
-        value = value * 10 + (unsigned)(text[i] - '0');
-    }
-    if (value > UINT16_MAX) {
+    if (n == 0 || n > 5 || strspn(text, "0123456789") != n ||
+        strtoul(text, NULL, 10) > UINT16_MAX) {
         return -EINVAL;
     }
     memcpy(port, text, n + 1);

@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include "common/checksum.h"
 #include "common/clock.h"
@@ -32,26 +33,25 @@ struct block_node {
 };
 
 struct block_client {
-    struct block_io io;         /* first: the vtable leads back here */
-    struct rpc_client *rpc;     /* borrowed */
-    uint64_t cluster;           /* its id */
-    bool is_background;         /* no application waits for its transfers */
-    pthread_key_t key;          /* the thread's block_queue */
-    pthread_mutex_t lock;       /* guards what follows, and the queues' links */
-    struct cluster_map *map;    /* counted */
-    struct block_node **nodes;  /* owned: as map->nodes, each from all */
-    struct block_node *all;     /* owned: of all maps so far, since transfers
-                                   may be under way to any of them */
-    struct block_queue *queues; /* owned: of all threads */
+    struct block_io io;        /* first: the vtable leads back here */
+    struct rpc_client *rpc;    /* borrowed */
+    uint64_t cluster;          /* its id */
+    bool is_background;        /* no application waits for its transfers */
+    pthread_key_t key;         /* the thread's block_queue */
+    pthread_mutex_t lock;      /* guards what follows, and the queues' links */
+    struct cluster_map *map;   /* counted */
+    struct block_node **nodes; /* owned: as map->nodes, each from all */
+    struct block_node *all;    /* owned: of all maps so far, since transfers
+                                  may be under way to any of them */
+    LIST_HEAD(, block_queue) queues; /* owned: of all threads */
 };
 
 struct block_queue {
-    struct block_client *client; /* borrowed */
-    struct rpc_queue *rpc;       /* borrowed: the thread's */
-    struct block_op *failed;     /* borrowed: could not be started, linked by
-                                    impl, with rc set; wait tells them */
-    struct block_queue *next;    /* in client->queues, guarded by its lock */
-    struct block_queue **link;   /* what points here, likewise */
+    struct block_client *client;  /* borrowed */
+    struct rpc_queue *rpc;        /* borrowed: the thread's */
+    struct block_op *failed;      /* borrowed: could not be started, linked by
+                                     impl, with rc set; wait tells them */
+    LIST_ENTRY(block_queue) link; /* in client->queues, under its lock */
 };
 
 /* A call under way. */
@@ -421,10 +421,7 @@ static void release_queue(void *value)
 
     assert(queue->failed == NULL);
     (void)pthread_mutex_lock(&client->lock);
-    *queue->link = queue->next;
-    if (queue->next != NULL) {
-        queue->next->link = queue->link;
-    }
+    LIST_REMOVE(queue, link);
     (void)pthread_mutex_unlock(&client->lock);
     free(queue);
 }
@@ -443,12 +440,7 @@ static struct block_queue *make_queue(struct block_client *client)
         return NULL;
     }
     (void)pthread_mutex_lock(&client->lock);
-    queue->next = client->queues;
-    queue->link = &client->queues;
-    if (queue->next != NULL) {
-        queue->next->link = &queue->next;
-    }
-    client->queues = queue;
+    LIST_INSERT_HEAD(&client->queues, queue, link);
     (void)pthread_mutex_unlock(&client->lock);
     return queue;
 }
@@ -561,10 +553,9 @@ void block_client_free(struct block_client *client)
         return;
     }
     (void)pthread_key_delete(client->key);
-    while (client->queues != NULL) {
-        struct block_queue *queue = client->queues;
-
-        client->queues = queue->next;
+    for (struct block_queue *queue = LIST_FIRST(&client->queues), *next;
+         queue != NULL; queue = next) {
+        next = LIST_NEXT(queue, link);
         free(queue);
     }
     while (client->all != NULL) {

@@ -226,6 +226,13 @@ static void *new_message(const ProtobufCMessageDescriptor *type)
     return message;
 }
 
+static void *duplicate(const void *data, size_t size)
+{
+    void *copy = malloc(size);
+
+    return copy != NULL ? memcpy(copy, data, size) : NULL;
+}
+
 static int encode_nodes(const struct cluster_map *map,
                         Gabion__ClusterMap *message)
 {
@@ -322,46 +329,31 @@ static int encode_clients(const struct cluster_map *map,
     return rc;
 }
 
-static int encode_replica_ids(const struct cluster_shard *shard,
-                              Gabion__Shard *message)
+static int encode_shard(const struct cluster_shard *shard,
+                        Gabion__ClusterMap *message)
 {
-    size_t size = shard->n_replicas * sizeof *shard->replica_ids;
+    Gabion__Shard *added = new_message(&gabion__shard__descriptor);
+    size_t n = shard->n_replicas;
 
-    if (!cluster_shard_has_ids(shard)) {
-        return 0;
-    }
-    message->replica_id = malloc(size);
-    if (message->replica_id == NULL) {
+    if (added == NULL) {
         return -ENOMEM;
     }
-    memcpy(message->replica_id, shard->replica_ids, size);
-    message->n_replica_id = shard->n_replicas;
+    message->shard[message->n_shard++] = added;
+    added->id = shard->id;
+    added->first_slot = shard->first_slot;
+    added->last_slot = shard->last_slot;
+    added->n_replica = n;
+    added->replica = duplicate(shard->replicas, n * sizeof *shard->replicas);
+    if (added->replica == NULL) {
+        return -ENOMEM;
+    }
+    if (cluster_shard_has_ids(shard)) {
+        added->n_replica_id = n;
+        added->replica_id =
+            duplicate(shard->replica_ids, n * sizeof *shard->replica_ids);
+        return added->replica_id != NULL ? 0 : -ENOMEM;
+    }
     return 0;
-}
-
-static Gabion__Shard *encode_shard(const struct cluster_shard *shard)
-{
-    Gabion__Shard *message = new_message(&gabion__shard__descriptor);
-    size_t size = shard->n_replicas * sizeof *shard->replicas;
-
-    if (message == NULL) {
-        return NULL;
-    }
-    message->replica = malloc(size);
-    if (message->replica == NULL) {
-        free(message);
-        return NULL;
-    }
-    memcpy(message->replica, shard->replicas, size);
-    message->n_replica = shard->n_replicas;
-    message->id = shard->id;
-    message->first_slot = shard->first_slot;
-    message->last_slot = shard->last_slot;
-    if (encode_replica_ids(shard, message) != 0) {
-        gabion__shard__free_unpacked(message, NULL);
-        return NULL;
-    }
-    return message;
 }
 
 static int encode_shards(const struct cluster_map *map,
@@ -372,12 +364,9 @@ static int encode_shards(const struct cluster_map *map,
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_shards; i++) {
-        Gabion__Shard *shard = encode_shard(&map->shards[i]);
-
-        if (shard == NULL) {
+        if (encode_shard(&map->shards[i], message) != 0) {
             return -ENOMEM;
         }
-        message->shard[message->n_shard++] = shard;
     }
     return 0;
 }
@@ -404,15 +393,11 @@ static int encode_placement(const struct cluster_map *map,
 {
     size_t n = (size_t)PLACEMENT_PARTITIONS * placement_width(map->placement);
 
-    message->placement = malloc(n * sizeof *message->placement);
-    if (message->placement == NULL) {
-        return -ENOMEM;
-    }
-    memcpy(message->placement, placement_table(map->placement),
-           n * sizeof *message->placement);
     message->placement_width = placement_width(map->placement);
     message->n_placement = n;
-    return 0;
+    message->placement = duplicate(placement_table(map->placement),
+                                   n * sizeof *message->placement);
+    return message->placement != NULL ? 0 : -ENOMEM;
 }
 
 Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)

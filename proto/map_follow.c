@@ -37,11 +37,6 @@ static const struct cluster_node *find_node(struct map_follow *follow,
     return NULL;
 }
 
-static void note_done(struct rpc_call *call)
-{
-    (void)call; /* the caller polls is_finished */
-}
-
 /* Like rpc_call_sync(), but can be cancelled (-ECANCELED). */
 static int wait_for(struct map_follow *follow,
                     struct rpc_peer *peer,
@@ -52,7 +47,6 @@ static int wait_for(struct map_follow *follow,
     if (queue == NULL) {
         return -ENOMEM;
     }
-    call->done = note_done;
     rpc_call_start(queue, peer, call);
     while (!call->is_finished) {
         if (rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS) != 0 &&

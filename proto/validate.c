@@ -641,7 +641,7 @@ int validate_op(const Gabion__Op *op, struct errmsg *msg)
     if (op->body_case != GABION__OP__BODY__NOT_SET && op->create == NULL) {
         return INVALID(msg, "op has no body");
     }
-    if (op->n_given_up > 0 && validate_given_up(op, msg) != 0) {
+    if (validate_given_up(op, msg) != 0) {
         return -EINVAL;
     }
     rc = validate_body(op, msg);

@@ -89,28 +89,6 @@ int placement_new(const struct placement_node *nodes,
     return 0;
 }
 
-/* Those that may hold new blocks. Errors: -ENOMEM */
-static int choose_usable(const struct placement_node *nodes,
-                         size_t n_nodes,
-                         struct placement_node **ret_usable,
-                         size_t *ret_n)
-{
-    struct placement_node *usable = calloc(n_nodes, sizeof *usable);
-    size_t n = 0;
-
-    if (usable == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < n_nodes; i++) {
-        if (nodes[i].weight > 0) {
-            usable[n++] = nodes[i];
-        }
-    }
-    *ret_usable = usable;
-    *ret_n = n;
-    return 0;
-}
-
 /* The first `n` columns of one table become those of another; what `from` does
  * not have is 0. */
 static void copy_columns(const uint32_t *from,
@@ -134,24 +112,29 @@ static int plan_homes(const struct placement *old,
                       size_t n_nodes,
                       struct placement *placement)
 {
-    struct placement_node *usable = NULL;
-    uint32_t *homes = calloc(PLACEMENT_PARTITIONS, n_assigned * sizeof *homes);
+    struct placement_node usable[PLACEMENT_NODES_MAX];
     size_t n_usable = 0;
-    int rc = homes != NULL ? choose_usable(nodes, n_nodes, &usable, &n_usable)
-                           : -ENOMEM;
+    uint32_t *homes;
+    int rc;
 
-    if (rc == 0 && n_usable < n_assigned) {
-        rc = -ENOSPC;
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (nodes[i].weight > 0) {
+            usable[n_usable++] = nodes[i];
+        }
     }
-    if (rc == 0) {
-        copy_columns(old->table, old->width, n_assigned, homes, n_assigned);
-        rc = placement_plan(usable, n_usable, n_assigned, homes);
+    if (n_usable < n_assigned) {
+        return -ENOSPC;
     }
+    homes = calloc(PLACEMENT_PARTITIONS, n_assigned * sizeof *homes);
+    if (homes == NULL) {
+        return -ENOMEM;
+    }
+    copy_columns(old->table, old->width, n_assigned, homes, n_assigned);
+    rc = placement_plan(usable, n_usable, n_assigned, homes);
     if (rc == 0) {
         copy_columns(homes, n_assigned, n_assigned, placement->table,
                      placement->width);
     }
-    free(usable);
     free(homes);
     return rc;
 }

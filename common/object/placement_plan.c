@@ -37,32 +37,35 @@
 #define ROWS     PLACEMENT_PARTITIONS
 #define NONE     UINT16_MAX
 #define ROW_UNIT ((uint64_t)1 << 16) /* one row, as a fixed-point number */
+#define NODES    PLACEMENT_NODES_MAX
+#define WIDTH    PLACEMENT_WIDTH_MAX
 
+/* Sized for the largest cluster. Two-dimensional arrays are packed by the
+ * actual `n_nodes` and `width`. */
 struct plan {
-    struct placement_node *nodes; /* owned: sorted by zone, then id */
+    struct placement_node nodes[NODES]; /* sorted by zone, then id */
     uint32_t n_nodes;
-    uint32_t *zone;       /* owned: of each node, 0..n_zones-1, ascending */
-    uint32_t *zone_first; /* owned: first node of each zone, and the end */
+    uint32_t zone[NODES];           /* of each node, 0..n_zones-1, ascending */
+    uint32_t zone_first[NODES + 1]; /* first node of each zone, and the end */
     uint32_t n_zones;
     uint32_t width;
-    uint32_t round[PLACEMENT_WIDTH_MAX];       /* of each position */
-    uint32_t round_first[PLACEMENT_WIDTH_MAX]; /* first position of its round */
-    uint32_t round_end[PLACEMENT_WIDTH_MAX];   /* one past the last one */
-    int32_t *target;     /* owned: [position][node] rows that it should hold */
-    int32_t *count;      /* owned: [position][node] rows that it holds */
-    int32_t *total_lack; /* owned: [node] target less count, of all positions */
-    uint16_t *cells;     /* owned: [row][position] index of a node, or NONE */
-    const uint32_t *old; /* borrowed: the table before the change */
-    bool is_new;         /* the old table has none of the nodes */
-    bool *is_joining;    /* owned: of each node: the old table has it nowhere */
-    bool *is_off;        /* owned: of each node: far from its share of all
-                            positions, or joining */
-    bool *node_mark;     /* owned: scratch of draw, all false between calls */
-    bool *zone_mark;     /* owned: likewise */
-    uint32_t *receivers; /* owned: scratch of settle: nodes below their share */
+    uint32_t round[WIDTH];         /* of each position */
+    uint32_t round_first[WIDTH];   /* first position of its round */
+    uint32_t round_end[WIDTH];     /* one past the last one */
+    int32_t target[WIDTH * NODES]; /* [position][node] rows it should hold */
+    int32_t count[WIDTH * NODES];  /* [position][node] rows it holds */
+    int32_t total_lack[NODES];     /* target less count, of all positions */
+    uint16_t cells[ROWS * WIDTH];  /* [row][position] node index, or NONE */
+    const uint32_t *old;           /* borrowed: the table before the change */
+    bool is_new;                   /* the old table has none of the nodes */
+    bool is_joining[NODES];        /* the node is not in the old table */
+    bool is_off[NODES];            /* far from its total share, or joining */
+    bool node_mark[NODES];         /* scratch of draw(), false between calls */
+    bool zone_mark[NODES];         /* scratch of draw(), false between calls */
+    uint32_t receivers[NODES];     /* scratch: nodes below their share */
 };
 
-static uint16_t *row_cells(const struct plan *plan, uint32_t row)
+static uint16_t *row_cells(struct plan *plan, uint32_t row)
 {
     return plan->cells + (size_t)row * plan->width;
 }
@@ -164,13 +167,13 @@ static void find_rounds(struct plan *plan)
 /* Scratch for the shares: one element per node, or per zone, of which there are
  * no more. */
 struct shares {
-    uint64_t weights[PLACEMENT_NODES_MAX];
-    uint64_t before[PLACEMENT_NODES_MAX];  /* of prefixes up to a position */
-    uint64_t after[PLACEMENT_NODES_MAX];   /* of prefixes that include it */
-    uint64_t in_zone[PLACEMENT_NODES_MAX]; /* of nodes: of the pick that their
+    uint64_t weights[NODES];
+    uint64_t before[NODES];  /* of prefixes up to a position */
+    uint64_t after[NODES];   /* of prefixes that include it */
+    uint64_t in_zone[NODES]; /* of nodes: of the pick that their
                                               zone makes for this round */
-    uint64_t rows[PLACEMENT_NODES_MAX]; /* of all nodes up to this one, at all
-                                           positions so far; in ROW_UNITs */
+    uint64_t rows[NODES];    /* of all nodes up to this one, at all
+                                              positions so far; in ROW_UNITs */
 };
 
 static uint64_t difference(uint64_t after, uint64_t before)
@@ -280,9 +283,7 @@ static int find_targets(struct plan *plan)
 /* ------------------------------------------------------------------ rows */
 
 /* Position of a node in a row, or width when it is not there. */
-static uint32_t find_in_row(const struct plan *plan,
-                            uint32_t row,
-                            uint32_t node)
+static uint32_t find_in_row(struct plan *plan, uint32_t row, uint32_t node)
 {
     const uint16_t *cells = row_cells(plan, row);
     uint32_t position = 0;
@@ -310,7 +311,7 @@ static bool was_elsewhere(const struct plan *plan,
 }
 
 /* Whether another position of the same round is in the zone. */
-static bool round_has_zone(const struct plan *plan,
+static bool round_has_zone(struct plan *plan,
                            uint32_t row,
                            uint32_t position,
                            uint32_t zone)
@@ -434,7 +435,7 @@ static uint16_t draw(struct plan *plan,
                      enum reach reach)
 {
     bool from_later = reach == REACH_LATER;
-    uint16_t candidates[PLACEMENT_NODES_MAX];
+    uint16_t candidates[NODES];
     uint32_t n = 0;
     uint64_t urn = 0;
     uint16_t best = NONE;
@@ -714,86 +715,35 @@ static void settle(struct plan *plan)
     }
 }
 
-/* ----------------------------------------------------------- life, result */
-
-static void plan_close(struct plan *plan)
-{
-    free(plan->nodes);
-    free(plan->zone);
-    free(plan->zone_first);
-    free(plan->target);
-    free(plan->count);
-    free(plan->cells);
-    free(plan->total_lack);
-    free(plan->is_joining);
-    free(plan->is_off);
-    free(plan->node_mark);
-    free(plan->zone_mark);
-    free(plan->receivers);
-}
-
-static int plan_init(struct plan *plan,
-                     const struct placement_node *nodes,
-                     size_t n_nodes,
-                     uint32_t width)
-{
-    int rc = -ENOMEM;
-
-    memset(plan, 0, sizeof *plan);
-    plan->n_nodes = (uint32_t)n_nodes;
-    plan->width = width;
-    plan->nodes = malloc(n_nodes * sizeof *plan->nodes);
-    plan->zone = calloc(n_nodes, sizeof *plan->zone);
-    plan->zone_first = calloc(n_nodes + 1, sizeof *plan->zone_first);
-    plan->target = calloc(n_nodes * width, sizeof *plan->target);
-    plan->count = calloc(n_nodes * width, sizeof *plan->count);
-    plan->cells = calloc((size_t)ROWS * width, sizeof *plan->cells);
-    plan->total_lack = calloc(n_nodes, sizeof *plan->total_lack);
-    plan->is_joining = calloc(n_nodes, sizeof *plan->is_joining);
-    plan->is_off = calloc(n_nodes, sizeof *plan->is_off);
-    plan->node_mark = calloc(n_nodes, sizeof *plan->node_mark);
-    plan->zone_mark = calloc(n_nodes, sizeof *plan->zone_mark);
-    plan->receivers = calloc(n_nodes, sizeof *plan->receivers);
-    if (plan->nodes == NULL || plan->zone == NULL || plan->zone_first == NULL ||
-        plan->target == NULL || plan->count == NULL || plan->cells == NULL ||
-        plan->total_lack == NULL || plan->is_joining == NULL ||
-        plan->is_off == NULL || plan->node_mark == NULL ||
-        plan->zone_mark == NULL || plan->receivers == NULL) {
-        goto fail;
-    }
-    memcpy(plan->nodes, nodes, n_nodes * sizeof *nodes);
-    qsort(plan->nodes, n_nodes, sizeof *plan->nodes, compare_nodes);
-    find_zones(plan);
-    find_rounds(plan);
-    rc = find_targets(plan);
-    if (rc != 0) {
-        goto fail;
-    }
-    return 0;
-
-fail:
-    plan_close(plan);
-    return rc;
-}
+/* ---------------------------------------------------------------- result */
 
 int placement_plan(const struct placement_node *nodes,
                    size_t n_nodes,
                    uint32_t width,
                    uint32_t *table)
 {
-    struct plan plan;
-    int rc = plan_init(&plan, nodes, n_nodes, width);
+    struct plan *plan = calloc(1, sizeof *plan);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
+    assert(n_nodes <= NODES && width > 0 && width <= WIDTH && width <= n_nodes);
+    if (plan == NULL) {
+        return -ENOMEM;
     }
-    assert(width > 0 && width <= n_nodes);
-    keep(&plan, table);
-    fill(&plan);
-    settle(&plan);
-    for (size_t i = 0; i < (size_t)ROWS * width; i++) {
-        table[i] = plan.nodes[plan.cells[i]].id;
+    plan->n_nodes = (uint32_t)n_nodes;
+    plan->width = width;
+    memcpy(plan->nodes, nodes, n_nodes * sizeof *nodes);
+    qsort(plan->nodes, n_nodes, sizeof *plan->nodes, compare_nodes);
+    find_zones(plan);
+    find_rounds(plan);
+    rc = find_targets(plan);
+    if (rc == 0) {
+        keep(plan, table);
+        fill(plan);
+        settle(plan);
+        for (size_t i = 0; i < (size_t)ROWS * width; i++) {
+            table[i] = plan->nodes[plan->cells[i]].id;
+        }
     }
-    plan_close(&plan);
-    return 0;
+    free(plan);
+    return rc;
 }

@@ -86,27 +86,10 @@ static grpc_arg server_args[] = {
     ARG("grpc.keepalive_timeout_ms", 5000),
 };
 
-const grpc_channel_args *rpc_args_control(void)
-{
-    static const grpc_channel_args args = { N_ARGS(control_args),
-                                            control_args };
-
-    return &args;
-}
-
-const grpc_channel_args *rpc_args_data(void)
-{
-    static const grpc_channel_args args = { N_ARGS(data_args), data_args };
-
-    return &args;
-}
-
-const grpc_channel_args *rpc_args_server(void)
-{
-    static const grpc_channel_args args = { N_ARGS(server_args), server_args };
-
-    return &args;
-}
+const grpc_channel_args rpc_args_control = { N_ARGS(control_args),
+                                             control_args };
+const grpc_channel_args rpc_args_data = { N_ARGS(data_args), data_args };
+const grpc_channel_args rpc_args_server = { N_ARGS(server_args), server_args };
 
 static bool watches_handshakes; /* atomic */
 
@@ -213,6 +196,17 @@ gpr_timespec rpc_deadline(int64_t mono_ms)
         ms = INT64_MAX;
     }
     return gpr_time_from_millis(ms, GPR_CLOCK_MONOTONIC);
+}
+
+void rpc_cq_free(grpc_completion_queue *cq)
+{
+    gpr_timespec never = gpr_inf_future(GPR_CLOCK_MONOTONIC);
+
+    grpc_completion_queue_shutdown(cq);
+    while (grpc_completion_queue_next(cq, never, NULL).type !=
+           GRPC_QUEUE_SHUTDOWN) {
+    }
+    grpc_completion_queue_destroy(cq);
 }
 
 static void set_up_once(void)

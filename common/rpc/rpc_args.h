@@ -27,8 +27,11 @@ void rpc_grpc_unref(void);
 /* Convert `mono_ms` (clock_mono_ms()) to a gRPC deadline. INT64_MAX: none. */
 gpr_timespec rpc_deadline(int64_t mono_ms);
 
-/* The arguments of a channel for small calls, of one for blocks, of a server.
- * Static. */
-const grpc_channel_args *rpc_args_control(void);
-const grpc_channel_args *rpc_args_data(void);
-const grpc_channel_args *rpc_args_server(void);
+/* Shut down a completion queue, discard its events and destroy it. */
+void rpc_cq_free(grpc_completion_queue *cq);
+
+/* Arguments of the channel for small calls, of the channel for blocks, and of a
+ * server. */
+extern const grpc_channel_args rpc_args_control;
+extern const grpc_channel_args rpc_args_data;
+extern const grpc_channel_args rpc_args_server;

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include <grpc/byte_buffer.h>
 #include <grpc/grpc.h>
@@ -23,26 +24,25 @@
 /* Only its thread touches a queue of its own cq. One on a server's is touched
  * by any: so the list of what is in flight is locked. */
 struct rpc_queue {
-    struct rpc_client *client;       /* borrowed */
-    grpc_completion_queue *cq;       /* owned, borrowed if is_shared */
-    bool is_shared;                  /* cq is a server's, whose poller waits */
-    pthread_mutex_t lock;            /* guards in_flight if is_shared */
-    pthread_cond_t idle;             /* with lock: n_busy fell to 0 */
-    size_t n_busy;                   /* under lock: calls that have not ended */
-    struct rpc_call_impl *in_flight; /* doubly linked; borrowed */
+    struct rpc_client *client; /* borrowed */
+    grpc_completion_queue *cq; /* owned, borrowed if is_shared */
+    bool is_shared;            /* cq is a server's, whose poller waits */
+    pthread_mutex_t lock;      /* guards in_flight if is_shared */
+    pthread_cond_t idle;       /* with lock: n_busy fell to 0 */
+    size_t n_busy;             /* under lock: calls that have not ended */
+    LIST_HEAD(, rpc_call_impl) in_flight; /* borrowed */
     struct rpc_call *unstarted; /* failed before gRPC, first in first out; */
     struct rpc_call **unstarted_end; /* borrowed */
 };
 
 struct rpc_call_impl {
-    struct rpc_event event;     /* the tag; first */
-    struct rpc_call *call;      /* borrowed */
-    struct rpc_queue *queue;    /* borrowed */
-    struct rpc_peer *peer;      /* borrowed */
-    struct rpc_call_impl *prev; /* in queue->in_flight */
-    struct rpc_call_impl *next;
-    struct rpc_channels *channels; /* counted, as long as `grpc` is there */
-    grpc_call *grpc;               /* owned until the batch has completed */
+    struct rpc_event event;         /* the tag; first */
+    struct rpc_call *call;          /* borrowed */
+    struct rpc_queue *queue;        /* borrowed */
+    struct rpc_peer *peer;          /* borrowed */
+    LIST_ENTRY(rpc_call_impl) link; /* in queue->in_flight */
+    struct rpc_channels *channels;  /* counted, as long as `grpc` is there */
+    grpc_call *grpc;                /* owned until the batch has completed */
     bool is_cancelled;
     int64_t started_ns;       /* clock_mono_ns() */
     struct rpc_message reply; /* its header is call->reply meanwhile */
@@ -59,7 +59,7 @@ struct rpc_call_impl {
 
 /* ------------------------------------------------------------------- queues */
 
-static int new_queue(struct rpc_client *client,
+int rpc_queue_new_on(struct rpc_client *client,
                      grpc_completion_queue *cq,
                      struct rpc_queue **ret_queue)
 {
@@ -81,14 +81,16 @@ static int new_queue(struct rpc_client *client,
 
 int rpc_queue_new(struct rpc_client *client, struct rpc_queue **ret_queue)
 {
-    return new_queue(client, NULL, ret_queue);
+    return rpc_queue_new_on(client, NULL, ret_queue);
 }
 
-int rpc_queue_new_on(struct rpc_client *client,
-                     grpc_completion_queue *cq,
-                     struct rpc_queue **ret_queue)
+static void cancel_all(struct rpc_queue *queue)
 {
-    return new_queue(client, cq, ret_queue);
+    struct rpc_call_impl *impl;
+
+    LIST_FOREACH (impl, &queue->in_flight, link) {
+        rpc_call_cancel(impl->call);
+    }
 }
 
 /* Cancel what is in flight on a server's queue and wait until the poller has
@@ -96,10 +98,7 @@ int rpc_queue_new_on(struct rpc_client *client,
 static void drain_shared(struct rpc_queue *queue)
 {
     (void)pthread_mutex_lock(&queue->lock);
-    for (struct rpc_call_impl *impl = queue->in_flight; impl != NULL;
-         impl = impl->next) {
-        rpc_call_cancel(impl->call);
-    }
+    cancel_all(queue);
     while (queue->n_busy > 0) {
         (void)pthread_cond_wait(&queue->idle, &queue->lock);
     }
@@ -109,19 +108,11 @@ static void drain_shared(struct rpc_queue *queue)
 static void drain_own(struct rpc_queue *queue)
 {
     /* A `done` may start further calls; those go the same way. */
-    while (queue->in_flight != NULL || queue->unstarted != NULL) {
-        for (struct rpc_call_impl *impl = queue->in_flight; impl != NULL;
-             impl = impl->next) {
-            rpc_call_cancel(impl->call);
-        }
+    while (!LIST_EMPTY(&queue->in_flight) || queue->unstarted != NULL) {
+        cancel_all(queue);
         (void)rpc_queue_wait(queue, INT64_MAX);
     }
-    grpc_completion_queue_shutdown(queue->cq);
-    while (grpc_completion_queue_next(queue->cq,
-                                      gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL)
-               .type != GRPC_QUEUE_SHUTDOWN) {
-    }
-    grpc_completion_queue_destroy(queue->cq);
+    rpc_cq_free(queue->cq);
 }
 
 void rpc_queue_free(struct rpc_queue *queue)
@@ -182,28 +173,6 @@ static void unlock_shared(struct rpc_queue *queue)
     }
 }
 
-static void link_impl(struct rpc_queue *queue, struct rpc_call_impl *impl)
-{
-    queue->n_busy++;
-    impl->next = queue->in_flight;
-    if (impl->next != NULL) {
-        impl->next->prev = impl;
-    }
-    queue->in_flight = impl;
-}
-
-static void unlink_impl(struct rpc_queue *queue, struct rpc_call_impl *impl)
-{
-    if (impl->prev != NULL) {
-        impl->prev->next = impl->next;
-    } else {
-        queue->in_flight = impl->next;
-    }
-    if (impl->next != NULL) {
-        impl->next->prev = impl->prev;
-    }
-}
-
 static void run_event(struct rpc_event *event, bool is_ok);
 
 static int try_start(struct rpc_queue *queue,
@@ -239,7 +208,8 @@ static int try_start(struct rpc_queue *queue,
     /* The lock is held to the end: until then no `done` runs, after which the
      * call is its owner's. */
     lock_shared(queue);
-    link_impl(queue, impl);
+    queue->n_busy++;
+    LIST_INSERT_HEAD(&queue->in_flight, impl, link);
     start_batch(impl);
     unlock_shared(queue);
     return 0;
@@ -391,7 +361,7 @@ static void finish(struct rpc_call_impl *impl)
     struct rpc_call *call = impl->call;
 
     lock_shared(queue);
-    unlink_impl(queue, impl);
+    LIST_REMOVE(impl, link);
     unlock_shared(queue);
     rpc_peer_record_status(impl->peer, impl->status);
     call->rc = status_error(impl);

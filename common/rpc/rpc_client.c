@@ -93,13 +93,9 @@ static void stop_poller(struct rpc_client *client)
         return;
     }
     worker_request_stop(&client->poller);
-    grpc_completion_queue_shutdown(client->idle);
+    grpc_completion_queue_shutdown(client->idle); /* ends a poll */
     worker_stop(&client->poller);
-    while (grpc_completion_queue_next(client->idle,
-                                      gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL)
-               .type != GRPC_QUEUE_SHUTDOWN) {
-    }
-    grpc_completion_queue_destroy(client->idle);
+    rpc_cq_free(client->idle);
 }
 
 bool rpc_client_polls(const struct rpc_client *client)

@@ -18,7 +18,8 @@ struct rpc_event {
 };
 
 /* Create a call queue on `cq` (borrowed), which another thread polls; see
- * rpc_server_queue(). Errors: -ENOMEM */
+ * rpc_server_queue(). If `cq` is NULL, the queue gets its own. Errors:
+ * -ENOMEM */
 MUST_CHECK int rpc_queue_new_on(struct rpc_client *client,
                                 struct grpc_completion_queue *cq,
                                 struct rpc_queue **ret_queue);

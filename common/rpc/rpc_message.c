@@ -83,55 +83,44 @@ struct scan {
     const uint8_t *end; /* of the window */
 };
 
-enum scan_result {
-    SCAN_BULK,   /* the window up to scan.p is header, tag and length */
-    SCAN_MORE,   /* the window ends before the bulk begins */
-    SCAN_STRANGE /* no field can start here */
-};
-
-/* protobuf-c takes tags and lengths of at most five bytes. */
-static enum scan_result scan_varint(struct scan *scan, uint64_t *ret_value)
+/* Read a tag or a length; protobuf-c accepts at most five bytes for these. Like
+ * the other scanners, it returns false if the input is malformed or the window
+ * ends first. */
+static bool scan_varint(struct scan *scan, uint64_t *ret_value)
 {
     uint64_t value = 0;
 
-    for (unsigned i = 0; i < 5; i++) {
-        if (scan->p == scan->end) {
-            return SCAN_MORE;
-        }
+    for (unsigned i = 0; i < 5 && scan->p < scan->end; i++) {
         value |= (uint64_t)(*scan->p & 0x7f) << (7 * i);
         if ((*scan->p++ & 0x80) == 0) {
             *ret_value = value;
-            return SCAN_BULK;
+            return true;
         }
     }
-    return SCAN_STRANGE;
+    return false;
 }
 
-static enum scan_result skip_bytes(struct scan *scan, uint64_t n)
+static bool skip_bytes(struct scan *scan, uint64_t n)
 {
     if (n > (uint64_t)(scan->end - scan->p)) {
-        return SCAN_MORE;
+        return false;
     }
     scan->p += n;
-    return SCAN_BULK;
+    return true;
 }
 
-static enum scan_result skip_long_varint(struct scan *scan)
+static bool skip_long_varint(struct scan *scan)
 {
-    for (unsigned i = 0; i < 10; i++) {
-        if (scan->p == scan->end) {
-            return SCAN_MORE;
-        }
+    for (unsigned i = 0; i < 10 && scan->p < scan->end; i++) {
         if ((*scan->p++ & 0x80) == 0) {
-            return SCAN_BULK;
+            return true;
         }
     }
-    return SCAN_STRANGE;
+    return false;
 }
 
-static enum scan_result skip_value(struct scan *scan, unsigned wire_type)
+static bool skip_value(struct scan *scan, unsigned wire_type)
 {
-    enum scan_result result;
     uint64_t n;
 
     switch (wire_type) {
@@ -140,44 +129,35 @@ static enum scan_result skip_value(struct scan *scan, unsigned wire_type)
     case PROTOBUF_C_WIRE_TYPE_64BIT:
         return skip_bytes(scan, 8);
     case PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED:
-        result = scan_varint(scan, &n);
-        return result == SCAN_BULK ? skip_bytes(scan, n) : result;
+        return scan_varint(scan, &n) && skip_bytes(scan, n);
     case PROTOBUF_C_WIRE_TYPE_32BIT:
         return skip_bytes(scan, 4);
     default:
-        return SCAN_STRANGE;
+        return false;
     }
 }
 
-/* Where the bulk begins in the message that begins with `size` bytes of `data`.
- */
-static enum scan_result find_bulk(const uint8_t *data,
-                                  size_t size,
-                                  size_t *ret_header_size,
-                                  size_t *ret_bulk_offset,
-                                  uint64_t *ret_bulk_size)
+/* Locate the bulk field in the first `size` bytes of a message. */
+static bool find_bulk(const uint8_t *data,
+                      size_t size,
+                      size_t *ret_header_size,
+                      size_t *ret_bulk_offset,
+                      uint64_t *ret_bulk_size)
 {
     struct scan scan = { .p = data, .end = data + size };
-    enum scan_result result;
     uint64_t tag;
 
-    for (;;) {
+    do {
         *ret_header_size = (size_t)(scan.p - data);
-        result = scan_varint(&scan, &tag);
-        if (result != SCAN_BULK) {
-            return result;
+        if (!scan_varint(&scan, &tag)) {
+            return false;
         }
-        if (tag == BULK_TAG) {
-            break;
-        }
-        result = skip_value(&scan, (unsigned)(tag & 7));
-        if (result != SCAN_BULK) {
-            return result;
-        }
+    } while (tag != BULK_TAG && skip_value(&scan, (unsigned)(tag & 7)));
+    if (tag != BULK_TAG || !scan_varint(&scan, ret_bulk_size)) {
+        return false;
     }
-    result = scan_varint(&scan, ret_bulk_size);
     *ret_bulk_offset = (size_t)(scan.p - data);
-    return result;
+    return true;
 }
 
 /* ----------------------------------------------------------------- decoding */
@@ -297,9 +277,8 @@ static int try_split(const ProtobufCMessageDescriptor *type,
     size_t offset;
     uint64_t bulk_size;
 
-    *ret_split =
-        find_bulk(data, size, &header_size, &offset, &bulk_size) == SCAN_BULK &&
-        bulk_size == total - offset;
+    *ret_split = find_bulk(data, size, &header_size, &offset, &bulk_size) &&
+                 bulk_size == total - offset;
     if (!*ret_split) {
         return 0;
     }

@@ -33,9 +33,9 @@ static int open_channels(const struct identity *identity,
     if (channels != NULL) {
         channels->n_refs = 1;
         channels->lanes[RPC_CONTROL] =
-            grpc_channel_create(target, credentials, rpc_args_control());
+            grpc_channel_create(target, credentials, &rpc_args_control);
         channels->lanes[RPC_DATA] =
-            grpc_channel_create(target, credentials, rpc_args_data());
+            grpc_channel_create(target, credentials, &rpc_args_data);
     }
     grpc_channel_credentials_release(credentials);
     *ret_channels = channels;

@@ -235,10 +235,10 @@ static struct rpc_server *alloc_server(unsigned n_pollers)
     }
     server->n_pollers = n_pollers;
     (void)pthread_mutex_init(&server->lock, NULL);
-    (void)pthread_cond_init(&server->idle, NULL);
+    clock_cond_init(&server->idle);
     server->shut_down.run = on_shut_down;
     rpc_grpc_ref();
-    server->grpc = grpc_server_create(rpc_args_server(), NULL);
+    server->grpc = grpc_server_create(&rpc_args_server, NULL);
     return server;
 }
 
@@ -385,15 +385,9 @@ int rpc_server_queue(struct rpc_server *server,
 /* Wait until gRPC has shut down, `deadline_ms` at most. */
 static void await_shut_down(struct rpc_server *server, int64_t deadline_ms)
 {
-    const struct timespec deadline = { .tv_sec = (time_t)(deadline_ms / 1000),
-                                       .tv_nsec = (long)(deadline_ms % 1000) *
-                                                  1000000 };
-    int rc = 0;
-
     (void)pthread_mutex_lock(&server->lock);
-    while (!server->is_shut_down && rc == 0) {
-        rc = pthread_cond_clockwait(&server->idle, &server->lock,
-                                    CLOCK_MONOTONIC, &deadline);
+    while (!server->is_shut_down &&
+           clock_cond_wait(&server->idle, &server->lock, deadline_ms)) {
     }
     (void)pthread_mutex_unlock(&server->lock);
 }

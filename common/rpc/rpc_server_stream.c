@@ -15,6 +15,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 
 #include <grpc/byte_buffer.h>
 #include <grpc/byte_buffer_reader.h>
@@ -45,7 +46,7 @@ struct rpc_server_streams {
     grpc_server *grpc;         /* borrowed */
     struct stream_lane *lanes; /* owned; fixed once armed */
     pthread_mutex_t lock;      /* guards what follows */
-    struct server_stream *open;
+    LIST_HEAD(, server_stream) open;
     bool is_ending;
 };
 
@@ -55,12 +56,11 @@ struct stream_event {
 };
 
 struct server_stream {
-    struct stream_lane *lane;   /* borrowed */
-    struct server_stream *prev; /* in streams->open */
-    struct server_stream *next;
-    grpc_call *call; /* owned, from arrival on */
-    void *state;     /* the method's */
-    bool is_opened;  /* `closed` is due */
+    struct stream_lane *lane;       /* borrowed */
+    LIST_ENTRY(server_stream) link; /* in streams->open */
+    grpc_call *call;                /* owned, from arrival on */
+    void *state;                    /* the method's */
+    bool is_opened;                 /* `closed` is due */
     bool is_welcome; /* a frame was accepted, the client has been told */
     bool is_ended;   /* the status is being sent */
     bool is_over;    /* `close` has completed */
@@ -91,14 +91,6 @@ static struct server_stream *stream_of(struct rpc_event *event)
 
 /* ------------------------------------------------------------------- arming */
 
-static void init_event(struct server_stream *stream,
-                       struct stream_event *event,
-                       void (*run)(struct rpc_event *event, bool is_ok))
-{
-    event->event.run = run;
-    event->stream = stream;
-}
-
 static int arm_one(struct stream_lane *lane)
 {
     struct server_stream *stream = calloc(1, sizeof *stream);
@@ -108,10 +100,10 @@ static int arm_one(struct stream_lane *lane)
         return -ENOMEM;
     }
     stream->lane = lane;
-    init_event(stream, &stream->arrival, on_arrival);
-    init_event(stream, &stream->receive, on_received);
-    init_event(stream, &stream->end, on_ended);
-    init_event(stream, &stream->close, on_over);
+    stream->arrival = (struct stream_event){ { on_arrival }, stream };
+    stream->receive = (struct stream_event){ { on_received }, stream };
+    stream->end = (struct stream_event){ { on_ended }, stream };
+    stream->close = (struct stream_event){ { on_over }, stream };
     grpc_metadata_array_init(&stream->metadata);
     error = grpc_server_request_registered_call(
         lane->streams->grpc, lane->handle, &stream->call, &stream->deadline,
@@ -217,30 +209,10 @@ static bool enlist(struct server_stream *stream)
     (void)pthread_mutex_lock(&streams->lock);
     is_ending = streams->is_ending;
     if (!is_ending) {
-        stream->next = streams->open;
-        if (stream->next != NULL) {
-            stream->next->prev = stream;
-        }
-        streams->open = stream;
+        LIST_INSERT_HEAD(&streams->open, stream, link);
     }
     (void)pthread_mutex_unlock(&streams->lock);
     return !is_ending;
-}
-
-static void delist(struct server_stream *stream)
-{
-    struct rpc_server_streams *streams = stream->lane->streams;
-
-    (void)pthread_mutex_lock(&streams->lock);
-    if (stream->prev != NULL) {
-        stream->prev->next = stream->next;
-    } else {
-        streams->open = stream->next;
-    }
-    if (stream->next != NULL) {
-        stream->next->prev = stream->prev;
-    }
-    (void)pthread_mutex_unlock(&streams->lock);
 }
 
 static void on_arrival(struct rpc_event *event, bool is_ok)
@@ -290,7 +262,9 @@ static void settle(struct server_stream *stream)
         return;
     }
     assert(stream->is_over);
-    delist(stream);
+    (void)pthread_mutex_lock(&lane->streams->lock);
+    LIST_REMOVE(stream, link);
+    (void)pthread_mutex_unlock(&lane->streams->lock);
     if (stream->is_opened) {
         lane->method.closed(stream->state);
     }
@@ -418,10 +392,11 @@ int rpc_server_streams_arm(struct rpc_server_streams *streams)
 
 void rpc_server_streams_end(struct rpc_server_streams *streams)
 {
+    struct server_stream *stream;
+
     (void)pthread_mutex_lock(&streams->lock);
     streams->is_ending = true;
-    for (struct server_stream *stream = streams->open; stream != NULL;
-         stream = stream->next) {
+    LIST_FOREACH (stream, &streams->open, link) {
         (void)grpc_call_cancel(stream->call, NULL);
     }
     (void)pthread_mutex_unlock(&streams->lock);

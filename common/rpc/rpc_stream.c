@@ -14,6 +14,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/queue.h>
 #include <time.h>
 
 #include <grpc/byte_buffer.h>
@@ -60,16 +61,16 @@ struct rpc_streams {
     struct rpc_client *client; /* borrowed */
     grpc_completion_queue *cq; /* owned */
     pthread_t thread;
-    pthread_mutex_t lock;    /* guards all of the streams, too */
-    pthread_cond_t wake;     /* n_waiting, n_streams or is_stopping changed */
-    struct rpc_stream *list; /* by next */
-    size_t n_waiting;        /* streams that have frames waiting */
+    pthread_mutex_t lock; /* guards all of the streams, too */
+    pthread_cond_t wake;  /* n_waiting, n_streams or is_stopping changed */
+    LIST_HEAD(, rpc_stream) list;
+    size_t n_waiting; /* streams that have frames waiting */
     bool is_stopping;
 };
 
 struct rpc_stream {
     struct rpc_streams *streams; /* borrowed */
-    struct rpc_stream *next;     /* in streams->list */
+    LIST_ENTRY(rpc_stream) link; /* in streams->list */
     struct rpc_stream_config config;
     enum stream_state state;
     int64_t pause_ms;     /* the next pause */
@@ -368,8 +369,9 @@ static void collect(struct rpc_streams *streams, int64_t deadline_ms)
 
 static bool is_connecting(const struct rpc_streams *streams)
 {
-    for (const struct rpc_stream *stream = streams->list; stream != NULL;
-         stream = stream->next) {
+    const struct rpc_stream *stream;
+
+    LIST_FOREACH (stream, &streams->list, link) {
         if (stream->state != STREAM_UP) {
             return true;
         }
@@ -381,9 +383,9 @@ static bool is_connecting(const struct rpc_streams *streams)
 static void reconnect(struct rpc_streams *streams)
 {
     int64_t now_ms = clock_mono_ms();
+    struct rpc_stream *stream;
 
-    for (struct rpc_stream *stream = streams->list; stream != NULL;
-         stream = stream->next) {
+    LIST_FOREACH (stream, &streams->list, link) {
         if (stream->state == STREAM_PAUSING && now_ms >= stream->pause_end_ms &&
             !stream->is_closing) {
             connect_stream(stream);
@@ -439,9 +441,7 @@ int rpc_streams_new(struct rpc_client *client, struct rpc_streams **ret_streams)
     (void)pthread_mutex_init(&streams->lock, NULL);
     (void)pthread_cond_init(&streams->wake, NULL);
     if (pthread_create(&streams->thread, NULL, run_streams, streams) != 0) {
-        streams->is_stopping = true;
-        grpc_completion_queue_shutdown(streams->cq);
-        grpc_completion_queue_destroy(streams->cq);
+        rpc_cq_free(streams->cq);
         rpc_grpc_unref();
         free(streams);
         return -EAGAIN;
@@ -456,17 +456,12 @@ void rpc_streams_free(struct rpc_streams *streams)
         return;
     }
     (void)pthread_mutex_lock(&streams->lock);
-    assert(streams->list == NULL);
+    assert(LIST_EMPTY(&streams->list));
     streams->is_stopping = true;
     (void)pthread_cond_broadcast(&streams->wake);
     (void)pthread_mutex_unlock(&streams->lock);
     (void)pthread_join(streams->thread, NULL);
-    grpc_completion_queue_shutdown(streams->cq);
-    while (grpc_completion_queue_next(streams->cq,
-                                      gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL)
-               .type != GRPC_QUEUE_SHUTDOWN) {
-    }
-    grpc_completion_queue_destroy(streams->cq);
+    rpc_cq_free(streams->cq);
     (void)pthread_cond_destroy(&streams->wake);
     (void)pthread_mutex_destroy(&streams->lock);
     rpc_grpc_unref();
@@ -474,14 +469,6 @@ void rpc_streams_free(struct rpc_streams *streams)
 }
 
 /* ------------------------------------------------------------------ streams */
-
-static void init_event(struct rpc_stream *stream,
-                       struct stream_event *event,
-                       void (*handle)(struct rpc_stream *stream, bool is_ok))
-{
-    event->handle = handle;
-    event->stream = stream;
-}
 
 int rpc_stream_open(struct rpc_streams *streams,
                     const struct rpc_stream_config *config,
@@ -499,26 +486,15 @@ int rpc_stream_open(struct rpc_streams *streams,
     }
     stream->pause_ms = PAUSE_MS_MIN;
     stream->last = &stream->first;
-    init_event(stream, &stream->begin, on_begun);
-    init_event(stream, &stream->write, on_written);
-    init_event(stream, &stream->end, on_ended);
+    stream->begin = (struct stream_event){ on_begun, stream };
+    stream->write = (struct stream_event){ on_written, stream };
+    stream->end = (struct stream_event){ on_ended, stream };
     (void)pthread_mutex_lock(&streams->lock);
-    stream->next = streams->list;
-    streams->list = stream;
+    LIST_INSERT_HEAD(&streams->list, stream, link);
     connect_stream(stream);
     (void)pthread_mutex_unlock(&streams->lock);
     *ret_stream = stream;
     return 0;
-}
-
-static void delist_locked(struct rpc_stream *stream)
-{
-    struct rpc_stream **link = &stream->streams->list;
-
-    while (*link != stream) {
-        link = &(*link)->next;
-    }
-    *link = stream->next;
 }
 
 void rpc_stream_close(struct rpc_stream *stream)
@@ -541,7 +517,7 @@ void rpc_stream_close(struct rpc_stream *stream)
         collect(streams, clock_mono_ms() + 2);
         (void)pthread_mutex_lock(&streams->lock);
     }
-    delist_locked(stream);
+    LIST_REMOVE(stream, link);
     (void)pthread_mutex_unlock(&streams->lock);
     free(stream);
 }

@@ -158,7 +158,7 @@ static int make_certificate(const struct authority *authority,
 
 /* ------------------------------------------------------------------- files */
 
-/* Format the parts as PEM text. `issuer` may be NULL. */
+/* Format the parts as PEM text. `key` and `issuer` may be NULL. */
 static int print(X509 *certificate,
                  const EVP_PKEY *key,
                  X509 *issuer,
@@ -167,7 +167,7 @@ static int print(X509 *certificate,
     BIO *text = BIO_new(BIO_s_secmem());
     int rc = text != NULL ? pem_put_certificate(text, certificate) : -ENOMEM;
 
-    if (rc == 0) {
+    if (rc == 0 && key != NULL) {
         rc = pem_put_key(text, key);
     }
     if (rc == 0 && issuer != NULL) {
@@ -260,20 +260,6 @@ static X509_REQ *read_request(const char *text, EVP_PKEY **ret_key)
     return request;
 }
 
-/* The certificate and that of its issuer, as text. */
-static int print_chain(X509 *certificate, X509 *issuer, char **ret_pem)
-{
-    BIO *text = BIO_new(BIO_s_mem());
-
-    if (text == NULL || pem_put_certificate(text, certificate) != 0 ||
-        pem_put_certificate(text, issuer) != 0) {
-        (void)BIO_free(text);
-        return -ENOMEM;
-    }
-    *ret_pem = pem_take_text(text);
-    return *ret_pem != NULL ? 0 : -ENOMEM;
-}
-
 int authority_sign_request(const struct authority *authority,
                            const char *request,
                            const struct role *role,
@@ -289,7 +275,7 @@ int authority_sign_request(const struct authority *authority,
         rc = make_certificate(authority, certificate, role, key, valid_s);
     }
     if (rc == 0) {
-        rc = print_chain(certificate, authority->file.certificate, ret_pem);
+        rc = print(certificate, NULL, authority->file.certificate, ret_pem);
     }
     X509_free(certificate);
     X509_REQ_free(read);

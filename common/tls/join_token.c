@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <openssl/crypto.h>
 #include <stdbool.h>
 #include <string.h>
 #include <time.h>
@@ -186,7 +187,6 @@ int join_token_check(const struct join_token *token,
 {
     uint8_t bytes[SIZE];
     uint8_t mac[JOIN_TOKEN_MAC_SIZE];
-    uint8_t difference = 0;
     int rc;
 
     put_head(token, bytes);
@@ -194,11 +194,7 @@ int join_token_check(const struct join_token *token,
     if (rc != 0) {
         return rc;
     }
-    /* Compare in constant time. */
-    for (size_t i = 0; i < sizeof mac; i++) {
-        difference = (uint8_t)(difference | (mac[i] ^ token->mac[i]));
-    }
-    if (difference != 0) {
+    if (CRYPTO_memcmp(mac, token->mac, sizeof mac) != 0) { /* constant time */
         errmsg_set(msg, "the join token was not issued by this cluster's "
                         "certificate authority");
         return -EACCES;
