@@ -13,13 +13,12 @@
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
-/* Of syslog(3), as journald takes them. */
+/* The syslog(3) priorities of the levels, for journald. */
 static const int journal_priorities[] = { 3, 4, 6, 7 };
 
-/* The only process-wide settings of this module: what to drop, and whether
- * journald reads it. */
+/* Process-wide settings: the log level, and the sender for journald. */
 static int level_max = LOG_INFO;
-static log_sender *journal; /* NULL: it does not */
+static log_sender *journal; /* NULL: not logging to journald */
 
 int log_level_parse(const char *name, enum log_level *ret_level)
 {
@@ -49,7 +48,7 @@ void log_use_journal(log_sender *sender)
     journal = stream != NULL && strcmp(stream, name) == 0 ? sender : NULL;
 }
 
-/* What a line begins with. Returns its length. */
+/* Write the prefix of a line. Returns its length. */
 static size_t write_head(char *line, size_t size, enum log_level level)
 {
     struct timespec now;

@@ -10,7 +10,7 @@
 #define NS_PER_S  1e9
 #define ERRNO_MAX 4095
 
-/* From what memory answers to what has been given up. */
+/* Bucket bounds, from a cache hit to a timeout. */
 static const struct {
     int64_t ns;
     const char *text; /* in seconds */
@@ -29,8 +29,8 @@ static uint64_t get(const uint64_t *count)
     return __atomic_load_n(count, __ATOMIC_RELAXED);
 }
 
-/* Places are taken from the first on, each for good. What a peer calls an error
- * may have no name: then it has none of its own. */
+/* Slots are claimed in order and never released. An error without a name, which
+ * a peer may send, is counted in the last slot. */
 static void add_error(struct metric_calls *calls, int error)
 {
     unsigned i = strerrorname_np(error) != NULL ? 0 : METRIC_ERRORS - 1;
@@ -76,7 +76,7 @@ struct entry {
     struct metric_calls calls;
 };
 
-/* A name is in the first free place from its hash on. */
+/* Open addressing with linear probing. */
 struct metric_table {
     struct entry entries[METRIC_TABLE_SIZE];
 };
@@ -137,7 +137,7 @@ void metric_table_add(struct metric_table *table,
 
 /* ------------------------------------------------------------------ writing */
 
-/* `text` with what would end it, or its line, escaped. */
+/* Write `text`, escaping newlines, backslashes and, if `is_quoted`, quotes. */
 static void write_escaped(FILE *page, const char *text, bool is_quoted)
 {
     for (; *text != '\0'; text++) {
@@ -248,7 +248,7 @@ static void write_errors(FILE *page,
     }
 }
 
-/* Whether it stands for calls that have ended. */
+/* Whether the entry has counted any call. */
 static bool is_used(const struct entry *entry)
 {
     uint64_t n = 0;

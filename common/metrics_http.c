@@ -76,8 +76,8 @@ static enum MHD_Result send_page(struct metrics_http *http,
     return answer(connection, MHD_HTTP_OK, text, size, PAGE_TYPE);
 }
 
-/* Answers when the headers are there: of what else a client sends nothing is
- * wanted. An MHD_AccessHandlerCallback, hence its parameters.
+/* An MHD_AccessHandlerCallback. Replies once the headers have arrived, and
+ * ignores any request body.
  * NOLINTNEXTLINE(readability-function-size) */
 static enum MHD_Result serve(void *context,
                              struct MHD_Connection *connection,

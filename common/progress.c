@@ -17,7 +17,7 @@ void progress_init(struct progress *progress, FILE *file)
         .file = file,
         .is_terminal = file != NULL && isatty(fileno(file)) == 1,
     };
-    if (!progress->is_terminal) { /* what is short needs no line */
+    if (!progress->is_terminal) { /* short operations print nothing */
         progress->next_ms = clock_mono_ms() + LINE_MS;
     }
 }
@@ -32,8 +32,8 @@ static int columns_of(FILE *file)
                : 80;
 }
 
-/* Draw the line anew. One that is longer than the terminal is wide could not be
- * taken away again: words come before the bar. */
+/* Redraw the line. A line that wraps could not be erased, so the bar shrinks or
+ * is omitted to make room for the text. */
 static void draw(const struct progress *progress,
                  double part,
                  const char *words)

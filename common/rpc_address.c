@@ -187,8 +187,8 @@ int rpc_address_check_listen(const char *text)
     return parse(text, &address);
 }
 
-/* As gRPC does: with SO_REUSEADDR, so that only a live listener is in the way.
- */
+/* Bind with SO_REUSEADDR, as gRPC does, so that only a live listener
+ * conflicts. */
 static int try_bind(const struct addrinfo *info)
 {
     int fd = socket(info->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -206,7 +206,7 @@ static int try_bind(const struct addrinfo *info)
     return rc;
 }
 
-/* Where one would listen; `*ret_infos` is to be freed after success. */
+/* Resolve a listen address. On success the caller frees `*ret_infos`. */
 static int look_up(const char *text,
                    struct addrinfo **ret_infos,
                    struct errmsg *msg)

@@ -13,21 +13,22 @@
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
 
-/* Reads up to this size travel with the small calls. */
+/* Reads up to this size use the control channel. */
 #define CONTROL_GET_MAX (16u << 10)
 
-/* A put or get given up after this time says that the node hangs, though its
- * connection may be fine; a sync may take its time. It then counts as down for
- * as long as it has been silent, but not for longer than SILENT_DOWN_MS_MAX. */
+/* A put or get that is aborted after this long indicates a hung node, even if
+ * its connection is fine; syncs may legitimately take longer. The node then
+ * counts as down for as long as it has been unresponsive, up to
+ * SILENT_DOWN_MS_MAX. */
 #define SILENCE_MS         1500
 #define SILENT_DOWN_MS_MAX 15000
 
-/* What has been learnt of a peer. */
+/* The health of a peer. */
 struct block_node {
     struct rpc_peer *peer;   /* borrowed */
     struct block_node *next; /* in client->all */
-    /* Atomic, clock_mono_ms(): since when it has not answered, 0 if it has;
-     * until when it counts as down. */
+    /* Atomic, in clock_mono_ms(): when it became unresponsive (0 if it is not),
+     * and until when it counts as down. */
     int64_t silent_since_ms;
     int64_t down_until_ms;
 };
@@ -41,20 +42,20 @@ struct block_client {
     pthread_mutex_t lock;      /* guards what follows, and the queues' links */
     struct cluster_map *map;   /* counted */
     struct block_node **nodes; /* owned: as map->nodes, each from all */
-    struct block_node *all;    /* owned: of all maps so far, since transfers
-                                  may be under way to any of them */
+    /* Owned: of all maps so far, which transfers in flight may still use. */
+    struct block_node *all;
     LIST_HEAD(, block_queue) queues; /* owned: of all threads */
 };
 
 struct block_queue {
-    struct block_client *client;  /* borrowed */
-    struct rpc_queue *rpc;        /* borrowed: the thread's */
-    struct block_op *failed;      /* borrowed: could not be started, linked by
-                                     impl, with rc set; wait tells them */
+    struct block_client *client; /* borrowed */
+    struct rpc_queue *rpc;       /* borrowed: the thread's */
+    /* Borrowed: ops that failed to start, linked by impl, with rc set. */
+    struct block_op *failed;
     LIST_ENTRY(block_queue) link; /* in client->queues, under its lock */
 };
 
-/* A call under way. */
+/* A call in flight. */
 struct transfer {
     struct rpc_call call;
     struct block_op *op;     /* borrowed */
@@ -88,7 +89,7 @@ static bool is_silent(const struct block_node *node)
                __atomic_load_n(&node->down_until_ms, __ATOMIC_RELAXED);
 }
 
-/* A put or get that began at `begin_ms` has been given up. */
+/* A put or get that began at `begin_ms` has timed out or been cancelled. */
 static void note_silence(struct block_node *node, int64_t begin_ms)
 {
     int64_t now_ms = clock_mono_ms();
@@ -110,7 +111,7 @@ static void note_silence(struct block_node *node, int64_t begin_ms)
     __atomic_store_n(&node->silent_since_ms, since_ms, __ATOMIC_RELAXED);
 }
 
-/* Learn from how a transfer's call ended. */
+/* Update the node's health from the result of a call. */
 static void note_call(const struct transfer *transfer, int rc)
 {
     struct block_node *node = transfer->node;
@@ -141,7 +142,7 @@ static int call_error(int rc)
     }
 }
 
-/* The result of an op that the node answered with `error`. */
+/* The result of an op whose reply contains `error`. */
 static int reply_error(const struct block_op *op,
                        int32_t error,
                        const char *detail)
@@ -179,8 +180,9 @@ static int take_sync(struct block_op *op, const ProtobufCMessage *message)
     return reply_error(op, reply->error, reply->detail);
 }
 
-/* The bytes that a right answer to a GET holds: what was asked for, widened to
- * whole units, cut at the end of the block. 0: there is no right answer. */
+/* The payload size of a valid GET reply: the requested range, widened to whole
+ * checksum units and cut at the end of the block. 0 if no reply can be
+ * valid. */
 static size_t expected_size(const struct block_op *op, uint32_t block_length)
 {
     size_t wide = checksum_units(op->length) * CHECKSUM_UNIT;
@@ -333,7 +335,7 @@ static void start_sync(struct block_queue *queue, struct transfer *transfer)
     rpc_call_start(queue->rpc, transfer->node->peer, call);
 }
 
-/* Have client_wait() tell that the op failed. */
+/* Queue a failed op, so that client_wait() runs its callback. */
 static void fail_later(struct block_queue *queue, struct block_op *op, int rc)
 {
     op->rc = rc;
@@ -399,7 +401,7 @@ static int client_wait(struct block_io *io,
 static void client_cancel(struct block_io *io, struct block_op *op)
 {
     (void)io;
-    if (op->rc == 0) { /* else it has failed already and is to be told */
+    if (op->rc == 0) { /* otherwise it is on queue->failed */
         struct transfer *transfer = op->impl;
 
         rpc_call_cancel(&transfer->call);

@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
 
-#define ASK_MS 2000
+#define QUERY_MS 2000
 
 void cluster_space_clear(struct cluster_space *space)
 {
@@ -17,15 +17,15 @@ void cluster_space_clear(struct cluster_space *space)
 
 /* ------------------------------------------------------------------ summing */
 
-/* What nodes on one filesystem have together. */
+/* The combined space of the nodes on one filesystem. */
 struct part {
     uint64_t filesystem;
     uint64_t bytes;
     uint64_t n_nodes;
 };
 
-/* Bytes for each block of all stripes, when there are `n_blocks` in one: the
- * most that still fits when no node has two blocks of a stripe. */
+/* The most bytes per block position that fit, for stripes of `n_blocks` blocks
+ * of which no node holds two. */
 static uint64_t fill(const struct part *parts, size_t n, uint32_t n_blocks)
 {
     uint64_t low = 0; /* fits */
@@ -74,7 +74,8 @@ static struct part *find_part(struct part *parts,
     return &parts[i];
 }
 
-/* Nodes of which nothing is known: each as much as one of the others. */
+/* Assume that each node without statistics has the average space of the
+ * rest. */
 static void add_unknown(struct part *parts,
                         size_t *n,
                         const struct cluster_space *space)
@@ -99,8 +100,8 @@ enum measure {
     CAPACITY /* available and what the nodes have stored */
 };
 
-/* Nodes on one filesystem may have been asked at different times: the least
- * that they say of it counts. */
+/* Nodes on one filesystem may have been queried at different times, so the
+ * smallest value that they report is used. */
 static uint64_t net(const struct cluster_space *space,
                     const struct objio_policy *policy,
                     enum measure measure,
@@ -153,26 +154,26 @@ bool cluster_space_fits_without(const struct cluster_space *space,
            stored / (policy->k + policy->m);
 }
 
-/* ------------------------------------------------------------------- asking */
+/* ----------------------------------------------------------------- querying */
 
-/* A question to one node. */
-struct question {
+/* A request to one node. */
+struct query {
     struct rpc_call call;
     struct node_space *space; /* borrowed */
-    size_t *n_open;           /* borrowed: questions without an answer */
+    size_t *n_open;           /* borrowed: requests in flight */
     int *rc;                  /* borrowed: of a node that failed */
 };
 
-static void take_answer(struct rpc_call *call)
+static void take_reply(struct rpc_call *call)
 {
-    struct question *question = call->context;
-    struct node_space *space = question->space;
+    struct query *query = call->context;
+    struct node_space *space = query->space;
     const Gabion__NodeStatsReply *reply =
         (const Gabion__NodeStatsReply *)call->reply;
 
-    --*question->n_open;
+    --*query->n_open;
     if (call->rc != 0 || reply->error != 0 || reply->node != space->node) {
-        *question->rc = call->rc != 0 ? call->rc : -EIO;
+        *query->rc = call->rc != 0 ? call->rc : -EIO;
         return;
     }
     space->is_known = true;
@@ -182,19 +183,19 @@ static void take_answer(struct rpc_call *call)
     space->stored = reply->block_bytes;
 }
 
-static void ask(struct rpc_client *rpc,
-                struct rpc_queue *queue,
-                const struct cluster_map *map,
-                struct question *question)
+static void start_query(struct rpc_client *rpc,
+                        struct rpc_queue *queue,
+                        const struct cluster_map *map,
+                        struct query *query)
 {
     Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
-    struct rpc_call *call = &question->call;
+    struct rpc_call *call = &query->call;
     struct rpc_peer *peer;
     int rc = rpc_client_peer(
-        rpc, cluster_map_node(map, question->space->node)->address, &peer);
+        rpc, cluster_map_node(map, query->space->node)->address, &peer);
 
     if (rc != 0) {
-        *question->rc = rc;
+        *query->rc = rc;
         return;
     }
     request.cluster = map->id;
@@ -202,18 +203,18 @@ static void ask(struct rpc_client *rpc,
     call->lane = RPC_CONTROL;
     call->request = &request.base;
     call->reply_type = &gabion__node_stats_reply__descriptor;
-    call->deadline_ms = clock_mono_ms() + ASK_MS;
-    call->done = take_answer;
-    call->context = question;
-    ++*question->n_open;
+    call->deadline_ms = clock_mono_ms() + QUERY_MS;
+    call->done = take_reply;
+    call->context = query;
+    ++*query->n_open;
     rpc_call_start(queue, peer, call);
 }
 
-/* Nodes that are homes, with what was known of them. Errors: -ENOMEM */
-static int list_homes(const struct cluster_map *map,
-                      struct cluster_space *space)
+/* List the assigned nodes, keeping their earlier statistics. Errors: -ENOMEM */
+static int list_assigned(const struct cluster_map *map,
+                         struct cluster_space *space)
 {
-    bool is_home[UINT16_MAX + 1] = { false };
+    bool is_assigned[UINT16_MAX + 1] = { false };
     uint32_t width = placement_width(map->placement);
     struct node_space *nodes = calloc(map->n_nodes, sizeof *nodes);
     size_t n = 0;
@@ -223,11 +224,11 @@ static int list_homes(const struct cluster_map *map,
     }
     for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
         if (i % width < map->n_assigned) {
-            is_home[placement_table(map->placement)[i]] = true;
+            is_assigned[placement_table(map->placement)[i]] = true;
         }
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (is_home[map->nodes[i].id]) {
+        if (is_assigned[map->nodes[i].id]) {
             nodes[n].node = map->nodes[i].id;
             for (size_t j = 0; j < space->n; j++) {
                 if (space->nodes[j].node == nodes[n].node) {
@@ -248,28 +249,27 @@ int cluster_space_query(struct rpc_client *rpc,
                         struct cluster_space *space)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
-    int rc = queue != NULL ? list_homes(map, space) : -ENOMEM;
-    struct question *questions =
-        rc == 0 ? calloc(space->n, sizeof *questions) : NULL;
+    int rc = queue != NULL ? list_assigned(map, space) : -ENOMEM;
+    struct query *queries = rc == 0 ? calloc(space->n, sizeof *queries) : NULL;
     size_t n_open = 0;
     int trouble = -EHOSTUNREACH;
 
-    if (questions == NULL) {
+    if (queries == NULL) {
         return -ENOMEM;
     }
     for (size_t i = 0; i < space->n; i++) {
-        questions[i].space = &space->nodes[i];
-        questions[i].n_open = &n_open;
-        questions[i].rc = &trouble;
-        ask(rpc, queue, map, &questions[i]);
+        queries[i].space = &space->nodes[i];
+        queries[i].n_open = &n_open;
+        queries[i].rc = &trouble;
+        start_query(rpc, queue, map, &queries[i]);
     }
     while (n_open > 0) {
-        (void)rpc_queue_wait(queue, clock_mono_ms() + ASK_MS);
+        (void)rpc_queue_wait(queue, clock_mono_ms() + QUERY_MS);
     }
     for (size_t i = 0; i < space->n; i++) {
-        rpc_call_clear(&questions[i].call);
+        rpc_call_clear(&queries[i].call);
         trouble = space->nodes[i].is_known ? 0 : trouble;
     }
-    free(questions);
+    free(queries);
     return trouble;
 }

@@ -7,13 +7,13 @@
 
 #include "proto/validate.h"
 
-/* A node and what it has been dealt. */
+/* A node and the replicas assigned to it so far. */
 struct holder {
     uint32_t id, zone, weight; /* as in struct placement_node */
     uint32_t n_led;            /* shards that prefer it as their leader */
     uint32_t n_replicas;       /* shards that it replicates */
     bool is_chosen;            /* for the shard at hand */
-    uint32_t n_in_zone;        /* nodes of its zone that are */
+    uint32_t n_in_zone;        /* chosen nodes in its zone */
     uint64_t lot;              /* drawn for the shard at hand */
 };
 
@@ -38,8 +38,8 @@ static uint64_t mix64(uint64_t x)
     return x ^ x >> 31;
 }
 
-/* Compares (count + 1) / weight of two nodes: who will have more for its
- * weight when it is chosen, below 0 when that is `b`. */
+/* Compare the loads (count + 1) / weight that two nodes would have if chosen.
+ * Negative if that of `a` is lower. */
 static int compare_loads(uint32_t a_count,
                          uint32_t a_weight,
                          uint32_t b_count,
@@ -51,9 +51,9 @@ static int compare_loads(uint32_t a_count,
     return (a > b) - (a < b);
 }
 
-/* Whether `a` should rather be chosen than `b`. A draw among leaders goes to
- * the one with less replicas, a draw among replicas is decided by lot: what one
- * node leads should not be followed by the same few nodes. */
+/* Whether to prefer `a` to `b`. A tie between leaders goes to the node with
+ * fewer replicas. A tie between replicas is broken pseudo-randomly, so that the
+ * shards of one leader do not all have the same followers. */
 static bool is_better(const struct holder *a,
                       const struct holder *b,
                       enum duty duty)
@@ -68,8 +68,7 @@ static bool is_better(const struct holder *a,
     return load < 0 || (load == 0 && a->lot < b->lot);
 }
 
-/* The next node of the shard at hand; a draw of leaders falls to the lowest
- * id. */
+/* Choose the shard's next node. A remaining tie goes to the lowest id. */
 static struct holder *choose(struct holder *holders, size_t n, enum duty duty)
 {
     struct holder *best = NULL;
@@ -90,7 +89,7 @@ static struct holder *choose(struct holder *holders, size_t n, enum duty duty)
     return best;
 }
 
-/* Nodes of zone 0 have nobody else in their zone. */
+/* A node of zone 0 is a zone of its own. */
 static void mark_chosen(struct holder *holders, size_t n, struct holder *node)
 {
     node->is_chosen = true;

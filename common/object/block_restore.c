@@ -7,7 +7,7 @@
 #include "common/object/objio_impl.h"
 #include "common/object/stripe.h"
 
-/* A node that is said to have the block gets this long. */
+/* Time limit for copying a block from a node that should have it. */
 #define COPY_TIMEOUT_MS 5000
 
 /* One stripe of an object. */
@@ -64,7 +64,7 @@ static int copy(struct objio *objio,
 
 /* ----------------------------------------------------------------- rebuild */
 
-/* Read bytes of the stripe, and zeros behind its end: what the writer coded. */
+/* Read bytes of the stripe, padded with zeros as the writer encoded them. */
 static int read_padded(struct objio *objio,
                        const struct place *place,
                        uint32_t start,

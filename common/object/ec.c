@@ -39,8 +39,8 @@ struct combination {
     const uint8_t *sources[EC_K_MAX];     /* borrowed: k of them */
 };
 
-/* Jerasure keeps its fields in a table without a lock and fills it on first
- * use. Filling it here, once, makes it constant for everyone else. */
+/* Jerasure fills its table of fields on first use, without a lock. Filling it
+ * here once makes it read-only for all other callers. */
 static gf_t *shared_field(void)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;

@@ -5,7 +5,7 @@
 #include "common/clock.h"
 #include "common/object/stripe_read.h"
 
-/* Bounds of what one call has under way. */
+/* Limits on the transfers that one call has in flight. */
 #define STRIPES_IN_FLIGHT 4u
 #define BLOCKS_IN_FLIGHT  24u
 
@@ -113,7 +113,7 @@ static int run(struct object_read *read, int64_t now_ms)
     return read->rc;
 }
 
-/* Read by one placement. */
+/* Read the range from the nodes of one placement. */
 static int read_by(struct object_read *read,
                    const struct placement *placement,
                    uint64_t offset,
@@ -133,9 +133,10 @@ static int read_by(struct object_read *read,
     return run(read, now_ms);
 }
 
-/* The placement to read by after one by which too little was found: another one
- * if there is any. Nobody is asked about an object that may be gone: who finds
- * out that it is not reads again. */
+/* The placement to retry with after `tried` yielded too few blocks; `tried`
+ * itself if there is no newer one. The cluster is not queried for an object
+ * that may have been deleted: a caller that finds that it still exists reads
+ * again. */
 static struct placement *next_placement(struct objio *objio,
                                         const struct object_info *object,
                                         const struct placement *tried)
@@ -152,8 +153,8 @@ static struct placement *next_placement(struct objio *objio,
     return newest;
 }
 
-/* The blocks may have moved: what is not to be found by one placement is looked
- * for by a newer one. */
+/* The blocks may have moved, so a read that fails with -EIO is retried with a
+ * newer placement. */
 static int read_stored(struct objio *objio,
                        const struct object_info *object,
                        uint64_t offset,

@@ -21,15 +21,15 @@ struct sync {
     struct object_writer *writer; /* borrowed */
     struct block_queue *queue;    /* borrowed */
     int64_t deadline_ms;
-    int64_t straggler_ms; /* when nodes still busy are given up */
-    uint32_t running;     /* nodes, while they sync */
-    uint32_t failed;      /* nodes that did not, in this round */
-    uint32_t restarted;   /* have another instance than when they took blocks */
+    int64_t straggler_ms; /* when the remaining syncs are cancelled */
+    uint32_t running;     /* nodes with a SYNC in flight */
+    uint32_t failed;      /* nodes whose SYNC failed in this round */
+    uint32_t restarted;   /* nodes that restarted since the puts */
     int rc;               /* the last failure */
     struct block_op ops[PLACEMENT_WIDTH_MAX];
 };
 
-/* Asks one node whether it has one block. */
+/* A request that checks whether a node still has a block. */
 struct check {
     struct sync *sync;     /* borrowed */
     struct placed *placed; /* borrowed */
@@ -99,8 +99,8 @@ static uint32_t blocks_in(const struct object_writer *writer, uint32_t states)
     return blocks;
 }
 
-/* The node has synced: its blocks are durable if it is still the process that
- * took them. */
+/* The node has synced. Its blocks are durable unless it has restarted since it
+ * stored them. */
 static void note_synced(struct sync *sync, uint32_t node, uint64_t instance)
 {
     struct object_writer *writer = sync->writer;
@@ -173,10 +173,10 @@ static void cancel_syncs(struct sync *sync)
     }
 }
 
-/* SYNC to every node with blocks that are not durable. Wait for all, but for
- * stragglers only so long when the object can do without them. When it cannot,
- * and others failed or have started anew, leave those that still run after
- * `pause_ms`, so that something is done about the others. */
+/* Send SYNC to every node with blocks that are not durable, and wait for the
+ * replies. Once enough blocks are durable, stragglers get SYNC_GRACE_MS. Before
+ * that, if any node has failed or restarted, return after `pause_ms` with syncs
+ * still in flight, so that the caller can deal with that node. */
 static void sync_nodes(struct sync *sync, int64_t pause_ms)
 {
     struct block_io *io = sync->writer->objio->config.io;
@@ -208,7 +208,7 @@ static void sync_nodes(struct sync *sync, int64_t pause_ms)
     }
 }
 
-/* Give up the nodes that still sync. */
+/* Cancel the syncs in flight and wait for their callbacks. */
 static void end_syncs(struct sync *sync)
 {
     struct block_io *io = sync->writer->objio->config.io;
@@ -257,7 +257,7 @@ static void start_check(struct sync *sync, struct check *check, size_t i)
     io->start(io, sync->queue, op);
 }
 
-/* An idle slot, waiting for one as long as it takes. */
+/* Return an idle slot, waiting for one if necessary. */
 static struct check *idle_check(struct sync *sync, struct check *checks)
 {
     struct block_io *io = sync->writer->objio->config.io;
@@ -283,8 +283,8 @@ static void wait_for_checks(struct sync *sync, const struct check *checks)
     }
 }
 
-/* Ask the nodes that have started anew for each block they took before.
- * Errors: -ENOMEM */
+/* Check that restarted nodes still have each block that they stored. Errors:
+ * -ENOMEM */
 static int check_restarted(struct sync *sync)
 {
     struct object_writer *writer = sync->writer;
@@ -328,7 +328,7 @@ static bool is_in_service(const struct placement *placement,
 }
 
 /* Count the unsynced blocks of nodes that have left service as lost. Otherwise
- * callers would retry for ever for nodes that never return. */
+ * callers would retry indefinitely for nodes that never return. */
 static void give_up_retired_nodes(struct object_writer *writer)
 {
     struct objio_place place = objio_take_place(writer->objio);

@@ -31,9 +31,9 @@ struct put {
     uint32_t stripe;
     uint32_t block_size;
     int64_t deadline_ms;
-    int64_t pause_ms;     /* before nodes that failed are tried again */
-    int64_t retry_ms;     /* when they are while others run; INT64_MAX: never */
-    int64_t straggler_ms; /* when transfers still running are given up */
+    int64_t pause_ms;     /* backoff before failed nodes are retried */
+    int64_t retry_ms;     /* time of that retry; INT64_MAX: none */
+    int64_t straggler_ms; /* when the remaining puts are cancelled */
     uint32_t stored;      /* blocks */
     uint32_t running;     /* blocks */
     uint32_t full;        /* blocks whose last failure was ENOSPC */
@@ -328,8 +328,8 @@ static uint32_t choose_node(const struct put *put,
     return best;
 }
 
-/* Start a put of every block that is neither stored nor under way and for which
- * there is a node. */
+/* Start a put of every block that is neither stored nor in flight, if a node is
+ * available for it. */
 static void start_puts(struct put *put, bool even_down)
 {
     for (uint32_t i = 0; i < put->writer->n_blocks; i++) {
@@ -367,9 +367,8 @@ static int64_t grace_ms(const struct put *put)
                : PUT_GRACE_MS;
 }
 
-/* Whether to give up the transfers that still run: time is up, or they hold up
- * a stripe which the others have long stored and which can do without them or
- * has another node for them. */
+/* Whether to cancel the puts in flight: the deadline has passed, or the grace
+ * period has and the stripe either has enough blocks or a free spare. */
 static bool is_held_up(struct put *put, int64_t now_ms)
 {
     if (now_ms >= put->deadline_ms) {
@@ -399,7 +398,7 @@ static void cancel_running(struct put *put)
     }
 }
 
-/* Fewer nodes than the stripe needs are there; or that is over. */
+/* Record whether the stripe is waiting because too few nodes are up. */
 static void set_lacking(struct put *put, bool lacks_nodes)
 {
     uint32_t *n_waiting = &put->writer->objio->n_waiting;
@@ -412,7 +411,7 @@ static void set_lacking(struct put *put, bool lacks_nodes)
     put->lacks_nodes = lacks_nodes;
 }
 
-/* Plan to try again those that failed if the stripe needs them. */
+/* Schedule a retry of the failed nodes if the stripe needs them. */
 static void plan_retry(struct put *put, int64_t now_ms)
 {
     if (put->failed != 0 && put->retry_ms == INT64_MAX && !is_enough(put)) {
@@ -429,7 +428,7 @@ static void allow_all(struct put *put)
     put->retry_ms = INT64_MAX;
 }
 
-/* Returns the time afterwards. */
+/* Wait for a put or a timer. Returns the current time. */
 static int64_t wait_for_puts(struct put *put, int64_t now_ms)
 {
     struct block_io *io = put->writer->objio->config.io;
@@ -438,7 +437,7 @@ static int64_t wait_for_puts(struct put *put, int64_t now_ms)
     plan_retry(put, now_ms);
     until_ms = earlier(until_ms, put->retry_ms);
     if (until_ms <= now_ms) {
-        until_ms = now_ms + RETRY_MS_MAX; /* for cancelled ones to come back */
+        until_ms = now_ms + RETRY_MS_MAX; /* wait for cancelled puts */
     }
     (void)io->wait(io, put->queue, until_ms);
     now_ms = clock_mono_ms();
@@ -464,8 +463,7 @@ static int put_error(const struct put *put)
     return put->full != 0 ? -ENOSPC : object_writer_error(put->rc);
 }
 
-/* Wait for nodes to come back, then allow all of them again. Returns the time
- * afterwards. */
+/* Back off, then allow all nodes again. Returns the current time. */
 static int64_t next_round(struct put *put, int64_t now_ms)
 {
     struct block_io *io = put->writer->objio->config.io;

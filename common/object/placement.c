@@ -89,8 +89,8 @@ int placement_new(const struct placement_node *nodes,
     return 0;
 }
 
-/* The first `n` columns of one table become those of another; what `from` does
- * not have is 0. */
+/* Copy the first `n` columns of a table, padding with 0 if `from` is
+ * narrower. */
 static void copy_columns(const uint32_t *from,
                          uint32_t from_width,
                          uint32_t n,
@@ -106,15 +106,15 @@ static void copy_columns(const uint32_t *from,
 }
 
 /* Errors: -ENOSPC, -ENOMEM */
-static int plan_homes(const struct placement *old,
-                      uint32_t n_assigned,
-                      const struct placement_node *nodes,
-                      size_t n_nodes,
-                      struct placement *placement)
+static int plan_assigned(const struct placement *old,
+                         uint32_t n_assigned,
+                         const struct placement_node *nodes,
+                         size_t n_nodes,
+                         struct placement *placement)
 {
     struct placement_node usable[PLACEMENT_NODES_MAX];
     size_t n_usable = 0;
-    uint32_t *homes;
+    uint32_t *assigned;
     int rc;
 
     for (size_t i = 0; i < n_nodes; i++) {
@@ -125,17 +125,17 @@ static int plan_homes(const struct placement *old,
     if (n_usable < n_assigned) {
         return -ENOSPC;
     }
-    homes = calloc(PLACEMENT_PARTITIONS, n_assigned * sizeof *homes);
-    if (homes == NULL) {
+    assigned = calloc(PLACEMENT_PARTITIONS, n_assigned * sizeof *assigned);
+    if (assigned == NULL) {
         return -ENOMEM;
     }
-    copy_columns(old->table, old->width, n_assigned, homes, n_assigned);
-    rc = placement_plan(usable, n_usable, n_assigned, homes);
+    copy_columns(old->table, old->width, n_assigned, assigned, n_assigned);
+    rc = placement_plan(usable, n_usable, n_assigned, assigned);
     if (rc == 0) {
-        copy_columns(homes, n_assigned, n_assigned, placement->table,
+        copy_columns(assigned, n_assigned, n_assigned, placement->table,
                      placement->width);
     }
-    free(homes);
+    free(assigned);
     return rc;
 }
 
@@ -157,7 +157,7 @@ int placement_edit(const struct placement *old,
     }
     rc = placement_alloc(min_width(PLACEMENT_WIDTH_MAX, n_nodes), &placement);
     if (rc == 0) {
-        rc = plan_homes(old, n_assigned, nodes, n_nodes, placement);
+        rc = plan_assigned(old, n_assigned, nodes, n_nodes, placement);
     }
     if (rc != 0) {
         placement_unref(placement);

@@ -16,7 +16,7 @@
  *
  * 1. keep    entries that are still nodes and obey the rule
  * 2. fill    the gaps, drawing from an urn of what each node has yet to get
- * 3. settle  entries of nodes above their share go to nodes below it
+ * 3. balance entries of nodes above their share go to nodes below it
  *
  * In an existing table, changing an entry moves data, so entries change only to
  * correct the shares of all positions together. A node of the old list takes
@@ -327,7 +327,7 @@ static bool round_has_zone(struct plan *plan,
     return false;
 }
 
-/* Take over what is of use in the table. */
+/* Keep the entries of the old table that are still valid. */
 static void keep(struct plan *plan, const uint32_t *table)
 {
     uint32_t n_joining = 0;
@@ -383,9 +383,9 @@ static void mark_barred(struct plan *plan,
     }
 }
 
-/* How much a node wants a position that is free. What is there already stays,
- * so that it must not get more than it lacks of all. */
-static int32_t wish(struct plan *plan, uint32_t position, uint32_t node)
+/* The demand of a node for a free position. In an existing table its other
+ * entries stay, so the demand is capped by its total deficit. */
+static int32_t demand(struct plan *plan, uint32_t position, uint32_t node)
 {
     int32_t rows = lack(plan, position, node);
 
@@ -394,14 +394,16 @@ static int32_t wish(struct plan *plan, uint32_t position, uint32_t node)
                : plan->total_lack[node];
 }
 
-/* The chance of a node that wants some rows: more than in proportion, since who
- * wants many soon finds only lists that have him. */
+/* The weight of a node in the draw. It is quadratic, because a node with a
+ * large deficit would otherwise end up with only lists that already contain
+ * it. */
 static uint64_t chance(int32_t rows)
 {
     return (uint64_t)rows * (uint64_t)rows;
 }
 
-/* Draw among the candidates by their chances; `urn` is the sum of these. */
+/* Pick a candidate at random, weighted by chance(); `urn` is the total
+ * weight. */
 static uint16_t draw_ball(struct plan *plan,
                           uint32_t row,
                           uint32_t position,
@@ -411,7 +413,7 @@ static uint16_t draw_ball(struct plan *plan,
     uint64_t ball = mix64(((uint64_t)row << 32 | position) + 1) % urn;
 
     for (uint32_t i = 0;; i++) {
-        uint64_t balls = chance(wish(plan, position, candidates[i]));
+        uint64_t balls = chance(demand(plan, position, candidates[i]));
 
         if (ball < balls) {
             return candidates[i];
@@ -427,8 +429,8 @@ enum reach {
     REACH_LATER    /* those that hold a position of a later round */
 };
 
-/* Choose a node for a position: by lot, or, when no node lacks anything there,
- * the one least above its share. NONE when no node may take the position. */
+/* Choose a node for a position by a weighted draw or, if no node has a deficit
+ * there, the one least above its share. Returns NONE if no node is eligible. */
 static uint16_t draw(struct plan *plan,
                      uint32_t row,
                      uint32_t position,
@@ -442,7 +444,7 @@ static uint16_t draw(struct plan *plan,
 
     mark_barred(plan, row, position, from_later, true);
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
-        int32_t rows = wish(plan, position, i);
+        int32_t rows = demand(plan, position, i);
 
         if (plan->node_mark[i] || plan->zone_mark[plan->zone[i]] ||
             (reach == REACH_OUTSIDE && was_elsewhere(plan, row, position, i))) {
@@ -451,7 +453,7 @@ static uint16_t draw(struct plan *plan,
         if (rows > 0) {
             urn += chance(rows);
             candidates[n++] = (uint16_t)i;
-        } else if (best == NONE || rows > wish(plan, position, best)) {
+        } else if (best == NONE || rows > demand(plan, position, best)) {
             best = (uint16_t)i;
         }
     }
@@ -459,9 +461,9 @@ static uint16_t draw(struct plan *plan,
     return urn > 0 ? draw_ball(plan, row, position, candidates, urn) : best;
 }
 
-/* From left to right, so that a gap opened by taking a node from a later round
- * is filled in its turn. There always is a node: a round with a gap leaves out
- * a zone with more nodes than there are rounds before. */
+/* Fill gaps from left to right, so that a gap opened by taking a node from a
+ * later round is filled too. A node always exists: a round with a gap omits a
+ * zone that has more nodes than there are earlier rounds. */
 static void fill(struct plan *plan)
 {
     for (uint32_t row = 0; row < ROWS; row++) {
@@ -485,11 +487,11 @@ static void fill(struct plan *plan)
     }
 }
 
-/* ---------------------------------------------------------------- settle */
+/* --------------------------------------------------------------- balance */
 
-/* Whether `node` may take this position from its holder: because it is not in
- * the row, or by changing places with it, when it holds a later position of
- * which it has too much. */
+/* Whether `node` may take this position from its holder. Either it is not in
+ * the row, or it holds a later position at which it has a surplus and the two
+ * swap. */
 static bool can_receive(struct plan *plan,
                         uint32_t row,
                         uint32_t position,
@@ -532,17 +534,16 @@ static void receive(struct plan *plan,
     }
 }
 
-/* What a node lacks: at the position or, when that is not given, of all. */
+/* The deficit of a node at `position`, or in total if that is `width`. */
 static int32_t lack_at(struct plan *plan, uint32_t position, uint32_t node)
 {
     return position < plan->width ? lack(plan, position, node)
                                   : plan->total_lack[node];
 }
 
-/* Whether it is worth a move that a node takes over a position, whose share of
- * `counted` it is about. Blocks that are there already move only from a node
- * that has too much to one that lacks some, of all positions together: whoever
- * gave without that would have to be given another block. */
+/* Whether moving a position to `node` is worthwhile; `counted` is as in
+ * lack_at(). Existing blocks move only from a node with a total surplus to one
+ * with a total deficit: any other donor would need another block in return. */
 static bool is_worth_it(struct plan *plan,
                         uint32_t row,
                         uint32_t position,
@@ -558,13 +559,13 @@ static bool is_worth_it(struct plan *plan,
              plan->is_off[holder]));
 }
 
-/* Give a position of a row to the receiver that lacks most, if any may have it
- * and the holder has more than its share, both counted at `counted`. */
-static void settle_cell(struct plan *plan,
-                        uint32_t row,
-                        uint32_t position,
-                        uint32_t counted,
-                        uint32_t n_receivers)
+/* If the holder has a surplus, give its position to the eligible receiver with
+ * the largest deficit. Both are measured by lack_at() at `counted`. */
+static void balance_cell(struct plan *plan,
+                         uint32_t row,
+                         uint32_t position,
+                         uint32_t counted,
+                         uint32_t n_receivers)
 {
     uint16_t holder = row_cells(plan, row)[position];
     uint16_t best = NONE;
@@ -588,7 +589,7 @@ static void settle_cell(struct plan *plan,
     }
 }
 
-/* An odd stride visits every row once, in no order that matters. */
+/* Visit the rows in a scattered order. An odd stride reaches each row once. */
 static uint32_t scatter(uint32_t i, uint32_t salt)
 {
     uint64_t hash = mix64(salt + 1);
@@ -596,10 +597,10 @@ static uint32_t scatter(uint32_t i, uint32_t salt)
     return ((uint32_t)(hash >> 32) + i * ((uint32_t)hash | 1)) % ROWS;
 }
 
-/* Whether entries of a position should move to the node. To one that joins,
- * whenever it lacks any; to one that was there before only when it lacks more
- * than chance makes it lack after others have left, here and in the prefix of
- * lists that ends here: else it would only swap positions of the same data. */
+/* Whether entries of a position should move to the node. A joining node needs
+ * only a deficit. An existing node needs one larger than the random variation
+ * after other nodes have left, both here and in the prefix that ends here;
+ * otherwise it would only swap positions of the same data. */
 static bool should_receive(struct plan *plan, uint32_t position, uint32_t node)
 {
     int32_t rows = lack(plan, position, node);
@@ -617,7 +618,7 @@ static bool should_receive(struct plan *plan, uint32_t position, uint32_t node)
 }
 
 /* Move entries of one position to the nodes that lack them there. */
-static void settle_position(struct plan *plan, uint32_t position)
+static void balance_position(struct plan *plan, uint32_t position)
 {
     uint32_t n = 0;
 
@@ -627,7 +628,7 @@ static void settle_position(struct plan *plan, uint32_t position)
         }
     }
     for (uint32_t i = 0; i < ROWS && n > 0; i++) {
-        settle_cell(plan, scatter(i, position), position, position, n);
+        balance_cell(plan, scatter(i, position), position, position, n);
     }
 }
 
@@ -642,11 +643,10 @@ static int32_t tolerance_of(struct plan *plan, uint32_t node)
     return target / 32 + 2;
 }
 
-/* Two things can keep a node from its share of each position, but not from that
- * of all positions together. When one joins: the rule of zones, by which only
- * nodes of its zone can make room. When one has lost weight: that what it gives
- * up is little for each of the others. */
-static void settle_totals(struct plan *plan)
+/* Balance the total shares. Per-position balancing falls short in two cases:
+ * when a node joins, the zone rule lets only nodes of its zone make room; and
+ * when a node loses weight, each other node gains too little to count. */
+static void balance_totals(struct plan *plan)
 {
     bool any_off = false;
     uint32_t n = 0;
@@ -661,13 +661,13 @@ static void settle_totals(struct plan *plan)
     }
     for (uint32_t i = 0; i < ROWS && any_off && n > 0; i++) {
         for (uint32_t p = 0; p < plan->width; p++) {
-            settle_cell(plan, scatter(i, p), p, plan->width, n);
+            balance_cell(plan, scatter(i, p), p, plan->width, n);
         }
     }
 }
 
-/* Take a position from its holder for the node that is the least above its
- * share of all, if the holder is farther above. */
+/* Move a position to the node with the smallest total surplus, if that narrows
+ * the gap between it and the holder. */
 static void relieve(struct plan *plan, uint32_t row, uint32_t position)
 {
     uint16_t holder = row_cells(plan, row)[position];
@@ -687,8 +687,8 @@ static void relieve(struct plan *plan, uint32_t row, uint32_t position)
     }
 }
 
-/* A node that is to have less may share its lists with all who lack some: then
- * it gives to others. */
+/* A node with a surplus may share all its lists with the nodes that have a
+ * deficit. It then gives entries to other nodes. */
 static void relieve_all(struct plan *plan)
 {
     for (uint32_t i = 0; i < ROWS; i++) {
@@ -704,13 +704,13 @@ static void relieve_all(struct plan *plan)
     }
 }
 
-static void settle(struct plan *plan)
+static void balance(struct plan *plan)
 {
     for (uint32_t p = 0; p < plan->width; p++) {
-        settle_position(plan, p);
+        balance_position(plan, p);
     }
     if (!plan->is_new) {
-        settle_totals(plan);
+        balance_totals(plan);
         relieve_all(plan);
     }
 }
@@ -739,7 +739,7 @@ int placement_plan(const struct placement_node *nodes,
     if (rc == 0) {
         keep(plan, table);
         fill(plan);
-        settle(plan);
+        balance(plan);
         for (size_t i = 0; i < (size_t)ROWS * width; i++) {
             table[i] = plan->nodes[plan->cells[i]].id;
         }

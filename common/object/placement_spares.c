@@ -6,18 +6,18 @@
 
 #include "common/mix64.h"
 
-/* What is known of a node by its id. */
+/* The status of a node id. */
 enum standing {
-    STRANGER = 0, /* not of the cluster */
-    LEAVING,      /* may hold no new blocks */
-    JOINING,      /* may, and was in no list before */
-    STAYING       /* may, and was in some */
+    UNKNOWN = 0, /* not in the cluster */
+    LEAVING,     /* may hold no new blocks */
+    JOINING,     /* may hold new blocks; in no old list */
+    STAYING      /* may hold new blocks; in some old list */
 };
 
-/* The spares of one list in the making. All nodes of two lists fit in. */
+/* The spares of the list being built, with room for the nodes of two lists. */
 struct spares {
-    const uint8_t *standing; /* borrowed: by id, enum standing */
-    const uint32_t *homes;   /* borrowed */
+    const uint8_t *standing;  /* borrowed: by id, enum standing */
+    const uint32_t *assigned; /* borrowed */
     uint32_t n_assigned;
     uint32_t n;
     uint32_t ids[2 * PLACEMENT_WIDTH_MAX];
@@ -26,7 +26,7 @@ struct spares {
 static bool is_listed(const struct spares *spares, uint32_t id)
 {
     for (uint32_t i = 0; i < spares->n_assigned; i++) {
-        if (spares->homes[i] == id) {
+        if (spares->assigned[i] == id) {
             return true;
         }
     }
@@ -64,21 +64,21 @@ static void take_over(struct spares *spares,
     for (uint32_t i = 0; i < n; i++) {
         uint8_t standing = spares->standing[ids[i]];
 
-        if (standing != STRANGER && (standing == LEAVING) == leaving &&
+        if (standing != UNKNOWN && (standing == LEAVING) == leaving &&
             !is_listed(spares, ids[i])) {
             insert(spares, spares->n, ids[i]);
         }
     }
 }
 
-/* A lot of the node for this list. */
+/* A pseudo-random number below `n` for this node and list. */
 static uint32_t lot(uint32_t row, uint32_t id, uint32_t n)
 {
     return (uint32_t)(mix64(((uint64_t)row << 32 | id) + 1) % n);
 }
 
-/* Nodes that join come anywhere among the first `n_plain` spares, each into as
- * many lists as the others are in. */
+/* Insert joining nodes at random among the first `n_plain` spares, so that each
+ * is in as many lists as the other nodes. */
 static void admit(struct spares *spares,
                   const struct placement_node *nodes,
                   size_t n_nodes,
@@ -100,7 +100,7 @@ static void admit(struct spares *spares,
     }
 }
 
-/* Fill up with nodes that have come into no list yet, or were cut off. */
+/* Pad the list with nodes that it does not contain yet. */
 static void complete(struct spares *spares,
                      const struct placement_node *nodes,
                      size_t n_nodes,
@@ -118,10 +118,10 @@ static void complete(struct spares *spares,
     }
 }
 
-static void judge_nodes(const struct placement_lists *old,
-                        const struct placement_node *nodes,
-                        size_t n_nodes,
-                        uint8_t *standing)
+static void classify_nodes(const struct placement_lists *old,
+                           const struct placement_node *nodes,
+                           size_t n_nodes,
+                           uint8_t *standing)
 {
     for (size_t i = 0; i < n_nodes; i++) {
         standing[nodes[i].id] = nodes[i].weight == 0 ? LEAVING : JOINING;
@@ -140,29 +140,29 @@ void placement_add_spares(const struct placement_lists *old,
                           uint32_t width,
                           uint32_t *table)
 {
-    uint8_t standing[UINT16_MAX + 1] = { STRANGER };
-    uint32_t n_old_homes = n_assigned < old->width ? n_assigned : old->width;
+    uint8_t standing[UINT16_MAX + 1] = { UNKNOWN };
+    uint32_t n_old = n_assigned < old->width ? n_assigned : old->width;
     uint32_t n_wanted = width - n_assigned;
 
-    judge_nodes(old, nodes, n_nodes, standing);
+    classify_nodes(old, nodes, n_nodes, standing);
     for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
         const uint32_t *list = old->table + (size_t)row * old->width;
-        uint32_t *homes = table + (size_t)row * width;
+        uint32_t *assigned = table + (size_t)row * width;
         struct spares spares = { .standing = standing,
-                                 .homes = homes,
+                                 .assigned = assigned,
                                  .n_assigned = n_assigned };
         uint32_t n_plain;
 
-        take_over(&spares, list + n_old_homes, old->width - n_old_homes, false);
+        take_over(&spares, list + n_old, old->width - n_old, false);
         n_plain = spares.n;
-        take_over(&spares, list + n_old_homes, old->width - n_old_homes, true);
-        take_over(&spares, list, n_old_homes, false);
-        take_over(&spares, list, n_old_homes, true);
+        take_over(&spares, list + n_old, old->width - n_old, true);
+        take_over(&spares, list, n_old, false);
+        take_over(&spares, list, n_old, true);
         admit(&spares, nodes, n_nodes, row, n_plain);
         complete(&spares, nodes, n_nodes, row, n_wanted);
         while (spares.n > n_wanted) {
             drop(&spares, n_wanted / 2);
         }
-        memcpy(homes + n_assigned, spares.ids, n_wanted * sizeof *homes);
+        memcpy(assigned + n_assigned, spares.ids, n_wanted * sizeof *assigned);
     }
 }

@@ -8,7 +8,7 @@
 #include "common/log.h"
 
 #define NEVER_MS     INT64_MAX
-#define EC_MEM_ALIGN 16u /* what ec.h asks of block pointers */
+#define EC_MEM_ALIGN 16u /* required of block pointers by ec.h */
 #define SLOT_ALIGN   64u
 
 /* Reads up to this size have their own average. */
@@ -244,8 +244,8 @@ static void fetch(struct stripe_read *read,
     io->start(io, context->queue, op);
 }
 
-/* The block to ask next for a rebuild, or -1: homes before spares, nodes that
- * are up before those that are not, wanted blocks before others. */
+/* The block to fetch next for a rebuild, or -1. In order of priority, prefer
+ * nodes that are up, assigned nodes over spares, and wanted blocks. */
 static int next_candidate(const struct stripe_read *read)
 {
     uint32_t out = read->have | read->running | read->unavailable | read->lost;
@@ -300,7 +300,7 @@ static void fetch_for_rebuild(struct stripe_read *read, int64_t now_ms)
     }
 }
 
-/* Whether fewer than k blocks can be anywhere. */
+/* Whether fewer than k blocks can still be found. */
 static bool is_hopeless(const struct stripe_read *read)
 {
     const struct object_info *object = read->context->object;
@@ -309,8 +309,8 @@ static bool is_hopeless(const struct stripe_read *read)
     return n_blocks(read) - count_bits(lost) < object->k;
 }
 
-/* Nothing runs as it should and nothing could be started: hopeless, or wait for
- * nodes. */
+/* Only slow transfers remain and no other could be started: fail if too many
+ * blocks are lost, otherwise schedule a retry. */
 static void pause_or_fail(struct stripe_read *read, int64_t now_ms)
 {
     if (is_hopeless(read)) {
@@ -321,7 +321,7 @@ static void pause_or_fail(struct stripe_read *read, int64_t now_ms)
     }
 }
 
-static void retry_away(struct stripe_read *read)
+static void retry_unavailable(struct stripe_read *read)
 {
     for (uint32_t i = 0; i < n_blocks(read); i++) {
         if (read->unavailable & 1u << i) {
@@ -333,7 +333,7 @@ static void retry_away(struct stripe_read *read)
     read->retry_ms = NEVER_MS;
 }
 
-static int away_error(const struct stripe_read *read)
+static int unavailable_error(const struct stripe_read *read)
 {
     switch (read->transient_rc) {
     case -EHOSTUNREACH:
@@ -355,7 +355,7 @@ static void advance(struct stripe_read *read, int64_t now_ms)
         return;
     }
     if (now_ms >= read->context->deadline_ms) {
-        end_fetching(read, away_error(read));
+        end_fetching(read, unavailable_error(read));
         return;
     }
     if (now_ms >= read->slow_ms) {
@@ -363,7 +363,7 @@ static void advance(struct stripe_read *read, int64_t now_ms)
         read->slow_ms = NEVER_MS;
     }
     if (now_ms >= read->retry_ms) {
-        retry_away(read);
+        retry_unavailable(read);
     }
     if (missing & (~read->running | read->slow)) {
         fetch_for_rebuild(read, now_ms);
@@ -436,8 +436,8 @@ static int rebuild(struct stripe_read *read, uint32_t missing)
     return 0;
 }
 
-/* Learn how long a read takes that nothing had to be rebuilt for. Rebuilt ones
- * would teach a hung node's slowness as the usual. */
+/* Update the average latency. Degraded reads are excluded, or a hung node would
+ * raise the threshold for hedging. */
 static void learn_latency(struct stripe_read *read, int64_t now_ms)
 {
     uint64_t *average = average_of(read);

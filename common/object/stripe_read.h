@@ -62,7 +62,7 @@ struct stripe_read {
 
     int64_t begin_ms;
     int64_t slow_ms;  /* when running transfers become slow */
-    int64_t retry_ms; /* when the blocks in `away` are retried */
+    int64_t retry_ms; /* when unavailable blocks are retried */
     int64_t pause_ms; /* backoff before the following retry */
 
     uint8_t places[EC_BLOCKS_MAX];   /* next to try; 0: the assigned node */

@@ -21,8 +21,8 @@
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
 
-/* Only its thread touches a queue of its own cq. One on a server's is touched
- * by any: so the list of what is in flight is locked. */
+/* A queue with its own cq is used by one thread. A queue on a server's cq is
+ * used by any thread, so its list of calls in flight is locked. */
 struct rpc_queue {
     struct rpc_client *client; /* borrowed */
     grpc_completion_queue *cq; /* owned, borrowed if is_shared */
@@ -41,7 +41,7 @@ struct rpc_call_impl {
     struct rpc_queue *queue;        /* borrowed */
     struct rpc_peer *peer;          /* borrowed */
     LIST_ENTRY(rpc_call_impl) link; /* in queue->in_flight */
-    struct rpc_channels *channels;  /* counted, as long as `grpc` is there */
+    struct rpc_channels *channels;  /* counted; held while `grpc` is set */
     grpc_call *grpc;                /* owned until the batch has completed */
     bool is_cancelled;
     int64_t started_ns;       /* clock_mono_ns() */
@@ -93,8 +93,8 @@ static void cancel_all(struct rpc_queue *queue)
     }
 }
 
-/* Cancel what is in flight on a server's queue and wait until the poller has
- * run each `done`. */
+/* Cancel the calls on a server's queue and wait until the poller has run their
+ * callbacks. */
 static void drain_shared(struct rpc_queue *queue)
 {
     (void)pthread_mutex_lock(&queue->lock);
@@ -107,7 +107,7 @@ static void drain_shared(struct rpc_queue *queue)
 
 static void drain_own(struct rpc_queue *queue)
 {
-    /* A `done` may start further calls; those go the same way. */
+    /* A callback may start further calls, which are cancelled in turn. */
     while (!LIST_EMPTY(&queue->in_flight) || queue->unstarted != NULL) {
         cancel_all(queue);
         (void)rpc_queue_wait(queue, INT64_MAX);
@@ -205,8 +205,8 @@ static int try_start(struct rpc_queue *queue,
         queue->cq, grpc_slice_from_static_string(call->method), NULL,
         rpc_deadline(call->deadline_ms), NULL);
     call->impl = impl;
-    /* The lock is held to the end: until then no `done` runs, after which the
-     * call is its owner's. */
+    /* Hold the lock until the batch has started: the callback cannot run before
+     * then, and after it the owner may free the call. */
     lock_shared(queue);
     queue->n_busy++;
     LIST_INSERT_HEAD(&queue->in_flight, impl, link);
@@ -258,7 +258,7 @@ void rpc_call_cancel(struct rpc_call *call)
 
 /* -------------------------------------------------------- finishing a call */
 
-/* What gRPC's own layers and rpc_request.c mean by a status. */
+/* Map a status from gRPC or from rpc_request.c to a negative errno. */
 static int status_error(const struct rpc_call_impl *impl)
 {
     switch (impl->status) {
@@ -308,7 +308,7 @@ static void decode_reply(struct rpc_call_impl *impl)
     call->reply = impl->reply.header;
 }
 
-/* One that has been answered may have failed all the same. */
+/* A call also counts as failed if its reply contains an error. */
 static void count_call(const struct rpc_call_impl *impl)
 {
     const struct rpc_call *call = impl->call;
@@ -318,7 +318,7 @@ static void count_call(const struct rpc_call_impl *impl)
                      clock_mono_ns() - impl->started_ns);
 }
 
-/* Give back all that only the call in flight needs. */
+/* Release what is needed only while the call is in flight. */
 static void end_grpc_call(struct rpc_call_impl *impl)
 {
     grpc_metadata_array_destroy(&impl->initial_metadata);
@@ -344,7 +344,7 @@ static void run_done(struct rpc_call *call)
     }
 }
 
-/* The last touch of the queue by a call. */
+/* The call's last access to the queue, which may be freed afterwards. */
 static void leave_queue(struct rpc_queue *queue)
 {
     lock_shared(queue);
@@ -377,10 +377,10 @@ static void finish(struct rpc_call_impl *impl)
     leave_queue(queue);
 }
 
-/* On a server's poller. */
+/* Runs on a server's poller. */
 static void run_event(struct rpc_event *event, bool is_ok)
 {
-    (void)is_ok; /* the status tells */
+    (void)is_ok; /* failures are reported in the status */
     finish((struct rpc_call_impl *)event);
 }
 

@@ -17,8 +17,8 @@
 /* Tag and length of the bulk: one byte, and a varint of at most five. */
 #define BULK_PREFIX_SIZE_MAX 6
 
-/* Headers up to this size are decoded without touching the heap, however the
- * slices lie. */
+/* Headers up to this size are gathered on the stack, even if they span
+ * slices. */
 #define GATHER_SIZE 4096
 
 static uint8_t *put_varint(uint8_t *p, uint64_t value)
@@ -231,7 +231,7 @@ static int flatten_payload(struct rpc_message *message, size_t offset)
     return 0;
 }
 
-/* Let the iovec cover the bytes from `offset`. */
+/* Point the iovec at the bytes from `offset` on. */
 static int point_at_slices(struct rpc_message *message, size_t offset)
 {
     const grpc_byte_buffer *bytes = message->bytes;
@@ -264,8 +264,8 @@ static int point_at_slices(struct rpc_message *message, size_t offset)
     return 0;
 }
 
-/* Split the message if all of it that follows `data`'s header is bulk.
- * `*ret_split` tells. Errors: as of rpc_message_unpack(). */
+/* Split the message if everything after the header in `data` is bulk, and set
+ * `*ret_split` accordingly. Errors: those of rpc_message_unpack() */
 static int try_split(const ProtobufCMessageDescriptor *type,
                      const uint8_t *data,
                      size_t size,

@@ -1,7 +1,7 @@
 /* The life cycle of a request. All steps but the handler's run on the poller
  * that owns the completion queue, so the pollers share no state:
  *
- *   arm ──▶ ARMED ──call arrives──▶ SERVING ──rpc_reply, rpc_reject──▶ ANSWERED
+ *   arm ──▶ ARMED ──call arrives──▶ SERVING ──rpc_reply, rpc_reject──▶ REPLIED
  *              ▲              (decoded, with its handler)                 │
  *              └───────── recycle ◀──── batch completed ◀─────────────────┘
  *
@@ -33,27 +33,27 @@
 
 #define SERVING_MAX 256
 
-/* The same for requests with a field `wait_ms`, which are held until there is
- * something to tell: every mount has some. */
+/* The limit for long polls (requests with a field `wait_ms`), of which every
+ * mount has several in flight. */
 #define WAITING_MAX 16384
 
-/* Garbage is logged at most this often. */
-#define GARBAGE_PERIOD_MS 60000
+/* Malformed requests are logged at most this often. */
+#define MALFORMED_PERIOD_MS 60000
 
 enum request_state {
     REQUEST_ARMED,
     REQUEST_SERVING,
-    REQUEST_ANSWERED
+    REQUEST_REPLIED
 };
 
 struct rpc_request {
-    struct rpc_event event;    /* gRPC's tag; first, so that it leads back */
+    struct rpc_event event;    /* gRPC's tag; must be first */
     struct request_lane *lane; /* borrowed */
     struct rpc_request *next;  /* in lane->spare */
     enum request_state state;
-    grpc_call *call;    /* owned from arrival until the answer is complete */
-    int64_t arrived_ns; /* clock_mono_ns() */
-    struct rpc_message message; /* decoded; empty once answered */
+    grpc_call *call;            /* owned from arrival until the reply is sent */
+    int64_t arrived_ns;         /* clock_mono_ns() */
+    struct rpc_message message; /* decoded; empty after the reply */
 
     /* gRPC writes these while armed. */
     grpc_byte_buffer *received; /* owned until decoded; NULL: no message */
@@ -61,7 +61,7 @@ struct rpc_request {
     grpc_call_details details; /* unknown methods only */
     gpr_timespec deadline;
 
-    /* gRPC uses these while answered. */
+    /* gRPC uses these while it sends the reply. */
     grpc_byte_buffer *sent; /* owned; NULL: none */
     grpc_slice text;        /* of the status */
     int was_cancelled;
@@ -135,7 +135,8 @@ static bool has_room(const struct request_lane *lane)
                 lane->method->request_type, "wait_ms") != NULL);
 }
 
-/* Arm what is missing. Out of memory, less is armed until the next try. */
+/* Arm requests up to the limit. After -ENOMEM, the next call makes up for
+ * it. */
 int rpc_request_arm(struct request_lane *lane)
 {
     int rc = 0;
@@ -156,7 +157,7 @@ void rpc_request_free_spare(struct request_lane *lane)
     }
 }
 
-/* ----------------------------------------------------------------- answers */
+/* ----------------------------------------------------------------- replies */
 
 static void count_call(const struct rpc_request *request, int error)
 {
@@ -166,11 +167,11 @@ static void count_call(const struct rpc_request *request, int error)
     }
 }
 
-/* The last touch of the request by whoever answers: the poller may recycle it
+/* The replying thread's last access to the request: the poller may recycle it
  * before this returns. */
-static void start_answer(struct rpc_request *request,
-                         grpc_status_code status,
-                         const char *text)
+static void start_reply(struct rpc_request *request,
+                        grpc_status_code status,
+                        const char *text)
 {
     grpc_op ops[4];
     grpc_call_error error;
@@ -178,7 +179,7 @@ static void start_answer(struct rpc_request *request,
 
     assert(request->state == REQUEST_SERVING);
     rpc_message_close(&request->message);
-    request->state = REQUEST_ANSWERED;
+    request->state = REQUEST_REPLIED;
     request->text =
         text != NULL ? grpc_slice_from_copied_string(text) : grpc_empty_slice();
     memset(ops, 0, sizeof ops);
@@ -211,11 +212,11 @@ void rpc_reply(struct rpc_request *request,
 
     count_call(request, rc == 0 ? rpc_metrics_error(reply) : rc);
     if (rc == 0) {
-        start_answer(request, GRPC_STATUS_OK, NULL);
+        start_reply(request, GRPC_STATUS_OK, NULL);
     } else {
         request->sent = NULL;
-        start_answer(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
-                     "the reply is too large");
+        start_reply(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
+                    "the reply is too large");
     }
 }
 
@@ -239,7 +240,7 @@ static grpc_status_code refusal_status(int error)
 void rpc_reject(struct rpc_request *request, int error, const char *detail)
 {
     count_call(request, error);
-    start_answer(request, refusal_status(error), detail);
+    start_reply(request, refusal_status(error), detail);
 }
 
 const ProtobufCMessage *rpc_request_message(const struct rpc_request *request)
@@ -272,12 +273,12 @@ size_t rpc_request_payload_iov(const struct rpc_request *request,
 
 /* ----------------------------------------------------------------- serving */
 
-static void log_garbage(const struct rpc_request *request)
+static void log_malformed(const struct rpc_request *request)
 {
     uint64_t n_dropped;
     char *peer;
 
-    if (log_limit_allow(request->lane->malformed_limit, GARBAGE_PERIOD_MS,
+    if (log_limit_allow(request->lane->malformed_limit, MALFORMED_PERIOD_MS,
                         &n_dropped) == 0) {
         return;
     }
@@ -305,16 +306,16 @@ static void serve(struct rpc_request *request)
         return;
     }
     if (received == NULL) {
-        /* The caller gave up before its message was complete. */
+        /* The client cancelled before its message was complete. */
         count_call(request, -ECANCELED);
-        start_answer(request, GRPC_STATUS_CANCELLED, NULL);
+        start_reply(request, GRPC_STATUS_CANCELLED, NULL);
         return;
     }
     if (grpc_byte_buffer_length(received) > RPC_MESSAGE_SIZE_MAX) {
         /* gRPC's own limit is that of streams. */
         count_call(request, -EMSGSIZE);
-        start_answer(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
-                     "the request is too large");
+        start_reply(request, GRPC_STATUS_RESOURCE_EXHAUSTED,
+                    "the request is too large");
         return;
     }
     request->received = NULL;
@@ -322,14 +323,14 @@ static void serve(struct rpc_request *request)
     if (rc == -ENOMEM) {
         rpc_reject(request, rc, "out of memory");
     } else if (rc != 0) {
-        log_garbage(request);
+        log_malformed(request);
         rpc_reject(request, -EINVAL, "malformed request");
     } else {
         method->handler(request, method->context);
     }
 }
 
-/* Give back what gRPC wrote while the request was armed. */
+/* Release what gRPC wrote while the request was armed. */
 static void release_arrival(struct rpc_request *request)
 {
     grpc_metadata_array_destroy(&request->metadata);
@@ -370,7 +371,7 @@ static void on_arrival(struct rpc_request *request, bool is_ok)
     serve(request);
 }
 
-static void on_answered(struct rpc_request *request)
+static void on_replied(struct rpc_request *request)
 {
     struct request_lane *lane = request->lane;
 
@@ -393,6 +394,6 @@ static void run_event(struct rpc_event *event, bool is_ok)
     if (request->state == REQUEST_ARMED) {
         on_arrival(request, is_ok);
     } else {
-        on_answered(request);
+        on_replied(request);
     }
 }

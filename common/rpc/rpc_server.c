@@ -29,16 +29,16 @@ struct poller {
     grpc_completion_queue *cq;  /* owned */
     struct request_lane *lanes; /* owned: n_methods + 1, the last for unknown */
     pthread_t thread;
-    bool is_running; /* thread is to be joined */
+    bool is_running; /* `thread` must be joined */
 };
 
 struct rpc_server {
-    struct rpc_event shut_down; /* gRPC's tag; first, so that it leads back */
-    grpc_server *grpc;          /* owned */
+    struct rpc_event shut_down;         /* gRPC's tag; must be first */
+    grpc_server *grpc;                  /* owned */
     struct rpc_server_streams *streams; /* owned */
     struct rpc_method *methods;         /* owned */
     size_t n_methods;
-    struct rpc_guard guard; /* its identity is the badge's */
+    struct rpc_guard guard; /* server_identity has the current identity */
     struct rpc_server_identity *server_identity; /* owned */
     struct metric_table *calls;                  /* owned */
     struct poller *pollers;                      /* owned */
@@ -55,11 +55,11 @@ struct rpc_server {
     bool is_shut_down;   /* under lock: gRPC has ended its listeners */
 };
 
-/* ------------------------------------------------------------ being in service
+/* ------------------------------------------------------- requests in progress
  *
- * rpc_server_stop() must not close a queue on which an answer may still be
- * started. A poller counts a call and then looks at is_closed; stop sets
- * is_closed and then looks at the count: one of them sees the other. */
+ * rpc_server_stop() must not close a queue on which a reply may still be
+ * started. A poller counts a call and then reads is_closed; stop sets is_closed
+ * and then reads the count, so at least one of them sees the other's write. */
 
 void rpc_server_leave(struct rpc_server *server)
 {
@@ -189,7 +189,7 @@ static void init_lanes(struct rpc_server *server, size_t i, void *handle)
     }
 }
 
-/* Errors: -EINVAL a method twice. */
+/* Errors: -EINVAL a method is listed twice */
 static int register_methods(struct rpc_server *server)
 {
     for (size_t i = 0; i < server->n_methods; i++) {
@@ -302,9 +302,9 @@ int rpc_server_new(const char *listen,
                    struct rpc_server **ret_server,
                    struct errmsg *msg)
 {
-    const struct rpc_guard nobody = { .listen = listen };
+    const struct rpc_guard unguarded = { .listen = listen };
 
-    return rpc_server_new_guarded(&nobody, methods, n_methods, n_pollers,
+    return rpc_server_new_guarded(&unguarded, methods, n_methods, n_pollers,
                                   ret_server, msg);
 }
 
@@ -392,7 +392,7 @@ static void await_shut_down(struct rpc_server *server, int64_t deadline_ms)
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-/* Wait until gRPC has shut down and every request has been answered. */
+/* Wait until gRPC has shut down and every reply has been sent. */
 static void await_idle(struct rpc_server *server)
 {
     __atomic_store_n(&server->is_closed, true, __ATOMIC_SEQ_CST);
@@ -404,7 +404,7 @@ static void await_idle(struct rpc_server *server)
     (void)pthread_mutex_unlock(&server->lock);
 }
 
-/* Let the pollers end, once nothing can be started on their queues any more. */
+/* Stop the pollers. No further batch may be started on their queues. */
 static void end_pollers(struct rpc_server *server)
 {
     for (unsigned p = 0; p < server->n_pollers; p++) {
@@ -436,7 +436,7 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
         await_shut_down(server, clock_mono_ms() + grace_ms);
     }
     grpc_server_cancel_all_calls(server->grpc);
-    /* Without a poller nobody but this thread handles the event. */
+    /* Without a poller, this thread must handle the shutdown event. */
     while (!first->is_running && !server->is_shut_down) {
         (void)poll_once(first);
     }

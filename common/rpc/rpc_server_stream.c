@@ -30,7 +30,8 @@
 
 struct server_stream;
 
-/* A method as one poller sees it. Only that poller touches it, once it runs. */
+/* The state of a method on one poller. After start, only that poller uses
+ * it. */
 struct stream_lane {
     struct stream_lane *next;           /* in the streams' list */
     struct rpc_server_streams *streams; /* borrowed */
@@ -51,7 +52,7 @@ struct rpc_server_streams {
 };
 
 struct stream_event {
-    struct rpc_event event;       /* gRPC's tag; first, so that it leads back */
+    struct rpc_event event;       /* gRPC's tag; must be first */
     struct server_stream *stream; /* borrowed */
 };
 
@@ -60,10 +61,10 @@ struct server_stream {
     LIST_ENTRY(server_stream) link; /* in streams->open */
     grpc_call *call;                /* owned, from arrival on */
     void *state;                    /* the method's */
-    bool is_opened;                 /* `closed` is due */
-    bool is_welcome; /* a frame was accepted, the client has been told */
-    bool is_ended;   /* the status is being sent */
-    bool is_over;    /* `close` has completed */
+    bool is_opened;                 /* `closed` must be called */
+    bool is_welcome;                /* a frame was accepted and acknowledged */
+    bool is_ended;                  /* the status is being sent */
+    bool is_over;                   /* `close` has completed */
     unsigned n_batches;
 
     struct stream_event arrival;
@@ -114,7 +115,7 @@ static int arm_one(struct stream_lane *lane)
     return 0;
 }
 
-/* Arm what is missing. Out of memory, less is armed until the next try. */
+/* Arm streams up to the limit. After -ENOMEM, the next call makes up for it. */
 static int arm(struct stream_lane *lane)
 {
     int rc = 0;
@@ -151,7 +152,8 @@ static void await_close(struct server_stream *stream)
     start_batch(stream, &op, 1, &stream->close);
 }
 
-/* Receive the next frame; with `welcome` tell the client that it is heard. */
+/* Receive the next frame. With `welcome`, also notify the client that the
+ * stream is accepted. */
 static void receive(struct server_stream *stream, bool welcome)
 {
     grpc_metadata *metadata = &stream->welcome;
@@ -253,8 +255,8 @@ static void on_arrival(struct rpc_event *event, bool is_ok)
     }
 }
 
-/* The end of a batch. */
-static void settle(struct server_stream *stream)
+/* Count a completed batch, and free the stream after the last one. */
+static void finish_batch(struct server_stream *stream)
 {
     struct stream_lane *lane = stream->lane;
 
@@ -275,7 +277,7 @@ static void settle(struct server_stream *stream)
     rpc_server_leave(lane->streams->server);
 }
 
-/* Hand over a frame in one piece. */
+/* Pass a frame to the method as contiguous bytes. */
 static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
 {
     const struct rpc_stream_method *method = &stream->lane->method;
@@ -324,13 +326,13 @@ static void on_received(struct rpc_event *event, bool is_ok)
             end(stream, rc);
         }
     }
-    settle(stream);
+    finish_batch(stream);
 }
 
 static void on_ended(struct rpc_event *event, bool is_ok)
 {
     (void)is_ok;
-    settle(stream_of(event));
+    finish_batch(stream_of(event));
 }
 
 static void on_over(struct rpc_event *event, bool is_ok)
@@ -339,7 +341,7 @@ static void on_over(struct rpc_event *event, bool is_ok)
 
     (void)is_ok;
     stream->is_over = true;
-    settle(stream);
+    finish_batch(stream);
 }
 
 /* --------------------------------------------------------------- life cycle */

@@ -34,7 +34,7 @@
 #define NAP_MS_DOWN 50
 #define POLL_MS     100
 
-/* Pauses before connecting again, when the last connection ended at once. */
+/* Initial and maximum backoff before reconnecting. */
 #define PAUSE_MS_MIN 50
 #define PAUSE_MS_MAX 1000
 
@@ -77,7 +77,7 @@ struct rpc_stream {
     int64_t pause_end_ms; /* clock_mono_ms(), in STREAM_PAUSING */
     bool is_closing;
     bool is_ended; /* `end` has completed: the connection is to be released */
-    bool is_write_due; /* a frame is with gRPC */
+    bool is_write_due; /* a write is in flight */
     unsigned n_batches;
     struct rpc_stream_status status;
 
@@ -146,7 +146,7 @@ static void await_end(struct rpc_stream *stream)
     start_batch(stream, &op, 1, &stream->end);
 }
 
-/* The server answers with its metadata once it has accepted the opening. */
+/* The server sends its metadata once it has accepted the opening frame. */
 static void send_opening(struct rpc_stream *stream)
 {
     grpc_op ops[3];
@@ -197,7 +197,8 @@ static int put_waiting(struct rpc_stream *stream, struct buf *frame)
     return 0;
 }
 
-/* The caller's reference, or NULL. */
+/* Dequeue a frame and pass its reference to the caller; NULL if there is
+ * none. */
 static struct buf *take_waiting(struct rpc_stream *stream)
 {
     struct waiting_frame *waiting = stream->first;
@@ -284,14 +285,15 @@ static void release_connection(struct rpc_stream *stream)
     pause(stream);
 }
 
-static void settle(struct rpc_stream *stream)
+static void finish_batch(struct rpc_stream *stream)
 {
     if (--stream->n_batches == 0) {
         release_connection(stream);
     }
 }
 
-/* A server that refuses the opening also sends metadata, but not this. */
+/* A server that rejects the opening also sends metadata, but without this
+ * key. */
 static bool is_welcome(const struct rpc_stream *stream)
 {
     const grpc_metadata_array *array = &stream->initial_metadata;
@@ -313,7 +315,7 @@ static void on_begun(struct rpc_stream *stream, bool is_ok)
         stream->status.is_up = true;
         stream->pause_ms = PAUSE_MS_MIN;
     }
-    settle(stream);
+    finish_batch(stream);
 }
 
 static void on_written(struct rpc_stream *stream, bool is_ok)
@@ -325,14 +327,14 @@ static void on_written(struct rpc_stream *stream, bool is_ok)
     stream->is_write_due = false;
     stream->status.queued_bytes -= stream->sent_size;
     if (!is_ok) {
-        /* `end` is about to come. */
+        /* The connection has failed; `end` completes next. */
         drop_waiting(stream);
     }
     frame = take_waiting(stream);
     if (frame != NULL) {
         write_frame(stream, frame);
     }
-    settle(stream);
+    finish_batch(stream);
 }
 
 static void on_ended(struct rpc_stream *stream, bool is_ok)
@@ -342,10 +344,10 @@ static void on_ended(struct rpc_stream *stream, bool is_ok)
     stream->state = STREAM_CONNECTING;
     stream->status.is_up = false;
     drop_waiting(stream);
-    settle(stream);
+    finish_batch(stream);
 }
 
-/* Handle what has completed, waiting for the first until `deadline_ms`. */
+/* Handle completed batches, waiting for the first until `deadline_ms`. */
 static void collect(struct rpc_streams *streams, int64_t deadline_ms)
 {
     gpr_timespec deadline = rpc_deadline(deadline_ms);
