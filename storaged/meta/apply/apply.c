@@ -322,7 +322,6 @@ static int acknowledge(struct meta_db *db,
                        struct meta_session *session,
                        uint64_t acked)
 {
-    sqlite3_stmt *trim = meta_db_statement(db, META_RESULT_TRIM);
     bool is_step = acked / ACK_STEP > session->acked / ACK_STEP;
 
     if (acked <= session->acked) {
@@ -332,8 +331,8 @@ static int acknowledge(struct meta_db *db,
     if (!is_step) {
         return 0;
     }
-    meta_sql_bind(trim, (int64_t[]){ (int64_t)session->id, (int64_t)acked }, 2);
-    return meta_sql_run(trim);
+    return meta_db_run(db, META_RESULT_TRIM,
+                       (int64_t[]){ (int64_t)session->id, (int64_t)acked }, 2);
 }
 
 int apply_store_result(struct meta_db *db,

@@ -102,16 +102,8 @@ static int insert(struct apply *apply, const Gabion__LockFile *op)
 /* The session that has leased the file's locks. Errors: -ENOENT none has */
 static int get_lease(struct apply *apply, uint64_t ino, uint64_t *ret_holder)
 {
-    sqlite3_stmt *row = meta_db_statement(apply->db, META_FILE_LOCK_LEASE);
-    int rc;
-
-    meta_sql_bind(row, (int64_t[]){ (int64_t)ino }, 1);
-    rc = meta_sql_row(row);
-    if (rc == 0) {
-        *ret_holder = (uint64_t)sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
-    return rc;
+    return meta_db_integer(apply->db, META_FILE_LOCK_LEASE,
+                           (int64_t[]){ (int64_t)ino }, 1, ret_holder);
 }
 
 /* Errors: -EINPROGRESS another session has leased the file's locks */
@@ -155,7 +147,6 @@ int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
 int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
 {
     struct meta_db *db = apply->db;
-    sqlite3_stmt *take = meta_db_statement(db, META_FILE_LOCK_TAKE);
     uint64_t holder = 0;
     int rc = get_lease(apply, op->ino, &holder);
 
@@ -165,9 +156,9 @@ int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
     if (op->is_wanted) {
         return -EBUSY;
     }
-    meta_sql_bind(
-        take, (int64_t[]){ (int64_t)op->ino, (int64_t)apply->op->session }, 2);
-    rc = meta_sql_run(take);
+    rc = meta_db_run(
+        db, META_FILE_LOCK_TAKE,
+        (int64_t[]){ (int64_t)op->ino, (int64_t)apply->op->session }, 2);
     if (rc == 0 && sqlite3_changes(db->writer.handle) == 0) {
         rc = -EBUSY; /* others have locked some of it */
     }
@@ -176,17 +167,13 @@ int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
 
 int apply_release_file_locks(struct apply *apply, uint64_t ino)
 {
-    sqlite3_stmt *give = meta_db_statement(apply->db, META_FILE_LOCK_RELEASE);
-
-    meta_sql_bind(give,
-                  (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session }, 2);
-    return meta_sql_run(give);
+    return meta_db_run(apply->db, META_FILE_LOCK_RELEASE,
+                       (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session },
+                       2);
 }
 
 int apply_end_file_locks(struct apply *apply, uint64_t session)
 {
-    sqlite3_stmt *end = meta_db_statement(apply->db, META_FILE_LOCK_END);
-
-    meta_sql_bind(end, (int64_t[]){ (int64_t)session }, 1);
-    return meta_sql_run(end);
+    return meta_db_run(apply->db, META_FILE_LOCK_END,
+                       (int64_t[]){ (int64_t)session }, 1);
 }

@@ -88,11 +88,9 @@ int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
 int apply_end_leases(struct apply *apply, uint64_t session)
 {
     struct meta_db *db = apply->db;
-    sqlite3_stmt *end = meta_db_statement(db, META_INODE_END_LEASES);
-    int rc;
+    int rc = meta_db_run(db, META_INODE_END_LEASES,
+                         (int64_t[]){ (int64_t)session }, 1);
 
-    meta_sql_bind(end, (int64_t[]){ (int64_t)session }, 1);
-    rc = meta_sql_run(end);
     if (rc == 0 && sqlite3_changes(db->writer.handle) > 0) {
         meta_inode_cache_clear(db);
     }

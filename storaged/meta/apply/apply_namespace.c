@@ -30,15 +30,12 @@ void apply_count_entry(const struct apply *apply,
 }
 
 static int add_attrs(struct apply *apply,
-                     const struct meta_inode *const inodes[],
-                     size_t n)
+                     const struct meta_inode *inode,
+                     const struct meta_inode *directory)
 {
-    int rc = 0;
+    int rc = apply_add_attr(apply, inode);
 
-    for (size_t i = 0; rc == 0 && i < n; i++) {
-        rc = apply_add_attr(apply, inodes[i]);
-    }
-    return rc;
+    return rc != 0 ? rc : apply_add_attr(apply, directory);
 }
 
 /* An entry of a directory, to be changed. Errors: -ENOENT, -EINPROGRESS */
@@ -109,7 +106,7 @@ static int create_existing(struct apply *apply,
         inode = (struct meta_inode){ .ino = dentry->ino, .mode = dentry->type };
     }
     apply->result->existed = true;
-    return add_attrs(apply, (const struct meta_inode *[]){ &inode, parent }, 2);
+    return add_attrs(apply, &inode, parent);
 }
 
 bool apply_is_reserved(const struct meta_db *db, uint64_t ino)
@@ -208,10 +205,7 @@ static int create_new(struct apply *apply,
     if (rc == 0) {
         rc = add_name(apply, parent, &op->name, &inode);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    return add_attrs(apply, (const struct meta_inode *[]){ &inode, parent }, 2);
+    return rc != 0 ? rc : add_attrs(apply, &inode, parent);
 }
 
 int apply_create(struct apply *apply, const Gabion__Create *op)
@@ -280,11 +274,7 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     if (rc == 0) {
         rc = add_name(apply, &parent, &op->name, &inode);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    return add_attrs(apply, (const struct meta_inode *[]){ &inode, &parent },
-                     2);
+    return rc != 0 ? rc : add_attrs(apply, &inode, &parent);
 }
 
 /* ---------------------------------------------------------------- unlink */
@@ -387,11 +377,7 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
     if (rc == 0) {
         rc = drop_link(apply, &victim);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    return add_attrs(apply, (const struct meta_inode *[]){ &victim, &parent },
-                     2);
+    return rc != 0 ? rc : add_attrs(apply, &victim, &parent);
 }
 
 /* ---------------------------------------------------------------- rename */
@@ -618,14 +604,14 @@ static int rename_ends(struct apply *apply,
             rc = meta_inode_put(apply->db, to->directory);
         }
     }
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        rc = add_attrs(apply, &from->inode, from->directory);
     }
-    return add_attrs(apply,
-                     (const struct meta_inode *[]){ &from->inode,
-                                                    from->directory,
-                                                    to->directory, &to->inode },
-                     to->exists && !same ? 4 : 3);
+    if (rc == 0) {
+        rc = apply_add_attr(apply, to->directory);
+    }
+    return rc == 0 && to->exists && !same ? apply_add_attr(apply, &to->inode)
+                                          : rc;
 }
 
 int apply_rename(struct apply *apply, const Gabion__Rename *op)

@@ -481,12 +481,9 @@ int part_get(struct meta_db *db,
 
 int part_drop(struct meta_db *db, const struct meta_part_id *id)
 {
-    sqlite3_stmt *remove = meta_db_statement(db, META_INTENT_DELETE);
-    int rc;
+    int rc = meta_db_run(
+        db, META_INTENT_DELETE,
+        (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
 
-    meta_sql_bind(remove,
-                  (int64_t[]){ id->coordinator, (int64_t)id->number, id->part },
-                  3);
-    rc = meta_sql_run(remove);
     return rc != 0 ? rc : meta_lock_release(db, id);
 }

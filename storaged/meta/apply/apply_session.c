@@ -38,10 +38,7 @@ static int run_with_number(struct meta_db *db,
                            enum meta_statement which,
                            uint64_t number)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, which);
-
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)number }, 1);
-    return meta_sql_run(statement);
+    return meta_db_run(db, which, (int64_t[]){ (int64_t)number }, 1);
 }
 
 static uint64_t gone_key(uint32_t client, uint64_t id)
@@ -89,7 +86,6 @@ static int check_own_mark(struct meta_db *db, uint32_t client, uint64_t id)
  * open; -ESTALE it has been closed; -EINVAL no such number */
 static int check_session(struct meta_db *db, uint64_t id)
 {
-    sqlite3_stmt *gone = meta_db_statement(db, META_GONE_GET);
     uint32_t client = session_number_client(id);
     int rc;
 
@@ -102,11 +98,10 @@ static int check_session(struct meta_db *db, uint64_t id)
     if (id < db->counters.gone_below) {
         return -ESTALE;
     }
-    meta_sql_bind(gone,
-                  (int64_t[]){ (int64_t)id, (int64_t)gone_key(client, id) }, 2);
-    rc = meta_sql_row(gone);
+    rc = meta_db_integer(
+        db, META_GONE_GET,
+        (int64_t[]){ (int64_t)id, (int64_t)gone_key(client, id) }, 2, NULL);
     if (rc == 0) {
-        (void)sqlite3_reset(gone);
         return -ESTALE;
     }
     if (rc != -ENOENT) {
@@ -179,34 +174,30 @@ static int add_gone(const struct apply *apply, uint64_t id)
 static int begin_grace(const struct apply *apply, uint64_t id)
 {
     struct meta_db *db = apply->db;
-    sqlite3_stmt *insert = meta_db_statement(db, META_EXPIRED_INSERT);
 
     if (!apply->op->close_session->expired ||
         meta_db_feature_level(db) < FEATURE_LEVEL_INTEGRITY) {
         return 0;
     }
-    meta_sql_bind(insert,
-                  (int64_t[]){ (int64_t)id, (int64_t)db->counters.next_orphan },
-                  2);
-    return meta_sql_run(insert);
+    return meta_db_run(
+        db, META_EXPIRED_INSERT,
+        (int64_t[]){ (int64_t)id, (int64_t)db->counters.next_orphan }, 2);
 }
 
 int apply_close_session(struct apply *apply)
 {
     struct meta_db *db = apply->db;
     struct meta_session *session = meta_db_session(db, apply->op->session);
-    sqlite3_stmt *remove = meta_db_statement(db, META_SESSION_DELETE);
-    sqlite3_stmt *trim = meta_db_statement(db, META_RESULT_TRIM);
     int rc;
 
     if (session == NULL) {
         return -ESTALE;
     }
-    meta_sql_bind(remove, (int64_t[]){ (int64_t)session->id }, 1);
-    rc = meta_sql_run(remove);
+    rc = meta_db_run(db, META_SESSION_DELETE,
+                     (int64_t[]){ (int64_t)session->id }, 1);
     if (rc == 0) {
-        meta_sql_bind(trim, (int64_t[]){ (int64_t)session->id, INT64_MAX }, 2);
-        rc = meta_sql_run(trim);
+        rc = meta_db_run(db, META_RESULT_TRIM,
+                         (int64_t[]){ (int64_t)session->id, INT64_MAX }, 2);
     }
     if (rc == 0) {
         rc = apply_end_leases(apply, session->id);
@@ -289,20 +280,9 @@ static bool is_closed(const struct apply *apply)
             (db->n_sessions == 1 && db->sessions[0].id == apply->op->session));
 }
 
-/* Errors: -ENOENT no expired session is in its grace period */
-static int find_expired(struct meta_db *db)
-{
-    sqlite3_stmt *any = meta_db_statement(db, META_EXPIRED_ANY);
-    int rc = meta_sql_row(any);
-
-    (void)sqlite3_reset(any);
-    return rc;
-}
-
 int apply_release(struct apply *apply, struct meta_inode *inode)
 {
     struct meta_db *db = apply->db;
-    sqlite3_stmt *insert = meta_db_statement(db, META_ORPHAN_INSERT);
     struct meta_inode freed = *inode; /* the answer shows what it had */
     uint64_t budget = REAP_EXTENTS_MAX;
     bool done = false;
@@ -310,7 +290,8 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
 
     assert(inode->nlink == 0 && inode->orphan == 0);
     if (is_closed(apply)) {
-        rc = find_expired(db);
+        /* -ENOENT: no expired session is in its grace period. */
+        rc = meta_db_integer(db, META_EXPIRED_ANY, NULL, 0, NULL);
     }
     if (rc == -ENOENT) {
         rc = apply_free_inode(apply, &freed, &budget, &done);
@@ -320,9 +301,9 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
     }
     *inode = freed;
     inode->orphan = db->counters.next_orphan++;
-    meta_sql_bind(
-        insert, (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino }, 2);
-    rc = meta_sql_run(insert);
+    rc = meta_db_run(db, META_ORPHAN_INSERT,
+                     (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino },
+                     2);
     return rc != 0 ? rc : meta_inode_put(db, inode);
 }
 

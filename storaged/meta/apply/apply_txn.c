@@ -200,40 +200,31 @@ int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op)
 /* The coordinator's mark. */
 static int get_mark(struct meta_db *db, uint32_t coordinator, uint64_t *ret_low)
 {
-    sqlite3_stmt *row = meta_db_statement(db, META_MARK_GET);
     int rc;
 
     *ret_low = 0;
-    meta_sql_bind(row, (int64_t[]){ coordinator }, 1);
-    rc = meta_sql_row(row);
-    if (rc == 0) {
-        *ret_low = (uint64_t)sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
+    rc = meta_db_integer(db, META_MARK_GET, (int64_t[]){ coordinator }, 1,
+                         ret_low);
     return rc == -ENOENT ? 0 : rc;
 }
 
 /* Let the mark rise: the tombstones below it have done their duty. */
 static int raise_mark(struct meta_db *db, uint32_t coordinator, uint64_t low)
 {
-    sqlite3_stmt *put = meta_db_statement(db, META_MARK_PUT);
-    sqlite3_stmt *trim = meta_db_statement(db, META_TOMBSTONE_TRIM);
+    const int64_t values[] = { coordinator, (int64_t)low };
     uint64_t mark;
     int rc = get_mark(db, coordinator, &mark);
 
     if (rc != 0 || low <= mark) {
         return rc;
     }
-    meta_sql_bind(put, (int64_t[]){ coordinator, (int64_t)low }, 2);
-    rc = meta_sql_run(put);
-    meta_sql_bind(trim, (int64_t[]){ coordinator, (int64_t)low }, 2);
-    return rc != 0 ? rc : meta_sql_run(trim);
+    rc = meta_db_run(db, META_MARK_PUT, values, 2);
+    return rc != 0 ? rc : meta_db_run(db, META_TOMBSTONE_TRIM, values, 2);
 }
 
 /* Whether a part may still be prepared. Errors: -ESTALE */
 static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
 {
-    sqlite3_stmt *row = meta_db_statement(db, META_TOMBSTONE_GET);
     const struct meta_txn *txn;
     uint64_t mark;
     int rc;
@@ -246,11 +237,10 @@ static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
     if (rc != 0 || id->number < mark) {
         return rc != 0 ? rc : -ESTALE;
     }
-    meta_sql_bind(
-        row, (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
-    rc = meta_sql_row(row);
+    rc = meta_db_integer(
+        db, META_TOMBSTONE_GET,
+        (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3, NULL);
     if (rc == 0) {
-        (void)sqlite3_reset(row);
         return -ESTALE;
     }
     return rc == -ENOENT ? 0 : rc;
@@ -288,11 +278,9 @@ static int put_state(struct meta_db *db,
                      struct meta_txn *txn,
                      enum meta_txn_state state)
 {
-    sqlite3_stmt *put = meta_db_statement(db, META_TXN_PUT);
-
     txn->state = state;
-    meta_sql_bind(put, (int64_t[]){ (int64_t)txn->number, state }, 2);
-    return meta_sql_run(put);
+    return meta_db_run(db, META_TXN_PUT,
+                       (int64_t[]){ (int64_t)txn->number, state }, 2);
 }
 
 /* The parts as Begin has written them down; owned by the caller. */
@@ -497,7 +485,6 @@ int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
 /* The tombstone of a part of somebody else's transaction. */
 static int bury(struct meta_db *db, const Gabion__TxnFinish *op)
 {
-    sqlite3_stmt *insert = meta_db_statement(db, META_TOMBSTONE_INSERT);
     uint64_t mark;
     int rc = raise_mark(db, op->coordinator, op->low);
 
@@ -507,10 +494,9 @@ static int bury(struct meta_db *db, const Gabion__TxnFinish *op)
     if (rc != 0 || op->number < mark) {
         return rc;
     }
-    meta_sql_bind(insert,
-                  (int64_t[]){ op->coordinator, (int64_t)op->number, op->part },
-                  3);
-    return meta_sql_run(insert);
+    return meta_db_run(
+        db, META_TOMBSTONE_INSERT,
+        (int64_t[]){ op->coordinator, (int64_t)op->number, op->part }, 3);
 }
 
 int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
@@ -531,13 +517,12 @@ int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
 int apply_txn_forget(struct apply *apply, const Gabion__TxnForget *op)
 {
     struct meta_db *db = apply->db;
-    sqlite3_stmt *remove = meta_db_statement(db, META_TXN_DELETE);
     struct meta_txn *txn = meta_db_txn(db, op->number);
 
     if (txn == NULL || txn->state == META_TXN_PREPARING) {
         return -ESTALE;
     }
     meta_db_txn_remove(db, txn);
-    meta_sql_bind(remove, (int64_t[]){ (int64_t)op->number }, 1);
-    return meta_sql_run(remove);
+    return meta_db_run(db, META_TXN_DELETE, (int64_t[]){ (int64_t)op->number },
+                       1);
 }

@@ -32,6 +32,35 @@
  * waiting with it. */
 #define CHECKPOINT_BUSY_MS 100
 
+int meta_db_run(struct meta_db *db,
+                enum meta_statement which,
+                const int64_t values[],
+                size_t n)
+{
+    sqlite3_stmt *prepared = db->writer.statements[which];
+
+    meta_sql_bind(prepared, values, n);
+    return meta_sql_run(prepared);
+}
+
+int meta_db_integer(struct meta_db *db,
+                    enum meta_statement which,
+                    const int64_t values[],
+                    size_t n,
+                    uint64_t *ret_value)
+{
+    sqlite3_stmt *row = db->writer.statements[which];
+    int rc;
+
+    meta_sql_bind(row, values, n);
+    rc = meta_sql_row(row);
+    if (rc == 0 && ret_value != NULL) {
+        *ret_value = (uint64_t)sqlite3_column_int64(row, 0);
+    }
+    (void)sqlite3_reset(row);
+    return rc;
+}
+
 /* Place of the session, or where it belongs. */
 static size_t find_session(const struct meta_db *db, uint64_t id)
 {
@@ -466,13 +495,12 @@ int meta_db_begin(struct meta_db *db)
 
 int meta_db_commit(struct meta_db *db)
 {
-    sqlite3_stmt *put = meta_db_statement(db, META_COUNTERS_PUT);
     const struct meta_counters *counters = &db->counters;
     int rc;
 
     assert(db->in_transaction);
-    meta_sql_bind(
-        put,
+    rc = meta_db_run(
+        db, META_COUNTERS_PUT,
         (int64_t[]){
             (int64_t)counters->applied, (int64_t)counters->next_sequence,
             (int64_t)counters->next_session, (int64_t)counters->next_orphan,
@@ -481,7 +509,6 @@ int meta_db_commit(struct meta_db *db)
             (int64_t)counters->next_mark, (int64_t)counters->layout,
             (int64_t)counters->pass, (int64_t)counters->next_object },
         12);
-    rc = meta_sql_run(put);
     if (rc == 0) {
         rc = meta_sql_run(meta_db_statement(db, META_COMMIT));
     }

@@ -275,6 +275,20 @@ static inline sqlite3_stmt *meta_db_statement(struct meta_db *db,
     return db->writer.statements[statement];
 }
 
+/* Run a statement that returns no rows, with `values` as its parameters. */
+MUST_CHECK int meta_db_run(struct meta_db *db,
+                           enum meta_statement which,
+                           const int64_t values[],
+                           size_t n);
+
+/* Run a query with `values` as its parameters, and return the first column of
+ * its first row. `ret_value` may be NULL. Errors: -ENOENT there is no row */
+MUST_CHECK int meta_db_integer(struct meta_db *db,
+                               enum meta_statement which,
+                               const int64_t values[],
+                               size_t n,
+                               uint64_t *ret_value);
+
 /* Find a session, or return NULL. The pointer is valid until a session is added
  * or removed. */
 struct meta_session *meta_db_session(struct meta_db *db, uint64_t id);

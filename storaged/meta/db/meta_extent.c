@@ -105,11 +105,8 @@ static int run_on_range(struct meta_db *db,
                         uint64_t a,
                         uint64_t b)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, which);
-
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)ino, (int64_t)a, (int64_t)b }, 3);
-    return meta_sql_run(statement);
+    return meta_db_run(db, which,
+                       (int64_t[]){ (int64_t)ino, (int64_t)a, (int64_t)b }, 3);
 }
 
 int meta_extent_trim(struct meta_db *db,

@@ -55,10 +55,8 @@ static int run_with_inode(struct meta_db *db,
                           const struct meta_inode *inode,
                           size_t n_columns)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, which);
-
-    meta_sql_bind(
-        statement,
+    return meta_db_run(
+        db, which,
         (int64_t[]){
             (int64_t)inode->ino, inode->mode, inode->nlink, inode->uid,
             inode->gid, (int64_t)inode->rdev, (int64_t)inode->size,
@@ -67,7 +65,6 @@ static int run_with_inode(struct meta_db *db,
             (int64_t)inode->parent, (int64_t)inode->next_cookie,
             (int64_t)inode->orphan, inode->policy, (int64_t)inode->lease },
         n_columns);
-    return meta_sql_run(statement);
 }
 
 int meta_inode_get(struct meta_db *db,
@@ -129,12 +126,10 @@ int meta_inode_lease(struct meta_db *db,
                      struct meta_inode *inode,
                      uint64_t session)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, META_INODE_LEASE);
-    int rc;
+    int rc =
+        meta_db_run(db, META_INODE_LEASE,
+                    (int64_t[]){ (int64_t)inode->ino, (int64_t)session }, 2);
 
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)inode->ino, (int64_t)session }, 2);
-    rc = meta_sql_run(statement);
     if (rc == 0) {
         meta_db_notify_change(db, inode->ino);
         inode->lease = session;
@@ -147,14 +142,12 @@ int meta_inode_lease(struct meta_db *db,
 
 int meta_inode_delete(struct meta_db *db, uint64_t ino)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, META_INODE_DELETE);
     int rc;
 
     if (cache_slot(db, ino)->ino == ino) {
         cache_slot(db, ino)->ino = 0;
     }
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
-    rc = meta_sql_run(statement);
+    rc = meta_db_run(db, META_INODE_DELETE, (int64_t[]){ (int64_t)ino }, 1);
     if (rc == 0) {
         meta_db_notify_change(db, ino);
         db->counters.n_inodes--;

@@ -114,7 +114,6 @@ int meta_lock_take(struct meta_db *db,
 
 int meta_lock_release(struct meta_db *db, const struct meta_part_id *holder)
 {
-    sqlite3_stmt *remove = meta_db_statement(db, META_LOCK_DELETE);
     size_t n = 0;
 
     for (size_t i = 0; i < db->locks.n; i++) {
@@ -126,11 +125,10 @@ int meta_lock_release(struct meta_db *db, const struct meta_part_id *holder)
         }
     }
     db->locks.n = n;
-    meta_sql_bind(remove,
-                  (int64_t[]){ holder->coordinator, (int64_t)holder->number,
-                               holder->part },
-                  3);
-    return meta_sql_run(remove);
+    return meta_db_run(db, META_LOCK_DELETE,
+                       (int64_t[]){ holder->coordinator,
+                                    (int64_t)holder->number, holder->part },
+                       3);
 }
 
 int meta_locks_load(struct meta_db *db)

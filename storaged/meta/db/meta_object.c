@@ -125,17 +125,15 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
 
 static int add_live(struct meta_db *db, const struct meta_object_change *change)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, META_OBJECT_ADD_LIVE);
     int rc;
 
     if (change->live == 0) {
         return 0;
     }
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)change->id.session,
-                               (int64_t)change->id.serial, change->live },
-                  3);
-    rc = meta_sql_run(statement);
+    rc = meta_db_run(db, META_OBJECT_ADD_LIVE,
+                     (int64_t[]){ (int64_t)change->id.session,
+                                  (int64_t)change->id.serial, change->live },
+                     3);
     if (rc == 0 && sqlite3_changes(db->writer.handle) != 1) {
         return -EBADMSG; /* an extent on an object that is not there */
     }
@@ -181,16 +179,9 @@ static int find(struct meta_db *db,
                 enum meta_statement which,
                 const struct object_id *id)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, which);
-    int rc;
-
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
-    rc = meta_sql_row(statement);
-    if (rc == 0) {
-        (void)sqlite3_reset(statement);
-    }
-    return rc;
+    return meta_db_integer(
+        db, which, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2,
+        NULL);
 }
 
 int meta_object_is_known(struct meta_db *db, const struct object_id *id)
@@ -262,14 +253,11 @@ int meta_object_mark(struct meta_db *db,
                      uint32_t lacking,
                      bool more)
 {
-    sqlite3_stmt *mark = meta_db_statement(db, META_REPAIR_MARK);
-
-    meta_sql_bind(mark,
-                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
-                               lacking, (int64_t)db->counters.next_mark++,
-                               more },
-                  5);
-    return meta_sql_run(mark);
+    return meta_db_run(db, META_REPAIR_MARK,
+                       (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
+                                    lacking, (int64_t)db->counters.next_mark++,
+                                    more },
+                       5);
 }
 
 /* Run a statement on the object's row, if any; `*ret_changed` tells that. */
@@ -278,12 +266,9 @@ static int run_on(struct meta_db *db,
                   const struct object_id *id,
                   bool *ret_changed)
 {
-    sqlite3_stmt *statement = meta_db_statement(db, which);
-    int rc;
+    int rc = meta_db_run(
+        db, which, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
 
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
-    rc = meta_sql_run(statement);
     *ret_changed = rc == 0 && sqlite3_changes(db->writer.handle) > 0;
     return rc;
 }
@@ -292,15 +277,12 @@ int meta_object_unmark(struct meta_db *db,
                        const struct object_id *id,
                        uint64_t mark)
 {
-    sqlite3_stmt *settle = meta_db_statement(db, META_REPAIR_UNMARK);
     bool changed;
-    int rc;
-
-    meta_sql_bind(
-        settle,
+    int rc = meta_db_run(
+        db, META_REPAIR_UNMARK,
         (int64_t[]){ (int64_t)id->session, (int64_t)id->serial, (int64_t)mark },
         3);
-    rc = meta_sql_run(settle);
+
     if (rc != 0 || sqlite3_changes(db->writer.handle) == 0) {
         return rc;
     }
@@ -317,13 +299,10 @@ int meta_object_refuse(struct meta_db *db, const struct object_id *id)
 /* Remember that the object was known. */
 static int remember(struct meta_db *db, const struct object_id *id)
 {
-    sqlite3_stmt *insert = meta_db_statement(db, META_FORGOTTEN_INSERT);
-
-    meta_sql_bind(insert,
-                  (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
-                               (int64_t)db->counters.next_mark++ },
-                  3);
-    return meta_sql_run(insert);
+    return meta_db_run(db, META_FORGOTTEN_INSERT,
+                       (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
+                                    (int64_t)db->counters.next_mark++ },
+                       3);
 }
 
 int meta_object_forget(struct meta_db *db, const struct object_id *id)

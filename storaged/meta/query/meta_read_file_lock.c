@@ -28,16 +28,13 @@ static int check_lease(struct meta_reader *reader,
                        uint64_t ino,
                        uint64_t session)
 {
-    sqlite3_stmt *row =
-        meta_reader_statement(reader, READ_FILE_LOCK_LEASE,
-                              (int64_t[]){ (int64_t)ino, (int64_t)session }, 2);
-    int rc = meta_sql_row(row);
+    uint64_t holder;
+    int rc = meta_reader_integer(reader, READ_FILE_LOCK_LEASE,
+                                 (int64_t[]){ (int64_t)ino, (int64_t)session },
+                                 2, &holder);
 
     if (rc == 0) {
-        reader->leased = (struct meta_lease_conflict){
-            ino, (uint64_t)sqlite3_column_int64(row, 0)
-        };
-        (void)sqlite3_reset(row);
+        reader->leased = (struct meta_lease_conflict){ ino, holder };
         return -EINPROGRESS;
     }
     return rc == -ENOENT ? 0 : rc;
@@ -94,13 +91,6 @@ int meta_read_lock_count(struct meta_reader *reader,
                          uint64_t session,
                          uint64_t *ret_n)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_LOCK_COUNT, (int64_t[]){ (int64_t)session }, 1);
-    int rc = meta_sql_row(row);
-
-    if (rc == 0) {
-        *ret_n = (uint64_t)sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
-    return rc;
+    return meta_reader_integer(reader, READ_LOCK_COUNT,
+                               (int64_t[]){ (int64_t)session }, 1, ret_n);
 }

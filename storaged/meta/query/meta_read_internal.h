@@ -75,6 +75,14 @@ sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
                                     const int64_t values[],
                                     size_t n);
 
+/* Run a query with `values` as its parameters, and return the first column of
+ * its first row. `ret_value` may be NULL. Errors: -ENOENT there is no row */
+MUST_CHECK int meta_reader_integer(struct meta_reader *reader,
+                                   enum reader_statement which,
+                                   const int64_t values[],
+                                   size_t n,
+                                   uint64_t *ret_value);
+
 /* Errors: -ENOENT; those of SQLite */
 MUST_CHECK int meta_reader_inode(struct meta_reader *reader,
                                  uint64_t ino,

@@ -118,13 +118,7 @@ int meta_read_rewrite_item(struct meta_reader *reader,
 
 int meta_read_next_object(struct meta_reader *reader, uint64_t *ret_number)
 {
-    sqlite3_stmt *row =
-        meta_reader_statement(reader, READ_NEXT_OBJECT, NULL, 0);
-    int rc = meta_sql_row(row);
+    int rc = meta_reader_integer(reader, READ_NEXT_OBJECT, NULL, 0, ret_number);
 
-    if (rc == 0) {
-        *ret_number = (uint64_t)sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
     return rc == -ENOENT ? -EBADMSG : rc;
 }

@@ -148,13 +148,8 @@ int meta_read_garbage(struct meta_reader *reader,
 
 int meta_read_next_mark(struct meta_reader *reader, uint64_t *ret_mark)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_NEXT_MARK, NULL, 0);
-    int rc = meta_sql_row(row);
+    int rc = meta_reader_integer(reader, READ_NEXT_MARK, NULL, 0, ret_mark);
 
-    if (rc == 0) {
-        *ret_mark = (uint64_t)sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
     return rc == -ENOENT ? -EBADMSG : rc;
 }
 

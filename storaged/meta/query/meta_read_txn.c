@@ -76,15 +76,11 @@ static int read_state(struct meta_reader *reader,
                       uint64_t number,
                       uint32_t *ret_state)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_TXN_STATE, (int64_t[]){ (int64_t)number }, 1);
-    int rc = meta_sql_row(row);
+    uint64_t state = META_TXN_NONE;
+    int rc = meta_reader_integer(reader, READ_TXN_STATE,
+                                 (int64_t[]){ (int64_t)number }, 1, &state);
 
-    *ret_state = META_TXN_NONE;
-    if (rc == 0) {
-        *ret_state = (uint32_t)sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
+    *ret_state = (uint32_t)state;
     return rc == -ENOENT ? 0 : rc;
 }
 

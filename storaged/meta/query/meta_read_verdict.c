@@ -10,15 +10,11 @@ static int judge_unknown(struct meta_reader *reader,
                          const struct object_id *id,
                          uint32_t *ret_verdict)
 {
-    sqlite3_stmt *row = meta_reader_statement(
+    int rc = meta_reader_integer(
         reader, READ_REFUSED,
-        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
-    int rc = meta_sql_row(row);
+        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2, NULL);
 
     *ret_verdict = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
-    if (rc == 0) {
-        (void)sqlite3_reset(row);
-    }
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -72,13 +68,9 @@ int meta_read_verdicts(struct meta_reader *reader,
 
 int meta_read_kept_until(struct meta_reader *reader, int64_t *ret_ns)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_KEPT_UNTIL, NULL, 0);
-    int rc = meta_sql_row(row);
+    uint64_t ns = 0;
+    int rc = meta_reader_integer(reader, READ_KEPT_UNTIL, NULL, 0, &ns);
 
-    *ret_ns = 0;
-    if (rc == 0) {
-        *ret_ns = sqlite3_column_int64(row, 0);
-        (void)sqlite3_reset(row);
-    }
+    *ret_ns = (int64_t)ns;
     return rc == -ENOENT ? 0 : rc;
 }

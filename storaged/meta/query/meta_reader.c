@@ -169,6 +169,22 @@ sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
     return found;
 }
 
+int meta_reader_integer(struct meta_reader *reader,
+                        enum reader_statement which,
+                        const int64_t values[],
+                        size_t n,
+                        uint64_t *ret_value)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, which, values, n);
+    int rc = meta_sql_row(row);
+
+    if (rc == 0 && ret_value != NULL) {
+        *ret_value = (uint64_t)sqlite3_column_int64(row, 0);
+    }
+    (void)sqlite3_reset(row);
+    return rc;
+}
+
 int meta_reader_inode(struct meta_reader *reader,
                       uint64_t ino,
                       struct meta_inode *ret_inode)

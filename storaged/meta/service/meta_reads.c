@@ -20,11 +20,25 @@
 #define PAUSE_MS_MIN 2
 #define PAUSE_MS_MAX 64
 
+/* A reply of any type. Each type begins with its ProtobufCMessage. */
+union reply {
+    ProtobufCMessage *message;
+    Gabion__AttrReply *attr;
+    Gabion__ReadDirReply *dir;
+    Gabion__ReadLinkReply *link;
+    Gabion__GetXattrReply *xattr;
+    Gabion__GetLayoutReply *layout;
+    Gabion__FindLockReply *lock;
+    Gabion__ListObjectsReply *objects;
+    Gabion__FindExtentsReply *extents;
+    Gabion__FindNamesReply *names;
+};
+
 /* Validate a request and read its reply, which is allocated on the heap.
  * Errors: -EINVAL invalid request; those of meta_read.h */
 typedef int read_fn(struct meta_reader *reader,
-                    const ProtobufCMessage *request,
-                    ProtobufCMessage **ret_reply);
+                    const void *request,
+                    union reply *ret_reply);
 
 struct call {
     struct meta_method method;
@@ -51,197 +65,131 @@ static uint32_t clamp(uint32_t limit, uint32_t max)
 }
 
 static int read_lookup(struct meta_reader *reader,
-                       const ProtobufCMessage *message,
-                       ProtobufCMessage **ret_reply)
+                       const void *message,
+                       union reply *ret_reply)
 {
-    const Gabion__LookupRequest *request =
-        (const Gabion__LookupRequest *)message;
-    Gabion__AttrReply *reply;
-    int rc;
+    const Gabion__LookupRequest *request = message;
 
     if (!is_ino(request->parent) || request->name.len == 0 ||
         request->name.len > NAME_LENGTH_MAX) {
         return -EINVAL;
     }
-    rc = meta_read_lookup(reader, request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_lookup(reader, request, &ret_reply->attr);
 }
 
 static int read_attr(struct meta_reader *reader,
-                     const ProtobufCMessage *message,
-                     ProtobufCMessage **ret_reply)
+                     const void *message,
+                     union reply *ret_reply)
 {
-    const Gabion__GetAttrRequest *request =
-        (const Gabion__GetAttrRequest *)message;
-    Gabion__AttrReply *reply;
-    int rc;
+    const Gabion__GetAttrRequest *request = message;
 
     if (!is_ino(request->ino)) {
         return -EINVAL;
     }
-    rc = meta_read_attr(reader, request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_attr(reader, request, &ret_reply->attr);
 }
 
 static int read_dir(struct meta_reader *reader,
-                    const ProtobufCMessage *message,
-                    ProtobufCMessage **ret_reply)
+                    const void *message,
+                    union reply *ret_reply)
 {
     Gabion__ReadDirRequest request = *(const Gabion__ReadDirRequest *)message;
-    Gabion__ReadDirReply *reply;
-    int rc;
 
     if (!is_ino(request.ino) || request.after > INT64_MAX ||
         request.limit == 0) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_DIR_LIMIT);
-    rc = meta_read_dir(reader, &request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_dir(reader, &request, &ret_reply->dir);
 }
 
 static int read_link(struct meta_reader *reader,
-                     const ProtobufCMessage *message,
-                     ProtobufCMessage **ret_reply)
+                     const void *message,
+                     union reply *ret_reply)
 {
-    const Gabion__ReadLinkRequest *request =
-        (const Gabion__ReadLinkRequest *)message;
-    Gabion__ReadLinkReply *reply;
-    int rc;
+    const Gabion__ReadLinkRequest *request = message;
 
     if (!is_ino(request->ino)) {
         return -EINVAL;
     }
-    rc = meta_read_link(reader, request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_link(reader, request, &ret_reply->link);
 }
 
 static int read_xattr(struct meta_reader *reader,
-                      const ProtobufCMessage *message,
-                      ProtobufCMessage **ret_reply)
+                      const void *message,
+                      union reply *ret_reply)
 {
-    const Gabion__GetXattrRequest *request =
-        (const Gabion__GetXattrRequest *)message;
-    Gabion__GetXattrReply *reply;
-    int rc;
+    const Gabion__GetXattrRequest *request = message;
 
     if (!is_ino(request->ino) || request->name.len > NAME_LENGTH_MAX) {
         return -EINVAL;
     }
-    rc = meta_read_xattr(reader, request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_xattr(reader, request, &ret_reply->xattr);
 }
 
 static int read_layout(struct meta_reader *reader,
-                       const ProtobufCMessage *message,
-                       ProtobufCMessage **ret_reply)
+                       const void *message,
+                       union reply *ret_reply)
 {
     Gabion__GetLayoutRequest request =
         *(const Gabion__GetLayoutRequest *)message;
-    Gabion__GetLayoutReply *reply;
-    int rc;
 
     if (!is_ino(request.ino) || request.offset > INT64_MAX ||
         request.n_also > LAYOUTS_ALSO_MAX || request.limit == 0) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_LAYOUT_LIMIT);
-    rc = meta_read_layout(reader, &request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_layout(reader, &request, &ret_reply->layout);
 }
 
 static int find_lock(struct meta_reader *reader,
-                     const ProtobufCMessage *message,
-                     ProtobufCMessage **ret_reply)
+                     const void *message,
+                     union reply *ret_reply)
 {
-    const Gabion__FindLockRequest *request =
-        (const Gabion__FindLockRequest *)message;
-    Gabion__FindLockReply *reply;
+    const Gabion__FindLockRequest *request = message;
     int rc =
         request->lock != NULL ? validate_lock(request->lock, NULL) : -EINVAL;
 
-    if (rc == 0) {
-        rc = meta_read_file_lock(reader, request, &reply);
-    }
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return rc != 0 ? rc
+                   : meta_read_file_lock(reader, request, &ret_reply->lock);
 }
 
 static int list_objects(struct meta_reader *reader,
-                        const ProtobufCMessage *message,
-                        ProtobufCMessage **ret_reply)
+                        const void *message,
+                        union reply *ret_reply)
 {
     Gabion__ListObjectsRequest request =
         *(const Gabion__ListObjectsRequest *)message;
-    Gabion__ListObjectsReply *reply;
-    int rc;
 
     if (request.limit == 0 ||
         (request.after.len != 0 && request.after.len != OBJECT_ID_SIZE)) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, FIND_MAX);
-    rc = meta_read_objects_list(reader, &request, &reply);
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return meta_read_objects_list(reader, &request, &ret_reply->objects);
 }
 
 static int find_extents(struct meta_reader *reader,
-                        const ProtobufCMessage *message,
-                        ProtobufCMessage **ret_reply)
+                        const void *message,
+                        union reply *ret_reply)
 {
-    const Gabion__FindExtentsRequest *request =
-        (const Gabion__FindExtentsRequest *)message;
-    Gabion__FindExtentsReply *reply;
+    const Gabion__FindExtentsRequest *request = message;
     int rc = validate_find_extents(request, NULL);
 
-    if (rc == 0) {
-        rc = meta_read_find_extents(reader, request, &reply);
-    }
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return rc != 0
+               ? rc
+               : meta_read_find_extents(reader, request, &ret_reply->extents);
 }
 
 static int find_names(struct meta_reader *reader,
-                      const ProtobufCMessage *message,
-                      ProtobufCMessage **ret_reply)
+                      const void *message,
+                      union reply *ret_reply)
 {
-    const Gabion__FindNamesRequest *request =
-        (const Gabion__FindNamesRequest *)message;
-    Gabion__FindNamesReply *reply;
+    const Gabion__FindNamesRequest *request = message;
     int rc = validate_find_names(request, NULL);
 
-    if (rc == 0) {
-        rc = meta_read_find_names(reader, request, &reply);
-    }
-    if (rc == 0) {
-        *ret_reply = &reply->base;
-    }
-    return rc;
+    return rc != 0 ? rc
+                   : meta_read_find_names(reader, request, &ret_reply->names);
 }
 
 /* When out of memory the list stays empty, as for an unknown membership. */
@@ -336,7 +284,7 @@ struct pending {
 static int run(struct meta_reads *reads,
                const struct call *call,
                struct rpc_request *rpc,
-               ProtobufCMessage **ret_reply)
+               union reply *ret_reply)
 {
     struct meta_reader *reader;
     int rc = shard_reader_take(reads->shard, &reader);
@@ -403,7 +351,7 @@ static void read_ready(struct shard_read *read, int rc)
     struct meta_reads *reads = pending->reads;
     const struct call *call = pending->call;
     uint64_t commit_seq = shared_leases_commit_seq(reads->shared_leases);
-    ProtobufCMessage *reply = NULL;
+    union reply reply = { NULL };
 
     if (rc != 0) {
         meta_reply_not_leader(pending->rpc, call->method.reply_type,
@@ -412,15 +360,15 @@ static void read_ready(struct shard_read *read, int rc)
         return;
     }
     rc = run(reads, call, pending->rpc, &reply);
-    if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
-        protobuf_c_message_free_unpacked(reply, NULL);
+    if (rc == 0 && meta_reply_get_error(reply.message) == EINPROGRESS) {
+        protobuf_c_message_free_unpacked(reply.message, NULL);
         if (clock_mono_ms() < pending->deadline_ms) {
             wait(pending);
             return;
         }
         rc = -EREMCHG; /* the client retries */
     } else if (rc == 0) {
-        answer(reads, commit_seq, pending->rpc, reply);
+        answer(reads, commit_seq, pending->rpc, reply.message);
     }
     if (rc != 0) {
         reply_failure(&call->method, pending->rpc, rc);

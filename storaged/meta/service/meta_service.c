@@ -94,7 +94,7 @@ static void serve_txn(struct meta_service *service, struct rpc_request *rpc)
 /* ------------------------------------------------------- what was committed */
 
 /* Shard 0: pass on the cluster map that the database has. */
-static void tell_map(struct meta_service *service)
+static void publish_map(struct meta_service *service)
 {
     struct cluster_map *map = NULL;
     struct meta_reader *reader;
@@ -160,7 +160,7 @@ static void applied(void *context, const Gabion__Batch *batch)
                                     batch->op[i]->take_digest->comparison);
             break;
         case GABION__OP__BODY_SET_MAP:
-            tell_map(service);
+            publish_map(service);
             break;
         default:
             break;
@@ -279,53 +279,6 @@ static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
     }
 }
 
-static void serve_announce(struct meta_service *service,
-                           struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_ANNOUNCE, rpc);
-}
-
-static void serve_add_node(struct meta_service *service,
-                           struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_ADD_NODE, rpc);
-}
-
-static void serve_declare_dead(struct meta_service *service,
-                               struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_DECLARE_DEAD, rpc);
-}
-
-static void serve_admit_policy(struct meta_service *service,
-                               struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_ADMIT_POLICY, rpc);
-}
-
-static void serve_change_node(struct meta_service *service,
-                              struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_CHANGE_NODE, rpc);
-}
-
-static void serve_change_client(struct meta_service *service,
-                                struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_CHANGE_CLIENT, rpc);
-}
-
-static void serve_admit_join(struct meta_service *service,
-                             struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_ADMIT_JOIN, rpc);
-}
-
-static void serve_reclaim(struct meta_service *service, struct rpc_request *rpc)
-{
-    planner_serve(service->planner, PLANNER_RECLAIM, rpc);
-}
-
 /* ------------------------------------------------------------------ life */
 
 /* Every session of the database lives, for now. */
@@ -420,13 +373,13 @@ static void led(void *context, bool leads, uint64_t term)
     if (!leads) {
         sessions_clear(service->sessions);
     } else {
-        tell_map(service);
+        publish_map(service);
         begin_to_serve(service);
     }
 }
 
-static int keepers_new(struct meta_service *service,
-                       const struct meta_service_config *config)
+static int jobs_new(struct meta_service *service,
+                    const struct meta_service_config *config)
 {
     int64_t (*real_ns)(void) =
         config->real_ns != NULL ? config->real_ns : clock_real_ns;
@@ -476,8 +429,6 @@ static int keepers_new(struct meta_service *service,
     }
     if (rc == 0) {
         meta_reads_set_jobs(service->reads, service->healer, service->rewriter);
-    }
-    if (rc == 0) {
         rc = checker_new(service->shard, &service->checker);
     }
     if (rc == 0 && shard_number(service->shard) == 0) {
@@ -543,7 +494,7 @@ static int parts_new(struct meta_service *service,
                             &service->pause);
     }
     if (rc == 0) {
-        rc = keepers_new(service, config);
+        rc = jobs_new(service, config);
     }
     if (rc == 0) {
         const struct replica_compare_config compare = { service->shard,
@@ -625,7 +576,8 @@ void meta_service_free(struct meta_service *service)
     free(service);
 }
 
-/* Methods that are not reads, by place; the reads follow. */
+/* The methods are numbered in this order: own_methods, planner_methods, and
+ * those of meta_reads.h. */
 static const struct {
     struct meta_method method;
     void (*serve)(struct meta_service *service, struct rpc_request *rpc);
@@ -668,43 +620,54 @@ static const struct {
     { { "/gabion.Meta/Pause", &gabion__pause_request__descriptor,
         &gabion__pause_reply__descriptor },
       serve_pause },
+};
+
+static const struct {
+    struct meta_method method;
+    enum planner_method which;
+} planner_methods[] = {
     { { "/gabion.Cluster/Announce", &gabion__announce_request__descriptor,
         &gabion__announce_reply__descriptor },
-      serve_announce },
+      PLANNER_ANNOUNCE },
     { { "/gabion.Cluster/AddNode", &gabion__add_node_request__descriptor,
         &gabion__add_node_reply__descriptor },
-      serve_add_node },
+      PLANNER_ADD_NODE },
     { { "/gabion.Cluster/DeclareDead",
         &gabion__declare_dead_request__descriptor,
         &gabion__declare_dead_reply__descriptor },
-      serve_declare_dead },
+      PLANNER_DECLARE_DEAD },
     { { "/gabion.Cluster/AdmitPolicy",
         &gabion__admit_policy_request__descriptor,
         &gabion__admit_policy_reply__descriptor },
-      serve_admit_policy },
+      PLANNER_ADMIT_POLICY },
     { { "/gabion.Cluster/ChangeNode", &gabion__change_node_request__descriptor,
         &gabion__change_node_reply__descriptor },
-      serve_change_node },
+      PLANNER_CHANGE_NODE },
     { { "/gabion.Cluster/ChangeClient",
         &gabion__change_client_request__descriptor,
         &gabion__change_client_reply__descriptor },
-      serve_change_client },
+      PLANNER_CHANGE_CLIENT },
     { { "/gabion.Cluster/AdmitJoin", &gabion__admit_join_request__descriptor,
         &gabion__admit_join_reply__descriptor },
-      serve_admit_join },
+      PLANNER_ADMIT_JOIN },
     { { "/gabion.Cluster/Reclaim", &gabion__reclaim_request__descriptor,
         &gabion__reclaim_reply__descriptor },
-      serve_reclaim },
+      PLANNER_RECLAIM },
 };
 
-#define OWN_METHODS (sizeof own_methods / sizeof own_methods[0])
-_Static_assert(OWN_METHODS + META_READS_METHODS == META_SERVICE_METHODS,
+#define OWN_METHODS     (sizeof own_methods / sizeof own_methods[0])
+#define PLANNER_METHODS (sizeof planner_methods / sizeof planner_methods[0])
+#define FIRST_READ      (OWN_METHODS + PLANNER_METHODS)
+_Static_assert(FIRST_READ + META_READS_METHODS == META_SERVICE_METHODS,
                "META_SERVICE_METHODS counts all methods");
 
 const struct meta_method *meta_service_method(size_t place)
 {
-    return place < OWN_METHODS ? &own_methods[place].method
-                               : meta_reads_method(place - OWN_METHODS);
+    if (place < OWN_METHODS) {
+        return &own_methods[place].method;
+    }
+    return place < FIRST_READ ? &planner_methods[place - OWN_METHODS].method
+                              : meta_reads_method(place - FIRST_READ);
 }
 
 void meta_service_serve(struct meta_service *service,
@@ -713,8 +676,11 @@ void meta_service_serve(struct meta_service *service,
 {
     if (place < OWN_METHODS) {
         own_methods[place].serve(service, rpc);
+    } else if (place < FIRST_READ) {
+        planner_serve(service->planner,
+                      planner_methods[place - OWN_METHODS].which, rpc);
     } else {
-        meta_reads_serve(service->reads, place - OWN_METHODS, rpc);
+        meta_reads_serve(service->reads, place - FIRST_READ, rpc);
     }
 }
 

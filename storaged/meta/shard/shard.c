@@ -87,12 +87,10 @@ static void machine_install(void *context,
     pool_task_post(&shard->install_task);
 }
 
-/* No longer the leader: what is under way is for others to answer. */
-static void cease_to_lead(struct shard *shard)
+static void fail_waiting_reads(struct shard *shard)
 {
     struct shard_read *reads;
 
-    shard_end_all(shard, -EREMCHG);
     (void)pthread_mutex_lock(&shard->lock);
     reads = shard->reads;
     shard->reads = NULL;
@@ -109,8 +107,9 @@ static void set_role(struct shard *shard, bool leads, uint64_t term)
     shard->leads = leads;
     shard->term = term;
     (void)pthread_mutex_unlock(&shard->lock);
-    if (led) {
-        cease_to_lead(shard);
+    if (led) { /* clients retry with the new leader */
+        shard_end_all(shard, -EREMCHG);
+        fail_waiting_reads(shard);
     }
     if ((led || leads) && shard_queue_role(shard, leads, term) != 0) {
         raft_node_fail(shard->config.host->raft, shard->config.id.shard,
@@ -205,13 +204,7 @@ int shard_start(struct shard *shard,
 /* Reads that wait for applying end now, the others when they are checked. */
 static void end_all_reads(struct shard *shard)
 {
-    struct shard_read *reads;
-
-    (void)pthread_mutex_lock(&shard->lock);
-    reads = shard->reads;
-    shard->reads = NULL;
-    (void)pthread_mutex_unlock(&shard->lock);
-    shard_end_reads(reads, -EREMCHG);
+    fail_waiting_reads(shard);
     (void)pthread_mutex_lock(&shard->lock);
     while (shard->n_reads > 0) {
         (void)pthread_cond_wait(&shard->read_end, &shard->lock);
