@@ -185,11 +185,11 @@ static int dispatch(struct apply *apply)
     case GABION__OP__BODY_LOCK_FILE:
         return apply_lock_file(apply, op->lock_file);
     default:
-        return -EINVAL; /* also of a newer version: all replicas agree */
+        return -EINVAL; /* also for newer ops, so that all replicas agree */
     }
 }
 
-/* Ops of the shard itself: repeating them does no harm, nothing is kept. */
+/* Internal ops. They are idempotent, so their results are not stored. */
 static int dispatch_own(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
@@ -236,8 +236,7 @@ static int dispatch_own(struct apply *apply)
     }
 }
 
-/* Run a handler and settle its changes; a logical failure goes to the result.
- */
+/* Run a handler and flush its changes. A logical failure goes to the result. */
 static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
 {
     struct meta_db *db = apply->db;
@@ -259,7 +258,7 @@ static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
     return 0;
 }
 
-/* The kept result of the op. Errors: -ENOENT not applied yet */
+/* The stored result of the op. Errors: -ENOENT not applied yet */
 static int get_kept(struct meta_db *db,
                     const struct meta_session *session,
                     uint64_t sequence,
@@ -317,7 +316,7 @@ static int keep(struct meta_db *db,
     return rc;
 }
 
-/* The session has seen the results up to `acked`, or waits for them no more. */
+/* The session has received or abandoned the results up to `acked`. */
 static int acknowledge(struct meta_db *db,
                        struct meta_session *session,
                        uint64_t acked)
@@ -345,20 +344,20 @@ int apply_store_result(struct meta_db *db,
     int rc;
 
     if (session == NULL || sequence <= session->acked) {
-        return 0; /* nobody will ask */
+        return 0; /* the op will not be retried */
     }
     rc = acknowledge(db, session, acked < sequence ? acked : 0);
     return rc != 0 ? rc : keep(db, session, sequence, result);
 }
 
-/* A refusal that is no answer to the op: it will come again. */
+/* Whether the error is transient: the op will be retried. */
 static bool is_passing(const Gabion__OpResult *result)
 {
     return result->error == EINPROGRESS || result->error == EREMOTE ||
            result->error == EAGAIN;
 }
 
-/* Whether a transaction carries the op out at this moment. */
+/* Whether a transaction for the op is being prepared. */
 static bool is_preparing(const struct meta_db *db,
                          uint64_t session,
                          uint64_t sequence)
@@ -374,9 +373,10 @@ static bool is_preparing(const struct meta_db *db,
     return false;
 }
 
-/* Ops that the session waits for no more are over: what has not been applied by
- * now must not be, since others of the session may go by that. One that a
- * transaction carries out comes to its end; its locks show that it does. */
+/* Cancel the ops that the session has abandoned. One that has not been applied
+ * yet must never be, because later ops of the session may rely on that. One
+ * whose transaction is being prepared runs to completion; its locks make that
+ * visible. */
 static int end_given_up(struct meta_db *db,
                         struct meta_session *session,
                         const Gabion__Op *op)
@@ -451,13 +451,13 @@ static int apply_once(struct apply *apply)
     if (rc != 0 || is_passing(apply->result) || apply->result->txn != 0) {
         return rc;
     }
-    /* Unless it has been closed, or not been opened. */
+    /* Stores nothing if the session was closed, or could not be opened. */
     return apply_store_result(db, op->session, op->sequence, op->acked,
                               apply->result);
 }
 
-/* Apply an OpenSession that asks for a number, which no op can have had before.
- * Its result is kept as the first of the new session. */
+/* Apply an OpenSession that requests a new session number. Its result is stored
+ * as the first of the new session. */
 static int apply_numbered(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
@@ -487,8 +487,7 @@ static bool tells_of_locked(const struct meta_db *db,
     return tells;
 }
 
-/* Apply an op, unless it has to wait for the one before, which has not been
- * applied. */
+/* Apply an op, unless it follows one that failed with a transient error. */
 static int apply_op(struct meta_db *db,
                     uint32_t version,
                     const Gabion__Op *op,

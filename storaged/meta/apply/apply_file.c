@@ -22,7 +22,7 @@
 #define VALID_MTIME  32u
 #define VALID_POLICY 64u
 #define VALID_ALL    127u
-/* What may come with a commit. */
+/* The attributes that a commit may set. */
 #define VALID_WITH_BYTES (VALID_MODE | VALID_UID | VALID_GID | VALID_ATIME)
 
 /* Allocate.how */
@@ -68,7 +68,7 @@ static int insert(struct apply *apply,
     return meta_extent_insert(apply->db, inode->ino, extent);
 }
 
-/* Write the inode and answer with it. */
+/* Write the inode and add it to the result. */
 static int finish(struct apply *apply, const struct meta_inode *inode)
 {
     int rc = meta_inode_put(apply->db, inode);
@@ -76,7 +76,7 @@ static int finish(struct apply *apply, const struct meta_inode *inode)
     return rc != 0 ? rc : apply_add_attr(apply, inode);
 }
 
-/* Errors: -EISDIR, and `other` for what is no regular file */
+/* Errors: -EISDIR; `other` for any other non-regular file */
 static int check_regular(const struct meta_inode *inode, int other)
 {
     if (S_ISREG(inode->mode)) {
@@ -154,7 +154,7 @@ static int set_plain(struct apply *apply,
     return rc;
 }
 
-/* What the file already has is stored anew in the background. */
+/* Existing data is re-encoded in the background. */
 static int set_policy(struct apply *apply,
                       struct meta_inode *inode,
                       uint32_t policy)
@@ -212,9 +212,9 @@ int apply_note_reads(struct apply *apply, const Gabion__NoteReads *op)
 
 /* ---------------------------------------------------------------- commit */
 
-/* Whether the session that runs the op may commit the object here: it has made
- * it for this shard, or a session that has ended has. Whoever is registered
- * anew still has objects that were made before. */
+/* Whether the op's session may commit the object: it was created for this
+ * shard, by this session or by one that has ended. A mount that has reconnected
+ * still has objects from its previous session. */
 static bool is_id_allowed(const struct apply *apply, const struct object_id *id)
 {
     struct meta_db *db = apply->db;
@@ -270,10 +270,10 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
                op->object[extent->object - 1]->size - extent->length;
 }
 
-/* Whether bytes come late, and others have written to the file meanwhile. A
- * change of its version alone may be a move of its bytes, and one of its times
- * alone no change of bytes; with the time of these ones they are here already.
- */
+/* Whether the write is late and another client has written to the file
+ * meanwhile. A new version alone may be a move of the data, and a new mtime
+ * alone need not be a write. If the mtime is this write's, it has already been
+ * applied. */
 static bool is_overtaken(const Gabion__FileWrite *file,
                          const struct meta_inode *inode)
 {
@@ -306,7 +306,7 @@ static int check_file(struct apply *apply,
     }
     rc = apply_get_inode(apply, file->ino, &inode);
     if (rc != 0) {
-        return rc == -ENOENT ? 0 : rc; /* the file is gone: passed over */
+        return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
     }
     if (is_overtaken(file, &inode) ||
         (file->is_copy && inode.data_version != file->known_version)) {
@@ -315,9 +315,9 @@ static int check_file(struct apply *apply,
     return check_regular(&inode, -EINVAL);
 }
 
-/* Whether the extent's object has been known before and is garbage by now. So
- * the bytes have been committed, by a commit whose answer the mount has not
- * heard, and what has happened to them since then counts. */
+/* Whether the extent's object is already garbage. The data was then committed
+ * earlier, the mount did not receive the reply, and later changes to it take
+ * precedence. */
 static bool is_past(const struct apply *apply,
                     const Gabion__CommitWrites *op,
                     const Gabion__Extent *extent)
@@ -398,7 +398,7 @@ static int write_extents(struct apply *apply,
         }
     }
     if (any_past) {
-        inode->data_version++; /* the mount must ask what is there */
+        inode->data_version++; /* the mount must reload the layout */
     } else if (file->end > end) {
         end = file->end;
     }
@@ -406,8 +406,8 @@ static int write_extents(struct apply *apply,
     return 0;
 }
 
-/* Whether the write leaves a short extent of an object in a file that has more
- * than it. */
+/* Whether the write adds a short object extent to a file that also has other
+ * data. */
 static bool leaves_fragments(const Gabion__FileWrite *file,
                              const struct meta_inode *inode)
 {
@@ -438,9 +438,9 @@ static bool is_of_policy(const Gabion__CommitWrites *op,
                        : object_id_key(&id) == 0;
 }
 
-/* Whether the file has got bytes of another code than its policy asks for: the
- * mount has stored them before it heard of it. Of the cluster's default one, 0,
- * no more is known here than that it does not encrypt. */
+/* Whether the written data does not match the file's policy, because the mount
+ * stored it before it learned of the policy. For the default policy, 0, the
+ * shard knows only that it does not encrypt. */
 static bool has_other_code(const Gabion__CommitWrites *op,
                            const Gabion__FileWrite *file,
                            const struct meta_inode *inode)
@@ -583,8 +583,8 @@ static int clone_range(struct apply *apply,
     return rc;
 }
 
-/* Errors: -EISDIR, -EINVAL, -EFBIG; -EOPNOTSUPP the bytes are to be stored in
- * another way. `*ret_length` is cut at the source's end. */
+/* Errors: -EISDIR, -EINVAL, -EFBIG; -EOPNOTSUPP the policies differ.
+ * `*ret_length` is cut at the source's end. */
 static int check_clone(const Gabion__Clone *op,
                        const struct meta_inode *source,
                        const struct meta_inode *inode,

@@ -63,7 +63,7 @@ static int check_free(struct apply *apply, const Gabion__LockFile *op)
     return rc == 0 && n >= FILE_LOCKS_MAX ? -ENOLCK : rc;
 }
 
-/* The owner has no lock on these bytes any more. */
+/* Remove the owner's locks on the range. */
 static int clear(struct apply *apply, const Gabion__LockFile *op)
 {
     static const enum meta_statement steps[] = { META_FILE_LOCK_SPLIT,
@@ -78,7 +78,7 @@ static int clear(struct apply *apply, const Gabion__LockFile *op)
     return rc;
 }
 
-/* Lock bytes that have been cleared, in one row with what it touches. */
+/* Lock a cleared range, merging it with adjacent rows. */
 static int insert(struct apply *apply, const Gabion__LockFile *op)
 {
     sqlite3_stmt *row;

@@ -4,7 +4,7 @@
 
 #include "storaged/meta/apply/apply_internal.h"
 
-/* The map that is there. Errors: -ENOENT none; -EBADMSG; -ENOMEM */
+/* Read the stored map. Errors: -ENOENT none; -EBADMSG; -ENOMEM */
 static int get_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
 {
     sqlite3_stmt *row = meta_db_statement(db, META_MAP_GET);
@@ -38,7 +38,7 @@ static int check_successor(const Gabion__ClusterMap *map,
         }
         if (map->shard[i]->n_replica_id > 0 &&
             next->shard[i]->n_replica_id == 0) {
-            return -EINVAL; /* nobody would know who is who */
+            return -EINVAL; /* the replica ids would be lost */
         }
     }
     return 0;

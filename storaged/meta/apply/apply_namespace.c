@@ -13,7 +13,7 @@
 #define FLAG_NOREPLACE 1u
 #define FLAG_EXCHANGE  2u
 
-/* More directories above one another than any tree has. */
+/* A depth that no valid tree reaches. */
 #define DEPTH_MAX 1000000u
 
 void apply_count_entry(const struct apply *apply,
@@ -50,13 +50,13 @@ static int get_entry(struct apply *apply,
     return meta_dentry_get(apply->db, parent, name, ret_dentry);
 }
 
-/* Whether the entry is the one that is meant; `ino` 0: any. Errors: -ENOENT */
+/* Check that the entry refers to `ino` (0: any). Errors: -ENOENT */
 static int check_meant(const struct meta_dentry *dentry, uint64_t ino)
 {
     return ino == 0 || dentry->ino == ino ? 0 : -ENOENT;
 }
 
-/* A new name for the inode in the directory, which is written too. */
+/* Add a name for the inode, and write the directory. */
 static int add_name(struct apply *apply,
                     struct meta_inode *directory,
                     const ProtobufCBinaryData *name,
@@ -76,16 +76,16 @@ static int add_name(struct apply *apply,
 
 /* ---------------------------------------------------------------- create */
 
-/* The op's inode is there already, or has the name, and the result says so: a
- * mount repeats what it does not know the outcome of, since its session was
- * lost. */
+/* The op's inode already exists or has the name, which the result indicates: a
+ * mount that has lost its session repeats the ops whose outcome it does not
+ * know. */
 static int done_before(const struct apply *apply, uint64_t ino)
 {
     apply->result->ino = ino;
     return -EEXIST;
 }
 
-/* open(2) with O_CREAT takes a regular file that is there. */
+/* open(2) with O_CREAT opens an existing regular file. */
 static int create_existing(struct apply *apply,
                            const Gabion__Create *op,
                            const struct meta_inode *parent,
@@ -102,7 +102,7 @@ static int create_existing(struct apply *apply,
         if (rc != 0) {
             return rc == -ENOENT ? -EBADMSG : rc;
         }
-    } else { /* the client asks its shard for the rest */
+    } else { /* the client queries the inode's shard for the rest */
         inode = (struct meta_inode){ .ino = dentry->ino, .mode = dentry->type };
     }
     apply->result->existed = true;
@@ -122,7 +122,7 @@ static int check_create(const struct apply *apply, const Gabion__Create *op)
     if (!meta_db_owns(apply->db, op->ino) && S_ISDIR(op->mode)) {
         return -EREMOTE;
     }
-    if (!apply_is_reserved(apply->db, op->ino)) { /* in use? shows later */
+    if (!apply_is_reserved(apply->db, op->ino)) { /* duplicates fail later */
         return -EINVAL;
     }
     switch (op->mode & S_IFMT) {
@@ -279,7 +279,8 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
 
 /* ---------------------------------------------------------------- unlink */
 
-/* The inode a dentry leads to is in the same shard and must be there. */
+/* Read a dentry's inode, which must exist. Errors: -EREMOTE it is in another
+ * shard */
 static int get_target(struct apply *apply,
                       const struct meta_dentry *dentry,
                       struct meta_inode *ret_inode)
@@ -323,8 +324,8 @@ static int drop_link(struct apply *apply, struct meta_inode *inode)
     return apply_put_dropped(apply, inode);
 }
 
-/* Whether a directory can go. A name that is being made or removed in it by a
- * transaction decides about that. */
+/* Check that a directory is empty. That is undecided while a transaction adds
+ * or removes a name in it. */
 static int check_empty(const struct apply *apply,
                        const struct meta_inode *directory)
 {
@@ -382,7 +383,7 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
 
 /* ---------------------------------------------------------------- rename */
 
-/* One end of a rename: a name, the directory it is in, what it leads to. */
+/* The source or target of a rename: a name, its directory and its inode. */
 struct rename_end {
     struct meta_inode *directory; /* borrowed: both ends' may be the same */
     const ProtobufCBinaryData *name;
@@ -438,14 +439,14 @@ static int walk_up(struct apply *apply,
             return rc == -ENOENT ? -EBADMSG : rc;
         }
     }
-    return -EBADMSG; /* a ring */
+    return -EBADMSG; /* a cycle */
 }
 
-/* A directory must not come to lie below itself. Three walks settle that within
- * the shard: from the new parent to the moved directory (a ring), from there to
- * the old parent or to the root, from the old parent to the new one. A
- * transaction that moves a directory holds its lock while it walks itself, and
- * these walks stop at locks: so neither changes what the other has found. */
+/* A directory must not become its own descendant. Three walks decide that
+ * within the shard: from the new parent to the moved directory (a cycle), from
+ * there to the old parent or to the root, and from the old parent to the new
+ * one. A transaction that moves a directory holds its lock during its own walk,
+ * and these walks stop at locks, so neither invalidates the other's result. */
 static int check_ring(struct apply *apply,
                       const struct rename_end *moved,
                       const struct rename_end *to)
@@ -507,7 +508,7 @@ static int check_rename(struct apply *apply,
                : check_replace(apply, &from->inode, &to->inode);
 }
 
-/* The inode now lies in `directory`. */
+/* Update an inode that has moved to `directory`. */
 static void move_inode(const struct apply *apply,
                        struct meta_inode *inode,
                        const struct meta_inode *directory)
@@ -518,7 +519,7 @@ static void move_inode(const struct apply *apply,
     }
 }
 
-/* Let the existing name lead to the inode, at its old place. */
+/* Point the existing dentry to the inode, keeping its readdir cookie. */
 static int repoint(struct apply *apply,
                    struct rename_end *end,
                    const struct meta_inode *inode)

@@ -46,8 +46,8 @@ static uint64_t gone_key(uint32_t client, uint64_t id)
     return (uint64_t)client << GONE_CLIENT_SHIFT | id;
 }
 
-/* How many closed sessions of the client are remembered, or of all others (0),
- * and the key of the lowest. */
+/* The number of recorded closed sessions of the client (0: of all unconfined
+ * clients), and the lowest key. */
 static int get_gone_limits(struct meta_db *db,
                            uint32_t client,
                            int64_t *ret_n,
@@ -82,8 +82,8 @@ static int check_own_mark(struct meta_db *db, uint32_t client, uint64_t id)
                : rc;
 }
 
-/* Whether a session of that number may come into being. Errors: -EEXIST it is
- * open; -ESTALE it has been closed; -EINVAL no such number */
+/* Check that the session may be opened. Errors: -EEXIST it is open; -ESTALE it
+ * has been closed; -EINVAL invalid number */
 static int check_session(struct meta_db *db, uint64_t id)
 {
     uint32_t client = session_number_client(id);
@@ -139,8 +139,8 @@ int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
     return 0;
 }
 
-/* Forget the lowest of the closed sessions when they are too many: those up to
- * it are refused by the mark. That of a confined client is one of them. */
+/* Delete the lowest closed session if there are too many; the mark then rejects
+ * the numbers up to it. A confined client's mark is its lowest row. */
 static int trim_gone(struct meta_db *db, uint32_t client)
 {
     int64_t n_max = client == 0 ? META_GONE_MAX : META_GONE_MAX + 1;
@@ -268,8 +268,8 @@ static int apply_free_inode(struct apply *apply,
     return rc != 0 ? rc : meta_inode_delete(db, inode->ino);
 }
 
-/* Whether nobody can have the inode open: the op's own session says that it has
- * not, and there is no other. A session that unlinks from another shard need
+/* Whether no mount can have the inode open: the op's session reports it closed,
+ * and no other session exists. A session that unlinks from another shard need
  * not be attached here. */
 static bool is_closed(const struct apply *apply)
 {
@@ -283,7 +283,7 @@ static bool is_closed(const struct apply *apply)
 int apply_release(struct apply *apply, struct meta_inode *inode)
 {
     struct meta_db *db = apply->db;
-    struct meta_inode freed = *inode; /* the answer shows what it had */
+    struct meta_inode freed = *inode; /* the result keeps the old values */
     uint64_t budget = REAP_EXTENTS_MAX;
     bool done = false;
     int rc = 0;
@@ -307,7 +307,7 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
     return rc != 0 ? rc : meta_inode_put(db, inode);
 }
 
-/* Inodes that are no orphans (any more) are passed over. */
+/* Inodes that are not orphans are skipped. */
 int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
 {
     struct meta_db *db = apply->db;
@@ -354,7 +354,7 @@ int apply_forget_objects(struct apply *apply, const Gabion__ForgetObjects *op)
         object_id_decode(op->id[i].data, &id);
         rc = meta_object_forget(apply->db, &id);
     }
-    /* More than have come, so that the table shrinks again. */
+    /* Remove more rows than were added, so that the table shrinks. */
     return rc != 0 ? rc
                    : meta_object_refuse_forgotten(apply->db, op->long_ago,
                                                   2 * op->n_id);

@@ -34,8 +34,7 @@
 
 #include "storaged/meta/apply/apply_part.h"
 
-/* ------------------------------------------------------------------- answers
- */
+/* ----------------------------------------------------------------- results */
 
 /* Add the inodes to the result, with their places if wanted. */
 static int add_answers(struct apply *apply,
@@ -84,7 +83,7 @@ static int copy_acl(ProtobufCBinaryData *target,
     return 0;
 }
 
-/* The inode that the Create would make here, as a message for its shard. */
+/* Compute the inode that the Create would make, as a message for its shard. */
 static int work_out(struct apply *apply, const Gabion__Create *op)
 {
     Gabion__TxnInode *message = malloc(sizeof *message);
@@ -208,7 +207,7 @@ static int get_mark(struct meta_db *db, uint32_t coordinator, uint64_t *ret_low)
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Let the mark rise: the tombstones below it have done their duty. */
+/* Raise the mark, and delete the tombstones below it. */
 static int raise_mark(struct meta_db *db, uint32_t coordinator, uint64_t low)
 {
     const int64_t values[] = { coordinator, (int64_t)low };
@@ -257,7 +256,7 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
         return rc;
     }
     rc = part_get(apply->db, &id, &intent);
-    if (rc == 0) { /* doubled */
+    if (rc == 0) { /* a duplicate */
         rc = part_check(apply, intent, &answers);
         gabion__txn_prepare__free_unpacked(intent, NULL);
     } else if (rc == -ENOENT) {
@@ -283,7 +282,7 @@ static int put_state(struct meta_db *db,
                        (int64_t[]){ (int64_t)txn->number, state }, 2);
 }
 
-/* The parts as Begin has written them down; owned by the caller. */
+/* The parts that Begin recorded; owned by the caller. */
 static int get_parts(struct meta_db *db,
                      uint64_t number,
                      Gabion__TxnBegin **ret_parts)
@@ -303,8 +302,7 @@ static int get_parts(struct meta_db *db,
     return *ret_parts != NULL ? 0 : -EBADMSG;
 }
 
-/* A part is over: carried out, or dropped. Errors: -ENOENT there is no intent
- */
+/* Execute or discard a part. Errors: -ENOENT it has no intent */
 static int end_part(struct apply *apply,
                     const struct meta_part_id *id,
                     bool is_committed,
@@ -482,7 +480,7 @@ int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
 
 /* ------------------------------------------------------------------ finish */
 
-/* The tombstone of a part of somebody else's transaction. */
+/* Add the tombstone for a part of another shard's transaction. */
 static int bury(struct meta_db *db, const Gabion__TxnFinish *op)
 {
     uint64_t mark;
@@ -506,7 +504,7 @@ int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
     int rc = end_part(apply, &id, op->commit, &answers);
 
     if (rc == -ENOENT) {
-        rc = 0; /* doubled, or never prepared */
+        rc = 0; /* a duplicate, or never prepared */
     }
     if (rc == 0 && op->coordinator != apply->db->id.shard) {
         rc = bury(apply->db, op);

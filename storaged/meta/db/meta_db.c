@@ -28,8 +28,8 @@
 #define WRITER_CACHE_KIB 65536u
 #define OTHER_CACHE_KIB  256u
 
-/* How long the last stretch of a checkpoint waits for readers, the writer
- * waiting with it. */
+/* How long the final phase of a checkpoint, which blocks the writer, waits for
+ * readers. */
 #define CHECKPOINT_BUSY_MS 100
 
 int meta_db_run(struct meta_db *db,
@@ -61,7 +61,7 @@ int meta_db_integer(struct meta_db *db,
     return rc;
 }
 
-/* Place of the session, or where it belongs. */
+/* Index of the session, or its insertion point. */
 static size_t find_session(const struct meta_db *db, uint64_t id)
 {
     size_t low = 0;
@@ -206,7 +206,7 @@ static int load_txns(struct meta_db *db)
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Bring what is kept in memory to the state of the last commit. */
+/* Reload the in-memory state from the last commit. */
 static int load_memory(struct meta_db *db)
 {
     int rc = load_counters(db);
@@ -243,8 +243,8 @@ static int note_wal_pages(void *context,
     return SQLITE_OK;
 }
 
-/* The writer as wal_vfs.h wants it: to SQLite each commit looks synced, and
- * checkpoints are the checkpointer's alone. */
+/* Configure the writer as wal_vfs.h requires: SQLite treats each commit as
+ * synced, and only the checkpointer runs checkpoints. */
 static int open_writer_handle(struct meta_db *db, struct errmsg *msg)
 {
     int rc = meta_sql_open(db->path, page_vfs_name(PAGE_VFS_BATCHED),
@@ -304,8 +304,8 @@ static int open_syncer(struct meta_db *db, struct errmsg *msg)
     return rc;
 }
 
-/* Look for a database at `path`. Errors: -ENOENT there is none, nor a trace of
- * one; -EBADMSG there is what must have been one; -EIO, -ENOMEM */
+/* Check for a database at `path`. Errors: -ENOENT neither it nor its WAL
+ * exists; -EBADMSG it is empty, or only its WAL exists; -EIO, -ENOMEM */
 static int find_database(const char *path, struct errmsg *msg)
 {
     struct stat st;
@@ -523,7 +523,7 @@ int meta_db_commit(struct meta_db *db)
 void meta_db_rollback(struct meta_db *db)
 {
     assert(db->in_transaction);
-    /* After some errors SQLite has rolled back by itself. */
+    /* After some errors SQLite has already rolled back. */
     if (sqlite3_get_autocommit(db->writer.handle) == 0) {
         int rc = meta_sql_run(meta_db_statement(db, META_ROLLBACK));
 
@@ -568,15 +568,14 @@ static int checkpoint(struct meta_db *db, int mode, bool *ret_complete)
     return 0;
 }
 
-/* The bulk is copied while the writer goes on. What it has added meanwhile is
- * little; that is copied while it waits, and then the WAL is empty of news and
- * the writer starts it over: without this step a busy writer would let the WAL
- * grow for ever.
+/* Most pages are copied concurrently with the writer. The few that it adds
+ * meanwhile are copied while it is blocked, so that it then restarts the WAL.
+ * Otherwise a busy writer would grow the WAL without limit.
  *
  * Before 3.51.3, SQLite loses commits if a writer resets the WAL while a
  * checkpoint starts (https://sqlite.org/wal.html#walresetbug). A writer resets
- * only a WAL that has been copied completely. So a checkpoint runs beside the
- * writer only if a transaction has begun and committed since the last one. */
+ * only a WAL that has been copied completely. So a checkpoint runs concurrently
+ * only if a transaction has begun and committed since the last one. */
 int meta_db_checkpoint(struct meta_db *db)
 {
     bool complete;

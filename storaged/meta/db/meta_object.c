@@ -94,7 +94,7 @@ int meta_object_tally_add(struct meta_object_tally *tally,
     return rc;
 }
 
-/* Whether it is not certain that all blocks are at home. */
+/* Whether blocks may be missing or misplaced. */
 static bool is_astray(const struct meta_db *db, const Gabion__ObjectInfo *info)
 {
     return info->layout == 0 || info->layout != db->counters.layout ||
@@ -135,7 +135,7 @@ static int add_live(struct meta_db *db, const struct meta_object_change *change)
                                   (int64_t)change->id.serial, change->live },
                      3);
     if (rc == 0 && sqlite3_changes(db->writer.handle) != 1) {
-        return -EBADMSG; /* an extent on an object that is not there */
+        return -EBADMSG; /* an extent on an unknown object */
     }
     return rc;
 }
@@ -155,9 +155,9 @@ int meta_object_flush(struct meta_db *db)
     return rc;
 }
 
-/* Whether the object that META_OBJECT_GET found is the described one. Which
- * blocks are missing is no part of it: when the answer to a commit was lost, a
- * node may have come or gone before the object is named again. */
+/* Compare the row of META_OBJECT_GET with `info`. The missing blocks are
+ * ignored: after a lost reply, a node may have failed or returned before the
+ * commit is retried. */
 static int compare_known(sqlite3_stmt *row, const Gabion__ObjectInfo *info)
 {
     return (uint64_t)sqlite3_column_int64(row, 0) == info->size &&
@@ -189,7 +189,7 @@ int meta_object_is_known(struct meta_db *db, const struct object_id *id)
     return find(db, META_OBJECT_GET, id);
 }
 
-/* Take in an object that has no row. */
+/* Handle an object that has no row. */
 static int create_unknown(struct meta_db *db,
                           const struct object_id *id,
                           struct meta_object_change *change,
@@ -260,7 +260,7 @@ int meta_object_mark(struct meta_db *db,
                        5);
 }
 
-/* Run a statement on the object's row, if any; `*ret_changed` tells that. */
+/* Run a statement on the object; `*ret_changed`: it changed a row. */
 static int run_on(struct meta_db *db,
                   enum meta_statement which,
                   const struct object_id *id,

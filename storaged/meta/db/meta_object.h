@@ -1,8 +1,8 @@
 /* Objects of a shard and their counts of live bytes.
  *
- * An op accumulates its changes to objects in a tally and flushes ("settles")
- * the tally at its end. Each object is thus written once, however many of its
- * extents change.
+ * An op accumulates its changes to objects in a tally and flushes the tally at
+ * its end. Each object is thus written once, however many of its extents
+ * change.
  *
  * A garbage object never becomes live again, because its blocks may be deleted
  * at any time. However, a mount that has not received the reply to its commit

@@ -16,34 +16,34 @@
 #include "storaged/meta/query/meta_read.h"
 
 #define CALL_DEADLINE_MS 10000
-/* How often a stop is looked for while calls are under way. */
+/* How often to check for a stop while calls are in flight. */
 #define CALL_WAIT_MS 100
-/* Waiting objects whose answers are remembered; the nodes of others are told
- * again in each pass. */
+/* Maximum waiting objects whose replies are remembered. For the rest, each pass
+ * repeats the requests. */
 #define WAITING_MAX (1u << 18)
 
-/* How long deleted objects are remembered: so many times `orphan_after`, which
- * by default is for as long as a machine sleeps at night; and where orphans are
- * never deleted. */
+/* How long deleted objects are remembered: a multiple of `orphan_after`, which
+ * by default covers a machine that is suspended overnight, or a fixed time if
+ * orphans are never deleted. */
 #define FORGOTTEN_FACTOR 8
 #define FORGOTTEN_MS     ((int64_t)24 * 3600 * 1000)
 
-/* What we know of a node; while a portion is told, also its call. */
+/* A node's retry state, and its call for the current portion. */
 struct target {
     struct rpc_peer *peer; /* borrowed from the client */
-    int64_t retry_ms;      /* left alone until a pass after that; 0: not so */
+    int64_t retry_ms;      /* skipped until a pass after this; 0: none */
     int64_t back_off_ms;
     struct garbage *garbage; /* borrowed: the owner */
     struct rpc_call call;
-    bool calling;                               /* the call is under way */
+    bool calling;                               /* the call is in flight */
     ProtobufCBinaryData objects[GARBAGE_BATCH]; /* point into the portion */
-    size_t n_objects; /* of this portion; 0: nothing to tell */
+    size_t n_objects; /* of this portion; 0: no call */
 };
 
-/* An object that some nodes have not answered for. */
+/* An object whose deletion some nodes have not confirmed. */
 struct waiting {
     struct meta_garbage garbage;
-    uint32_t answered; /* bit i: the i-th node of the partition's list has */
+    uint32_t answered; /* bit i: node i of the partition's list has replied */
 };
 
 /* Ascending object ids. */
@@ -58,11 +58,11 @@ struct garbage {
     struct worker worker;
     struct rpc_queue *queue; /* owned; used by the worker only */
     struct target *targets;  /* owned: one for each node of the map */
-    size_t n_calls;          /* under way */
+    size_t n_calls;          /* in flight */
 
     struct waiting_list waiting; /* after the last pass */
     struct waiting_list next;    /* being gathered by this one */
-    size_t waiting_index;        /* this pass has come so far in `waiting` */
+    size_t waiting_index;        /* this pass's position in `waiting` */
 
     uint64_t long_ago; /* see note_mark(): ForgetObjects.long_ago */
     uint64_t mark;     /* the shard's next one at mark_ms; 0: not known yet */
@@ -75,9 +75,8 @@ struct garbage {
     bool has_unconfirmed; /* the last pass has left objects out */
 };
 
-/* The target at a place of the object's list, or NULL when the node is no more
- * or has been given up: should it come back, it finds out by itself what it has
- * for nothing. */
+/* The target at a place of the object's list, or NULL if the node is removed or
+ * dead. If it returns, it finds its unreferenced blocks itself. */
 static struct target *target_at(struct garbage *garbage,
                                 const struct meta_garbage *object,
                                 unsigned place)
@@ -104,7 +103,7 @@ static int waiting_append(struct waiting_list *list,
     return 0;
 }
 
-/* What is remembered of the object. Asked for in ascending order. */
+/* The nodes that have replied for the object. Call in ascending order. */
 static uint32_t waiting_answers(struct garbage *garbage,
                                 const struct meta_garbage *object)
 {
@@ -132,7 +131,7 @@ static void waiting_swap(struct garbage *garbage)
     garbage->waiting_index = 0;
 }
 
-/* ------------------------------------------------------- telling the nodes */
+/* -------------------------------------------------------------------- RPCs */
 
 static void target_failed(struct target *target, int rc)
 {
@@ -193,8 +192,8 @@ static void call_start(struct garbage *garbage, struct target *target)
     rpc_call_start(garbage->queue, target->peer, &target->call);
 }
 
-/* List for each node that may be asked now the objects that it has not answered
- * for. False when there is nothing to tell. */
+/* For each node that is not in backoff, list the objects that it has not
+ * confirmed. Returns false if there are none. */
 static bool list_objects(struct garbage *garbage)
 {
     uint32_t width = placement_width(garbage->config.map->placement);
@@ -287,7 +286,7 @@ static int confirm_portion(struct garbage *garbage)
     return 0;
 }
 
-/* Note who has answered for object `i`. True when all have. */
+/* Record the nodes that have replied for object `i`. True when all have. */
 static bool note_answers(struct garbage *garbage, size_t i)
 {
     uint32_t width = placement_width(garbage->config.map->placement);
@@ -352,7 +351,6 @@ static int settle_portion(struct garbage *garbage)
     return rc;
 }
 
-/* Ask the nodes again that have been left alone for long enough. */
 static void end_back_offs(struct garbage *garbage)
 {
     int64_t now_ms = clock_mono_ms();
@@ -364,8 +362,7 @@ static void end_back_offs(struct garbage *garbage)
     }
 }
 
-/* When nodes that have been left alone are to be asked again, in milliseconds
- * from now; -1: there is nothing to ask them. */
+/* Milliseconds until the next backoff ends; -1: nothing to retry. */
 static int64_t next_retry_ms(const struct garbage *garbage)
 {
     int64_t now_ms = clock_mono_ms();
@@ -397,8 +394,8 @@ static int read_portion(struct garbage *garbage,
     return rc;
 }
 
-/* One for each node of the map, those that were there before with what is known
- * of them. Errors: -ENOMEM; -EINVAL an address is not one */
+/* Create a target for each node of the map, keeping the retry state of known
+ * nodes. Errors: -ENOMEM; -EINVAL invalid address */
 static int make_targets(struct garbage *garbage,
                         const struct cluster_map *map,
                         struct target **ret_targets)
@@ -430,8 +427,8 @@ static int make_targets(struct garbage *garbage,
     return 0;
 }
 
-/* Go by the newest map. What nodes have answered for is asked again: lists may
- * name them at other places. No call is under way. */
+/* Switch to the newest map. Earlier replies are discarded, because the nodes'
+ * places in the lists may have changed. No call may be in flight. */
 static int follow_map(struct garbage *garbage)
 {
     const struct cluster_view *view = garbage->config.view;
@@ -456,10 +453,10 @@ static int follow_map(struct garbage *garbage)
     return 0;
 }
 
-/* What was forgotten under a mark that has been given out long ago, by this
- * leader's own clock, may be refused as orphans are. That is later than for
- * these: to refuse an object is to refuse those begun before it. Where orphans
- * stay for ever, deleted objects are not remembered for ever all the same. */
+/* Objects forgotten under a mark that is old by this leader's clock may be
+ * refused like orphans. The delay is longer than for orphans, because refusing
+ * an object also refuses those begun before it. It is finite even if orphans
+ * are never deleted. */
 static int note_mark(struct garbage *garbage)
 {
     uint32_t orphan_after_s = garbage->config.map->orphan_after_s;
@@ -549,7 +546,7 @@ static int64_t garbage_step(void *context)
                                     : next_retry_ms(garbage);
 }
 
-/* ----------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int garbage_new(const struct garbage_config *config,
                 struct garbage **ret_garbage)

@@ -12,8 +12,8 @@ struct heal_nodes {
     struct rpc_queue *queue; /* owned */
     struct heal_node *nodes; /* owned: as the map's */
     size_t n;
-    size_t n_calls; /* under way */
-    bool cancelled; /* those under way */
+    size_t n_calls; /* in flight */
+    bool cancelled; /* the calls in flight */
 };
 
 int heal_nodes_new(struct rpc_client *rpc, struct heal_nodes **ret_nodes)

@@ -11,14 +11,14 @@
 
 #define CHECK_TIMEOUT_MS 20000
 
-/* A node that has another map than we is given so long to follow. */
+/* How long a node with a different map is given to catch up. */
 #define BEHIND_MS_MAX 10000
 
-/* Restoring gives way to programs and may take long; a node that has died is
- * noticed by its connection. */
+/* Restoring yields to client I/O and may take long. A dead node is detected by
+ * its connection. */
 #define RESTORE_TIMEOUT_MS 180000
 
-/* What one RestoreBlocks asks for, at most. */
+/* Limits of one RestoreBlocks request. */
 #define BATCH_BLOCKS 64u
 #define BATCH_BYTES  (8u << 20)
 
@@ -34,7 +34,7 @@ uint32_t heal_object_n_lost(const struct heal_object *object)
         ~(object->home | object->found | object->no_reply));
 }
 
-/* An object as it travels. */
+/* A StoredObject message and the storage for its id. */
 struct wire_object {
     Gabion__StoredObject message;
     uint8_t id[OBJECT_ID_SIZE];
@@ -56,7 +56,7 @@ static Gabion__StoredObject *to_wire(const struct heal_object *object,
     return message;
 }
 
-/* Wait for calls. Errors: -ECANCELED, and none is under way any more */
+/* Wait for calls. Errors: -ECANCELED; all calls have then ended */
 static int wait_for_nodes(struct heal_work *work)
 {
     heal_nodes_wait(work->nodes);
@@ -69,7 +69,7 @@ static int wait_for_nodes(struct heal_work *work)
 
 /* ------------------------------------------------------------------- survey */
 
-/* Place of the node in the list; -1: it is not there. */
+/* Index of the node in the object's list, or -1. */
 static int place_of(const struct heal_work *work,
                     const struct heal_object *object,
                     uint32_t node)
@@ -84,8 +84,8 @@ static int place_of(const struct heal_work *work,
     return -1;
 }
 
-/* Whether the node is asked for the object: at first the homes are, then, for
- * objects that are astray, the others. */
+/* Whether to query the node for the object: first the assigned nodes, then, for
+ * misplaced objects, the others. */
 static bool is_asked(const struct heal_work *work,
                      const struct heal_object *object,
                      uint32_t node)
@@ -118,7 +118,7 @@ static void note_held(const struct heal_work *work,
     }
 }
 
-/* The node has another layout: what to leave it alone for. */
+/* The error that sets the backoff for a node with a different layout. */
 static int wait_for_map(struct heal_node *node)
 {
     int64_t now_ms = clock_mono_ms();
@@ -155,7 +155,7 @@ static int objects_checked(struct heal_node *node,
     return 0;
 }
 
-/* Ask the node, if it is free, for what it may know. False: for nothing. */
+/* Query the node, if it is ready. Returns false if it needs no query. */
 static bool check_node(struct heal_work *work,
                        struct heal_node *node,
                        bool sync)
@@ -186,7 +186,7 @@ static bool check_node(struct heal_work *work,
     return true;
 }
 
-/* Ask until each node has answered or is away. */
+/* Query until each node has replied or is unreachable. */
 static int check_nodes(struct heal_work *work, bool sync)
 {
     size_t n;
@@ -252,7 +252,7 @@ static uint64_t block_bytes(const struct heal_object *object)
     return object->stored.size / object->stored.k + EC_BLOCK_ALIGN;
 }
 
-/* A RestoreBlocks in the making. */
+/* A RestoreBlocks request being built. */
 struct batch {
     Gabion__RestoreBlocksRequest request;
     struct wire_object objects[BATCH_BLOCKS];
@@ -308,7 +308,7 @@ static int blocks_restored(struct heal_node *node,
     return 0;
 }
 
-/* Have the node restore some of what it lacks. False: there is nothing. */
+/* Have the node restore some missing blocks. Returns false if it has none. */
 static bool restore_on(struct heal_work *work, struct heal_node *node)
 {
     struct batch batch = { .request = GABION__RESTORE_BLOCKS_REQUEST__INIT };
@@ -340,8 +340,8 @@ static bool restore_on(struct heal_work *work, struct heal_node *node)
     return true;
 }
 
-/* The blocks that are to be restored: those not at home that can be made, and
- * whose homes are there. */
+/* The blocks to restore: those missing from a reachable assigned node that can
+ * be copied or rebuilt. */
 static uint32_t find_wanted(const struct heal_work *work,
                             const struct heal_object *object)
 {

@@ -698,7 +698,7 @@ static int64_t healer_step(void *context)
     return wait_ms;
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int healer_new(const struct healer_config *config, struct healer **ret_healer)
 {

@@ -10,19 +10,17 @@
 #include "common/thread/worker.h"
 #include "storaged/meta/query/meta_read.h"
 
-/* Orphans looked at, and so freed at most, per entry: others wait that long. */
+/* Maximum orphans per log entry, because other ops wait for it. */
 #define PORTION 64u
 
 /* Entries made in one step. */
 #define ENTRIES_MAX 1024u
 
-/* A step looks at no more orphans after this time: the sessions are to be
- * looked at again in time. */
+/* Time limit for the orphans in one step, so that sessions expire on time. */
 #define REAP_MS 2000
 
-/* Steps so far apart tell that this process did not run: it was stopped, or the
- * machine was. Or that nothing could be committed, which heartbeats have met,
- * too. */
+/* A longer gap between steps means that the process or machine was stopped, or
+ * that nothing could be committed, which also blocks heartbeats. */
 #define LATE_MS (REAPER_PERIOD_MS + REAP_MS + 2000)
 
 struct reaper {
@@ -58,7 +56,7 @@ static void expire_session(struct reaper *reaper, uint64_t id)
     sessions_remove(reaper->config.sessions, id);
 }
 
-/* Sessions whose heartbeats we could not hear are not to blame. */
+/* Do not expire sessions whose heartbeats this node could not receive. */
 static void pardon_if_late(struct reaper *reaper)
 {
     int64_t late_ms = sessions_detect_stall(reaper->config.sessions, LATE_MS);
@@ -122,7 +120,7 @@ static int end_graces(struct reaper *reaper)
     return rc;
 }
 
-/* Free those of the orphans that nobody needs, `*ret_n` of them. */
+/* Free the orphans that no session has open, `*ret_n` of them. */
 static int reap_portion(struct reaper *reaper,
                         const struct meta_orphan *orphans,
                         size_t n,
@@ -170,12 +168,12 @@ static int read_orphans(struct reaper *reaper,
     return rc;
 }
 
-/* Go through all orphans; `*ret_more`: not to the end.
+/* Process all orphans; `*ret_more`: some are left.
  *
- * Every portion is read before the sessions are asked: a session opened after
- * the reading cannot have any of these inodes open. A portion of which some
- * were freed is read once more: of a file with very many extents an entry
- * frees only some. */
+ * Each portion is read before the sessions are checked: a session opened after
+ * the read cannot have these inodes open. If any were freed, the portion is
+ * read again, because one entry frees only part of a file with very many
+ * extents. */
 static int reap(struct reaper *reaper, bool *ret_more)
 {
     struct meta_orphan orphans[PORTION] = { 0 };

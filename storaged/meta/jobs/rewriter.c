@@ -16,18 +16,18 @@
 #include "storaged/meta/jobs/sparse_objects.h"
 #include "storaged/state/data_keys.h"
 
-/* Between steps, at least, and between looks for work. */
+/* The minimum time between steps, and the polling interval. */
 #define PERIOD_MS 1000
 #define LOOK_MS   2000
 
-/* Between looks at the noted files, and before sparse objects are emptied, at
- * most. */
+/* Upper bound on the time between scans of the rewrite queue, and on the delay
+ * before a sparse object is emptied. */
 #define QUIET_MS_MAX 60000
 
 /* After a failure. */
 #define BACK_OFF_MS 10000
 
-/* How long what cannot be read is left as it is. */
+/* How long unreadable data is skipped. */
 #define UNREADABLE_MS ((int64_t)600 * 1000)
 
 /* Objects that are emptied together. */
@@ -36,9 +36,9 @@
 struct rewriter {
     struct rewriter_config config;
     struct worker worker;
-    struct cluster_map *map;   /* counted: of the step under way */
+    struct cluster_map *map;   /* counted: of the current step */
     struct rewrite_plan *plan; /* owned: while a step runs */
-    int64_t next_notes_ms;     /* when to look at the noted files */
+    int64_t next_notes_ms;     /* next scan of the rewrite queue */
     struct sparse_objects sparse;
     struct backoff_set unreadable; /* objects, and notes by ino and mark */
     struct rate_meter rate_meter;
@@ -69,8 +69,8 @@ static int run_op(struct rewriter *rewriter,
     return rc != 0 ? rc : -error;
 }
 
-/* An id that nobody else has, for files of the realm. Errors: -ESTALE another
- * leader was faster */
+/* Allocate an object id for files of the realm. Errors: -ESTALE another leader
+ * was faster */
 static int claim_object(struct rewriter *rewriter,
                         uint32_t realm,
                         struct object_id *ret_id)
@@ -108,7 +108,7 @@ static int settle_note(struct rewriter *rewriter,
     return run_op(rewriter, GABION__OP__BODY_SETTLE_FILES, &body);
 }
 
-/* A MoveExtents in the making. */
+/* A MoveExtents op being built. */
 struct moves {
     Gabion__MovedPiece pieces[REWRITE_PIECES_MAX];
     Gabion__MovedPiece *pointers[REWRITE_PIECES_MAX];
@@ -117,7 +117,7 @@ struct moves {
     uint32_t n_old;
 };
 
-/* Name the piece's object, which often is the one before, too. */
+/* Index of the piece's object; consecutive pieces often share one. */
 static uint32_t add_old(struct moves *moves, const struct object_id *id)
 {
     uint8_t *bytes = moves->ids[moves->n_old];
@@ -147,8 +147,8 @@ static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
     }
 }
 
-/* Have the files of the plan refer to the copy. Without one (NULL) nothing
- * does, and the object is garbage. */
+/* Point the plan's extents to the copy. With a NULL plan the object becomes
+ * garbage. */
 static int commit(struct rewriter *rewriter,
                   const struct object_info *info,
                   const struct rewrite_plan *plan)
@@ -183,8 +183,8 @@ static int commit(struct rewriter *rewriter,
     return rc;
 }
 
-/* Have the blocks deleted of a copy that was given up. Should that fail, they
- * are found as those of mounts are that have died. */
+/* Delete the blocks of an aborted copy. If that fails, they are collected like
+ * those of a dead mount. */
 static void discard(struct rewriter *rewriter, const struct object_id *id)
 {
     const struct rewrite_plan *plan = rewriter->plan;
@@ -261,9 +261,8 @@ static int plan_objects(struct rewriter *rewriter,
     return rc;
 }
 
-/* Empty these objects. When something of several cannot be read, or there is no
- * room for all, they are taken one by one; one that cannot be read is left as
- * it is. */
+/* Empty these objects. If a group is unreadable or does not fit, they are
+ * retried one by one, and an unreadable one is skipped. */
 static int empty_these(struct rewriter *rewriter,
                        const struct object_id *ids,
                        size_t n)
@@ -330,10 +329,10 @@ static int empty_objects(struct rewriter *rewriter, int64_t quiet_ms)
     return rc;
 }
 
-/* -------------------------------------------------------------- noted files */
+/* ----------------------------------------------------------- rewrite queue */
 
-/* Whether nobody has changed the file for long enough, if that matters at all.
- * A time in the future comes from a clock that is wrong. */
+/* Whether the file has been unchanged for `rewrite_after`, if that is set. A
+ * time in the future comes from a wrong clock. */
 static bool is_quiet(const struct rewriter *rewriter,
                      const struct meta_rewrite_item *note)
 {
@@ -380,8 +379,8 @@ static int plan_inline(struct rewriter *rewriter,
     return rc;
 }
 
-/* Encrypt what the file has inline, or decrypt it. Errors: -EAGAIN somebody
- * changes the file; -EIO a key is missing */
+/* Encrypt or decrypt the file's inline data. Errors: -EAGAIN the file is being
+ * changed; -EIO a key is missing */
 static int rewrite_inline(struct rewriter *rewriter,
                           const struct meta_rewrite_item *note)
 {
@@ -437,7 +436,6 @@ static int read_note(struct rewriter *rewriter,
     return rc;
 }
 
-/* Whether the file's turn has come. */
 static bool is_due(const struct rewriter *rewriter,
                    const struct meta_rewrite_item *note)
 {
@@ -447,7 +445,7 @@ static bool is_due(const struct rewriter *rewriter,
                             clock_mono_ms());
 }
 
-/* Go through the noted files once. One that cannot be read stays noted. */
+/* Process the rewrite queue once. An unreadable file stays queued. */
 static int rewrite_files(struct rewriter *rewriter)
 {
     struct meta_rewrite_item note = { .ino = 0 };
@@ -519,7 +517,7 @@ static int64_t rewriter_step(void *context)
     return rc != 0 ? BACK_OFF_MS : LOOK_MS;
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int rewriter_new(const struct rewriter_config *config,
                  struct rewriter **ret_rewriter)

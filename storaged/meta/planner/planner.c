@@ -224,7 +224,7 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-/* ----------------------------------------------------- without being asked */
+/* ------------------------------------------------------- automatic changes */
 
 /* When the node was last seen, which for a new one is now. */
 static int64_t last_seen(const struct planner *planner,
@@ -424,7 +424,7 @@ void planner_serve(struct planner *planner,
     worker_wake(&planner->worker);
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int planner_new(const struct planner_config *config,
                 struct planner **ret_planner)

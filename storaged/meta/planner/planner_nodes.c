@@ -45,7 +45,7 @@ static bool is_alive(struct planner *planner,
     return is_alive;
 }
 
-/* Have blocks and replicas follow a change of the nodes, as one with it. */
+/* Reassign blocks and replicas in the same map version as a node change. */
 static int rearrange(Gabion__ClusterMap *map)
 {
     uint64_t version = map->version;
@@ -112,8 +112,7 @@ void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)
     planner_reply(rpc, PLANNER_ANNOUNCE, rc, &msg);
 }
 
-/* ---------------------------------------------------------------- add a node
- */
+/* -------------------------------------------------------------- add a node */
 
 struct addition {
     const Gabion__AddNodeRequest *request; /* borrowed */
@@ -163,10 +162,10 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-/* ---------------------------------------------------------- give a node up */
+/* -------------------------------------------------------------- dead nodes */
 
-/* planner_edit; the context is the node's id. What it has moves at once, or
- * when there is where to. */
+/* planner_edit; the context is the node's id. Its data moves at once, or as
+ * soon as another node can take it. */
 static int edit_dead(struct planner *planner,
                      Gabion__ClusterMap *map,
                      const void *context,
@@ -223,9 +222,8 @@ void planner_nodes_declare_dead(struct planner *planner,
 
 /* ----------------------------------------------------------- change a node */
 
-/* Whether a node that answers, or may come back, has nothing that would be
- * missed. Replicas that the map has given to others already are gone a moment
- * later: -EAGAIN. */
+/* Check that the node holds no data that is still needed. Errors include
+ * -EAGAIN: its replicas are reassigned and about to be removed. */
 static int check_empty(struct planner *planner,
                        const struct cluster_map *map,
                        uint32_t id,

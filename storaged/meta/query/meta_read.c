@@ -61,8 +61,7 @@ static int set_bytes(ProtobufCBinaryData *target, sqlite3_stmt *row, int column)
     return 0;
 }
 
-/* ---------------------------------------------------------------- attributes
- */
+/* -------------------------------------------------------------- attributes */
 
 /* Set the attributes of a lookup result. For a directory that another session
  * has leased, only the number and type are current. */
@@ -282,8 +281,7 @@ int meta_read_attr(struct meta_reader *reader,
     return rc;
 }
 
-/* ---------------------------------------------------------------- directories
- */
+/* ------------------------------------------------------------- directories */
 
 static int add_entry(sqlite3_stmt *row,
                      const Gabion__ReadDirRequest *request,
@@ -341,7 +339,7 @@ static int fill_dir(struct meta_reader *reader,
     if (reply->entry == NULL) {
         return -ENOMEM;
     }
-    /* One more than wanted tells whether this is the end. */
+    /* One extra row shows whether this is the end. */
     rows = meta_reader_statement(
         reader, request->plus ? READ_DIR_PLUS : READ_DIR,
         (int64_t[]){ (int64_t)request->ino, (int64_t)request->after,
@@ -642,7 +640,7 @@ static int add_extents(struct meta_reader *reader,
     if (reply->extent == NULL) {
         return -ENOMEM;
     }
-    /* One more than wanted tells whether this is the end. */
+    /* One extra row shows whether this is the end. */
     rows = meta_reader_statement(reader, READ_EXTENTS,
                                  (int64_t[]){ (int64_t)request->ino,
                                               (int64_t)request->offset,

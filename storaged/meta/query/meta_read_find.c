@@ -25,8 +25,7 @@ static int copy_bytes(ProtobufCBinaryData *target,
     return 0;
 }
 
-/* ------------------------------------------------------------------- objects
- */
+/* ----------------------------------------------------------------- objects */
 
 static int add_object(Gabion__ListObjectsReply *reply,
                       const struct meta_stored_object *object)
@@ -97,8 +96,7 @@ int meta_read_objects_list(struct meta_reader *reader,
     return 0;
 }
 
-/* ------------------------------------------------------------------- extents
- */
+/* ----------------------------------------------------------------- extents */
 
 /* Place of the object among those that are looked for; -1: it is not. */
 static long find_object(const Gabion__FindExtentsRequest *request,
@@ -186,8 +184,7 @@ int meta_read_find_extents(struct meta_reader *reader,
     return 0;
 }
 
-/* --------------------------------------------------------------------- names
- */
+/* ------------------------------------------------------------------- names */
 
 static int compare_inos(const void *a, const void *b)
 {
@@ -269,8 +266,7 @@ int meta_read_find_names(struct meta_reader *reader,
     return 0;
 }
 
-/* --------------------------------------------------------------- directories
- */
+/* ------------------------------------------------------------- directories */
 
 int meta_read_directories(struct meta_reader *reader,
                           uint64_t after,

@@ -7,7 +7,7 @@
 #include "common/array.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
-/* ------------------------------------------------------------------ answers */
+/* ----------------------------------------------------------------- replies */
 
 static int see_entry(struct meta_reader *reader,
                      const Gabion__TxnPeek *peek,

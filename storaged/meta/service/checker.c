@@ -14,8 +14,8 @@
 #include "storaged/meta/query/meta_crossings.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-/* How long a list is kept for the one who has asked for it, before somebody
- * else may have one. */
+/* How long a list is kept for its client before another client may replace it.
+ */
 #define LIST_KEPT_MS 10000
 
 struct checker {
@@ -25,13 +25,13 @@ struct checker {
     pthread_mutex_t lock;          /* guards what follows */
     uint64_t check;                /* number of the latest; 0: none yet */
     bool is_running;               /* the latest is not done */
-    int rc;                        /* what became of it */
+    int rc;                        /* its result */
     struct meta_findings findings; /* of it */
     uint64_t listing;              /* number of the latest list; 0: none yet */
     bool is_listing;               /* the latest is not done */
-    int list_rc;                   /* what became of it */
-    struct meta_crossings *list;   /* owned; NULL there is none */
-    int64_t kept_until_ms;         /* it has not been fetched to its end */
+    int list_rc;                   /* its result */
+    struct meta_crossings *list;   /* owned, or NULL */
+    int64_t kept_until_ms;         /* set until it is fully fetched */
 };
 
 static bool is_stopping(void *context)
@@ -113,7 +113,7 @@ static int64_t run(void *context)
     return -1;
 }
 
-/* ------------------------------------------------------- asking for a check */
+/* ---------------------------------------------------------- check requests */
 
 static void begin_locked(struct checker *checker)
 {
@@ -168,9 +168,9 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
     (void)pthread_mutex_unlock(&checker->lock);
 }
 
-/* -------------------------------------------------------- asking for a list */
+/* ----------------------------------------------------------- list requests */
 
-/* A request that waits for the proof that this replica leads. */
+/* A request that waits for the leadership check. */
 struct pending {
     struct shard_read read;
     struct rpc_request *rpc; /* owned */
@@ -186,7 +186,7 @@ static void begin_list_locked(struct checker *checker, uint64_t listing)
     worker_wake(&checker->worker);
 }
 
-/* There is nothing to show yet. */
+/* Send an empty reply; the client polls again. */
 static void answer_later(struct rpc_request *rpc)
 {
     Gabion__ListCrossingsReply reply;
@@ -195,7 +195,7 @@ static void answer_later(struct rpc_request *rpc)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-/* Errors: nothing has been answered */
+/* On failure, no reply has been sent. */
 static int answer_page_locked(struct checker *checker, struct rpc_request *rpc)
 {
     const Gabion__ListCrossingsRequest *request =
@@ -215,7 +215,8 @@ static int answer_page_locked(struct checker *checker, struct rpc_request *rpc)
     return rc;
 }
 
-/* One list at a time: that of somebody else may be older than this request. */
+/* Only one list exists at a time. Another client's is not reused, because it
+ * may predate this request. */
 static void list_locked(struct checker *checker, struct rpc_request *rpc)
 {
     const Gabion__ListCrossingsRequest *request =
@@ -276,7 +277,7 @@ void checker_serve_list(struct checker *checker, struct rpc_request *rpc)
     shard_read(checker->shard, &pending->read);
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int checker_new(struct shard *shard, struct checker **ret_checker)
 {

@@ -29,13 +29,13 @@ struct lease_service {
     struct shard *shard;                 /* borrowed */
     struct shared_leases *shared_leases; /* borrowed */
     struct txn_shard *timer;             /* borrowed */
-    pthread_mutex_t lock; /* guards all below; before that of the shares */
+    pthread_mutex_t lock; /* guards all below; before shared_leases' lock */
     struct held *helds;   /* owned */
     struct txn_timer tick;
     bool is_ticking; /* the timer has `tick` */
 };
 
-/* --------------------------------------------------------------- answering */
+/* ---------------------------------------------------------------- replying */
 
 static void refuse(struct rpc_request *rpc,
                    const ProtobufCMessageDescriptor *type,
@@ -222,7 +222,7 @@ void lease_service_renew(struct lease_service *service, struct rpc_request *rpc)
     shard_read(service->shard, &held->read);
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int lease_service_new(struct shard *shard,
                       struct shared_leases *shared_leases,

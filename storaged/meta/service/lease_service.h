@@ -13,7 +13,7 @@
 
 struct lease_service;
 
-/* `shard` and `shares` are borrowed. Errors: -ENOMEM */
+/* `shard` and `shared_leases` are borrowed. Errors: -ENOMEM */
 MUST_CHECK int lease_service_new(struct shard *shard,
                                  struct shared_leases *shared_leases,
                                  struct lease_service **ret_service);

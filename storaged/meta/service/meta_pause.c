@@ -14,24 +14,24 @@ struct meta_pause {
     struct shard *shard;    /* borrowed */
     struct txn_shard *txns; /* borrowed */
     pthread_mutex_t lock;   /* guards what follows; the shard's come after it */
-    uint64_t id;            /* whose pause it is; 0: there is none */
+    uint64_t id;            /* of the current pause; 0: none */
 };
 
-/* The end of a pause by itself. */
+/* The timeout of a pause. */
 struct alarm {
     struct txn_timer timer;
     struct meta_pause *pause; /* borrowed */
     uint64_t id;
 };
 
-/* A request on its way through the read. */
+/* A request that waits for the leadership check. */
 struct question {
     struct shard_read read;
     struct meta_pause *pause; /* borrowed */
     struct rpc_request *rpc;  /* owned */
 };
 
-/* End the pause `id`, if that is the one there is. */
+/* End the current pause if its id is `id`. */
 static bool end(struct meta_pause *pause, uint64_t id)
 {
     bool is_own;
@@ -76,7 +76,7 @@ static void ring(struct txn_timer *timer)
     free(alarm);
 }
 
-/* Begin the pause, unless it has begun. Errors: -EBUSY another one lasts;
+/* Begin the pause, unless it has begun. Errors: -EBUSY another one is active;
  * -ENOMEM */
 static int begin(struct meta_pause *pause, uint64_t id, uint32_t ms)
 {
@@ -105,7 +105,7 @@ static int begin(struct meta_pause *pause, uint64_t id, uint32_t ms)
     return rc;
 }
 
-/* What to say when it is sure that this replica leads. */
+/* The reply's error code, once the leadership is confirmed. */
 static int judge(struct meta_pause *pause, const Gabion__PauseRequest *request)
 {
     if (request->ms == 0) {

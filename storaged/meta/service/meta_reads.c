@@ -315,7 +315,7 @@ static void reply_failure(const struct meta_method *method,
                      rc == -EINVAL ? "a request field is out of range" : NULL);
 }
 
-/* Consumes request and reply. `moment`: as in lease_rules_read() */
+/* Consumes request and reply. `commit_seq`: as in lease_rules_read() */
 static void answer(const struct meta_reads *reads,
                    uint64_t commit_seq,
                    struct rpc_request *rpc,

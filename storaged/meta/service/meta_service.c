@@ -50,17 +50,17 @@ struct meta_service {
     struct rewriter *rewriter;           /* owned */
     struct checker *checker;             /* owned */
     struct replica_compare *compare;     /* owned */
-    struct planner *planner;             /* owned; NULL but for shard 0 */
-    uint64_t leads;          /* atomic: the term it leads in; 0: it does not */
-    uint64_t serves;         /* atomic: the term it serves in; 0: not now */
-    struct shard_read begin; /* makes sure that it leads, then it serves */
-    struct pool_task begin_task; /* beside the applying: loads the sessions */
-    int begin_rc;                /* what came of `begin` */
-    bool is_beginning;           /* `begin` is under way; the apply thread's */
-    uint64_t begin_term;         /* that it is about; the apply thread's */
-    int dir;                     /* owned: where the database is; -1 none */
+    struct planner *planner;             /* owned; NULL except on shard 0 */
+    uint64_t leads;              /* atomic: term as leader; 0: not the leader */
+    uint64_t serves;             /* atomic: term served; 0: not serving */
+    struct shard_read begin;     /* confirms leadership before serving */
+    struct pool_task begin_task; /* apply thread: loads the sessions */
+    int begin_rc;                /* result of `begin` */
+    bool is_beginning;           /* apply thread: `begin` is in flight */
+    uint64_t begin_term;         /* apply thread: the term of `begin` */
+    int dir;                     /* owned: database directory, or -1 */
     bool has_space;              /* `space` is to be closed */
-    struct space space;          /* of the filesystem there */
+    struct space space;          /* of the filesystem of `dir` */
 };
 
 static void reply_not_leader(const struct meta_service *service,
@@ -91,7 +91,7 @@ static void serve_txn(struct meta_service *service, struct rpc_request *rpc)
     meta_submit_serve_txn(service->submit, rpc);
 }
 
-/* ------------------------------------------------------- what was committed */
+/* ------------------------------------------------------- committed entries */
 
 /* Shard 0: pass on the cluster map that the database has. */
 static void publish_map(struct meta_service *service)
@@ -102,7 +102,7 @@ static void publish_map(struct meta_service *service)
 
     if (service->map_news == NULL || shard_number(service->shard) != 0 ||
         shard_reader_take(service->shard, &reader) != 0) {
-        return; /* a database that is replaced: the next leader tells */
+        return; /* being replaced: the next leader publishes it */
     }
     rc = meta_read_map(reader, &map);
     shard_reader_release(service->shard, reader);
@@ -114,7 +114,7 @@ static void publish_map(struct meta_service *service)
     }
 }
 
-/* shard_config.leased: on replicas that do not lead, too. */
+/* shard_config.leased: also called on followers. */
 static void leased(void *context, const struct meta_lease_conflict *leased)
 {
     struct meta_service *service = context;
@@ -122,7 +122,8 @@ static void leased(void *context, const struct meta_lease_conflict *leased)
     recall_report_conflict(service->recall, leased);
 }
 
-/* Runs after each entry: wake those who find work in what it left. */
+/* Runs after each entry, and wakes the jobs that it may have created work for.
+ */
 static void applied(void *context, const Gabion__Batch *batch)
 {
     struct meta_service *service = context;
@@ -192,7 +193,7 @@ static void serve_heartbeat(struct meta_service *service,
     }
 }
 
-/* Whether a request of the session is to be served; else it is refused. */
+/* Whether to serve the session's request. If not, it has been rejected. */
 static bool admits(struct meta_service *service,
                    uint64_t session,
                    struct rpc_request *rpc,
@@ -279,9 +280,9 @@ static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
     }
 }
 
-/* ------------------------------------------------------------------ life */
+/* --------------------------------------------------------------- lifecycle */
 
-/* Every session of the database lives, for now. */
+/* Every session in the database starts with a fresh timeout. */
 static int load_sessions(struct meta_service *service)
 {
     struct meta_reader *reader;
@@ -306,9 +307,9 @@ static int load_sessions(struct meta_service *service)
     return rc;
 }
 
-/* Begin to serve in the term that it leads in, by steps: a linearizable read
- * shows that it leads and has applied all there is; then, on the apply thread
- * again, the sessions are loaded. */
+/* Start serving as the leader. First a linearizable read confirms the
+ * leadership and that all committed entries are applied. Then the apply thread
+ * loads the sessions. */
 static void begin_to_serve(struct meta_service *service)
 {
     uint64_t leads = __atomic_load_n(&service->leads, __ATOMIC_ACQUIRE);
@@ -460,7 +461,7 @@ static int submit_new(struct meta_service *service,
     return meta_submit_new(&submit, &service->submit);
 }
 
-/* Everything behind the shard. */
+/* Create the components that depend on the shard. */
 static int parts_new(struct meta_service *service,
                      const struct meta_service_config *config)
 {
@@ -714,7 +715,7 @@ int meta_service_start(struct meta_service *service,
     return rc;
 }
 
-/* What uses the shard. */
+/* Stop the background jobs, which use the shard. */
 static void stop_users(struct meta_service *service)
 {
     planner_stop(service->planner);

@@ -19,7 +19,7 @@ struct meta_space {
     struct space space;              /* of the filesystem there */
 };
 
-/* ---------------------------------------------------------------- answering */
+/* ---------------------------------------------------------------- replying */
 
 static void handle_room(struct rpc_request *rpc, void *context)
 {
@@ -118,7 +118,7 @@ void meta_space_query(struct meta_space *room,
     free(calls);
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int meta_space_new(const struct meta_space_config *config,
                    struct meta_space **ret_room)

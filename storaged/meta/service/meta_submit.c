@@ -12,7 +12,7 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_serve.h"
 
-/* Room that an op takes at most, and each of its extents: about. */
+/* Estimated maximum disk space for an op, and for each of its extents. */
 #define OP_BYTES     8192u
 #define EXTENT_BYTES 128u
 
@@ -21,10 +21,10 @@ struct meta_submit {
     struct txn_shard *txns; /* owned */
 };
 
-/* A Submit on its way. */
+/* A Submit request in progress. */
 struct submission {
     struct meta_submit *submit;   /* borrowed */
-    struct rpc_request *rpc;      /* owned; the ops lie in it */
+    struct rpc_request *rpc;      /* owned; contains the ops */
     struct shard_request request; /* the ops that are not done */
     Gabion__OpResult **results;   /* owned: of all ops, NULL from n_done on; or
                                      NULL as long as none is done */
@@ -34,7 +34,7 @@ struct submission {
 
 /* ------------------------------------------------------------------ checks */
 
-/* Whether it is one that mounts make, not shards. */
+/* Whether mounts may submit the op; the others are internal. */
 static bool is_of_mounts(const Gabion__Op *op)
 {
     if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
@@ -48,8 +48,8 @@ static bool is_of_mounts(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_LOCK_FILE;
 }
 
-/* Whether a mount may send these ops together; `*ret_session` is whose they
- * are, 0 when that is no matter. Errors: -EINVAL with the reason in `msg` */
+/* Check that a mount may send these ops together. `*ret_session` is their
+ * session, or 0 for OpenSession. Errors: -EINVAL with the reason in `msg` */
 static int check_ops(const Gabion__SubmitRequest *request,
                      uint64_t *ret_session,
                      struct errmsg *msg)
@@ -84,7 +84,7 @@ static int check_ops(const Gabion__SubmitRequest *request,
     return 0;
 }
 
-/* Bytes that the op adds to the database; 0: it may even take away. */
+/* Bytes that the op adds to the database; 0 if it may free space. */
 static uint64_t room_for(const Gabion__Op *op)
 {
     uint64_t bytes = OP_BYTES;
@@ -113,8 +113,8 @@ static uint64_t room_for(const Gabion__Op *op)
     }
 }
 
-/* Whether there is room for the ops. Errors: -ENOSPC; -EREMCHG not here, but a
- * node that has it may lead soon; those of space_take() */
+/* Reserve disk space for the ops. Errors: -ENOSPC; -EREMCHG this node is full,
+ * but one with free space may become the leader; those of space_take() */
 static int take_room(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
@@ -140,9 +140,9 @@ static int take_room(struct meta_submit *submit,
     return rc;
 }
 
-/* ----------------------------------------------------------------- answers */
+/* ----------------------------------------------------------------- replies */
 
-/* A session has come or gone with this op. */
+/* Track a session that the op has opened or closed. */
 static void note_session(struct meta_submit *submit,
                          const Gabion__Op *op,
                          Gabion__OpResult *result)
@@ -153,7 +153,7 @@ static void note_session(struct meta_submit *submit,
     if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
         int rc = sessions_add(submit->config.sessions, result->ino);
 
-        /* -EEXIST: told again. Out of memory it expires under the next
+        /* -EEXIST: a retry. After -ENOMEM the session expires under the next
          * leader. */
         result->error = rc == -EEXIST ? 0 : -rc;
         log_info("session opened session=%" PRIx64 " host=\"%s\"", result->ino,
@@ -222,7 +222,7 @@ static int keep_results(struct submission *submission,
     return 0;
 }
 
-/* Answer with what has been kept and the last results. */
+/* Reply with the saved results followed by `results`. */
 static void reply_all(struct submission *submission,
                       Gabion__OpResult **results,
                       size_t n)
@@ -236,7 +236,7 @@ static void reply_all(struct submission *submission,
     }
 }
 
-/* The coordinator has carried the op to its end. */
+/* Callback: the coordinator has completed the op. */
 static void txn_answer(void *cookie, int rc, const Gabion__OpResult *result)
 {
     struct submission *submission = cookie;
@@ -302,8 +302,8 @@ static void submit_done(struct shard_request *request)
 
 /* ------------------------------------------------------------------ serving */
 
-/* Fill in what is the leader's to say: each op waits for the one before, and
- * nobody gets a lease that others want. */
+/* Set the fields that the leader decides: each op waits for the previous one,
+ * and a contended lease is not granted. */
 static void complete(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
@@ -387,7 +387,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
 struct foreign {
     struct txn_job job;
     struct lease_service *lease_service; /* borrowed */
-    struct rpc_request *rpc;             /* owned; the message lies in it */
+    struct rpc_request *rpc;             /* owned; contains the message */
 };
 
 static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
@@ -400,7 +400,8 @@ static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
     free(foreign);
 }
 
-/* Of another shard's coordinator: it prepares and finishes parts here. */
+/* Whether another shard's coordinator may send the request: its only ops are
+ * Prepare and Finish. */
 static bool is_foreign_op(const Gabion__TxnRequest *request)
 {
     return request->body_case != GABION__TXN_REQUEST__BODY_OP ||
@@ -437,7 +438,7 @@ void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
     txn_serve(submit->config.shard, &foreign->job);
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int meta_submit_new(const struct meta_submit_config *config,
                     struct meta_submit **ret_submit)

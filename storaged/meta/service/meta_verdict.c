@@ -11,8 +11,8 @@
 #include "storaged/meta/query/meta_read_verdict.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-/* A request on its way: a first look finds out whether the log must take
- * something; after that, or at once, a linearizable read gives the verdicts. */
+/* A request in progress. A first read determines which ops must be submitted,
+ * if any. Then a linearizable read produces the verdicts. */
 struct judging {
     struct shard *shard;     /* borrowed */
     struct rpc_request *rpc; /* owned */
@@ -24,7 +24,7 @@ struct judging {
     uint64_t layout;
     int64_t kept_until_ns; /* meta_read_kept_until() */
 
-    /* What the log must take. */
+    /* The ops to submit. */
     Gabion__Op refuse;
     Gabion__RefuseObjects refuse_body;
     ProtobufCBinaryData
@@ -119,8 +119,8 @@ static void submitted(struct shard_request *submission)
     shard_read(judging->shard, &judging->read);
 }
 
-/* Gather what the log must take. Objects that are not there by the first look
- * may be by now: the ops pass over those. */
+/* Collect the objects to refuse or mark. An object that was unknown at the
+ * first read may exist by now; the op skips it. */
 static void gather(struct judging *judging)
 {
     const Gabion__JudgeObjectsRequest *request = request_of(judging);

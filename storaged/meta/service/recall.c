@@ -225,7 +225,7 @@ void recall_serve(struct recall *recall,
     txn_shard_schedule(txns, &held->timer, wait_ms);
 }
 
-/* ------------------------------------------------------------------ outside */
+/* --------------------------------------------------------------- interface */
 
 void recall_report_conflict(struct recall *recall,
                             const struct meta_lease_conflict *leased)

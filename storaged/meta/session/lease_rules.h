@@ -8,7 +8,7 @@
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/session/shared_leases.h"
 
-/* For meta_db_observe(); `shares` is borrowed. */
+/* For meta_db_observe(); `shared_leases` is borrowed. */
 struct meta_observer lease_rules_observer(struct shared_leases *shared_leases);
 
 /* The session on whose behalf the op is applied; 0 if no session waits for
@@ -16,7 +16,7 @@ struct meta_observer lease_rules_observer(struct shared_leases *shared_leases);
 uint64_t lease_rules_session(const Gabion__Op *op);
 
 /* Grant shared leases on the inodes in the reply to a read, and record the
- * grants in the reply. `moment` is the value of shared_leases_commit_seq()
+ * grants in the reply. `commit_seq` is the value of shared_leases_commit_seq()
  * before the read. Returns the requesting session, or 0 if the read does not
  * involve shared leases. */
 uint64_t lease_rules_read(struct shared_leases *shared_leases,

@@ -18,7 +18,7 @@ struct session {
     uint64_t *held;        /* owned: inodes open, as of the last heartbeat */
     size_t n_held;
     uint64_t room;      /* see sessions_set_quota() */
-    int64_t recount_ms; /* it is not set anew before */
+    int64_t recount_ms; /* no recount before this time */
     bool expired;       /* marked; waits for its CloseSession */
 };
 
@@ -152,7 +152,7 @@ void sessions_remove(struct sessions *sessions, uint64_t id)
     (void)pthread_mutex_unlock(&sessions->lock);
 }
 
-/* The session, if it lives, heard of just now. */
+/* Restart the session's timeout. NULL if it is unknown or has expired. */
 static struct session *touch_locked(struct sessions *sessions, uint64_t id)
 {
     struct session *session = find_locked(sessions, id);

@@ -7,7 +7,7 @@
 
 #include "common/hash_table.h"
 
-/* The size of shares.changed. */
+/* The size of shared_leases.changed. */
 #define CHANGED_SLOTS 16384u
 
 /* A leader numbers its recalls from its Raft term, shifted left by this. */
@@ -46,7 +46,7 @@ struct debt {
     struct debt *next;     /* an older one */
     uint64_t ticket;       /* grows from debt to debt */
     uint64_t commit_seq;   /* when it was made */
-    uint64_t session;      /* or EVERYBODY */
+    uint64_t session;      /* or ALL_SESSIONS */
     struct holder *holder; /* borrowed */
     uint64_t number;       /* of the recall */
     int64_t until_ms;      /* when it times out */
@@ -64,7 +64,8 @@ struct shared_leases {
     int64_t (*mono_ms)(void);
     pthread_mutex_t lock; /* guards all below */
     /* Owned; NULL unless this replica is the leader. For each slot, the first
-     * moment that includes the latest change of any inode that hashes to it. */
+     * commit_seq that includes the latest change of any inode that hashes to
+     * it. */
     uint64_t *changed;
     struct hash_table by_ino;         /* owned: struct share */
     struct hash_table changes_by_ino; /* borrowed: struct change */
@@ -616,7 +617,7 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
     return is_granted;
 }
 
-/* -------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 static void resign_locked(struct shared_leases *shared_leases)
 {

@@ -67,7 +67,7 @@ void shared_leases_change(struct shared_leases *shared_leases,
 /* Report that the changes have been committed and are visible to reads. */
 void shared_leases_commit(struct shared_leases *shared_leases);
 
-/* The `moment` for shared_leases_grant(): call shared_leases_commit_seq()
+/* The `commit_seq` for shared_leases_grant(): call shared_leases_commit_seq()
  * before a read, or pass SHARED_LEASES_NOW while applying ops. */
 #define SHARED_LEASES_NOW UINT64_MAX
 uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases);
@@ -78,8 +78,8 @@ void shared_leases_observe(struct shared_leases *shared_leases,
                            uint64_t ino);
 
 /* Like shared_leases_observe(), for a reply that contains the inode's state at
- * `moment` or later. Returns whether a share was granted, so that the session
- * may cache that state. */
+ * `commit_seq` or later. Returns whether a share was granted, so that the
+ * session may cache that state. */
 bool shared_leases_grant(struct shared_leases *shared_leases,
                          uint64_t session,
                          uint64_t ino,

@@ -157,7 +157,7 @@ static struct source_group *find_work(const struct copy_source *source)
     return group;
 }
 
-/* --------------------------------------------------------------- answers */
+/* ----------------------------------------------------------------- replies */
 
 static void refuse(struct rpc_request *rpc, int error, const char *detail)
 {
@@ -479,7 +479,7 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
     (void)pthread_mutex_unlock(&source->lock);
 }
 
-/* ------------------------------------------------------------------ life */
+/* --------------------------------------------------------------- lifecycle */
 
 /* Create the directory, or remove the copies that an earlier process left in
  * it. */

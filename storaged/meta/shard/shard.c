@@ -11,8 +11,7 @@
 
 /* ------------------------------------------------------ the group's side */
 
-/* Wait for the end of all that is done in the background; a copy being fetched
- * is given up. */
+/* Wait for all background tasks, and abort the fetch of a copy. */
 static void cancel_tasks(struct shard *shard)
 {
     atomic_store(&shard->cancels, true);
@@ -24,8 +23,8 @@ static void cancel_tasks(struct shard *shard)
     atomic_store(&shard->cancels, false);
 }
 
-/* raft_machine: the database is opened anew, as what came before may have been
- * an error of it. */
+/* raft_machine.start: reopens the database, because it may have caused the
+ * previous failure. */
 static int machine_start(void *context,
                          uint64_t *ret_applied,
                          struct errmsg *msg)
@@ -140,7 +139,7 @@ static const struct raft_machine machine = {
     .expect = machine_expect,
 };
 
-/* ------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int shard_new(const struct shard_config *config, struct shard **ret_shard)
 {
@@ -238,7 +237,7 @@ void shard_stop(struct shard *shard)
 {
     int rc = stop(shard, false);
 
-    (void)rc; /* it had failed, or the node has stopped: just as well */
+    (void)rc; /* harmless: already failed or stopped */
 }
 
 int shard_leave(struct shard *shard)
@@ -265,7 +264,7 @@ void shard_free(struct shard *shard)
     free(shard);
 }
 
-/* ---------------------------------------------------------------- looking */
+/* --------------------------------------------------------------- accessors */
 
 int shard_view(struct shard *shard, struct raft_view *ret_view)
 {

@@ -14,11 +14,11 @@
 /* Entries in one transaction. */
 #define PORTION 64u
 
-/* Nobody waits for a follower to apply. It gathers entries for so long: a
- * transaction, and waking a thread for it, cost more than a small entry. */
+/* No request waits for a follower, so it batches entries for this long: a
+ * transaction and a thread wakeup cost more than a small entry. */
 #define GATHER_MS 100
 
-/* An entry in the hands of the apply thread. */
+/* An entry that is being applied. */
 struct applied {
     struct log_entry entry;       /* borrowed; index, term, data */
     Gabion__Batch *batch;         /* owned */
@@ -27,7 +27,7 @@ struct applied {
 
 /* ---------------------------------------------------------------- queueing */
 
-/* Double an array when it is full. Errors: -ENOMEM */
+/* Errors: -ENOMEM */
 static int push_committed_locked(struct shard *shard,
                                  const struct log_entry *entry)
 {
@@ -113,7 +113,7 @@ void shard_drop_queues(struct shard *shard)
     shard_end_reads(reads, -EREMCHG);
 }
 
-/* The group may hand over more before it hears of the failure. */
+/* The group may deliver more entries before it learns of the failure. */
 void shard_fail(struct shard *shard, const char *why)
 {
     (void)pthread_mutex_lock(&shard->lock);
@@ -125,8 +125,8 @@ void shard_fail(struct shard *shard, const char *why)
 
 /* ---------------------------------------------------------------- applying */
 
-/* What the log has is what a leader has checked; if it cannot be read, or is of
- * a program that is too new, the replica must not guess. */
+/* A leader has validated each entry. One that cannot be decoded, or is from a
+ * newer version, fails the replica. */
 static int decode(struct applied *applied)
 {
     const struct buf *data = applied->entry.data;
@@ -213,7 +213,7 @@ static bool wants_keeping(struct shard *shard)
            meta_db_wal_pages(shard->db) > shard->config.wal_pages_max;
 }
 
-/* Tell of the leases that ops have met. */
+/* Report the leases that have blocked ops. */
 static void tell_leased(struct shard *shard,
                         const struct apply_results *results)
 {
@@ -227,8 +227,8 @@ static void tell_leased(struct shard *shard,
     }
 }
 
-/* The entries are in the database: tell who waits. An entry that had been
- * applied before (in an earlier life, or by a copy) has no results. */
+/* Notify the waiters after a commit. An entry that had already been applied
+ * (before a restart, or in a copy) has no results. */
 static void finish(struct shard *shard, struct applied *applied, size_t n)
 {
     uint64_t index = applied[n - 1].entry.index;
@@ -382,7 +382,7 @@ void shard_apply(struct pool_task *task)
     shard_propose(shard);
 }
 
-/* What was committed is known; it may not be applied yet. */
+/* Queue the read if its commit index has not been applied yet. */
 static bool wait_for_applying(struct shard *shard, struct shard_read *read)
 {
     bool waits;

@@ -326,7 +326,7 @@ void shard_submit(struct shard *shard, struct shard_request *request)
     }
 }
 
-/* ------------------------------------------------------------- one's own op */
+/* --------------------------------------------------------- synchronous ops */
 
 struct run {
     struct shard_request request;

@@ -10,8 +10,7 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
 
-/* ------------------------------------------------------ looks at the database
- */
+/* ----------------------------------------------------------- database scan */
 
 static bool is_known(const struct txn_coordinator *c,
                      const struct txn_record *record)
@@ -132,8 +131,7 @@ static void scan_database(struct txn_coordinator *c, int64_t now_ms)
     txn_records_close(&records);
 }
 
-/* --------------------------------------------------------------- the outside
- */
+/* --------------------------------------------------------------- interface */
 
 int txn_coordinator_new(uint32_t shard,
                         const struct txn_host *host,

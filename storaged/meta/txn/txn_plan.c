@@ -41,8 +41,7 @@ struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks)
     return !peeks->there.is_known ? &peeks->there : &peeks->moves;
 }
 
-/* ------------------------------------------------------------------ building
- */
+/* ---------------------------------------------------------------- building */
 
 /* Add a step to a part of the shard: to the last part, or to any from `first`
  * on if `is_anywhere`; else a new one. */
@@ -119,8 +118,8 @@ static enum txn_need peek_at(Gabion__TxnPeek *peek,
     return TXN_NEEDS_PEEK;
 }
 
-/* The errno of a parent that nothing can be changed in; 0. It does not come
- * back, so that no lock is needed to say so. */
+/* The errno if the parent cannot be changed, else 0. These errors are
+ * permanent, so reporting them needs no lock. */
 static int parent_error(const struct txn_peek_result *parent)
 {
     if (!parent->exists) {
@@ -223,8 +222,8 @@ struct rename {
     bool moves_directories; /* to another parent: only one such at a time */
 };
 
-/* The errno of a rename for what is where; 0. Rings and full directories show
- * later. */
+/* The errno that follows from the two entries, or 0. Cycles and non-empty
+ * directories are detected later. */
 static uint32_t rename_error(const struct rename *rename)
 {
     uint64_t victim = rename->to->entry;
@@ -302,9 +301,9 @@ static void add_move(const struct rename *rename,
     step->parent = parent;
 }
 
-/* What happens to the inodes. Moves cannot fail, so that they may be prepared
- * in any part; they are locked before the walks begin, which find a ring before
- * a directory is found not to be empty. */
+/* Add the steps for the inodes. Moves cannot fail, so any part may prepare
+ * them. They are locked before the walks begin, and the walks detect a cycle
+ * before a directory is found to be non-empty. */
 static void add_inodes(const struct rename *rename, struct txn_plan *plan)
 {
     const Gabion__Rename *op = rename->op;
@@ -431,7 +430,7 @@ enum txn_need txn_plan(const Gabion__Op *op,
         return TXN_IS_SINGLE;
     }
     if (shard_of(map, parent) != map->own) {
-        return refuse(ret_plan, ENOENT); /* as apply says */
+        return refuse(ret_plan, ENOENT); /* as in apply */
     }
     if (!peeks->here.is_known) {
         return peek_at(ret_peek, parent, name);

@@ -8,8 +8,8 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
 
-/* Before a directory on the way of a walk that is locked is looked at again,
- * and a call is made again that has failed. */
+/* The delays before a walk retries a locked directory, and before a failed call
+ * is retried. */
 #define WALK_WAIT_MS 5
 #define FAIL_WAIT_MS 50
 
@@ -89,7 +89,7 @@ int txn_reply_error(int rc, const Gabion__TxnReply *reply)
     return reply->result->error;
 }
 
-/* All transactions below are over here. */
+/* All transactions below this number have ended. */
 static uint64_t low_mark(const struct txn_coordinator *c)
 {
     uint64_t low = UINT64_MAX;
@@ -255,7 +255,7 @@ static void enter(struct txn_coordinator *c,
 
 /* --------------------------------------------------------------- decisions */
 
-/* The op is tried again, or asks for the result that has been kept. */
+/* Retry the op, which fetches its stored result if it has one. */
 static void release_carry(struct txn_coordinator *c,
                           struct txn *txn,
                           int64_t now_ms)
@@ -266,8 +266,8 @@ static void release_carry(struct txn_coordinator *c,
     }
 }
 
-/* The transaction has been decided upon: tell all parts. Those of this shard
- * have been told by the decision itself. */
+/* Send the decision to all parts. The Commit or Abort itself has finished the
+ * local ones. */
 static void finish(struct txn_coordinator *c,
                    struct txn *txn,
                    bool is_committed,
@@ -281,7 +281,7 @@ static void finish(struct txn_coordinator *c,
 
         txn->is_finished[i] =
             (txn->shards[i] == c->shard && !is_left) ||
-            (!is_committed && i > txn->next_part); /* never heard of it */
+            (!is_committed && i > txn->next_part); /* never prepared */
         is_all = is_all && txn->is_finished[i];
     }
     enter(c, txn, is_all ? TXN_FORGET : TXN_FINISH, now_ms);
@@ -452,7 +452,7 @@ static void abort_answered(struct txn_coordinator *c,
     }
 }
 
-/* What is not known is asked again when it is due. */
+/* A call with an unknown outcome is repeated when it is due. */
 void txn_reply(struct txn_coordinator *c,
                struct txn *txn,
                int64_t now_ms,
@@ -523,8 +523,7 @@ void txn_part_reply(struct txn_coordinator *c,
     }
 }
 
-/* --------------------------------------------------------- lists of all things
- */
+/* -------------------------------------------------------- transaction list */
 
 static void txn_free(struct txn *txn)
 {
@@ -579,7 +578,7 @@ void txn_run(struct txn_coordinator *c,
     struct txn *txn = add_txn(c, begun->txn, plan->n_parts);
 
     if (txn == NULL) {
-        txn_op_back_off(c, client_op, now_ms); /* the next look aborts it */
+        txn_op_back_off(c, client_op, now_ms); /* the next scan aborts it */
         return;
     }
     for (size_t i = 0; i < plan->n_parts; i++) {
@@ -624,11 +623,11 @@ void txn_resume(struct txn_coordinator *c,
     struct txn *txn;
 
     if (parts->n_shard > TXN_PARTS_MAX) {
-        return; /* apply lets none in */
+        return; /* rejected by apply */
     }
     txn = add_txn(c, record->number, parts->n_shard);
     if (txn == NULL) {
-        return; /* the next time */
+        return; /* the next scan retries */
     }
     for (size_t i = 0; i < parts->n_shard; i++) {
         txn->shards[i] = parts->shard[i];
@@ -650,7 +649,7 @@ void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
         abort_txn(c, txn, 0, now_ms);
     } else if (now_ms >= txn->due_ms) {
         if (txn->state == TXN_COMMIT) {
-            txn->state = TXN_LEARN; /* it may have been answered in vain */
+            txn->state = TXN_LEARN; /* the reply may have been lost */
         }
         send(c, txn, now_ms);
     }

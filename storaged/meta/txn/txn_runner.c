@@ -537,7 +537,7 @@ static int64_t run(void *context)
     return next_ms > now_ms ? next_ms - now_ms : 0;
 }
 
-/* --------------------------------------------------------------------- life */
+/* --------------------------------------------------------------- lifecycle */
 
 int txn_runner_new(const struct txn_runner_config *config,
                    struct txn_runner **ret_runner)

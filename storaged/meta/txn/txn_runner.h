@@ -54,12 +54,11 @@ void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map);
  * it before rpc_server_stop(). Does nothing if the runner was not started. */
 void txn_runner_stop(struct txn_runner *runner);
 
-/* Add a coordinator for `shard`. `shard` and its shared leases, `shares`, are
- * borrowed. `answer` is called on the runner's thread, once for each op passed
- * to txn_shard_start(). Its `rc` is 0, with the op's borrowed result; -EREMCHG
+/* Add a coordinator for `shard`. `shard` and `shared_leases` are borrowed.
+ * `answer` is called on the runner's thread, once for each op passed to
+ * txn_shard_start(). Its `rc` is 0, with the op's borrowed result; -EREMCHG
  * (leadership was lost) or -ETIMEDOUT, in which case the op may or may not have
- * been applied; or -ENOMEM.
- * Errors: -ENOMEM */
+ * been applied; or -ENOMEM. Errors: -ENOMEM */
 MUST_CHECK int txn_runner_add(struct txn_runner *runner,
                               struct shard *shard,
                               struct shared_leases *shared_leases,
