@@ -346,10 +346,9 @@ static int go_through(struct apply *apply,
                          .id = id_of(prepare),
                          .is_execution = is_execution };
     const Gabion__Op *op = apply->op;
-    Gabion__Op header;
+    Gabion__Op header = GABION__OP__INIT;
     int rc = prepare->n_step <= TXN_STEPS_MAX ? 0 : -EINVAL;
 
-    gabion__op__init(&header);
     header.session = prepare->session;
     header.now_ns = prepare->now_ns;
     header.held_open = prepare->held_open;

@@ -122,7 +122,7 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
 {
     struct meta_db *db = apply->db;
     sqlite3_stmt *insert = meta_db_statement(db, META_TXN_INSERT);
-    Gabion__TxnBegin parts;
+    Gabion__TxnBegin parts = GABION__TXN_BEGIN__INIT;
     uint8_t packed[16 * TXN_PARTS_MAX];
     struct meta_txn *txn = meta_db_txn_add(db, db->counters.next_txn);
 
@@ -134,7 +134,6 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
     txn->session = apply->op->session;
     txn->sequence = apply->op->sequence;
     txn->acked = apply->op->acked;
-    gabion__txn_begin__init(&parts);
     parts.n_shard = op->n_shard;
     parts.shard = op->shard;
     parts.last = op->last;
@@ -151,10 +150,9 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
 static int begin(struct apply *apply, const Gabion__TxnBegin *op)
 {
     struct part_attrs answers;
-    Gabion__TxnPrepare prepare;
+    Gabion__TxnPrepare prepare = GABION__TXN_PREPARE__INIT;
     int rc;
 
-    gabion__txn_prepare__init(&prepare);
     prepare.coordinator = apply->db->id.shard;
     prepare.number = apply->db->counters.next_txn;
     prepare.session = apply->op->session;
@@ -453,7 +451,7 @@ int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
     struct meta_txn *txn = meta_db_txn(apply->db, op->number);
     struct part_attrs none;
     Gabion__TxnBegin *parts = NULL;
-    Gabion__OpResult result;
+    Gabion__OpResult result = GABION__OP_RESULT__INIT;
     int rc;
 
     if (txn == NULL || txn->state != META_TXN_PREPARING) {
@@ -472,7 +470,6 @@ int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op)
     if (rc != 0 || op->error == 0) {
         return rc;
     }
-    gabion__op_result__init(&result);
     result.error = (int32_t)op->error;
     return apply_store_result(apply->db, txn->session, txn->sequence,
                               txn->acked, &result);

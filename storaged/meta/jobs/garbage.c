@@ -310,18 +310,12 @@ static int forget_objects(struct garbage *garbage,
                           size_t n_ids)
 {
     Gabion__ForgetObjects body = GABION__FORGET_OBJECTS__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-    int error;
-    int rc;
 
     body.id = ids;
     body.n_id = n_ids;
     body.long_ago = garbage->long_ago;
-    op.now_ns = garbage->config.real_ns();
-    op.body_case = GABION__OP__BODY_FORGET_OBJECTS;
-    op.forget_objects = &body;
-    rc = shard_run(garbage->config.shard, &op, &error);
-    return rc < 0 ? rc : -error;
+    return shard_run_op(garbage->config.shard, garbage->config.real_ns(),
+                        GABION__OP__BODY_FORGET_OBJECTS, &body);
 }
 
 /* Forget the objects of the portion that all nodes have answered for; remember

@@ -98,15 +98,8 @@ uint64_t healer_n_passes(struct healer *healer)
  */
 static int run_op(struct healer *healer, Gabion__Op__BodyCase which, void *body)
 {
-    Gabion__Op op = GABION__OP__INIT;
-    int error;
-    int rc;
-
-    op.now_ns = healer->config.real_ns();
-    op.body_case = which;
-    op.create = body; /* the members of the union are all pointers */
-    rc = shard_run(healer->config.shard, &op, &error);
-    return rc != 0 ? rc : -error;
+    return shard_run_op(healer->config.shard, healer->config.real_ns(), which,
+                        body);
 }
 
 static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
@@ -648,20 +641,19 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     int rc = follow_map(healer);
 
     *ret_wait_ms = POLL_MS;
-    if (rc == 0 && have_nodes_returned(healer)) {
+    if (rc != 0) {
+        return rc;
+    }
+    if (have_nodes_returned(healer)) {
         note_return(healer);
     }
-    if (rc == 0) {
-        (void)poll_nodes(healer);
-    }
-    if (rc == 0 && take_pass_request(healer)) {
+    (void)poll_nodes(healer);
+    if (take_pass_request(healer)) {
         heal_nodes_reset_backoff(healer->nodes);
         healer->next_round_ms = 0;
         healer->next_pass_ms = 0;
     }
-    if (rc == 0) {
-        rc = run_due_pass(healer);
-    }
+    rc = run_due_pass(healer);
     if (rc != 0 || clock_mono_ms() < healer->next_round_ms) {
         return rc;
     }

@@ -28,27 +28,26 @@ struct reaper {
     struct worker worker;
 };
 
-static int run_op(struct reaper *reaper, Gabion__Op *op)
+static int run_reap(struct reaper *reaper, Gabion__ReapOrphans *body)
 {
-    int error;
-    int rc;
-
-    op->now_ns = reaper->config.real_ns();
-    rc = shard_run(reaper->config.shard, op, &error);
-    return rc < 0 ? rc : -error;
+    return shard_run_op(reaper->config.shard, reaper->config.real_ns(),
+                        GABION__OP__BODY_REAP_ORPHANS, body);
 }
 
 static void expire_session(struct reaper *reaper, uint64_t id)
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
+    int error;
     int rc;
 
     body.expired = true;
+    op.now_ns = reaper->config.real_ns();
     op.session = id;
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
-    rc = run_op(reaper, &op);
+    rc = shard_run(reaper->config.shard, &op, &error);
+    rc = rc < 0 ? rc : -error;
     if (rc < 0 && rc != -ESTALE) {
         return; /* still marked: tried again in the next step */
     }
@@ -99,7 +98,6 @@ static int begin_graces(struct reaper *reaper)
 static int end_graces(struct reaper *reaper)
 {
     Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
-    Gabion__Op op = GABION__OP__INIT;
     uint64_t ids[PORTION];
     int rc;
 
@@ -109,9 +107,7 @@ static int end_graces(struct reaper *reaper)
     if (body.n_grace_over == 0) {
         return 0;
     }
-    op.body_case = GABION__OP__BODY_REAP_ORPHANS;
-    op.reap_orphans = &body;
-    rc = run_op(reaper, &op);
+    rc = run_reap(reaper, &body);
     for (size_t i = 0; rc == 0 && i < body.n_grace_over; i++) {
         log_info("grace period of an expired session ended session=%" PRIx64,
                  ids[i]);
@@ -127,7 +123,6 @@ static int reap_portion(struct reaper *reaper,
                         size_t *ret_n)
 {
     Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
-    Gabion__Op op = GABION__OP__INIT;
     struct sessions_survey survey;
     uint64_t inos[PORTION];
     int rc;
@@ -148,9 +143,7 @@ static int reap_portion(struct reaper *reaper,
     if (body.n_ino == 0) {
         return 0;
     }
-    op.body_case = GABION__OP__BODY_REAP_ORPHANS;
-    op.reap_orphans = &body;
-    return run_op(reaper, &op);
+    return run_reap(reaper, &body);
 }
 
 static int read_orphans(struct reaper *reaper,

@@ -58,15 +58,8 @@ static int run_op(struct rewriter *rewriter,
                   Gabion__Op__BodyCase which,
                   void *body)
 {
-    Gabion__Op op = GABION__OP__INIT;
-    int error;
-    int rc;
-
-    op.now_ns = rewriter->config.real_ns();
-    op.body_case = which;
-    op.create = body; /* the members of the union are all pointers */
-    rc = shard_run(rewriter->config.shard, &op, &error);
-    return rc != 0 ? rc : -error;
+    return shard_run_op(rewriter->config.shard, rewriter->config.real_ns(),
+                        which, body);
 }
 
 /* Allocate an object id for files of the realm. Errors: -ESTALE another leader

@@ -67,9 +67,7 @@ static int set_map(struct planner *planner,
                    struct errmsg *msg)
 {
     Gabion__SetMap body = GABION__SET_MAP__INIT;
-    Gabion__Op op = GABION__OP__INIT;
     struct cluster_map *checked = NULL;
-    int error = 0;
     int rc = cluster_map_decode(map, &checked, msg);
 
     if (rc != 0) {
@@ -83,12 +81,10 @@ static int set_map(struct planner *planner,
         return -ENOMEM;
     }
     (void)gabion__cluster_map__pack(map, body.map.data);
-    op.now_ns = planner->config.real_ns();
-    op.body_case = GABION__OP__BODY_SET_MAP;
-    op.set_map = &body;
-    rc = shard_run(planner->config.shard, &op, &error);
+    rc = shard_run_op(planner->config.shard, planner->config.real_ns(),
+                      GABION__OP__BODY_SET_MAP, &body);
     free(body.map.data);
-    return rc != 0 ? rc : -error;
+    return rc;
 }
 
 static int change_once(struct planner *planner,

@@ -27,13 +27,12 @@ static void handle_room(struct rpc_request *rpc, void *context)
         (const Gabion__RoomRequest *)rpc_request_message(rpc);
     struct meta_space *room = context;
     struct space_usage figures = { 0 };
-    Gabion__RoomReply reply;
+    Gabion__RoomReply reply = GABION__ROOM_REPLY__INIT;
     int rc = request->cluster == room->config.cluster ? 0 : -ESTALE;
 
     if (rc == 0) {
         rc = space_measure(&room->space, &figures);
     }
-    gabion__room_reply__init(&reply);
     reply.error = -rc;
     reply.available = figures.available;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
@@ -63,12 +62,11 @@ static bool ask(struct meta_space *room,
                 struct rpc_call *ret_call)
 {
     struct rpc_peer *peer = room->config.peer(room->config.context, node);
-    Gabion__RoomRequest request;
+    Gabion__RoomRequest request = GABION__ROOM_REQUEST__INIT;
 
     if (peer == NULL) {
         return false;
     }
-    gabion__room_request__init(&request);
     request.cluster = room->config.cluster;
     *ret_call = (struct rpc_call){
         .method = METHOD,

@@ -120,9 +120,8 @@ static void done(struct rpc_call *call)
 static int ask(struct take *take, struct rpc_call *call)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(take->fetch->rpc);
-    Gabion__FetchDatabaseRequest request;
+    Gabion__FetchDatabaseRequest request = GABION__FETCH_DATABASE_REQUEST__INIT;
 
-    gabion__fetch_database_request__init(&request);
     request.cluster = take->fetch->cluster;
     request.group = take->fetch->id.shard;
     request.copy = take->copy;

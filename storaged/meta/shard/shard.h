@@ -179,6 +179,13 @@ void shard_submit(struct shard *shard, struct shard_request *request);
  * 0 or a positive errno. Errors: those of struct shard_request.rc */
 MUST_CHECK int shard_run(struct shard *shard, Gabion__Op *op, int *ret_error);
 
+/* Run an op without a session, whose body has the type `which`. Errors: those
+ * of shard_run(), and the op's own */
+MUST_CHECK int shard_run_op(struct shard *shard,
+                            int64_t now_ns,
+                            Gabion__Op__BodyCase which,
+                            void *body);
+
 /* Pause or resume the shard. During a pause requests wait in the queue; entries
  * already submitted to the log still complete. Any thread. */
 void shard_pause(struct shard *shard, bool pauses);

@@ -358,3 +358,19 @@ int shard_run(struct shard *shard, Gabion__Op *op, int *ret_error)
     *ret_error = run.error;
     return run.request.rc;
 }
+
+int shard_run_op(struct shard *shard,
+                 int64_t now_ns,
+                 Gabion__Op__BodyCase which,
+                 void *body)
+{
+    Gabion__Op op = GABION__OP__INIT;
+    int error;
+    int rc;
+
+    op.now_ns = now_ns;
+    op.body_case = which;
+    op.create = body; /* the members of the union are all pointers */
+    rc = shard_run(shard, &op, &error);
+    return rc != 0 ? rc : -error;
+}

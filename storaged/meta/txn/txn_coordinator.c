@@ -99,14 +99,13 @@ static void orphan_reply(struct txn_coordinator *c,
                          int rc,
                          const Gabion__TxnReply *reply)
 {
-    Gabion__TxnFinish finish;
+    Gabion__TxnFinish finish = GABION__TXN_FINISH__INIT;
     uint64_t tag; /* the next scan shows whether it worked */
 
     orphan->tag = 0;
     if (rc != 0 || reply->error != 0 || reply->state == META_TXN_PREPARING) {
         return;
     }
-    gabion__txn_finish__init(&finish);
     finish.coordinator = orphan->intent.coordinator;
     finish.number = orphan->intent.number;
     finish.part = orphan->intent.part;

@@ -24,10 +24,9 @@ static void begin(struct txn_coordinator *c, struct txn_op *client_op)
     const Gabion__Op *op = client_op->op;
     struct txn_plan *plan = &client_op->plan;
     uint32_t shards[TXN_PARTS_MAX];
-    Gabion__TxnBegin body;
-    Gabion__Op begin;
+    Gabion__TxnBegin body = GABION__TXN_BEGIN__INIT;
+    Gabion__Op begin = GABION__OP__INIT;
 
-    gabion__txn_begin__init(&body);
     body.error = plan->error;
     for (size_t i = 0; i < plan->n_parts; i++) {
         shards[i] = plan->parts[i].shard;
@@ -38,7 +37,6 @@ static void begin(struct txn_coordinator *c, struct txn_op *client_op)
     body.step = plan->parts[0].pointers;
     body.last = (uint32_t)plan->last;
     body.create = plan->insert != 0 ? op->create : NULL;
-    gabion__op__init(&begin);
     begin.session = op->session;
     begin.sequence = op->sequence;
     begin.acked = op->acked;

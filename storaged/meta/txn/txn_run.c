@@ -31,9 +31,8 @@ void txn_call_op(struct txn_coordinator *c,
                  uint32_t shard,
                  Gabion__Op *op)
 {
-    Gabion__TxnRequest request;
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
 
-    gabion__txn_request__init(&request);
     request.body_case = GABION__TXN_REQUEST__BODY_OP;
     request.op = op;
     txn_call(c, tag, shard, &request);
@@ -43,9 +42,8 @@ void txn_call_peek(struct txn_coordinator *c,
                    uint64_t *tag,
                    Gabion__TxnPeek *peek)
 {
-    Gabion__TxnRequest request;
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
 
-    gabion__txn_request__init(&request);
     request.body_case = GABION__TXN_REQUEST__BODY_PEEK;
     request.peek = peek;
     txn_call(c, tag, c->map.shard_of(c->map.context, peek->ino), &request);
@@ -56,12 +54,10 @@ void txn_call_status(struct txn_coordinator *c,
                      uint32_t shard,
                      uint64_t number)
 {
-    Gabion__TxnRequest request;
-    Gabion__TxnStatus status;
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
+    Gabion__TxnStatus status = GABION__TXN_STATUS__INIT;
 
-    gabion__txn_status__init(&status);
     status.number = number;
-    gabion__txn_request__init(&request);
     request.body_case = GABION__TXN_REQUEST__BODY_STATUS;
     request.status = &status;
     txn_call(c, tag, shard, &request);
@@ -73,9 +69,8 @@ void txn_call_own(struct txn_coordinator *c,
                   Gabion__Op__BodyCase which,
                   void *body)
 {
-    Gabion__Op op;
+    Gabion__Op op = GABION__OP__INIT;
 
-    gabion__op__init(&op);
     op.body_case = which;
     op.create = body; /* the members of the union are all pointers */
     txn_call_op(c, tag, shard, &op);
@@ -106,9 +101,8 @@ static void send_prepare(struct txn_coordinator *c, struct txn *txn)
 {
     const Gabion__Op *op = txn->client_op->op;
     struct txn_part *part = &txn->client_op->plan.parts[txn->next_part];
-    Gabion__TxnPrepare prepare;
+    Gabion__TxnPrepare prepare = GABION__TXN_PREPARE__INIT;
 
-    gabion__txn_prepare__init(&prepare);
     prepare.coordinator = c->shard;
     prepare.number = txn->number;
     prepare.part = (uint32_t)txn->next_part;
@@ -131,9 +125,8 @@ static void send_commit(struct txn_coordinator *c, struct txn *txn)
 {
     Gabion__Attr *attrs[TXN_RESULTS_MAX];
     uint32_t places[TXN_RESULTS_MAX];
-    Gabion__TxnCommit commit;
+    Gabion__TxnCommit commit = GABION__TXN_COMMIT__INIT;
 
-    gabion__txn_commit__init(&commit);
     commit.number = txn->number;
     commit.attr = attrs;
     commit.place = places;
@@ -148,9 +141,8 @@ static void send_commit(struct txn_coordinator *c, struct txn *txn)
 
 static void send_abort(struct txn_coordinator *c, struct txn *txn)
 {
-    Gabion__TxnAbort abort;
+    Gabion__TxnAbort abort = GABION__TXN_ABORT__INIT;
 
-    gabion__txn_abort__init(&abort);
     abort.number = txn->number;
     abort.error = (uint32_t)txn->error;
     txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_ABORT, &abort);
@@ -158,18 +150,16 @@ static void send_abort(struct txn_coordinator *c, struct txn *txn)
 
 static void send_forget(struct txn_coordinator *c, struct txn *txn)
 {
-    Gabion__TxnForget forget;
+    Gabion__TxnForget forget = GABION__TXN_FORGET__INIT;
 
-    gabion__txn_forget__init(&forget);
     forget.number = txn->number;
     txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_FORGET, &forget);
 }
 
 static void send_finish(struct txn_coordinator *c, struct txn *txn, size_t i)
 {
-    Gabion__TxnFinish finish;
+    Gabion__TxnFinish finish = GABION__TXN_FINISH__INIT;
 
-    gabion__txn_finish__init(&finish);
     finish.coordinator = c->shard;
     finish.number = txn->number;
     finish.part = (uint32_t)i;
@@ -203,11 +193,10 @@ static void send_finishes(struct txn_coordinator *c, struct txn *txn)
     }
 }
 
-static void ask_walk(struct txn_coordinator *c, struct txn *txn)
+static void send_walk(struct txn_coordinator *c, struct txn *txn)
 {
-    Gabion__TxnPeek peek;
+    Gabion__TxnPeek peek = GABION__TXN_PEEK__INIT;
 
-    gabion__txn_peek__init(&peek);
     peek.ino = txn->walk_ino;
     txn_call_peek(c, &txn->tag, &peek);
 }
@@ -221,7 +210,7 @@ static void send(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
         send_prepare(c, txn);
         break;
     case TXN_WALK:
-        ask_walk(c, txn);
+        send_walk(c, txn);
         break;
     case TXN_COMMIT:
         send_commit(c, txn);
@@ -256,9 +245,9 @@ static void enter(struct txn_coordinator *c,
 /* --------------------------------------------------------------- decisions */
 
 /* Retry the op, which fetches its stored result if it has one. */
-static void release_carry(struct txn_coordinator *c,
-                          struct txn *txn,
-                          int64_t now_ms)
+static void retry_client_op(struct txn_coordinator *c,
+                            struct txn *txn,
+                            int64_t now_ms)
 {
     if (txn->client_op != NULL) {
         txn_op_back_off(c, txn->client_op, now_ms);
@@ -318,7 +307,7 @@ static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
         txn_op_complete(c, txn->client_op, 0, &result);
         txn->client_op = NULL;
     }
-    release_carry(c, txn, now_ms);
+    retry_client_op(c, txn, now_ms);
     finish(c, txn, false, now_ms);
 }
 
@@ -415,20 +404,14 @@ static void learned(struct txn_coordinator *c,
                     int64_t now_ms,
                     uint32_t state)
 {
-    switch (state) {
-    case META_TXN_PREPARING:
+    if (state == META_TXN_PREPARING) {
         enter(c, txn, TXN_COMMIT, now_ms);
-        break;
-    case META_TXN_COMMITTED: /* the op asks for its kept result */
-        release_carry(c, txn, now_ms);
-        finish(c, txn, true, now_ms);
-        break;
-    case META_TXN_ABORTED:
-        release_carry(c, txn, now_ms);
-        finish(c, txn, false, now_ms);
-        break;
-    default:
-        release_carry(c, txn, now_ms);
+        return;
+    }
+    retry_client_op(c, txn, now_ms);
+    if (state == META_TXN_COMMITTED || state == META_TXN_ABORTED) {
+        finish(c, txn, state == META_TXN_COMMITTED, now_ms);
+    } else {
         txn->state = TXN_GONE;
     }
 }
@@ -443,11 +426,11 @@ static void abort_answered(struct txn_coordinator *c,
         aborted(c, txn, now_ms);
         break;
     case EBUSY: /* it has been committed */
-        release_carry(c, txn, now_ms);
+        retry_client_op(c, txn, now_ms);
         finish(c, txn, true, now_ms);
         break;
     default:
-        release_carry(c, txn, now_ms);
+        retry_client_op(c, txn, now_ms);
         txn->state = TXN_GONE;
     }
 }
