@@ -427,8 +427,6 @@ static int connect_all(struct client *client, struct errmsg *msg)
     }
     if (rc == 0) {
         mark_session(client);
-    }
-    if (rc == 0) {
         rc = find_root(client, msg);
     }
     if (rc == 0) {

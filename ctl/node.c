@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <string.h>
 
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "fusefs/syslog_forwarder.h"
 
@@ -43,17 +44,11 @@ static void forward_signals(int report_fd, pid_t child)
 static _Noreturn void wait_for_report(int fd, pid_t child)
 {
     char report[REPORT_MAX];
-    size_t length = 0;
-    ssize_t n;
+    ssize_t length;
 
     forward_signals(fd, child);
-    do {
-        n = read(fd, report + length, sizeof report - 1 - length);
-        length += n > 0 ? (size_t)n : 0;
-    } while ((n > 0 && length < sizeof report - 1) ||
-             (n < 0 && errno == EINTR));
-    report[length] = '\0';
-    if (length == 0) {
+    length = fd_read_all(fd, report, sizeof report - 1);
+    if (length <= 0) {
         int status = 0;
 
         (void)waitpid(child, &status, 0);
@@ -63,6 +58,7 @@ static _Noreturn void wait_for_report(int fd, pid_t child)
                       (unsigned)status);
         _exit(DAEMON_EXIT_MOUNT);
     }
+    report[length] = '\0';
     if (report[0] != 0) {
         (void)fprintf(stderr, "gabion-fusefs: %s\n", report + 1);
     }

@@ -359,14 +359,6 @@ static int check_form(const struct option_spec *spec,
     return 0;
 }
 
-static int set_field(struct options *options,
-                     const struct option_spec *spec,
-                     const char *value,
-                     struct errmsg *msg)
-{
-    return spec->set((char *)options + spec->field, value, msg);
-}
-
 int option_set(struct options *options,
                const char *name,
                const char *value,
@@ -378,7 +370,7 @@ int option_set(struct options *options,
         errmsg_set(msg, "unknown mount option '%s'", name);
         return -EINVAL;
     }
-    return set_field(options, spec, value, msg);
+    return spec->set((char *)options + spec->field, value, msg);
 }
 
 /* One option, "name" or "name=value". */
@@ -411,7 +403,7 @@ static int apply_option(struct options *options,
                    ? 0
                    : option_list_append(&options->mount_flags, text);
     }
-    rc = set_field(options, spec, value, &why);
+    rc = spec->set((char *)options + spec->field, value, &why);
     if (rc != 0 && why.text[0] != '\0') {
         errmsg_set(msg, "mount option %s: %s", spec->name, why.text);
     }

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -98,7 +99,7 @@ static size_t next_of(const struct pending *pending,
            is_written(pending, offset) != written) {
         offset += offset % 8 == 0 && bits[offset / 8] == other ? 8 : 1;
     }
-    return offset < pending->small_size ? offset : pending->small_size;
+    return MIN(offset, pending->small_size);
 }
 
 bool pending_find_small(const struct pending *pending,
@@ -124,9 +125,7 @@ void pending_write_small(struct pending *pending,
 {
     memcpy(pending->small->data + offset, data, length);
     mark(pending, offset, offset + length, true);
-    if (offset + length > pending->small_size) {
-        pending->small_size = offset + length;
-    }
+    pending->small_size = MAX(pending->small_size, offset + length);
 }
 
 /* Copy what is written at `from` to the small buffer, where nothing is written
@@ -287,7 +286,7 @@ int pending_merge_older(struct pending *pending, struct pending *older)
     for (size_t i = 0; i < older->n_objects && rc == 0; i++) {
         rc = pending_add_object(pending, older->objects[i]);
     }
-    pending->end = pending->end > older->end ? pending->end : older->end;
+    pending->end = MAX(pending->end, older->end);
     if (pending->mtime_ns == 0) {
         pending->mtime_ns = older->mtime_ns;
     }

@@ -1,6 +1,7 @@
 #include "client/data/readahead.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #define WINDOW_MIN ((uint64_t)1 << 20)
 
@@ -70,17 +71,13 @@ void readahead_record(struct readahead *readahead,
                              : stream->run >= RUN_MIN;
 
     memset(ret_advice, 0, sizeof *ret_advice);
-    if (end > stream->next) {
-        stream->next = end;
-    }
+    stream->next = MAX(stream->next, end);
     if (!is_sequential) {
         return;
     }
     ret_advice->is_sequential = true;
     stream->window = stream->window == 0 ? WINDOW_MIN : stream->window;
-    if (stream->ahead < stream->next) {
-        stream->ahead = stream->next;
-    }
+    stream->ahead = MAX(stream->ahead, stream->next);
     /* In big steps: half a window at a time. */
     if (stream->ahead - stream->next > stream->window / 2) {
         return;
@@ -91,7 +88,5 @@ void readahead_record(struct readahead *readahead,
     if (stream->window < window_max) {
         stream->window *= 2;
     }
-    if (stream->window > window_max) {
-        stream->window = window_max;
-    }
+    stream->window = MIN(stream->window, window_max);
 }

@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -308,8 +309,7 @@ static size_t room(const struct stripe *stripe)
 {
     size_t stripe_length = stripe->object->env->stripe_length;
 
-    return stripe->buf->size < stripe_length ? stripe->buf->size
-                                             : stripe_length;
+    return MIN(stripe->buf->size, stripe_length);
 }
 
 /* Size of a buffer for `length` bytes of the stripe `index`. Only the first
@@ -421,7 +421,7 @@ static void append(struct log_object *object,
         struct stripe *stripe = object->stripes[object->size / stripe_length];
         size_t n = room(stripe) - stripe->length;
 
-        n = n < length ? n : length;
+        n = MIN(n, length);
         assert(n > 0 && stripe->state == STRIPE_FILLING);
         memcpy(stripe->buf->data + stripe->length, data, n);
         (void)pthread_mutex_lock(&object->lock);

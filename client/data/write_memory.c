@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
@@ -42,10 +43,7 @@ int write_memory_new(uint64_t limit,
     memory->stripe_size = stripe_size;
     memory->unsent_max = unsent_max;
     memory->refs = 1;
-    memory->free_max = limit / 3 / stripe_size;
-    if (memory->free_max > FREE_MAX) {
-        memory->free_max = FREE_MAX;
-    }
+    memory->free_max = MIN(limit / 3 / stripe_size, FREE_MAX);
     *ret_memory = memory;
     return 0;
 }

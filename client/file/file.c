@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
@@ -182,7 +183,7 @@ uint64_t file_size_locked(const struct file *file)
     if (!file->flushing.is_fenced && file->flushing.end > size) {
         size = file->flushing.end;
     }
-    return size > file->active.end ? size : file->active.end;
+    return MAX(size, file->active.end);
 }
 
 int file_take_error_locked(struct file *file)
@@ -304,17 +305,13 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
     if (!file->flushing.is_fenced && file->flushing.end > attr->size) {
         attr->size = file->flushing.end;
     }
-    if (file->active.end > attr->size) {
-        attr->size = file->active.end;
-    }
+    attr->size = MAX(attr->size, file->active.end);
     pending = pending_bytes(&file->active) + pending_bytes(&file->flushing);
     if (pending > 0) {
         /* An estimate: overwritten bytes count twice, but never beyond what the
          * file can have. */
         attr->allocated += pending;
-        if (attr->allocated > attr->size) {
-            attr->allocated = attr->size;
-        }
+        attr->allocated = MIN(attr->allocated, attr->size);
     }
     if (file->active.mtime_ns != 0) {
         attr->mtime_ns = file->active.mtime_ns;

@@ -4,9 +4,8 @@
  * same change to the pending data, which is committed later as usual. */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
-
-#include "common/clock.h"
 
 #include "client/file/file_impl.h"
 
@@ -158,7 +157,7 @@ static int copy_bytes(struct file *source,
     uint64_t done = 0;
     int rc = bytes != NULL ? 0 : -ENOMEM;
 
-    length = length < COPY_MAX ? length : COPY_MAX;
+    length = MIN(length, COPY_MAX);
     while (rc == 0 && done < length) {
         size_t n =
             length - done < COPY_PIECE ? (size_t)(length - done) : COPY_PIECE;
@@ -283,12 +282,8 @@ int file_clone(struct file *source,
     if (source_offset > FILE_SIZE_MAX || offset > FILE_SIZE_MAX) {
         return -EFBIG;
     }
-    if (length > FILE_SIZE_MAX - source_offset) {
-        length = FILE_SIZE_MAX - source_offset;
-    }
-    if (length > FILE_SIZE_MAX - offset) {
-        length = FILE_SIZE_MAX - offset;
-    }
+    length = MIN(length, FILE_SIZE_MAX - source_offset);
+    length = MIN(length, FILE_SIZE_MAX - offset);
     if (can_share(source, file) && !is_small(source) &&
         !may_have_data(file, offset, length)) {
         rc = share_extents(source, source_offset, file, offset, length,

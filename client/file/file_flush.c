@@ -2,7 +2,6 @@
  * the right callers. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 #include "client/file/flush_batch.h"
@@ -17,11 +16,6 @@
 /* Pauses while a shard expires a lost session: twice as long as that takes. */
 #define PAUSE_NS   250000000L
 #define PAUSES_MAX 120u
-
-static bool is_gone(int rc)
-{
-    return rc == -ENOENT || rc == -ESTALE;
-}
 
 bool file_error_is_transient(int rc)
 {
@@ -47,7 +41,8 @@ static void run(struct file_store *store,
 
         if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
             __atomic_store_n(&store->is_failing,
-                             rc != 0 && rc != -ERESTART && !is_gone(rc),
+                             rc != 0 && rc != -ERESTART &&
+                                 !flush_error_is_permanent(rc),
                              __ATOMIC_RELAXED);
         }
     }
@@ -91,7 +86,7 @@ int file_flush_held(struct file *file, enum flush_how how)
 static void note_error(struct file *file, int rc)
 {
     (void)pthread_mutex_lock(&file->lock);
-    if (is_gone(rc)) {
+    if (flush_error_is_permanent(rc)) {
         file->lost_error = user_error(rc);
     } else if (rc != -EINTR) { /* which concerns only the killed caller */
         __atomic_store_n(&file->put_error, rc, __ATOMIC_RELAXED);
@@ -114,7 +109,8 @@ static int flush_batch(struct file_store *store,
         struct file *file = items[i].file;
         int rc = items[i].rc;
 
-        if (rc == -ERESTART || rc == -EBUSY || (n > 1 && is_gone(rc)) ||
+        if (rc == -ERESTART || rc == -EBUSY ||
+            (n > 1 && flush_error_is_permanent(rc)) ||
             objio_must_retry(store->config.objio, rc)) {
             /* The error does not identify the file, so flush them one by
              * one. */
@@ -341,7 +337,7 @@ int file_flush_keep_errors(struct file *file)
 {
     int rc = flush_in_order(file, FLUSH_COMMIT);
 
-    if (is_gone(rc)) {
+    if (flush_error_is_permanent(rc)) {
         note_error(file, rc);
     }
     return user_error(rc);

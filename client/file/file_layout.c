@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "client/file/file_impl.h"
@@ -276,23 +277,23 @@ static bool find_pending(const struct pending *pending,
         if (extent.offset <= offset) {
             uint64_t extent_end = map_extent_end(&extent);
 
-            *end = extent_end < *end ? extent_end : *end;
+            *end = MIN(extent_end, *end);
             piece->source = extent.source;
             piece->run = extent.length;
             piece->source_offset =
                 extent.source_offset + (offset - extent.offset);
             return true;
         }
-        *end = extent.offset < *end ? extent.offset : *end;
+        *end = MIN(extent.offset, *end);
     }
     if (!pending_find_small(pending, offset, &from, &to)) {
         return false;
     }
     if (from > offset) {
-        *end = from < *end ? from : *end;
+        *end = MIN(from, *end);
         return false;
     }
-    *end = to < *end ? to : *end;
+    *end = MIN(to, *end);
     piece->data = pending->small->data + offset;
     return true;
 }
@@ -313,7 +314,7 @@ static void find_committed(const struct file *file,
         return;
     }
     if (extent.offset > offset) {
-        *end = extent.offset < *end ? extent.offset : *end;
+        *end = MIN(extent.offset, *end);
         return;
     }
     *end = map_extent_end(&extent) < *end ? map_extent_end(&extent) : *end;
@@ -384,7 +385,7 @@ static uint64_t hole_block_locked(struct file *file,
         block = block_start(
             seek_locked(file, block + FILE_BLOCK_SIZE, size, false));
     }
-    return block < size ? block : size;
+    return MIN(block, size);
 }
 
 int file_seek(struct file *file,
@@ -407,7 +408,7 @@ int file_seek(struct file *file,
         uint64_t found = want_data ? data_block_locked(file, offset, size)
                                    : hole_block_locked(file, offset, size);
 
-        offset = found > offset ? found : offset;
+        offset = MAX(found, offset);
     }
     (void)pthread_mutex_unlock(&file->lock);
     if (rc == 0 && offset == size && want_data) {

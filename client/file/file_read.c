@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 
@@ -215,9 +216,7 @@ static void plan_locked(struct read *read)
                      file->store->ahead_max, &advice);
     read->use_cache = advice.is_sequential;
     read->is_whole = read->offset == 0 && read->length == size;
-    if (advice.ahead_to > size) {
-        advice.ahead_to = size;
-    }
+    advice.ahead_to = MIN(advice.ahead_to, size);
     for (offset = advice.ahead_from; offset < advice.ahead_to;) {
         struct file_piece piece;
 

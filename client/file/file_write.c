@@ -1,10 +1,7 @@
 /* Writing a file: to the small buffer if the file is small, otherwise to the
  * stripe log. */
-#include <assert.h>
 #include <errno.h>
 #include <string.h>
-
-#include "common/clock.h"
 
 #include "client/file/file_impl.h"
 

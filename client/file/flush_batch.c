@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/object/policy.h"
@@ -40,7 +41,6 @@ struct flush {
     size_t n_objects;
     struct log_object *pack; /* counted, or NULL */
     uint32_t pack_index;     /* in objects */
-    int pack_rc;             /* outcome of storing it */
     struct extent *extents;  /* owned: what is to be committed */
     struct source **sources; /* owned, each borrowed: of the extents; NULL for
                                 inline ones */
@@ -259,7 +259,6 @@ static void fail_item(struct flush_item *item, int rc)
 /* Fail all items that have data in the pack. */
 static void fail_packed(struct flush *flush, int rc)
 {
-    flush->pack_rc = rc;
     for (size_t i = 0; i < flush->n_objects; i++) {
         if (flush->objects[i].is_packed) {
             fail_item(&flush->items[flush->objects[i].item], rc);
@@ -386,7 +385,7 @@ static int emit_inline(struct flush *flush,
         uint64_t left = mapped->length - at;
         struct extent extent = {
             .offset = mapped->offset + at,
-            .length = left < FILE_INLINE_MAX ? left : FILE_INLINE_MAX,
+            .length = MIN(left, FILE_INLINE_MAX),
             .data = data + mapped->source_offset + at,
         };
 
@@ -407,7 +406,7 @@ static int emit_small(struct flush *flush,
 
     while (rc == 0 && from < to &&
            pending_find_small(pending, from, &start, &end) && start < to) {
-        uint64_t first = start > from ? start : from;
+        uint64_t first = MAX(start, from);
         struct extent extent = { .offset = first,
                                  .length = (end < to ? end : to) - first,
                                  .data = pending->small->data + first };
@@ -429,9 +428,7 @@ static int emit_pending(struct flush *flush, const struct flush_item *item)
     int rc = 0;
 
     while (rc == 0 && extent_map_find(&pending->map, offset, &extent)) {
-        uint64_t small_end = extent.offset < pending->small_size
-                                 ? extent.offset
-                                 : pending->small_size;
+        uint64_t small_end = MIN(extent.offset, pending->small_size);
 
         offset = map_extent_end(&extent);
         if (small_done < small_end) {
@@ -619,13 +616,6 @@ static void commit(struct flush *flush)
 
 /* -------------------------------------------------------------- 4. settling */
 
-/* Whether the data can never be committed: the file or its blocks are gone, or
- * the commit is stale. */
-static bool is_permanent(int rc)
-{
-    return rc == -ENOENT || rc == -ESTALE;
-}
-
 /* The taken data has not been committed, and is not in doubt. */
 static void finish_failed_locked(const struct flush *flush,
                                  struct flush_item *item)
@@ -636,7 +626,7 @@ static void finish_failed_locked(const struct flush *flush,
     if (file->flushing.is_fenced) {
         file_discarded_locked(file, size, "lock expired");
         file->lost_error = -EIO;
-    } else if (!is_permanent(item->rc) || flush->n_items > 1) {
+    } else if (!flush_error_is_permanent(item->rc) || flush->n_items > 1) {
         file_redirty_locked(file);
     } else if (item->rc == -ESTALE) {
         file_discarded_locked(file, size,
@@ -646,7 +636,7 @@ static void finish_failed_locked(const struct flush *flush,
     }
 }
 
-static void flush_deferred(struct flush *flush, struct flush_item *item)
+static void finish_item(struct flush *flush, struct flush_item *item)
 {
     struct file *file = item->file;
 
@@ -698,6 +688,11 @@ static void resolve(struct flush_item *items, size_t n)
     }
 }
 
+bool flush_error_is_permanent(int rc)
+{
+    return rc == -ENOENT || rc == -ESTALE;
+}
+
 void flush_batch_run(struct file_store *store,
                      struct flush_item *items,
                      size_t n,
@@ -732,7 +727,7 @@ void flush_batch_run(struct file_store *store,
     sync_objects(flush);
     commit(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
-        flush_deferred(flush, &flush->items[i]);
+        finish_item(flush, &flush->items[i]);
     }
     clean_up(flush);
 }

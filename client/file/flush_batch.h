@@ -52,3 +52,7 @@ void flush_batch_run(struct file_store *store,
                      struct flush_item *items,
                      size_t n,
                      enum flush_how how);
+
+/* Whether an item's data can never be committed: the file or its blocks are
+ * gone, or the commit is stale. */
+bool flush_error_is_permanent(int rc);

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
 #include "common/crypto/inline_cipher.h"
 #include "proto/ino.h"
 #include "proto/wire.h"

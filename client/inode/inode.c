@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/mix64.h"
 
@@ -126,19 +127,13 @@ struct inode *inode_find(struct inode_table *table, uint64_t ino)
     return inode;
 }
 
-static inode_stamp later(inode_stamp a, inode_stamp b)
-{
-    return a > b ? a : b;
-}
-
 static void leave_trace_locked(const struct inode *inode)
 {
     struct inode_history *trace =
         inode_history_locked(inode->table, inode->ino);
 
-    trace->touched =
-        later(trace->touched, later(inode->touched, inode->arrived));
-    trace->recalled = later(trace->recalled, inode->recalled);
+    trace->touched = MAX(trace->touched, MAX(inode->touched, inode->arrived));
+    trace->recalled = MAX(trace->recalled, inode->recalled);
     if (inode->read_ns != 0) { /* listings have an older access time */
         trace->recalled = ++inode->table->clock;
     }
@@ -218,7 +213,7 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
         (void)pthread_mutex_unlock(&table->lock);
         return;
     }
-    inode->lookups -= n < inode->lookups ? n : inode->lookups;
+    inode->lookups -= MIN(n, inode->lookups);
     must_discard = inode->is_discardable && !inode_is_referenced_locked(inode);
     inode_release_and_unlock(inode, NULL);
     if (must_discard) {

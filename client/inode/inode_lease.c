@@ -8,6 +8,7 @@
  * the names of directories, and names from listings, for a short time, which a
  * recall waits out. It looks up all other names on each use. */
 #include <errno.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -105,9 +106,9 @@ static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
                            : term_of(table, inode->ino)->until_ms;
     int64_t ms = until_ms - KERNEL_LATE_MS - clock_boot_ms();
 
-    ms = ms < wanted_ms ? ms : wanted_ms;
-    ms = ms < table->attr_ms ? ms : table->attr_ms;
-    return ms > 0 ? ms : 0;
+    ms = MIN(ms, wanted_ms);
+    ms = MIN(ms, table->attr_ms);
+    return MAX(ms, 0);
 }
 
 int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
@@ -166,7 +167,7 @@ static void sleep_until(int64_t until_ms)
     }
 }
 
-static bool was_told_locked(const struct inode *inode, int64_t within_ms)
+static bool was_exported_locked(const struct inode *inode, int64_t within_ms)
 {
     return inode != NULL && inode->attr_exported_ms != 0 &&
            clock_mono_ms() - inode->attr_exported_ms < within_ms;
@@ -177,7 +178,7 @@ static bool was_told(struct inode_table *table, uint64_t ino, int64_t within_ms)
     bool was;
 
     (void)pthread_mutex_lock(&table->lock);
-    was = was_told_locked(inode_find_locked(table, ino), within_ms);
+    was = was_exported_locked(inode_find_locked(table, ino), within_ms);
     (void)pthread_mutex_unlock(&table->lock);
     return was;
 }
@@ -268,9 +269,7 @@ static bool pass_on_locked(struct inode *directory, int64_t until_ms)
         clock_mono_ms() < directory->contended_until_ms) {
         return false;
     }
-    if (until_ms > directory->names_until_ms) {
-        directory->names_until_ms = until_ms;
-    }
+    directory->names_until_ms = MAX(directory->names_until_ms, until_ms);
     return true;
 }
 
@@ -313,10 +312,8 @@ static uint64_t recall_next_locked(struct hash_link *link,
         }
         inode->swept = term->recalled;
         inode_drop_xattrs_locked(inode);
-        if (inode->names_until_ms > *names_until_ms) {
-            *names_until_ms = inode->names_until_ms;
-        }
-        if (was_told_locked(inode, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
+        *names_until_ms = MAX(*names_until_ms, inode->names_until_ms);
+        if (was_exported_locked(inode, SHARED_LEASE_TERM_MS + KERNEL_LATE_MS)) {
             return inode->ino;
         }
     }

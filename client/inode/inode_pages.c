@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/thread/worker.h"
@@ -109,9 +110,7 @@ static void cache_locked(struct inode *inode, uint64_t data_version)
 {
     if (!inode->pages.is_cached) {
         inode->pages.is_cached = true;
-        inode->pages.version = data_version < inode->attr.data_version
-                                   ? data_version
-                                   : inode->attr.data_version;
+        inode->pages.version = MIN(data_version, inode->attr.data_version);
     }
     inode->pages.cached_end = UINT64_MAX;
     watch_locked(inode);

@@ -2,7 +2,6 @@
  * for recalls. Another releases spare leases, and the oldest leases when too
  * many names are cached. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 

@@ -60,17 +60,17 @@ int leases_flush(struct leases *leases)
 
 uint64_t leases_error_seq(struct leases *leases)
 {
-    uint64_t told = 0;
+    uint64_t seq = 0;
 
     if (leases != NULL) {
         (void)pthread_mutex_lock(&leases->lock);
-        told = leases->error_seq;
+        seq = leases->error_seq;
         (void)pthread_mutex_unlock(&leases->lock);
     }
-    return told;
+    return seq;
 }
 
-int leases_sync(struct leases *leases, uint64_t *told)
+int leases_sync(struct leases *leases, uint64_t *seq)
 {
     int rc = has_unflushed(leases) ? leases_flush_shard(leases, UINT32_MAX) : 0;
     uint64_t n_lost;
@@ -80,12 +80,12 @@ int leases_sync(struct leases *leases, uint64_t *told)
     }
     n_lost = session_n_lost(leases->config.session);
     (void)pthread_mutex_lock(&leases->lock);
-    if (*told < n_lost) {
-        *told = n_lost;
+    if (*seq < n_lost) {
+        *seq = n_lost;
         rc = -EIO;
     }
-    if (leases->error_seq < *told) {
-        leases->error_seq = *told;
+    if (leases->error_seq < *seq) {
+        leases->error_seq = *seq;
     }
     (void)pthread_mutex_unlock(&leases->lock);
     return rc;

@@ -71,11 +71,11 @@ uint64_t leases_error_seq(struct leases *leases);
 
 /* For fsync(2) of any file or directory: flush as leases_flush() does, and
  * report the loss of changes that had already returned success to applications.
- * `told` is the handle's counter, set to leases_error_seq() at open. Each
+ * `seq` is the handle's counter, set to leases_error_seq() at open. Each
  * loss is reported once per handle. A loss that has not been reported yet is
  * also reported to handles opened later.
  * Errors: -EIO a change was lost; those of leases_flush() */
-MUST_CHECK int leases_sync(struct leases *leases, uint64_t *told);
+MUST_CHECK int leases_sync(struct leases *leases, uint64_t *seq);
 
 /* As leases_flush(), but only for the inode's shard, and only if a local
  * change affects the inode. Call before querying that shard about the inode. */

@@ -3,10 +3,7 @@
  *
  * When another mount requests a lock, the shard recalls the lease. This mount
  * then registers the current locks at the shard and releases the lease. */
-#include <errno.h>
 #include <stdlib.h>
-
-#include "common/log.h"
 
 #include "client/lock/file_locks_internal.h"
 

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -192,8 +193,7 @@ static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
     int64_t end_ms = clock_mono_ms() + pause_ms;
 
     for (int64_t now = clock_mono_ms(); now < end_ms; now = clock_mono_ms()) {
-        int64_t step_ms =
-            end_ms - now < PAUSE_STEP_MS ? end_ms - now : PAUSE_STEP_MS;
+        int64_t step_ms = MIN(end_ms - now, PAUSE_STEP_MS);
         struct timespec step = { .tv_nsec = step_ms * 1000000 };
 
         if (is_interrupted(caller)) {
@@ -248,8 +248,7 @@ static int64_t next_pause(struct retry_state *retry_state,
         ++retry_state->n_failed % target->n_replicas != 0) {
         return 0;
     }
-    retry_state->pause_ms =
-        pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+    retry_state->pause_ms = MIN(pause_ms * 2, PAUSE_MAX_MS);
     return pause_ms;
 }
 
@@ -267,11 +266,9 @@ int meta_call_run(struct meta_caller *caller,
     for (;;) {
         int64_t deadline_ms = clock_mono_ms() + ATTEMPT_MS;
         struct outcome outcome;
-        int rc;
+        int rc = attempt(caller, call, retry_state.attempt_timeout_ms,
+                         MIN(deadline_ms, timeout_at_ms), &outcome);
 
-        rc = attempt(caller, call, retry_state.attempt_timeout_ms,
-                     deadline_ms < timeout_at_ms ? deadline_ms : timeout_at_ms,
-                     &outcome);
         if (rc == 0) {
             *ret_reply = outcome.reply;
         }
@@ -377,7 +374,7 @@ void meta_call_scatter(struct meta_caller *caller,
         if (!at_once || pause_ms > PAUSE_MIN_MS) {
             (void)pause_for(caller, pause_ms);
         }
-        pause_ms = pause_ms * 2 < PAUSE_MAX_MS ? pause_ms * 2 : PAUSE_MAX_MS;
+        pause_ms = MIN(pause_ms * 2, PAUSE_MAX_MS);
     }
     for (size_t i = 0; i < n; i++) {
         shots[i].rc = last_error(shots[i].rc);

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -575,14 +574,6 @@ uint64_t session_number(struct session *session)
 
 /* --------------------------------------------------------------------- life */
 
-static void init_locks(struct session *session)
-{
-    (void)pthread_mutex_init(&session->beat_lock, NULL);
-    (void)pthread_mutex_init(&session->lock, NULL);
-    clock_cond_init(&session->room);
-    clock_cond_init(&session->changed);
-}
-
 static void free_session(struct session *session)
 {
     session_drop_deferred(session);
@@ -606,7 +597,10 @@ static int new_session(const struct session_config *config,
     if (session == NULL) {
         return -ENOMEM;
     }
-    init_locks(session);
+    (void)pthread_mutex_init(&session->beat_lock, NULL);
+    (void)pthread_mutex_init(&session->lock, NULL);
+    clock_cond_init(&session->room);
+    clock_cond_init(&session->changed);
     session->config = *config;
     session->host = strdup(config->host);
     session->config.host = session->host;

@@ -13,9 +13,6 @@
  * what other mounts have created since, and an op that was already applied is
  * recognized. */
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"

@@ -2,7 +2,7 @@
  * have lost their last name, and prefetches inode numbers. An unresponsive
  * shard must not delay the heartbeats to the others for long. */
 #include <errno.h>
-#include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/clock.h"
@@ -57,9 +57,7 @@ static void process_orphans(const struct session *session,
             }
             shard->held[shard->n_held++] = orphan->ino;
         }
-        if (orphan->number > shard->orphans_seen) {
-            shard->orphans_seen = orphan->number;
-        }
+        shard->orphans_seen = MAX(shard->orphans_seen, orphan->number);
     }
 }
 
@@ -270,19 +268,6 @@ static int64_t idle_ms_locked(const struct session *session)
     return until_ms > now_ms ? until_ms - now_ms : 0;
 }
 
-static void do_work(struct session *session, const struct work *work)
-{
-    if (work->n_beats > 0) {
-        beat(session, work);
-    }
-    if (work->attach < session->n_shards) {
-        attach_again(session, work->attach);
-    }
-    if (work->refill < session->n_shards) {
-        refill(session, work->refill);
-    }
-}
-
 int64_t session_heartbeat_step(void *context)
 {
     struct session *session = context;
@@ -293,6 +278,14 @@ int64_t session_heartbeat_step(void *context)
     find_work_locked(session, &work);
     delay_ms = has_work(session, &work) ? 0 : idle_ms_locked(session);
     (void)pthread_mutex_unlock(&session->lock);
-    do_work(session, &work);
+    if (work.n_beats > 0) {
+        beat(session, &work);
+    }
+    if (work.attach < session->n_shards) {
+        attach_again(session, work.attach);
+    }
+    if (work.refill < session->n_shards) {
+        refill(session, work.refill);
+    }
     return delay_ms;
 }

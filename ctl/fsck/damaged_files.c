@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "common/path_print.h"
@@ -21,8 +21,8 @@ int damaged_files_add(struct damaged_files *files,
     uint64_t end = begin + extent->length;
 
     for (size_t i = 0; i < n_damages; i++) {
-        uint64_t from = damages[i].from > begin ? damages[i].from : begin;
-        uint64_t to = damages[i].end < end ? damages[i].end : end;
+        uint64_t from = MAX(damages[i].from, begin);
+        uint64_t to = MIN(damages[i].end, end);
 
         if (from >= to) {
             continue;
@@ -92,7 +92,7 @@ int damaged_files_group(struct damaged_files *files)
             file->first = range;
         }
         file->n_ranges++;
-        file->state = range->state > file->state ? range->state : file->state;
+        file->state = MAX(range->state, file->state);
     }
     return 0;
 }

@@ -1,7 +1,6 @@
 #include "ctl/status/host_tolerance.h"
 
 #include <limits.h>
-#include <stdlib.h>
 
 #include "common/rpc_address.h"
 #include "proto/failure_domain.h"

@@ -1,7 +1,6 @@
 #include "ctl/status/node_list.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"

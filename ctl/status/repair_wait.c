@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -108,9 +108,7 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
     const struct node_status *down = find_down(status);
     struct errmsg words;
 
-    if (repair->n_objects > waiter->n_peak) {
-        waiter->n_peak = repair->n_objects;
-    }
+    waiter->n_peak = MAX(waiter->n_peak, repair->n_objects);
     if (repair->n_objects > repair->n_lost &&
         (repair->bytes_per_s > 0 || down == NULL)) {
         status_describe_repair(repair, &words);

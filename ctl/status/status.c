@@ -2,11 +2,11 @@
  * shard and of the cluster from their replies. */
 #include "ctl/status/status.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -390,9 +390,7 @@ static void assess(struct cluster_status *status)
     status->repair = status_repair(status);
     status->health = assess_blocks(status);
     for (size_t i = 0; i < status->n_shards; i++) {
-        if (status->shards[i].health > status->health) {
-            status->health = status->shards[i].health;
-        }
+        status->health = MAX(status->health, status->shards[i].health);
     }
 }
 

@@ -2,6 +2,7 @@
  * how many more failures the cluster tolerates. */
 #include <inttypes.h>
 #include <limits.h>
+#include <sys/param.h>
 
 #include "ctl/status/status.h"
 #include "ctl/util/size_text.h"
@@ -29,7 +30,7 @@ static int count_down(const struct cluster_status *status, uint32_t n_assigned)
 
             n += node == NULL || !has_blocks(&status->nodes[node - map->nodes]);
         }
-        most = n > most ? n : most;
+        most = MAX(n, most);
     }
     return most;
 }
@@ -50,16 +51,6 @@ static int count_usable(const struct cluster_status *status)
     return n;
 }
 
-static int smaller(int a, int b)
-{
-    return a < b ? a : b;
-}
-
-static int larger(int a, int b)
-{
-    return a > b ? a : b;
-}
-
 /* Account for the failures that objects with one policy tolerate. */
 static void add_policy(const struct cluster_status *status,
                        uint32_t k,
@@ -68,11 +59,11 @@ static void add_policy(const struct cluster_status *status,
 {
     int n_absent = count_down(status, k + m);
 
-    repair->n_absent = larger(repair->n_absent, n_absent);
+    repair->n_absent = MAX(repair->n_absent, n_absent);
     repair->n_nodes_needed =
-        larger(repair->n_nodes_needed, (int)(k + m) - count_usable(status));
-    repair->margin_max = smaller(repair->margin_max, (int)m);
-    repair->margin = smaller(repair->margin, (int)m - n_absent);
+        MAX(repair->n_nodes_needed, (int)(k + m) - count_usable(status));
+    repair->margin_max = MIN(repair->margin_max, (int)m);
+    repair->margin = MIN(repair->margin, (int)m - n_absent);
 }
 
 /* Account for all policies in use, and for the default policy. */
@@ -122,8 +113,8 @@ static void discount_unverified(const struct cluster_status *status,
     }
     known = repair->n_unchecked_shards > 0
                 ? 0
-                : larger(repair->margin - (int)repair->n_unverified, 0);
-    repair->n_losable = smaller(repair->n_losable, known);
+                : MAX(repair->margin - (int)repair->n_unverified, 0);
+    repair->n_losable = MIN(repair->n_losable, known);
 }
 
 struct repair_status status_repair(const struct cluster_status *status)
@@ -153,21 +144,20 @@ struct repair_status status_repair(const struct cluster_status *status)
                                   : 0;
 
             /* The leader counts blocks on unreachable nodes as present. */
-            repair.margin = smaller(repair.margin, leader->margin - n_down);
+            repair.margin = MIN(repair.margin, leader->margin - n_down);
             repair.n_objects += leader->n_repair;
             repair.n_endangered += leader->n_endangered;
             repair.n_lost += leader->n_lost;
             repair.bytes_per_s += leader->repair_bytes_per_s;
-            repair.left_s = left_s > repair.left_s ? left_s : repair.left_s;
+            repair.left_s = MAX(left_s, repair.left_s);
         }
         if (leader != NULL) {
             repair.n_rewrite += leader->n_rewrite;
             repair.rewrite_bytes_per_s += leader->rewrite_bytes_per_s;
         }
-        repair.n_losable =
-            smaller(repair.n_losable, count_spare_replicas(shard));
+        repair.n_losable = MIN(repair.n_losable, count_spare_replicas(shard));
     }
-    repair.n_losable = smaller(repair.n_losable, repair.margin);
+    repair.n_losable = MIN(repair.n_losable, repair.margin);
     discount_unverified(status, &repair);
     return repair;
 }

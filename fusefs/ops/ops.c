@@ -3,6 +3,7 @@
 #include "fusefs/ops/ops.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "fusefs/ops/inflight.h"
 
@@ -221,9 +222,7 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     /* The first version of this capability is vaguely specified. The channel
      * negotiates the second. */
     conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV;
-    if (conn->max_readahead < READAHEAD_MAX) {
-        conn->max_readahead = READAHEAD_MAX;
-    }
+    conn->max_readahead = MAX(conn->max_readahead, READAHEAD_MAX);
     conn->max_background = BACKGROUND_MAX;
     conn->congestion_threshold = BACKGROUND_MAX * 3 / 4;
 }
