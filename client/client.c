@@ -79,7 +79,7 @@ static void attached(void *context,
     lease_renewer_attach(client->renewer, shard, number, since_ms);
 }
 
-/* session_config.unanswered */
+/* session_config.abandoned */
 static void abandoned(void *context, uint32_t shard)
 {
     struct client *client = context;
@@ -95,7 +95,7 @@ static bool is_fenced(void *context, const Gabion__Op *op)
     return client->locks != NULL && file_locks_is_fenced(client->locks, op);
 }
 
-/* session_config.settle */
+/* session_config.flush_deferred */
 static int flush_deferred(void *context, uint64_t ino)
 {
     struct client *client = context;

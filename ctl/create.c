@@ -16,8 +16,7 @@
 #define CODED_NODES_MIN 6u
 #define COPIES_MAX      3u
 
-/* --------------------------------------------------------------- cluster.conf
- */
+/* ------------------------------------------------------------ cluster.conf */
 
 static void print_conf(FILE *file, char *const *addresses, size_t n)
 {

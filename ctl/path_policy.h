@@ -16,8 +16,8 @@ MUST_CHECK int path_policy_show(const char *path,
                                 struct errmsg *msg);
 
 /* Set the policy of `path` to `policy`, which is "default" or text that
- * policy_parse() reads. With `below`, also set it on everything in the
- * directory. Entries that cannot be changed are reported to `trouble`, and the
+ * policy_parse() reads. With `recursive`, also set it on everything in the
+ * directory. Entries that cannot be changed are reported to `errors`, and the
  * others are still changed.
  *
  * Errors, described in `msg`: those of path_policy_show(); the setxattr(2)

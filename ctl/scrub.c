@@ -122,8 +122,7 @@ static int compare_replicas(struct rpc_client *rpc,
     return rc;
 }
 
-/* ------------------------------------------------------------------ printing
- */
+/* ---------------------------------------------------------------- printing */
 
 static const char *format_time(uint64_t seconds, char ret_text[32])
 {

@@ -51,10 +51,10 @@ struct mount {
     struct daemon *daemon;         /* borrowed */
     struct ops_context ops;
     struct mountpoint_line own;   /* this mount in the mount table */
-    struct metrics_http *metrics; /* owned; NULL: nobody wants any */
+    struct metrics_http *metrics; /* owned; NULL if disabled */
     pthread_t main_thread;
     pthread_t signal_thread;
-    pthread_mutex_t lock; /* guards is_attached, and that while it changes */
+    pthread_mutex_t lock; /* guards is_attached; held while mounting */
     bool is_attached;     /* there is something to unmount */
     bool is_over;         /* atomic: the loop has ended */
 };

@@ -229,7 +229,7 @@ enum option_form {
     FORM_EITHER,       /* both */
     FORM_IGNORE,       /* either, accepted for mount(8)'s sake */
     FORM_KERNEL_FLAG,  /* "name", handed to the kernel */
-    FORM_KERNEL_VALUE, /* "name=value", likewise */
+    FORM_KERNEL_VALUE, /* "name=value", handed to the kernel */
 };
 
 #define FIELD(name) offsetof(struct options, name)

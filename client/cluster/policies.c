@@ -14,8 +14,8 @@ struct policies {
                                   all maps of a cluster */
     pthread_mutex_t lock;      /* guards all below */
     struct cluster_map *map;   /* counted: the newest */
-    uint32_t n_assigned;       /* that there are for each partition, at least */
-    pid_t refused;             /* whose policy was refused last; 0: nobody's */
+    uint32_t n_assigned;       /* minimum number of nodes per partition */
+    pid_t refused;             /* whose policy was refused last; 0: none */
     struct errmsg reason;
 };
 

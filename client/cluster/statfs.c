@@ -20,13 +20,13 @@
 struct statfs_cache {
     struct rpc_client *rpc;     /* borrowed */
     struct meta_client *meta;   /* borrowed */
-    struct cluster_space space; /* owned: of whoever renews */
+    struct cluster_space space; /* owned; used by the renewing thread */
     pthread_mutex_t lock;
     pthread_cond_t renewed;
     /* Guarded by lock. */
     struct cluster_map *map; /* counted */
-    struct statvfs stat;     /* the last answer */
-    int64_t picked_ms;       /* when it was asked for; 0: never */
+    struct statvfs stat;     /* the last result */
+    int64_t picked_ms;       /* when it was requested; 0: never */
     int rc;                  /* of the last renewal */
     bool has_stat;
     bool is_renewing;

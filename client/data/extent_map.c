@@ -177,7 +177,7 @@ static void insert(struct extent_map *map,
         (void)add_leaf(map, 0, extent->offset);
     }
     if (place.leaf == map->n_leaves || place.index == 0) {
-        /* Rather at the end of the leaf before than at the start of one. */
+        /* Prefer the end of the previous leaf to the start of this one. */
         if (place.leaf > 0) {
             place.leaf--;
             place.index = map->leaves[place.leaf].leaf->count;
@@ -365,7 +365,7 @@ int extent_map_put(struct extent_map *map, const struct map_extent *extent)
     if (right != NULL && continues(&copy, right)) {
         copy.length += right->length;
         if (left == NULL || !continues(left, &copy)) {
-            /* The right one grows to the left in its place. */
+            /* Extend the right extent leftwards, in place. */
             map->bytes += extent->length;
             right->offset = copy.offset;
             right->length = copy.length;

@@ -7,7 +7,7 @@
 /* Pieces that several threads read. Freed with the last reference. */
 struct fetch {
     const struct fetch_env *env;      /* borrowed while a piece is unfinished */
-    const struct fetch_piece *pieces; /* borrowed likewise */
+    const struct fetch_piece *pieces; /* borrowed, as `env` is */
     size_t n;                         /* pieces */
     pthread_mutex_t lock;             /* guards all below */
     pthread_cond_t done;              /* n_done == n */

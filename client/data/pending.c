@@ -46,8 +46,7 @@ uint64_t pending_bytes(const struct pending *pending)
     return bytes;
 }
 
-/* ------------------------------------------------------------- small buffer
- */
+/* ------------------------------------------------------------ small buffer */
 
 size_t pending_small_buf_size(size_t room)
 {
@@ -128,8 +127,8 @@ void pending_write_small(struct pending *pending,
     pending->small_size = MAX(pending->small_size, offset + length);
 }
 
-/* Copy what is written at `from` to the small buffer, where nothing is written
- * yet, or over what is. */
+/* Copy the written bytes at `from` to the small buffer, either only into its
+ * gaps or over its data. */
 static void copy_small(struct pending *pending,
                        const struct pending *from,
                        bool over)
@@ -197,8 +196,7 @@ static void forget_small(struct pending *pending, uint64_t from, uint64_t to)
     }
 }
 
-/* ---------------------------------------------------------------------- both
- */
+/* -------------------------------------------------------------------- both */
 
 int pending_add_object(struct pending *pending, struct log_object *object)
 {
@@ -228,7 +226,7 @@ int pending_drop_range(struct pending *pending, uint64_t from, uint64_t to)
     return 0;
 }
 
-/* Take those of the attributes that `valid` names. */
+/* Copy the attributes that `valid` selects. */
 static void take_set(struct file_set *set,
                      const struct file_set *from,
                      uint32_t valid)

@@ -17,7 +17,7 @@
 
 enum entry_state {
     ENTRY_QUEUED,  /* read-ahead waits for an I/O thread */
-    ENTRY_LOADING, /* somebody reads it */
+    ENTRY_LOADING, /* a thread is reading it */
     ENTRY_READY,
     ENTRY_FAILED, /* not in the table; freed on the last unpin */
 };
@@ -91,8 +91,7 @@ uint32_t read_cache_chunk_size(const struct object_info *object)
                : object->unit * (READ_CHUNK_MAX / object->unit);
 }
 
-/* ------------------------------------------------------------ list and table
- */
+/* ---------------------------------------------------------- list and table */
 
 static uint64_t hash_of(const struct object_id *id, uint64_t index)
 {
@@ -150,8 +149,7 @@ void read_cache_free(struct read_cache *cache)
     free(cache);
 }
 
-/* ------------------------------------------------------------------- entries
- */
+/* ----------------------------------------------------------------- entries */
 
 /* Make room for `size` bytes. The memory of an evicted entry of that size is
  * handed over for reuse; NULL otherwise. */

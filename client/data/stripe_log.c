@@ -523,7 +523,7 @@ void log_object_set_committed(struct log_object *object)
     (void)pthread_mutex_unlock(&object->lock);
 }
 
-/* Where the blocks are. A sync that runs may change its mind in between. */
+/* The location of the blocks. A concurrent sync may change it. */
 static void describe(const struct object_writer *writer,
                      struct object_info *info)
 {

@@ -128,8 +128,7 @@ int unsynced_add_clone(struct unsynced *list, uint64_t source, uint64_t ino)
     return rc;
 }
 
-/* ----------------------------------------------------------------- one entry
- */
+/* --------------------------------------------------------------- one entry */
 
 /* A copy of an entry, for syncing it without the lock. */
 struct todo {
@@ -191,8 +190,7 @@ static int sync_one(struct unsynced *list,
     return rc;
 }
 
-/* ---------------------------------------------------------------- many entries
- */
+/* ------------------------------------------------------------ many entries */
 
 static bool is_wanted(const struct entry *entry,
                       uint64_t ino,

@@ -58,7 +58,7 @@ static int flush_one(struct file *file, enum flush_how how)
 
         run(file->store, &item, 1, how);
         if (item.is_clean) {
-            /* Not the last one: the caller has its own. */
+            /* Never the last reference: the caller holds one. */
             file_put(file);
         }
         if (item.rc == -EBUSY) {
@@ -131,7 +131,7 @@ struct load {
     size_t inline_size;
 };
 
-/* That of the batch once the file has joined it. */
+/* The batch's load with the file added. */
 static struct load add_load(struct file *file, const struct load *load)
 {
     struct load sum = *load;
@@ -156,7 +156,7 @@ struct choice {
     size_t n_items;
     struct load load;
     uint64_t oldest; /* `since` of its files */
-    uint64_t limit;  /* files that are dirty since later stay out */
+    uint64_t limit;  /* files that became dirty later are excluded */
 };
 
 static void limit_choice(struct choice *choice, uint64_t limit)
@@ -179,8 +179,9 @@ static void choose(struct file_meta *meta,
     choice->items[choice->n_items++] = (struct flush_item){ .file = file };
 }
 
-/* Lock one more file of the batch's shard. Errors: -EAGAIN it is not free, or
- * of another pool or policy; -E2BIG the batch ends before it */
+/* Lock one more file of the batch's shard.
+ * Errors: -EAGAIN it is busy, or belongs to another pool or policy; -E2BIG the
+ * batch ends before it */
 static int lock_next(struct file_meta *meta,
                      const struct choice *choice,
                      struct file *file)
@@ -295,8 +296,7 @@ int file_flush_many(struct file_store *store,
     return first_rc;
 }
 
-/* ------------------------------------------------------------ one file's own
- */
+/* ---------------------------------------------------------- one file's own */
 
 /* With the shard's own errors. No lock is held. */
 static int flush_in_order(struct file *file, enum flush_how how)

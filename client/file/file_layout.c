@@ -341,7 +341,7 @@ void file_find_locked(const struct file *file,
     ret_piece->length = end - offset;
 }
 
-/* The first byte from `offset` on that is data, or is none; else `size`. */
+/* The first data or hole byte at or after `offset`; `size` if there is none. */
 static uint64_t seek_locked(struct file *file,
                             uint64_t offset,
                             uint64_t size,
@@ -364,7 +364,8 @@ static uint64_t block_start(uint64_t offset)
     return offset - offset % FILE_BLOCK_SIZE;
 }
 
-/* The first block with data, from that of `offset` on; else `size`. */
+/* The first block with data, starting with the one at `offset`; `size` if there
+ * is none. */
 static uint64_t data_block_locked(struct file *file,
                                   uint64_t offset,
                                   uint64_t size)

@@ -78,7 +78,7 @@ static bool is_worth(const struct read *read,
     return read_cache_should_use(read->file->store->cache, object, offset);
 }
 
-/* Want `length` bytes of an object: in one piece, or chunk by chunk. */
+/* Request `length` bytes of an object, in one piece or chunk by chunk. */
 static int want_object(struct read *read,
                        const struct run *run,
                        uint64_t offset,
@@ -117,7 +117,7 @@ static int want_object(struct read *read,
     return 0;
 }
 
-/* Bytes of a source: from memory at once as far as they are there. */
+/* Read from a source. Bytes that are in memory are copied immediately. */
 static int take_source(struct read *read,
                        const struct run *run,
                        uint64_t offset,
@@ -186,7 +186,7 @@ static void forget_pieces(struct read *read)
     read->n_pieces = 0;
 }
 
-/* Note the chunks of one object run as to be read ahead. */
+/* Schedule read-ahead for the chunks of one run. */
 static void add_ahead(struct read *read, const struct file_piece *piece)
 {
     struct object_info info;

@@ -40,7 +40,7 @@ struct wanted {
     uint64_t before;   /* also all files with an earlier `since` */
 };
 
-/* `*n_due` counts those that are wanted for their age. */
+/* `*n_due` counts those that are selected because of their age. */
 static bool is_wanted_locked(const struct file *file,
                              const struct wanted *wanted,
                              size_t *n_due)

@@ -29,7 +29,7 @@ enum place {
     PLACE_UNKNOWN, /* depends on the layout, which must be loaded */
 };
 
-/* Small if all that the file has is in memory. */
+/* The file is small only if all its data is in memory. */
 static enum place place_by_content(const struct file *file, uint64_t size)
 {
     uint64_t offset = 0;
@@ -98,8 +98,7 @@ static int write_small(struct file *file, const struct request *request)
     return rc;
 }
 
-/* ------------------------------------------------------------------- the log
- */
+/* ----------------------------------------------------------------- the log */
 
 /* Append reserved bytes and note where they went. */
 static int append(struct file *file,
@@ -203,8 +202,7 @@ static int write_log(struct file *file, const struct request *request)
     return rc;
 }
 
-/* ---------------------------------------------------------------------- both
- */
+/* -------------------------------------------------------------------- both */
 
 /* One attempt. Returns NEED_LAYOUT or -EAGAIN if the caller must retry after
  * loading the layout or waiting for memory. */

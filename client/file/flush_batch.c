@@ -24,7 +24,7 @@
 struct flush_object {
     struct log_object *log;  /* borrowed: the file's, or `copy` */
     struct log_object *copy; /* counted: committed in its place; or NULL */
-    size_t item;             /* whose; of the pack: n_items */
+    size_t item;             /* index of its item; n_items for the pack */
     bool is_live;            /* extents refer to it */
     bool is_packed;          /* its bytes are committed as part of the pack */
     uint64_t pack_offset;    /* of its bytes in the pack */
@@ -373,7 +373,7 @@ static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
     return emit(flush, &extent, log_object_source(object->log));
 }
 
-/* The same inline; `data` is what its object has. */
+/* Commit an extent of the map inline. `data` is the content of its object. */
 static int emit_inline(struct flush *flush,
                        const struct map_extent *mapped,
                        const uint8_t *data)
@@ -394,7 +394,7 @@ static int emit_inline(struct flush *flush,
     return rc;
 }
 
-/* Commit what the small buffer has of from..to-1. */
+/* Commit the small buffer's data in from..to-1. */
 static int emit_small(struct flush *flush,
                       const struct pending *pending,
                       uint64_t from,
@@ -447,7 +447,7 @@ static int emit_pending(struct flush *flush, const struct flush_item *item)
     return rc;
 }
 
-/* Build what the item commits. False: it turned out to be nothing. */
+/* Build the item's extents. Returns false if there is nothing to commit. */
 static bool build_item(struct flush *flush, struct flush_item *item)
 {
     const struct pending *pending = &item->file->flushing;
@@ -469,8 +469,8 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     return item->n_extents > 0 || grows || pending->set.valid != 0;
 }
 
-/* Remember that an object of the file is committed and not durable yet. Without
- * memory for that it is made durable now. */
+/* Record that an object of the file is committed but not yet durable. If memory
+ * runs out, sync it now. */
 static void note_unsynced(struct flush *flush,
                           struct file *file,
                           struct log_object *log)
@@ -487,8 +487,9 @@ static void note_unsynced(struct flush *flush,
     }
 }
 
-/* Go on from what the commit has named: the shard knows it, or may know it if
- * the commit is in doubt, and it may not be durable yet. */
+/* Mark the commit's objects as committed, and record those that are not yet
+ * durable. This includes a commit in doubt, which the shard may have
+ * applied. */
 static void objects_committed(struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
@@ -557,7 +558,7 @@ static int call_commit(struct flush *flush,
 }
 
 /* A shard refuses the objects of a lost session with -EINVAL until it has
- * expired that session too, which each shard does by itself. */
+ * expired that session too, which each shard does independently. */
 static bool has_object_of_lost_session(const struct flush *flush)
 {
     for (size_t i = 0; i < flush->n_infos; i++) {
@@ -614,7 +615,7 @@ static void commit(struct flush *flush)
     free(committing);
 }
 
-/* -------------------------------------------------------------- 4. settling */
+/* ------------------------------------------------------------ 4. finishing */
 
 /* The taken data has not been committed, and is not in doubt. */
 static void finish_failed_locked(const struct flush *flush,
@@ -709,7 +710,7 @@ void flush_batch_run(struct file_store *store,
     resolve(items, n);
     now = meta->now(meta);
     /* Before the data is taken: if the session is lost from here on, the data
-     * is not sent under the next one without another look at it. */
+     * is not sent under the next one without being checked again. */
     flush->session = meta->session(meta);
     for (size_t i = 0; i < flush->n_items; i++) {
         take(flush, i);

@@ -48,7 +48,7 @@ struct dir_cache {
     struct hash_table by_ino;    /* the same, by inode */
 };
 
-/* ----------------------------------------------------------------- keeping */
+/* ----------------------------------------------------------------- storing */
 
 static size_t size_of(const struct dir_page *page)
 {
@@ -158,7 +158,7 @@ void dir_cache_put(struct dir_cache *cache,
     (void)pthread_mutex_unlock(&cache->lock);
 }
 
-/* --------------------------------------------------------------- answering */
+/* ------------------------------------------------------------------ lookup */
 
 static bool is_valid(const struct dir_cache *cache,
                      const struct cached *cached,

@@ -11,7 +11,7 @@ _Static_assert(METADATA_SLOTS == 1u << SLOT_BITS, "bits of a slot");
 
 /* Whether the directory's depth is known and small enough. The kernel holds the
  * directories above one that it uses, so they are in the table, with their
- * parents as the shard has last told them. */
+ * parents as last reported by the shard. */
 static bool is_near_the_root(const struct dir_slot_tree *tree, uint64_t ino)
 {
     unsigned max = tree->is_leased ? DIR_SLOT_DEPTH_LEASED : DIR_SLOT_DEPTH_MAX;

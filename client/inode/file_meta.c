@@ -264,7 +264,7 @@ static int commit_alloc(struct commit *commit,
                         size_t n_files,
                         size_t n_extents)
 {
-    /* One more of each: calloc(0) may answer NULL. */
+    /* One more of each: calloc(0) may return NULL. */
     commit->objects = calloc(n_objects + 1, sizeof *commit->objects);
     commit->object_list = calloc(n_objects + 1, sizeof(Gabion__ObjectInfo *));
     commit->ids = calloc(n_objects + 1, sizeof *commit->ids);

@@ -91,15 +91,15 @@ uint64_t inode_parent(struct inode_table *table, uint64_t ino);
 /* Whether the inode had extended attributes, as last known. */
 bool inode_has_xattrs(struct inode *inode);
 
-/* Cache the reply to a request stamped `asked`, unless a change by this mount
- * or the reply to a later request has intervened. In that case the reply is
- * valid only for its own request. Returns whether it was cached. */
+/* Cache the reply to the request of `request_stamp`, unless a change by this
+ * mount or the reply to a later request has intervened. In that case the reply
+ * is valid only for its own request. Returns whether it was cached. */
 bool inode_cache_attr(struct inode *inode,
                       inode_stamp request_stamp,
                       const Gabion__Attr *attr);
 
-/* Whether no change by this mount has invalidated a reply stamped `asked`. The
- * inode need not be in the table. */
+/* Whether no change by this mount has invalidated the reply to the request of
+ * `request_stamp`. The inode need not be in the table. */
 bool inode_is_untouched(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp);
@@ -156,8 +156,8 @@ void inode_table_renew(struct inode_table *table,
                        uint32_t shard,
                        int64_t until_ms);
 
-/* Whether a reply stamped `asked`, which granted a shared lease on the inode,
- * is still valid. The inode need not be in the table. */
+/* Whether the reply to the request of `request_stamp`, which granted a shared
+ * lease on the inode, is still valid. The inode need not be in the table. */
 bool inode_is_unchanged(struct inode_table *table,
                         uint64_t ino,
                         inode_stamp request_stamp);
@@ -179,8 +179,8 @@ void inode_table_set_kernel(struct inode_table *table,
 int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr);
 
 /* Call before passing the kernel a name of `named` in `directory`. The name was
- * resolved after `asked`, under a shared lease if `is_shared`. Returns for how
- * many milliseconds the kernel may cache the name. */
+ * resolved after `request_stamp`, under a shared lease if `is_shared`. Returns
+ * for how many milliseconds the kernel may cache the name. */
 int64_t inode_export_name(struct inode *named,
                           uint64_t directory,
                           inode_stamp request_stamp,
@@ -286,8 +286,8 @@ int inode_xattr(struct inode *inode,
                 uint8_t *value,
                 size_t *ret_size);
 
-/* Cache the reply to a request stamped `asked`. A NULL `value` means that the
- * attribute does not exist. */
+/* Cache the reply to the request of `request_stamp`. A NULL `value` means that
+ * the attribute does not exist. */
 void inode_cache_xattr(struct inode *inode,
                        inode_stamp request_stamp,
                        const char *name,

@@ -175,7 +175,7 @@ void inode_pages_committed_locked(struct inode *inode);
 /* inode_lease.c -------------------------------------------------------------
  */
 
-/* Whether a shared lease requested at `asked` is still valid. */
+/* Whether a shared lease requested at `request_stamp` is still valid. */
 bool inode_has_lease_locked(const struct inode *inode,
                             inode_stamp request_stamp);
 

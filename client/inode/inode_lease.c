@@ -97,7 +97,7 @@ void inode_table_set_kernel(struct inode_table *table,
     (void)pthread_mutex_unlock(&table->kernel_lock);
 }
 
-/* How much of `wanted_ms` the inode's lease lasts for. */
+/* The part of `wanted_ms` that the inode's lease covers. */
 static int64_t lease_ms_locked(const struct inode *inode, int64_t wanted_ms)
 {
     const struct inode_table *table = inode->table;

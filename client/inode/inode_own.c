@@ -111,8 +111,7 @@ bool inode_may_cache_listing(struct inode *inode, bool *ret_valid)
     return may;
 }
 
-/* ------------------------------------------------------------------ deferred
- */
+/* ---------------------------------------------------------------- deferred */
 
 int inode_defer(struct inode_table *table, const uint64_t *inos, size_t n)
 {

@@ -32,7 +32,7 @@ void lease_renewer_attach(struct lease_renewer *renewer,
 /* The session_config.lost callback: stop renewing until the next attach. */
 void lease_renewer_session_lost(struct lease_renewer *renewer);
 
-/* The session_config.unanswered callback. The op may still be applied, and a
+/* The session_config.abandoned callback. The op may still be applied, and a
  * session gets no recalls for its own changes. So for a while, each renewal
  * invalidates everything cached from the shard. */
 void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard);

@@ -46,8 +46,8 @@ void name_hints_free(struct name_hints *hints)
     free(hints);
 }
 
-/* 64 bits, so that two names of a directory that share a hash need not be
- * feared (FNV-1a, then mixed). */
+/* 64 bits, so that two names of a directory that share a hash are negligibly
+ * rare (FNV-1a, then mixed). */
 static uint64_t hash_name(uint64_t parent, const char *name)
 {
     uint64_t hash = 0xcbf29ce484222325u ^ parent;

@@ -37,8 +37,7 @@
 #define AWAIT_MS 500
 #define RETRY_MS 250
 
-/* --------------------------------------------------------------- giving back
- */
+/* --------------------------------------------------------------- releasing */
 
 static struct lease_history *seen_of(struct leases *leases, uint64_t ino)
 {
@@ -161,8 +160,7 @@ static void recalled(struct leases *leases, uint64_t ino)
     }
 }
 
-/* ------------------------------------------------------------------- recalls
- */
+/* ----------------------------------------------------------------- recalls */
 
 /* A worker_step: wait for the recalls of one shard, and release those leases.
  */
@@ -204,8 +202,7 @@ static bool watch_shard(struct leases *leases, uint32_t shard)
     return is_watching;
 }
 
-/* ------------------------------------------------------------------- taking
- */
+/* --------------------------------------------------------------- acquiring */
 
 /* The names of a directory, being fetched. */
 struct names {
@@ -331,8 +328,8 @@ static int own_directory(const struct leases *leases,
     return rc;
 }
 
-/* Whether the result is a lease of the inode; then `*grant` has its attributes.
- */
+/* Whether the result grants a lease on the inode. If so, its attributes are
+ * stored in `*grant`. */
 static bool is_granted(const Gabion__OpResult *result,
                        uint64_t ino,
                        struct lease_grant *grant)
@@ -554,8 +551,7 @@ void leases_note_new(struct leases *leases, uint64_t directory)
     (void)rc; /* its second change tries again */
 }
 
-/* -------------------------------------------------------------- locks of files
- */
+/* ---------------------------------------------------------- locks of files */
 
 void leases_acquire_locks(struct leases *leases,
                           uint64_t ino,
@@ -586,8 +582,7 @@ void leases_release_locks(struct leases *leases, uint64_t ino)
     (void)pthread_mutex_unlock(exchange_of(leases, ino));
 }
 
-/* ------------------------------------------------------------------- tidying
- */
+/* ---------------------------------------------------------------- trimming */
 
 /* Release the oldest leases until the number of names is within the limit. */
 static void make_room(struct leases *leases)

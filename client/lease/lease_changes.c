@@ -15,8 +15,7 @@
 
 #define FLAG_NOREPLACE 1u
 
-/* ------------------------------------------------------------------- helpers
- */
+/* ----------------------------------------------------------------- helpers */
 
 static bool is_same_shard(const struct leases *leases, uint64_t a, uint64_t b)
 {
@@ -45,8 +44,8 @@ static int defer(const struct leases *leases,
     return 0;
 }
 
-/* The attributes of an inode of this mount. Errors: -EREMOTE they are not
- * known, or there are more than these */
+/* Get the attributes of an owned inode.
+ * Errors: -EREMOTE they are not cached, or the inode has xattrs */
 static int get_own_attr(const struct leases *leases,
                         uint64_t ino,
                         Gabion__Attr *ret_attr)
@@ -91,7 +90,7 @@ static void edit(const struct leases *leases,
     }
 }
 
-/* The directory has one name more or less. */
+/* Update the directory's attributes for an added or removed name. */
 static void change_directory(const struct leases *leases,
                              uint64_t directory,
                              uint32_t type,
@@ -108,8 +107,7 @@ static void set_ctime(Gabion__Attr *attr, const void *context)
     attr->ctime_ns = *(const int64_t *)context;
 }
 
-/* ----------------------------------------------------------------- creating
- */
+/* ---------------------------------------------------------------- creating */
 
 /* Mark the inode as owned, with these attributes. */
 static int own_inode(const struct leases *leases, const Gabion__Attr *attr)
@@ -198,8 +196,7 @@ int leases_create(struct leases *leases,
     return rc;
 }
 
-/* ------------------------------------------------------------------ linking
- */
+/* ----------------------------------------------------------------- linking */
 
 static void add_link(Gabion__Attr *attr, const void *context)
 {
@@ -263,8 +260,7 @@ int leases_link(struct leases *leases,
     return rc;
 }
 
-/* ----------------------------------------------------------------- removing
- */
+/* ---------------------------------------------------------------- removing */
 
 /* Whether other mounts can access the inode by another name. */
 static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
@@ -296,7 +292,7 @@ static int check_victim(const struct leases *leases,
                : 0;
 }
 
-/* The inode has a name less; its attributes, where they are known, say so. */
+/* The inode has lost a name. Update its cached attributes, if any. */
 static void end_victim(struct inode_change *victim, int64_t now_ns)
 {
     Gabion__Attr attr;
@@ -375,8 +371,7 @@ int leases_remove(struct leases *leases,
     return rc;
 }
 
-/* ----------------------------------------------------------------- renaming
- */
+/* ---------------------------------------------------------------- renaming */
 
 static int rename_locked(struct leases *leases,
                          Gabion__Rename *body,
@@ -446,8 +441,7 @@ int leases_rename(struct leases *leases,
     return rc;
 }
 
-/* --------------------------------------------------------------- attributes
- */
+/* -------------------------------------------------------------- attributes */
 
 #define VALID_MODE  1u
 #define VALID_UID   2u

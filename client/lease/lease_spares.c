@@ -16,7 +16,7 @@
 /* Maximum number of directories examined for one request. */
 #define WALK_MAX 256u
 
-/* `ino` 0: a free place. NULL: there is none. */
+/* With `ino` 0, find a free slot. Returns NULL if there is none. */
 static struct lease_spare *find_locked(struct leases *leases, uint64_t ino)
 {
     for (size_t i = 0; i < LEASE_SPARES; i++) {
@@ -51,8 +51,8 @@ static size_t count_wanted(struct leases *leases)
     return n;
 }
 
-/* The directory, those behind it if their parent is being emptied, and all that
- * are below these. Returns how many. */
+/* List the directory, its later siblings if their parent is being emptied, and
+ * the subdirectories of all these. Returns their number. */
 static size_t walk(struct leases *leases,
                    uint64_t directory,
                    uint64_t ret_inos[WALK_MAX])

@@ -14,8 +14,7 @@
 /* Minimum interval between messages about rejected ops. */
 #define REFUSALS_MS 1000
 
-/* ------------------------------------------------------------------ settling
- */
+/* ---------------------------------------------------------------- flushing */
 
 int leases_flush_shard(struct leases *leases, uint32_t shard)
 {
@@ -111,8 +110,7 @@ int leases_flush_inode(struct leases *leases, uint64_t ino)
                : rc;
 }
 
-/* ------------------------------------------------------------------- looking
- */
+/* ------------------------------------------------------------------ lookup */
 
 static void disown_child(void *context, uint64_t ino)
 {
@@ -179,8 +177,7 @@ bool leases_has(struct leases *leases, uint64_t directory)
     return has;
 }
 
-/* ------------------------------------------------- what the shards have done
- */
+/* ------------------------------------------------- results from the shards */
 
 /* A name in a directory that is not leased exposes the inode to other
  * mounts. */

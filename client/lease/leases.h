@@ -84,7 +84,7 @@ MUST_CHECK int leases_flush_inode(struct leases *leases, uint64_t ino);
 /* Lease the locks of a file (file_locks.h) if they are used often and no other
  * mount has requested one recently. `taken` is called once the lease is
  * granted, before it can be recalled. It receives the holding session and the
- * file's attributes, which were requested at `asked`. */
+ * file's attributes, which were requested at `request_stamp`. */
 typedef void leases_lock_acquired(void *context,
                                   uint64_t session,
                                   inode_stamp request_stamp,

@@ -58,9 +58,8 @@ static void remove_at(struct lock_range **place)
     free(range);
 }
 
-/* Take the bytes of `lock` away from the range. What is left behind them goes
- * to
- * `*spare`, which is used up then. False: nothing is left at all. */
+/* Remove the bytes of `lock` from the range. If that splits it, `*spare` is
+ * consumed for the second part. Returns false if nothing remains. */
 static bool cut(struct lock_range *range,
                 const Gabion__LockFile *lock,
                 struct lock_range **spare)
@@ -85,7 +84,7 @@ static bool cut(struct lock_range *range,
     return true;
 }
 
-/* Make the lock longer by ranges of the same kind that touch it, which go. */
+/* Merge adjacent ranges of the same kind into the lock, and remove them. */
 static void absorb(struct lock_range **place,
                    Gabion__LockFile *lock,
                    const struct file_lock_holder *holder)

@@ -59,7 +59,7 @@ struct retry_state {
 
 static void finished(struct rpc_call *rpc)
 {
-    (void)rpc; /* is_finished says so */
+    (void)rpc; /* callers poll is_finished */
 }
 
 static void start(struct rpc_queue *queue,
@@ -93,7 +93,7 @@ static bool is_unresponsive_error(int rc, const struct shard_target *target)
 }
 
 /* Take the result of the finished call, and update the leader cache. -EREMCHG:
- * the target is not the leader; `*ret_at_once` says whether to try another
+ * the target is not the leader; `*ret_at_once` indicates whether to try another
  * replica immediately. */
 static int conclude(struct meta_caller *caller,
                     const struct meta_call *call,
@@ -140,7 +140,7 @@ static int conclude(struct meta_caller *caller,
 
 /* The result of one attempt. */
 struct outcome {
-    struct shard_target target; /* who was asked */
+    struct shard_target target; /* the replica that was called */
     ProtobufCMessage *reply;    /* owned: NULL after an error */
     bool at_once;               /* see conclude() */
 };

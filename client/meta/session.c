@@ -75,7 +75,7 @@ static int wait_for_room_locked(struct session *session, int64_t deadline_ms)
     return 0;
 }
 
-/* Those ops that the window has no room for are left out. */
+/* Ops that do not fit in the window are dropped from the submission. */
 static void number_ops_locked(struct session_shard *shard,
                               struct meta_submission *submission)
 {
@@ -97,9 +97,10 @@ static bool is_commit(const Gabion__Op *op)
     return op->body_case == GABION__OP__BODY_COMMIT_WRITES;
 }
 
-/* Give the ops their places in the session at the shard. `*ret_attached` false:
- * the session is not known there (any more). Errors: -ETIMEDOUT too many ops
- * are in flight; -EIO a commit is bound to another session */
+/* Assign sequence numbers to the ops. `*ret_attached` is false if the session
+ * is not attached to the shard.
+ * Errors: -ETIMEDOUT too many ops are in flight; -EIO a commit is bound to
+ * another session */
 static int begin_ops(struct session *session,
                      struct meta_submission *submission,
                      int64_t deadline_ms,
@@ -200,8 +201,7 @@ static int submit_once(struct session *session,
     return rc;
 }
 
-/* -------------------------------------------- opening and attaching a session
- */
+/* ----------------------------------------- opening and attaching a session */
 
 /* Open the session at the shard, with its first op there. If `number` is 0, the
  * shard assigns one; an attempt whose reply is lost then leaves a session that
@@ -456,7 +456,7 @@ static int submit(struct session *session,
     }
     rc = replace_if_lost(session, submission->shard, op->session);
     if (rc == -EEXIST) {
-        return -ESTALE; /* what the op is about, not the session */
+        return -ESTALE; /* the op's target is stale, not the session */
     }
     if (rc != 0 || submission->attempts > 1 || is_commit(op)) {
         return -EIO;

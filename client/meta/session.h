@@ -187,7 +187,7 @@ uint64_t session_n_lost(struct session *session);
 /* Whether a deferred op affects the inode. False positives are possible. */
 bool session_has_deferred(struct session *session, uint64_t ino);
 
-/* Call session_config.settle for all shards. */
+/* Call session_config.flush_deferred for all shards. */
 MUST_CHECK int session_flush_all(struct session *session);
 
 /* The latest op that has been deferred, for session_flush(). */

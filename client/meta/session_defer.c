@@ -73,7 +73,7 @@ static void complete_first(struct session *session,
 
     (void)pthread_mutex_lock(&session->lock);
     session->n_lost += rc != 0 && first->result == NULL;
-    shard->sending_since_ms = clock_mono_ms(); /* it gets on */
+    shard->sending_since_ms = clock_mono_ms(); /* sending makes progress */
     session_queue_take_locked(session, shard);
     if (first->op->sequence != 0 && first->op->session == shard->number) {
         sequence_window_end(&shard->window, first->op->sequence);
@@ -181,9 +181,9 @@ static void update_held_open(const struct session *session, Gabion__Op *op)
     }
 }
 
-/* Give the op its place in the session, if it has none. Once there is none
- * left, who `may_wait` waits for others. False: the session is not known at the
- * shard, or another one has taken its place; or there is none left. */
+/* Assign a sequence number to the op, unless it has one. Returns false if its
+ * session is detached or replaced, or if the window is full and `may_wait` is
+ * false. */
 static bool begin_one_locked(struct session *session,
                              struct session_shard *shard,
                              const struct deferred *deferred,
@@ -209,9 +209,10 @@ static bool begin_one_locked(struct session *session,
     return true;
 }
 
-/* Give the first `n` ops of the queue their places. Returns how many have one:
- * those that were sent before are the first, and need an answer before there
- * are places for others. 0: the session is not known at the shard any more. */
+/* Assign sequence numbers to the first `n` ops of the queue. Returns how many
+ * have one, or 0 if the session is no longer attached. Ops that were sent
+ * before come first, and may need a reply before the window has room for
+ * more. */
 static size_t begin_ops(struct session *session,
                         struct session_shard *shard,
                         size_t n,
@@ -237,8 +238,8 @@ static size_t begin_ops(struct session *session,
     return n_begun;
 }
 
-/* The first ops of the queue, at most `limit`. Only who sends takes anything
- * away there. */
+/* List the first ops of the queue, at most `limit`. Only the sending thread
+ * removes ops from the queue. */
 static size_t list_front(struct session *session,
                          const struct session_shard *shard,
                          size_t limit,
@@ -259,8 +260,7 @@ static size_t list_front(struct session *session,
     return n;
 }
 
-/* How many ops the reply has results for: behind them the session was not known
- * any more. */
+/* Count the results that precede the first ESTALE (unknown session). */
 static size_t count_known(const Gabion__SubmitReply *reply)
 {
     size_t n = 0;
@@ -271,8 +271,8 @@ static size_t count_known(const Gabion__SubmitReply *reply)
     return n;
 }
 
-/* Settle the ops that the reply has the first `n` results for. Who waits for
- * the last one gets the reply; else it is freed. */
+/* Complete the first `n` ops with their results. If a thread waits for the last
+ * one, it takes ownership of the reply; otherwise the reply is freed. */
 static void take_reply(struct session *session,
                        struct session_shard *shard,
                        Gabion__SubmitReply *reply,
@@ -298,8 +298,9 @@ static void take_reply(struct session *session,
 }
 
 /* Send the first ops of the queue in one message, at most `limit` of them.
- * `*ret_done`: how many have been settled. Errors: of session_attach(),
- * session_replace_if_lost() and meta_client_submit() */
+ * `*ret_done`: how many have been completed.
+ * Errors: of session_attach(), session_replace_if_lost() and
+ * meta_client_submit() */
 static int send_front(struct session *session,
                       uint32_t index,
                       size_t limit,
@@ -320,7 +321,7 @@ static int send_front(struct session *session,
     *ret_done = 0;
     n = rc == 0 ? begin_ops(session, shard, n, &space) : 0;
     if (n == 0) {
-        return rc; /* again, with what a new session leaves */
+        return rc; /* the caller retries under the new session */
     }
     submission.n_ops = n;
     number = ops[0]->session;
@@ -337,7 +338,7 @@ static int send_front(struct session *session,
     if (*ret_done < n) {
         rc = session_replace_if_lost(session, index, number);
     }
-    if (rc == -EIO) { /* it lives: what the op is about is stale */
+    if (rc == -EIO) { /* the session is alive; the op's target is stale */
         *ret_done = n;
         rc = 0;
     }
@@ -369,8 +370,8 @@ static int send_one(struct session *session,
     return rc;
 }
 
-/* Of `n` ops the last ones go together, as many as may: they are what the very
- * last one is about. */
+/* The number of ops to send next, out of `n`. The final message is kept as full
+ * as possible, because its last op depends on the ones just before it. */
 static size_t next_limit(size_t n)
 {
     return n > SESSION_MESSAGE_OPS ? n - SESSION_MESSAGE_OPS : n;

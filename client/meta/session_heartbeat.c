@@ -165,7 +165,7 @@ int64_t session_overdue_ms_locked(const struct session_shard *shard)
     return shard->number != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
 }
 
-/* ------------------------------------------------------------------ keeping */
+/* ------------------------------------------------------------------ worker */
 
 /* The work that is due. */
 struct work {

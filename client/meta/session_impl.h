@@ -143,7 +143,7 @@ MUST_CHECK int session_submit_to(struct session *session,
                                  int64_t deadline_ms,
                                  struct session_result *ret_result);
 
-/* Call session_config.unanswered if `rc`, a result of meta_client_submit(),
+/* Call session_config.abandoned if `rc`, a result of meta_client_submit(),
  * means that the shard did not reply. */
 void session_notify_abandoned(struct session *session, uint32_t index, int rc);
 
@@ -203,8 +203,8 @@ void session_drop_deferred(struct session *session);
  */
 
 /* As session_flush(), up to the last op that affects the inode. `deadline_ms`:
- * as in meta_client_submit(). With `with_data`, call session_config.settle
- * first if there is such an op. */
+ * as in meta_client_submit(). With `with_data`, call
+ * session_config.flush_deferred first if there is such an op. */
 MUST_CHECK int session_flush_inode(struct session *session,
                                    uint64_t ino,
                                    bool with_data,

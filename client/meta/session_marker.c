@@ -42,7 +42,7 @@ static void name_of(uint64_t cluster, uint64_t number, char ret_name[NAME_SIZE])
 
 /* ------------------------------------------------------------- the folder */
 
-/* Owned by the caller; NULL: out of memory, or there is no place. */
+/* Owned by the caller; NULL: out of memory, or no directory is available. */
 static char *folder_path(void)
 {
     bool is_root = geteuid() == 0;

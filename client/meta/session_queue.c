@@ -308,7 +308,7 @@ uint64_t session_message_limit(struct session *session,
     for (; next != NULL && next->order < first; next = TAILQ_NEXT(next, link)) {
         n++;
     }
-    /* A few older ones are not worth a message of their own. */
+    /* A few older ops do not justify a separate message. */
     n = n < SESSION_MESSAGE_OPS / 2 ? n : 0;
     for (; next != NULL && n < SESSION_MESSAGE_OPS - 1;
          next = TAILQ_NEXT(next, link)) {

@@ -247,8 +247,8 @@ static size_t find_replica(const struct table *table,
     return i;
 }
 
-/* The replica to ask after the one with that index: the next one that is not
- * shunned, or just the next one. */
+/* The replica to try after the one with that index: the next that has not
+ * failed recently, or else simply the next. */
 static size_t next_replica(const struct table *table,
                            const struct route *route,
                            size_t index,
@@ -355,7 +355,7 @@ static bool follow_locked(struct table *table,
 
     if (route->leader_generation != target->leader_generation &&
         route->leader != refused) {
-        return route->reason != REASON_GUESS; /* somebody was quicker */
+        return route->reason != REASON_GUESS; /* already updated */
     }
     if (named < route->n_replicas && named != refused &&
         !has_just_failed(replica(table, route, named), now_ms)) {

@@ -134,7 +134,7 @@ static int take_lists(const struct comparison *comparison)
 
 /* ------------------------------------------------------------------- rounds */
 
-/* Ask for an inode that its shard has not listed. */
+/* Query an inode that its shard has not listed. */
 static int take_inode(const struct comparison *comparison, uint64_t ino)
 {
     uint32_t shard = comparison->map->slot_shard[ino_slot(ino)];

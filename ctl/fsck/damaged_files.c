@@ -136,8 +136,7 @@ void damaged_files_clear(struct damaged_files *files)
     *files = (struct damaged_files){ .n_files = 0 };
 }
 
-/* ------------------------------------------------------------------ printing
- */
+/* ---------------------------------------------------------------- printing */
 
 const char *data_state_name(enum data_state state)
 {

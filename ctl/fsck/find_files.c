@@ -83,8 +83,7 @@ static int call_shard(struct finder *finder,
     return rc;
 }
 
-/* ------------------------------------------------------------------- extents
- */
+/* ----------------------------------------------------------------- extents */
 
 static int take_extents(struct finder *finder,
                         const struct damaged_object *objects,
@@ -181,8 +180,7 @@ static void find_all_extents(struct finder *finder,
     }
 }
 
-/* --------------------------------------------------------------- directories
- */
+/* ------------------------------------------------------------- directories */
 
 static const char *find_known(const struct finder *finder, uint64_t ino)
 {
@@ -259,8 +257,8 @@ static int take_entries(struct finder *finder,
     return 0;
 }
 
-/* Find out what a directory is called in its parent, whose path is known.
- * Errors: -ENOENT it is not there any more */
+/* Find a directory's name in its parent, whose path is known.
+ * Errors: -ENOENT it no longer exists */
 static int get_name(struct finder *finder,
                     uint64_t parent,
                     uint64_t ino,
@@ -329,8 +327,7 @@ static int directory_path(struct finder *finder,
     return rc;
 }
 
-/* --------------------------------------------------------------------- names
- */
+/* ------------------------------------------------------------------- names */
 
 /* Add the paths of the entries found. Entries are skipped if their directory
  * was removed meanwhile, or if its path cannot be determined. */
@@ -361,7 +358,7 @@ static int take_names(struct finder *finder,
     return rc;
 }
 
-/* Look through the names of a shard for those of up to FIND_MAX inodes. */
+/* Scan a shard for the names of up to FIND_MAX inodes. */
 static int find_names(struct finder *finder,
                       uint32_t shard,
                       uint64_t *inos,

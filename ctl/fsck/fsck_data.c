@@ -73,8 +73,7 @@ static void show_progress(void *context, uint64_t bytes)
     progress_show(&fsck->progress, fsck->n_seen, fsck->n_all, words.text);
 }
 
-/* ---------------------------------------------------------------------- pages
- */
+/* ------------------------------------------------------------------- pages */
 
 static struct object_info to_info(const Gabion__ObjectInfo *message)
 {
@@ -147,8 +146,7 @@ static int run_checks(struct fsck *fsck, bool is_first)
     return page_check(&check, fsck->objects, fsck->n_objects);
 }
 
-/* ------------------------------------------------------------- rechecking
- */
+/* -------------------------------------------------------------- rechecking */
 
 static bool is_suspect(const struct checked_object *object)
 {
@@ -274,8 +272,7 @@ static int recheck(struct fsck *fsck, uint32_t shard, bool *ret_any)
     return rc;
 }
 
-/* ------------------------------------------------------------------ reporting
- */
+/* --------------------------------------------------------------- reporting */
 
 /* Report a damaged block to its node. If that fails, the node's own scrub will
  * find it. */
@@ -342,8 +339,7 @@ static int record_damage(struct fsck *fsck, struct checked_object *object)
     return 0;
 }
 
-/* ---------------------------------------------------------------------- shards
- */
+/* ------------------------------------------------------------------ shards */
 
 static int fsck_page(struct fsck *fsck, uint32_t shard)
 {
@@ -395,7 +391,7 @@ static int fsck_shard(struct fsck *fsck, uint32_t shard)
     return rc;
 }
 
-/* How many objects there are, for the bar. */
+/* Count the objects, for the progress bar. */
 static void count_all(struct fsck *fsck)
 {
     struct cluster_status status;
@@ -450,8 +446,7 @@ static int run(struct fsck *fsck)
     return rc != 0 ? rc : files_rc;
 }
 
-/* ------------------------------------------------------------------- printing
- */
+/* ---------------------------------------------------------------- printing */
 
 static void print_count(uint64_t n, const char *what, FILE *file)
 {

@@ -162,8 +162,7 @@ static int fetch(struct object_check *check, struct stripe *stripe)
     return rc;
 }
 
-/* ----------------------------------------------------------------- comparing
- */
+/* --------------------------------------------------------------- comparing */
 
 /* Recompute the other blocks from the first k good ones. `*ret_fits`: all good
  * blocks match the result. */
@@ -200,8 +199,7 @@ static int compare(struct object_check *check,
     return rc;
 }
 
-/* ------------------------------------------------------------------ an object
- */
+/* --------------------------------------------------------------- an object */
 
 /* Record a stripe's damage. Stripes are added in ascending order. */
 static int note_damage(struct object_check *check,

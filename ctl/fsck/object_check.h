@@ -65,7 +65,7 @@ MUST_CHECK int object_check_run(struct object_check *check,
 void object_check_close(struct object_check *check);
 
 /* Classify a stripe of `n` blocks, any `k` of which suffice to read it. Bit i
- * of `good`: block i is intact. Bit i of `away`: block i may be on an
+ * of `good`: block i is intact. Bit i of `unreachable`: block i may be on an
  * unreachable node. */
 enum data_state object_check_classify(uint32_t k,
                                       uint32_t n,

@@ -31,7 +31,8 @@ struct page_check {
     void *context; /* borrowed, for advanced */
 };
 
-/* Check the objects that have `is_wanted` set, replacing their earlier results.
+/* Check the objects that have `needs_check` set, replacing their earlier
+ * results.
  * Errors: -EAGAIN a thread cannot be created; -EINVAL a coding is out of range;
  * -ENOMEM */
 MUST_CHECK int page_check(const struct page_check *check,

@@ -12,7 +12,7 @@
 #define QUICK_CHECK_MAX 1024u
 
 /* Set each object's `state` from the nodes' indexes. An object keeps
- * `is_wanted`, for a full check, if it lacks blocks that cannot be on an
+ * `needs_check`, for a full check, if it lacks blocks that cannot be on an
  * unreachable node. */
 void quick_check_objects(struct rpc_client *rpc,
                          const struct cluster_map *map,

@@ -68,8 +68,7 @@ static bool is_pass_done(const struct waiter *waiter,
            shard->leader->n_passes >= pending->pass;
 }
 
-/* ------------------------------------------------------------------- polling
- */
+/* ----------------------------------------------------------------- polling */
 
 /* The first node that is down but not dead; NULL: none. */
 static const struct node_status *find_down(const struct cluster_status *status)
