@@ -3,7 +3,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "common/log.h"
@@ -90,6 +92,25 @@ static bool is_proven(const struct evidence *evidence,
         }
     }
     return true;
+}
+
+/* An entry that cannot be examined is assumed to exist. */
+static bool exists(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
+    return access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
+}
+
+/* Whether a node has initialized the directory but has never joined a cluster
+ * with it. It then holds no metadata and no vote, so a new incarnation is safe.
+ */
+static bool has_never_joined(const char *dir)
+{
+    return exists(dir, "blocks/segments") && exists(dir, "meta") &&
+           !exists(dir, RAFT_LOG) && !exists(dir, "founded") &&
+           !exists(dir, FORMATION) && !exists(dir, MAP);
 }
 
 static int rebuild_superblock(const char *dir,
@@ -198,8 +219,16 @@ int data_repair_open(const char *dir,
 
     evidence_init(&evidence, dir, cluster);
     if ((rc == -EBADMSG || rc == -ENOTEMPTY || rc == -EIO) &&
-        (evidence.formation != NULL || evidence.map != NULL)) {
+        (evidence.formation != NULL || evidence.map != NULL ||
+         has_never_joined(dir))) {
         rc = rebuild_superblock(dir, &identity, &evidence, &superblock, &why);
+    } else if (rc == -EBADMSG) {
+        errmsg_set(
+            &why,
+            "%s/superblock: damaged, and no other file identifies the cluster: "
+            "if all files are readable without this node, empty the directory "
+            "to have the node rebuilt",
+            dir);
     }
     if (rc == 0) {
         rc = repair_files(superblock, &evidence, node);

@@ -13,7 +13,7 @@
 
 /* As superblock_open(), and repair the small files. A missing or damaged
  * superblock remains an error if no other file shows that the directory belongs
- * to the cluster. */
+ * to the cluster, unless the node has never joined with this directory. */
 MUST_CHECK int data_repair_open(const char *dir,
                                 uint64_t cluster,
                                 uint32_t node,

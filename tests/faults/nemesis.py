@@ -23,7 +23,7 @@ from .workload import WORKLOADS
 M = 2
 SESSION_SECONDS = 15
 OPS_PER_FAULT = 60
-# A node needs one of these files to recognize its data directory. On a new disk it has only one.
+# A node that has joined the cluster needs one of these files to recognize its data directory.
 IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 
 # The faults of a full round. Each name is a method of Nemesis.
@@ -160,10 +160,11 @@ class Nemesis:
         async with self._hardware:
             kinds = damage.files_by_kind(server.node.data)
             paths = [path for kind in sorted(kinds) for path in kinds[kind]]
+            has_joined = kinds.keys() & {"formation", "map", "founded", "meta/raft.db"}
             for path in self._random.sample(paths, min(3, len(paths))):
                 if path.name in IDENTITY_FILES:
                     self._intact_identity -= {path.name}
-                    if not self._intact_identity & kinds.keys():
+                    if has_joined and not self._intact_identity & kinds.keys():
                         continue
                 with contextlib.suppress(FileNotFoundError):
                     self._log(f"{server.name} {path.name}: {damage.flip_bit(path, self._random)}")

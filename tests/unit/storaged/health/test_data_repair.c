@@ -164,6 +164,63 @@ START_TEST(a_later_member_does_not_become_an_initial_one_again)
 }
 END_TEST
 
+/* Open the victim's data directory as a start does, without joining. */
+static int open_victim(struct errmsg *msg)
+{
+    struct node_config config = { .id = VICTIM,
+                                  .data = node_world_path(&world, "node%u",
+                                                          VICTIM, 0),
+                                  .map = world.map };
+    struct node *node = NULL;
+    int rc = node_new(&config, &node, msg);
+
+    node_free(node);
+    return rc;
+}
+
+static const char *const early_damages[] = {
+    "rm superblock",
+    OVERWRITE("superblock", 24, "x"),
+    /* Clients may store blocks before the node has joined. */
+    "rm superblock && echo > blocks/segments/data",
+};
+
+START_TEST(a_new_disk_survives_damage_before_it_has_joined)
+{
+    uint64_t incarnation = get_incarnation();
+    struct errmsg msg = { "" };
+
+    node_world_stop(&world, VICTIM);
+    shell("rm -r ./*");
+    ck_assert_msg(open_victim(&msg) == 0, "%s", msg.text);
+    shell("test ! -e formation && test ! -e map");
+    shell(early_damages[_i]);
+    node_world_start(&world, VICTIM);
+    await_new_incarnation(incarnation);
+    check_victim_votes();
+}
+END_TEST
+
+static const char *const unidentified[] = {
+    "rm formation map founded",
+    "rm -r formation map meta/*",
+    "rm -r ./* && mkdir meta",
+};
+
+START_TEST(a_directory_of_unknown_origin_is_refused)
+{
+    struct errmsg msg = { "" };
+
+    node_world_stop(&world, VICTIM);
+    shell(unidentified[_i]);
+    shell("echo damaged > superblock");
+    ck_assert_int_eq(open_victim(&msg), -EBADMSG);
+    ck_assert_msg(strstr(msg.text, "empty the directory") != NULL, "%s",
+                  msg.text);
+    shell("grep -qx damaged superblock");
+}
+END_TEST
+
 static const char *const denied[] = { "meta", "meta/raft.db" };
 
 /* Root ignores permissions, so the whole process runs as another user. */
@@ -212,6 +269,7 @@ int main(void)
     Suite *suite = suite_create("data_repair");
     TCase *tcase = tcase_create("data_repair");
     TCase *permissions = tcase_create("permissions");
+    TCase *identity = tcase_create("identity");
 
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 120);
@@ -225,6 +283,14 @@ int main(void)
                         a_later_member_does_not_become_an_initial_one_again, 0,
                         sizeof later_damages / sizeof *later_damages);
     suite_add_tcase(suite, tcase);
+    tcase_add_checked_fixture(identity, setup, teardown);
+    tcase_set_timeout(identity, 120);
+    tcase_add_loop_test(identity,
+                        a_new_disk_survives_damage_before_it_has_joined, 0,
+                        sizeof early_damages / sizeof *early_damages);
+    tcase_add_loop_test(identity, a_directory_of_unknown_origin_is_refused, 0,
+                        sizeof unidentified / sizeof *unidentified);
+    suite_add_tcase(suite, identity);
     tcase_add_checked_fixture(permissions, setup_unprivileged,
                               teardown_unprivileged);
     tcase_set_timeout(permissions, 120);
