@@ -2,7 +2,10 @@ fs = import('fs')
 
 # Each test, and the sources below tests/ that it shares with others.
 unit_tests = {
-  'client/test_fs.c': ['lib/node_world.c'],
+  'client/test_fs.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_attr.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_io.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_lock.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/cluster/test_map_watch.c': ['lib/meta_fake.c'],
   'client/data/test_extent_map.c': [],
   'client/data/test_read_cache.c': [],

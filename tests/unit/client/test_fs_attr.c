@@ -1,0 +1,147 @@
+/* client/fs.h: attributes, xattrs and policies. */
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/xattr.h>
+
+#include "tests/lib/fs_fixture.h"
+#include "tests/run_suite.h"
+
+START_TEST(setattr_changes_only_what_is_specified)
+{
+    struct fs_setattr set = { .valid = FS_SET_MODE | FS_SET_SIZE | FS_SET_MTIME,
+                              .mode = 04755,
+                              .uid = USER,
+                              .size = 2,
+                              .mtime = { -5, 7 } };
+    struct fs_attr attr;
+    struct stat seen;
+    uint64_t ino;
+
+    (void)begin(_i);
+    ino = make_file("f", "text");
+    OK(fs_setattr(&a, ino, &set, &attr));
+    ck_assert_int_eq(attr.stat.st_size, 2);
+    expect_file(&b, "f", "te");
+    seen = stat_of(&b, ino);
+    ck_assert_uint_eq(seen.st_mode, S_IFREG | 04755);
+    ck_assert_uint_eq(seen.st_uid, 0);
+    ck_assert(seen.st_mtim.tv_sec == -5 && seen.st_mtim.tv_nsec == 7);
+
+    set.valid = FS_SET_UID | FS_SET_MTIME_NOW;
+    OK(fs_setattr(&a, ino, &set, &attr));
+    seen = stat_of(&b, ino);
+    ck_assert_uint_eq(seen.st_mode, S_IFREG | 0755);
+    ck_assert_uint_eq(seen.st_uid, USER);
+    ck_assert_int_gt(seen.st_mtim.tv_sec, 0);
+}
+END_TEST
+
+static bool is_in_group(void *context, gid_t gid)
+{
+    (void)context;
+    return gid == GROUP;
+}
+
+START_TEST(a_write_clears_setid_bits_as_on_linux)
+{
+    const struct fs_setattr set = { .valid = FS_SET_MODE | FS_SET_GID,
+                                    .mode = 06666,
+                                    .gid = GROUP };
+    struct fs_caller user;
+    struct fs_attr attr;
+    struct fs_file *file;
+    uint64_t ino;
+
+    (void)begin(_i);
+    ino = make_file("f", "");
+    OK(fs_setattr(&a, ino, &set, &attr));
+    user = (struct fs_caller){ .client = a.client,
+                               .uid = USER,
+                               .keeps_setid = true,
+                               .is_in_group = is_in_group };
+    file = open_file(&user, ino, O_WRONLY);
+    OK(fs_write(&user, file, 0, "x", 1));
+    ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 06666);
+    user.keeps_setid = false;
+    OK(fs_write(&user, file, 0, "x", 1));
+    ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 02666);
+    user.is_in_group = NULL;
+    OK(fs_write(&user, file, 0, "x", 1));
+    ck_assert_uint_eq(stat_of(&a, ino).st_mode, S_IFREG | 0666);
+    OK(fs_close(file, NULL, NULL));
+}
+END_TEST
+
+START_TEST(xattrs_are_set_read_listed_and_removed)
+{
+    struct fs_caller user;
+    char value[64];
+    size_t length;
+    uint64_t ino;
+
+    (void)begin(_i);
+    user = (struct fs_caller){ .client = b.client, .uid = USER };
+    ino = make_file("f", "");
+    FAILS(fs_getxattr(&a, ino, "user.a", value, 64, &length), ENODATA);
+    FAILS(fs_setxattr(&a, ino, "user.a", "v", 1, XATTR_REPLACE), ENODATA);
+    FAILS(fs_setxattr(&a, ino, "other.a", "v", 1, 0), EOPNOTSUPP);
+    OK(fs_setxattr(&a, ino, "user.a", "value", 5, XATTR_CREATE));
+    FAILS(fs_setxattr(&a, ino, "user.a", "v", 1, XATTR_CREATE), EEXIST);
+    OK(fs_setxattr(&a, ino, "trusted.b", "", 0, 0));
+    ck_assert_uint_eq(find(&b, "f"), ino);
+
+    OK(fs_getxattr(&b, ino, "user.a", NULL, 0, &length));
+    ck_assert_uint_eq(length, 5);
+    FAILS(fs_getxattr(&b, ino, "user.a", value, 4, &length), ERANGE);
+    OK(fs_getxattr(&b, ino, "user.a", value, 5, &length));
+    ck_assert_mem_eq(value, "value", 5);
+    OK(fs_listxattr(&b, ino, NULL, 0, &length));
+    ck_assert_uint_eq(length, sizeof "user.a" + sizeof "trusted.b");
+    FAILS(fs_listxattr(&b, ino, value, length - 1, &length), ERANGE);
+    OK(fs_listxattr(&user, ino, value, 64, &length));
+    ck_assert_uint_eq(length, sizeof "user.a");
+    ck_assert_str_eq(value, "user.a");
+
+    OK(fs_removexattr(&a, ino, "user.a"));
+    FAILS(fs_removexattr(&a, ino, "user.a"), ENODATA);
+    FAILS(fs_getxattr(&b, ino, "user.a", value, 64, &length), ENODATA);
+}
+END_TEST
+
+START_TEST(only_the_owner_sets_a_valid_policy)
+{
+    static const char name[] = "gabion.policy";
+    struct fs_caller user;
+    char value[512];
+    size_t length;
+
+    (void)begin(_i);
+    user = (struct fs_caller){ .client = a.client, .uid = USER };
+    FAILS(fs_setxattr(&user, dir, name, "ec:2+1", 6, 0), EPERM);
+    FAILS(fs_setxattr(&a, dir, name, "nonsense", 8, 0), EINVAL);
+    OK(fs_getxattr(&a, dir, "gabion.policy.refusal", value, 512, &length));
+    ck_assert_uint_gt(length, 0);
+    OK(fs_setxattr(&a, dir, name, "ec:2+1", 6, 0));
+    OK(fs_getxattr(&b, dir, name, value, 512, &length));
+    ck_assert(length == 6 && memcmp(value, "ec:2+1", 6) == 0);
+    OK(fs_removexattr(&a, dir, name));
+    OK(fs_getxattr(&b, dir, name, value, 512, &length));
+    ck_assert(length == 8 && memcmp(value, "copies:3", 8) == 0);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        setattr_changes_only_what_is_specified,
+        a_write_clears_setid_bits_as_on_linux,
+        xattrs_are_set_read_listed_and_removed,
+        only_the_owner_sets_a_valid_policy,
+        NULL,
+    };
+    Suite *suite = suite_create("fs_attr");
+
+    (void)add_fs_tests(suite, tests);
+    return run_suite(suite);
+}

@@ -1,0 +1,110 @@
+/* client/fs.h: file locks between two clients. */
+#include <errno.h>
+#include <fcntl.h>
+
+#include "tests/lib/fs_fixture.h"
+#include "tests/run_suite.h"
+
+static void bind_thread(void *context)
+{
+    bound_wait = context;
+}
+
+static void start_lock(struct fs_caller caller,
+                       struct fs_file *file,
+                       struct fs_lock lock,
+                       bool may_wait,
+                       int *result)
+{
+    *result = PENDING;
+    caller.bind_thread = bind_thread;
+    caller.context = result;
+    fs_setlk(&caller, file, &lock, may_wait, store_result);
+}
+
+static int try_lock(struct fs_caller caller,
+                    struct fs_file *file,
+                    struct fs_lock lock)
+{
+    int result;
+
+    start_lock(caller, file, lock, false, &result);
+    return await_result(&result);
+}
+
+START_TEST(the_next_lock_holder_sees_what_was_written)
+{
+    struct fs_lock lock = {
+        .type = F_WRLCK, .owner = 1, .start = 5, .length = 9
+    };
+    struct fs_lock conflict;
+    struct fs_file *first;
+    struct fs_file *second;
+    int result;
+
+    (void)begin(_i);
+    first = open_file(&a, make_file("f", "old"), O_RDWR);
+    second = open_file(&b, find(&b, "f"), O_RDWR);
+    expect_text(second, "old");
+    OK(try_lock(a, first, lock));
+    FAILS(try_lock(b, second, lock), EBUSY);
+    OK(fs_getlk(second, &(struct fs_lock){ .type = F_RDLCK }, &conflict));
+    ck_assert_int_eq(conflict.type, F_WRLCK);
+    ck_assert(conflict.start == 5 && conflict.length == 9);
+
+    start_lock(b, second, lock, true, &result);
+    OK(fs_write(&a, first, 0, "new", 3));
+    ck_assert_int_eq(__atomic_load_n(&result, __ATOMIC_SEQ_CST), PENDING);
+    lock.type = F_UNLCK;
+    OK(try_lock(a, first, lock));
+    OK(await_result(&result));
+    expect_text(second, "new");
+
+    OK(fs_flush(second, lock.owner));
+    OK(fs_getlk(first, &(struct fs_lock){ .type = F_WRLCK }, &conflict));
+    ck_assert_int_eq(conflict.type, F_UNLCK);
+    OK(fs_close(first, NULL, NULL));
+    OK(fs_close(second, NULL, NULL));
+}
+END_TEST
+
+START_TEST(flock_lasts_until_close_and_allows_appends)
+{
+    const struct fs_lock lock = { .type = F_WRLCK, .is_flock = true };
+    struct fs_file *first;
+    struct fs_file *second;
+    int result;
+
+    (void)begin(_i);
+    first = open_file(&a, make_file("f", ""), O_RDWR);
+    second = open_file(&b, find(&b, "f"), O_RDWR);
+    OK(try_lock(a, first, lock));
+    OK(fs_flush(first, lock.owner));
+    OK(fs_append(&b, second, "x", 1));
+
+    start_lock(b, second, lock, true, &result);
+    __atomic_store_n(&interrupted, true, __ATOMIC_SEQ_CST);
+    result = await_result(&result);
+    __atomic_store_n(&interrupted, false, __ATOMIC_SEQ_CST);
+    FAILS(result, EINTR);
+
+    result = PENDING;
+    OK(fs_close(first, store_result, &result));
+    OK(result);
+    OK(try_lock(b, second, lock));
+    OK(fs_close(second, NULL, NULL));
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        the_next_lock_holder_sees_what_was_written,
+        flock_lasts_until_close_and_allows_appends,
+        NULL,
+    };
+    Suite *suite = suite_create("fs_lock");
+
+    (void)add_fs_tests(suite, tests);
+    return run_suite(suite);
+}
