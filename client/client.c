@@ -544,7 +544,7 @@ static int flush_at_end(struct client *client)
     leases_stop(client->leases);
     rc = fs_syncfs(client, &why);
     if (rc != 0) {
-        log_error("data was lost at unmount reason=\"%s\"", why.text);
+        log_error("unmounted with data loss reason=\"%s\"", why.text);
     }
     return rc;
 }

@@ -246,8 +246,12 @@ class Load:
 
     def return_to_mount(self):
         self.tell("lost")
-        while not os.path.isdir(self.base):
-            time.sleep(0.05)
+        while True:
+            try:
+                os.statvfs(self.base)  # unlike stat, never answered from the dead mount's cache
+                break
+            except OSError:
+                time.sleep(0.05)
         self.place = None
 
     def run(self):
