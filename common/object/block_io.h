@@ -34,8 +34,8 @@ struct block_op {
                             only before done */
     int64_t deadline_ms; /* in clock_mono_ms() */
 
-    /* Called exactly once, from block_io_wait() on the same queue, never from
-     * inside block_io_start(). */
+    /* Called exactly once, from `wait` on the same queue, never from inside
+     * `start`. */
     void (*done)(struct block_op *op);
     void *context; /* borrowed, for done */
 

@@ -87,7 +87,7 @@ void objio_set_throttled(struct objio *objio, bool is_throttled);
  * uncommitted data can be sent to other nodes. */
 bool objio_must_retry(const struct objio *objio, int rc);
 
-/* Bytes that the buffer of objio_put_stripe() needs: data, then parity. */
+/* Bytes that the buffer of object_writer_put() needs: data, then parity. */
 size_t objio_stripe_buf_size(const struct objio_policy *policy);
 
 /* An object being written, with a record of which nodes stored which blocks.

@@ -1,4 +1,4 @@
-# bash completion for gabion: commands and options are those that --help tells.
+# bash completion for gabion: commands and options are those that --help lists.
 _gabion() {
     local current=${COMP_WORDS[COMP_CWORD]} previous=${COMP_WORDS[COMP_CWORD - 1]} command=${COMP_WORDS[1]}
     COMPREPLY=()

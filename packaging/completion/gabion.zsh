@@ -1,5 +1,5 @@
 #compdef gabion
-# zsh completion for gabion: commands and options are those that --help tells.
+# zsh completion for gabion: commands and options are those that --help lists.
 local -a words_told
 if ((CURRENT == 2)); then
     words_told=(${(f)"$(gabion --help | sed -n 's/^  \([a-z]\{1,\}\)  \{1,\}\(.*\)/\1:\2/p')"})

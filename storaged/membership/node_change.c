@@ -18,7 +18,7 @@ static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
     if (n_usable < policy->k + policy->m) {
         errmsg_set(msg,
                    "%" PRIu32 "+%" PRIu32 " blocks need %" PRIu32
-                   " nodes, and %zu would be left: add one first",
+                   " nodes, and %zu would be left: add a node first",
                    policy->k, policy->m, policy->k + policy->m, n_usable);
         return -ENOSPC;
     }

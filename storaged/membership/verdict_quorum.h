@@ -1,7 +1,7 @@
 /* Confirms verdicts on objects with a majority of a shard's replicas.
  *
  * Every deletion of blocks follows from a verdict that the leader has read from
- * its own database: garbage, refused (orphans) or settled (surplus copies).
+ * its own database: garbage, refused (orphans) or healthy (surplus copies).
  * That database may be damaged. So the blocks are deleted only when a majority
  * of the replicas in the cluster map return the same verdict from their own
  * databases ("/gabion.Meta/ReadVerdicts").

@@ -14,9 +14,9 @@
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 
-#define APPLIERS   2u
-#define INSTALLERS 1u
-#define KEEPERS    1u
+#define APPLIERS      2u
+#define INSTALLERS    1u
+#define CHECKPOINTERS 1u
 
 /* How long a shutdown waits for leadership transfers. */
 #define RESIGN_MS 500
@@ -196,7 +196,8 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
         rc = thread_pool_new("apply", APPLIERS, &metadata->appliers);
     }
     if (rc == 0) {
-        rc = thread_pool_new("checkpoint", KEEPERS, &metadata->checkpointers);
+        rc = thread_pool_new("checkpoint", CHECKPOINTERS,
+                             &metadata->checkpointers);
     }
     if (rc == 0) {
         rc = thread_pool_new("install", INSTALLERS, &metadata->installers);

@@ -225,7 +225,9 @@ static void describe_holder(int dir, const char *path, struct errmsg *msg)
         (void)snprintf(pid, sizeof pid, "unknown");
     }
     pid[strcspn(pid, "\n")] = '\0';
-    errmsg_set(msg, "%s: in use by a gabion-storaged, pid %s", path, pid);
+    errmsg_set(msg,
+               "%s: in use by gabion-storaged, pid %s: stop that node first",
+               path, pid);
 }
 
 static int take_lock(struct superblock *superblock,
