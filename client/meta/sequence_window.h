@@ -19,7 +19,7 @@
 #define SEQUENCE_WINDOW_SIZE 512u
 
 _Static_assert(SEQUENCE_WINDOW_SIZE <= OP_ABANDONED_MAX,
-               "an op can name all that have been given up");
+               "an op can name all that were abandoned");
 
 struct sequence_window {
     uint64_t next;                            /* next to assign, from 1 */

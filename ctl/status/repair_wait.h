@@ -20,9 +20,9 @@ struct repair_wait_options {
     bool json; /* print JSON */
 };
 
-/* Wait for healing to finish and print the result. There is no time limit, and
- * nodes that are down are waited for. Progress is shown on `progress`, unless
- * that is NULL. */
+/* Wait for the repair to finish and print the result. There is no time limit,
+ * and nodes that are down are waited for. Progress is shown on `progress`,
+ * unless that is NULL. */
 enum repair_wait_result repair_wait(struct rpc_client *rpc,
                                     struct cluster_map *map,
                                     const struct repair_wait_options *options,
