@@ -2,6 +2,8 @@
 # The packages on a bare Debian 12 that boots: the commands of docs/install.md install them
 # and lead to a cluster of six nodes and a mount, and both survive a shutdown.
 #
+#   packages.sh [DIR]    DIR has packages that scripts/package has already built
+#
 # Needs the network, for Debian's packages.
 set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
@@ -15,12 +17,22 @@ commands() {
     awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top/docs/install.md" | sed 's/  *#.*//'
 }
 
+# on_own_address ID: a filter for the commands that start a node. The six nodes share one machine
+# and one port here, and a node whose name resolves to loopback listens on all interfaces.
+on_own_address() {
+    sed "/systemctl enable/i sed -i '/^.node.\$/a listen = 127.0.0.$1:7700' /etc/gabion/storaged-$1.conf"
+}
+
 purge() {
     inside env DEBIAN_FRONTEND=noninteractive apt-get purge -qq "$1" >"$work/said" 2>&1 || fail "purging $1"
 }
 
-echo "building"
-"$top/scripts/package" "$work/packages" >"$work/said" 2>&1 || fail "the packages do not build"
+if [ $# -gt 0 ]; then
+    cp -r "$1/." "$work/packages"
+else
+    echo "building"
+    "$top/scripts/package" "$work/packages" >"$work/said" 2>&1 || fail "the packages do not build"
+fi
 lintian --fail-on error,warning "$work"/packages/*.changes >"$work/said" 2>&1 || fail "lintian complains"
 
 echo "a bare Debian"
@@ -40,11 +52,12 @@ for id in 1 2 3 4 5 6; do echo "127.0.0.$id host$id"; done >>"$root/etc/hosts"
 
 echo "the commands of docs/install.md"
 boot
-commands "apt install ./gabion-common_*.deb ./gabion-server" >"$root/srv/create"
+commands "apt install ./gabion-common_*.deb ./gabion-server" | on_own_address 1 >"$root/srv/create"
 inside sh -euc 'cd /srv; . ./create' >"$work/said" 2>&1 || fail "making a cluster"
 mapfile -t tokens < <(sed -n 's/.*gabion node join \([^ ]*\) .*/\1/p' "$work/said")
 for id in 2 3 4 5 6; do
-    commands "gabion node join" | sed "s/TOKEN/${tokens[id - 2]}/; s/storaged@2/storaged@$id/" >"$root/srv/node"
+    commands "gabion node join" | sed "s/TOKEN/${tokens[id - 2]}/; s/storaged@2/storaged@$id/" |
+        on_own_address "$id" >"$root/srv/node"
     inside sh -euc 'cd /srv; . ./node' >"$work/said" 2>&1 || fail "node $id"
 done
 {

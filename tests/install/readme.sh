@@ -11,6 +11,8 @@ trap 'rm -rf --one-file-system "$work"' EXIT
 
 fail() {
     echo "FAIL: $*" >&2
+    find "$work" -xdev -path '*/build/dev-cluster/*' \( -name log -o -name mount.log \) -print0 |
+        sort -z | xargs -0r tail -v -n 20 >&2
     exit 1
 }
 
