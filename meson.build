@@ -27,7 +27,7 @@ protobuf_c = dependency('libprotobuf-c')
 # pkg-config's list for grpc drags in some sixty absl libraries; the shared
 # library names its own.
 grpc = [cc.find_library('grpc'), cc.find_library('gpr')]
-fuse3 = dependency('fuse3', version: '>= 3.14')
+fuse3 = dependency('fuse3', version: '>= 3.14', include_type: 'system')
 sqlite3 = dependency('sqlite3', version: '>= 3.40')
 openssl = dependency('openssl', version: '>= 3.0')
 systemd = dependency('libsystemd')

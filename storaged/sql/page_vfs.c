@@ -10,7 +10,7 @@
 #include "storaged/sql/page_file.h"
 #include "storaged/sql/wal_vfs.h"
 
-/* SQLite reads less than this only to get at the database header. */
+/* In the first page, SQLite reads less than this only to get at the header. */
 #define PAGE_BYTES_MIN 512
 
 /* Where the header has the page size, as two big-endian bytes. */
@@ -135,7 +135,7 @@ static int main_close(sqlite3_file *base)
     return code;
 }
 
-static int main_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
+static int read_page(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
 {
     struct page_file *file = handle_of(base)->file;
     uint32_t number = (uint32_t)(offset / PAGE_BYTES + 1);
@@ -157,6 +157,25 @@ static int main_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
         return code_of(page_file_damage(file, "page %" PRIu32 " %s", number,
                                         code == SQLITE_OK ? "fails its checksum"
                                                           : "is missing"));
+    }
+    return code;
+}
+
+/* Since 3.45, SQLite reads parts of overflow pages directly, bypassing its page
+ * cache. The checksum covers the whole page, so all of it is read. */
+static int main_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
+{
+    sqlite3_int64 start = offset % PAGE_BYTES;
+    uint8_t page[PAGE_BYTES];
+    int code;
+
+    if (offset < PAGE_BYTES || n == PAGE_BYTES || start + n > PAGE_BYTES ||
+        !atomic_load(&handle_of(base)->file->has_trailers)) {
+        return read_page(base, to, n, offset);
+    }
+    code = read_page(base, page, PAGE_BYTES, offset - start);
+    if (code == SQLITE_OK) {
+        memcpy(to, page + start, (size_t)n);
     }
     return code;
 }

@@ -173,6 +173,30 @@ START_TEST(a_scrub_finds_damage_and_it_is_remembered)
 }
 END_TEST
 
+/* SQLite 3.45 and later read overflow pages in this way. */
+START_TEST(a_partial_read_verifies_the_whole_page)
+{
+    const int size = _i == 0 ? 100 : PAGE_BYTES - PAGE_TRAILER_SIZE;
+    const sqlite3_int64 offset = page_offset(COLD_PAGE);
+    uint8_t whole[PAGE_BYTES];
+    uint8_t part[PAGE_BYTES];
+    sqlite3_file *file = NULL;
+
+    open_writer(NULL);
+    ck_assert_int_eq(sqlite3_file_control(writer.handle, "main",
+                                          SQLITE_FCNTL_FILE_POINTER, &file),
+                     SQLITE_OK);
+    ck_assert_int_eq(file->pMethods->xRead(file, whole, PAGE_BYTES, offset),
+                     SQLITE_OK);
+    ck_assert_int_eq(file->pMethods->xRead(file, part, size, offset),
+                     SQLITE_OK);
+    ck_assert_mem_eq(part, whole, (size_t)size);
+    file_damage(path, DAMAGE_FLIP, offset + 3000);
+    ck_assert_int_eq(file->pMethods->xRead(file, part, size, offset),
+                     SQLITE_CORRUPT);
+}
+END_TEST
+
 START_TEST(an_older_file_is_noticed_after_a_clean_close)
 {
     (void)write_history();
@@ -363,6 +387,7 @@ int main(void)
                         2 * N_DAMAGES);
     tcase_add_loop_test(tcase, a_scrub_finds_damage_and_it_is_remembered, 0,
                         2 * N_DAMAGES);
+    tcase_add_loop_test(tcase, a_partial_read_verifies_the_whole_page, 0, 2);
     tcase_add_loop_test(tcase, an_older_file_is_noticed_after_a_clean_close, 0,
                         2);
     tcase_add_test(tcase, a_checkpoint_does_not_hide_an_older_copy);
