@@ -68,7 +68,7 @@ static const char status_page[] =
     "Health:\n"
     "  healthy   all data and metadata have full redundancy\n"
     "  degraded  redundancy is reduced, but another failure is tolerated\n"
-    "  at risk   no further failure is tolerated, or some data is unavailable\n"
+    "  at risk   no further failure is tolerated, or data may be unavailable\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  --verbose        list all metadata shards, not only those with a problem\n" JSON_OPTION

@@ -73,7 +73,7 @@ static void print_health(const struct cluster_status *status, FILE *file)
         return;
     }
     if (repair->n_losable < 0) {
-        (void)fputs(": some data is unavailable", file);
+        (void)fputs(": some data may be unavailable", file);
         separator = ", ";
     }
     for (size_t i = 0; i < N_REASONS; i++) {

@@ -200,8 +200,8 @@ static void print_redundancy(const struct repair_status *repair, FILE *file)
 {
     (void)fputs("redundancy: ", file);
     if (repair->n_losable < 0) {
-        (void)fputs("none, some data is unavailable because too many nodes or "
-                    "blocks are missing\n",
+        (void)fputs("none, some data may be unavailable: nodes, blocks or "
+                    "metadata replicas are missing\n",
                     file);
     } else if (repair->n_losable == 0 &&
                repair->n_unchecked_shards + repair->n_unverified > 0) {

@@ -1,13 +1,12 @@
-/* Shared leases, called *shares*: which sessions may cache an inode's
- * attributes, its data, or the names in a directory (Gray and Cheriton,
- * "Leases", SOSP 1989).
+/* Shared leases: which sessions may cache an inode's attributes, its data, or
+ * the names in a directory (Gray and Cheriton, "Leases", SOSP 1989).
  *
  *   reply ─► granted ───────────────► recalled ─────────────► released
  *                    another session           acknowledged,
  *                    changes the inode         or term over
  *
- * 1. A reply grants a share, unless the inode has changed since the read began.
- * 2. All shares of a session are valid for one term, SHARED_LEASE_TERM_MS. The
+ * 1. A reply grants a lease, unless the inode has changed since the read began.
+ * 2. All leases of a session are valid for one term, SHARED_LEASE_TERM_MS. The
  * session renews the term by polling for recalls, so every renewal reports all
  *    pending recalls.
  * 3. A change is never delayed, but its reply is. A session that changes an
@@ -28,8 +27,8 @@
 #include "common/err.h"
 #include "proto/validate.h"
 
-/* Maximum shares of one session, and of all sessions. Beyond these nothing is
- * granted, and all shares of the session that holds the most are recalled. */
+/* Maximum leases of one session, and of all sessions. Beyond these nothing is
+ * granted, and all leases of the session that holds the most are recalled. */
 #define SHARED_LEASES_PER_SESSION_MAX 131072u
 #define SHARED_LEASES_MAX             524288u
 
@@ -57,7 +56,7 @@ void shared_leases_open(struct shared_leases *shared_leases, uint64_t session);
 void shared_leases_close(struct shared_leases *shared_leases, uint64_t session);
 
 /* Report that the inode is being changed on behalf of `session`, which keeps
- * its own share; 0 stands for the shard itself. The session incurs debt only if
+ * its own lease; 0 stands for the shard itself. The session incurs debt only if
  * `waits` is true. */
 void shared_leases_change(struct shared_leases *shared_leases,
                           uint64_t session,
@@ -78,7 +77,7 @@ void shared_leases_observe(struct shared_leases *shared_leases,
                            uint64_t ino);
 
 /* Like shared_leases_observe(), for a reply that contains the inode's state at
- * `commit_seq` or later. Returns whether a share was granted, so that the
+ * `commit_seq` or later. Returns whether a lease was granted, so that the
  * session may cache that state. */
 bool shared_leases_grant(struct shared_leases *shared_leases,
                          uint64_t session,
@@ -94,7 +93,7 @@ MUST_CHECK int shared_leases_check(struct shared_leases *shared_leases,
                                    uint64_t session,
                                    uint64_t *ticket);
 
-/* Record that the session has released the shares recalled up to `number`. A
+/* Record that the session has released the leases recalled up to `number`. A
  * number that this leader has not sent is ignored. */
 void shared_leases_acknowledge(struct shared_leases *shared_leases,
                                uint64_t session,
@@ -108,7 +107,7 @@ bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session);
 /* The recalls that a session has yet to acknowledge. */
 struct shared_leases_recalled {
     uint64_t number; /* of the last recall */
-    bool is_all;     /* all shares; false: only those in `inos` */
+    bool is_all;     /* all leases; false: only those in `inos` */
     size_t n_inos;
     uint64_t inos[SHARED_LEASE_RECALLS_MAX];
 };

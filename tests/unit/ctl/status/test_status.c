@@ -336,7 +336,8 @@ START_TEST(status_starts_with_the_health_and_hides_healthy_shards)
     stop_fake(&fakes[3]);
     stop_fake(&fakes[2]);
     check_summary(
-        "at risk: some data is unavailable, 2 nodes down, 1 shard without a "
+        "at risk: some data may be unavailable, 2 nodes down, 1 shard without "
+        "a "
         "leader, 3 blocks per stripe missing, 1 shard with unchecked blocks",
         true);
 }
@@ -431,7 +432,7 @@ static const struct {
     { false, 3, 0, false, HEALTH_AT_RISK,
       "about 109 seconds left\nredundancy: none, no further node may fail\n" },
     { false, 3, 1, true, HEALTH_AT_RISK, "no further node may fail\n" },
-    { false, 3, 0, true, HEALTH_AT_RISK, "some data is unavailable" },
+    { false, 3, 0, true, HEALTH_AT_RISK, "some data may be unavailable" },
 };
 
 START_TEST(what_is_in_repair_is_told)
@@ -512,7 +513,7 @@ static const struct {
     { 1, 1, false, HEALTH_GOOD, "1 more node may" },
     { 1, 0, false, HEALTH_GOOD, "no further node may fail" },
     { 4, 1, true, HEALTH_AT_RISK, "no further node may fail" },
-    { 5, 0, true, HEALTH_AT_RISK, "some data is unavailable" },
+    { 5, 0, true, HEALTH_AT_RISK, "some data may be unavailable" },
 };
 
 START_TEST(files_that_bear_less_are_what_counts)
