@@ -274,7 +274,7 @@ static const struct {
       "Content-Type: text/plain; version=0.0.4", "# TYPE x gauge\nx 1\n" },
     { "GET /metrics?x=1" CLOSE "\r\n", "HTTP/1.1 200 ", "", "\nx 1\n" },
     { "HEAD /metrics" CLOSE "\r\n", "HTTP/1.1 200 ", "", "\r\n\r\n" },
-    { "GET /" CLOSE "\r\n", "HTTP/1.1 404 ", "", "only /metrics.\n" },
+    { "GET /" CLOSE "\r\n", "HTTP/1.1 404 ", "", "at /metrics.\n" },
     { "GET /metrics/x" CLOSE "\r\n", "HTTP/1.1 404 ", "", "\n" },
     { "DELETE /metrics" CLOSE "\r\n", "HTTP/1.1 405 ", "Allow: GET, HEAD\r\n",
       "\n" },

@@ -337,8 +337,7 @@ START_TEST(status_starts_with_the_health_and_hides_healthy_shards)
     stop_fake(&fakes[2]);
     check_summary(
         "at risk: some data may be unavailable, 2 nodes down, 1 shard without "
-        "a "
-        "leader, 3 blocks per stripe missing, 1 shard with unchecked blocks",
+        "a leader, 3 blocks per stripe missing, 1 shard with unchecked blocks",
         true);
 }
 END_TEST
