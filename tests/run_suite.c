@@ -12,3 +12,10 @@ int run_suite(Suite *suite)
     srunner_free(runner);
     return n_failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
+
+unsigned test_sized(unsigned short_form, unsigned long_form)
+{
+    const char *text = getenv("GABION_TEST_LONG");
+
+    return text != NULL && text[0] != '\0' ? long_form : short_form;
+}

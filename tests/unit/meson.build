@@ -238,6 +238,18 @@ shared_objects += { 'sim/raft/raft_plants.c': raft_plants.extract_all_objects(re
 # For tests that read files in data/.
 source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())
 
+# The approximate duration in seconds of the longest tests, which start first.
+durations = {
+  'deletion_guard': 100, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 50, 'data_repair': 50,
+  'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'node': 30,
+  'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'shard_sim': 30, 'meta_healer': 25,
+  'apply_file_lock': 25, 'block_recovery': 25, 'access': 25, 'metadata': 25, 'leader_balance': 25,
+}
+
+# Optimizing a test takes longer than it saves, except for these.
+optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',
+             'placement', 'placement_change']
+
 foreach source, shared : unit_tests
   t = fs.stem(source).substring(5) # without test_
   link_args = []
@@ -255,8 +267,9 @@ foreach source, shared : unit_tests
   endforeach
   test(t, executable('test_' + t, source, objects: objects,
     dependencies: [everything, check], link_args: link_args,
+    override_options: t in optimized ? [] : ['optimization=0'],
     c_args: t == 'meta_migrate' ? [source_dir_arg] : []),
-    suite: 'unit', timeout: t in ['raft_sim', 'shard_sim'] ? 900 : 300)
+    suite: 'unit', priority: durations.get(t, 0), timeout: 300)
 endforeach
 
-test('durability', files('test_durability.py'), suite: 'unit', timeout: 300)
+test('durability', files('test_durability.py'), suite: 'unit', priority: 20, timeout: 300)

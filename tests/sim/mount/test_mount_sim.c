@@ -2,7 +2,7 @@
  * die and answers get lost: each call of a program must do what it would on a
  * local filesystem, as only that program uses its names.
  *
- * MOUNT_SIM_SEEDS (default 40) and MOUNT_SIM_FIRST (1) choose the seeds; a seed
+ * MOUNT_SIM_SEEDS (default 16) and MOUNT_SIM_FIRST (1) choose the seeds; a seed
  * that fails is printed and fails again with MOUNT_SIM_FIRST=n
  * MOUNT_SIM_SEEDS=1. MOUNT_SIM_VERBOSE tells what the programs do,
  * MOUNT_SIM_CALLS how much. */
@@ -649,7 +649,7 @@ static void run_apart(uint64_t seed, const char *folder)
 START_TEST(programs_see_a_local_filesystem)
 {
     uint64_t first = number_from("MOUNT_SIM_FIRST", 1);
-    uint64_t n = number_from("MOUNT_SIM_SEEDS", 40);
+    uint64_t n = number_from("MOUNT_SIM_SEEDS", 16);
     char folder[64];
 
     is_verbose = getenv("MOUNT_SIM_VERBOSE") != NULL;

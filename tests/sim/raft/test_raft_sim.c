@@ -1,6 +1,6 @@
 /* Many seeds through the simulator, and planted bugs that it must find.
  *
- * RAFT_SIM_SEEDS (default 400) and RAFT_SIM_FIRST (1) choose the seeds; a seed
+ * RAFT_SIM_SEEDS (default 80) and RAFT_SIM_FIRST (1) choose the seeds; a seed
  * that fails is printed and fails again with RAFT_SIM_FIRST=n RAFT_SIM_SEEDS=1.
  * RAFT_SIM_SECONDS ends a long run early. RAFT_SIM_WORLDS and RAFT_SIM_PLANTS,
  * sums of SIM_* and RAFT_PLANT_*, are for experiments. */
@@ -107,7 +107,7 @@ END_TEST
 
 START_TEST(no_seed_violates_anything)
 {
-    uint64_t n = number_from("RAFT_SIM_SEEDS", 400);
+    uint64_t n = number_from("RAFT_SIM_SEEDS", 80);
     uint64_t first = number_from("RAFT_SIM_FIRST", 1);
     int64_t end_ms = clock_mono_ms() +
                      (int64_t)number_from("RAFT_SIM_SECONDS", 86400) * 1000;

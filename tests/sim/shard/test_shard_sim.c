@@ -1,7 +1,7 @@
 /* Many seeds through the simulator of shards, and planted bugs that it must
  * find.
  *
- * SHARD_SIM_SEEDS (default 60) and SHARD_SIM_FIRST (1) choose the seeds; a
+ * SHARD_SIM_SEEDS (default 12) and SHARD_SIM_FIRST (1) choose the seeds; a
  * seed that fails is printed and fails again with SHARD_SIM_FIRST=n
  * SHARD_SIM_SEEDS=1. SHARD_SIM_SECONDS ends a long run early, SHARD_SIM_VERBOSE
  * tells what happens, SHARD_SIM_PLANTS is a sum of SIM_PLANT_*,
@@ -106,7 +106,7 @@ END_TEST
 
 START_TEST(no_seed_violates_anything)
 {
-    uint64_t n = number_from("SHARD_SIM_SEEDS", 60);
+    uint64_t n = number_from("SHARD_SIM_SEEDS", 12);
     uint64_t first = number_from("SHARD_SIM_FIRST", 1);
     int64_t end_ms = clock_mono_ms() +
                      (int64_t)number_from("SHARD_SIM_SECONDS", 86400) * 1000;

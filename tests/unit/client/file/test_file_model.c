@@ -17,7 +17,7 @@
 
 #define N_FILES    5u
 #define SPACE      (6u << 20)
-#define N_OPS      3000u
+#define N_OPS      test_sized(1000, 3000)
 #define FIRST_INO  10u
 #define LENGTH_MAX (700u << 10)
 

@@ -205,7 +205,9 @@ static const struct {
                  { 60, 20, 12, true },  { 200, 50, 8, false },
                  { 300, 1, 8, true },   { 1000, 100, 5, false },
                  { 1000, 100, 5, true } };
-#define N_CLUSTERS ((int)(sizeof clusters / sizeof *clusters))
+/* The last two take most of the time. */
+#define N_CLUSTERS \
+    ((int)(sizeof clusters / sizeof *clusters - test_sized(2, 0)))
 
 static void found(int i)
 {

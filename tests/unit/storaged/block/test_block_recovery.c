@@ -439,7 +439,7 @@ static const uint32_t last_sizes[] = { 1, 300, 5000 };
 START_TEST(tail_torn_anywhere_is_dropped)
 {
     uint32_t last = last_sizes[_i];
-    uint32_t step = last > 1000 ? 61 : 1;
+    uint32_t step = last > 1000 ? test_sized(307, 61) : test_sized(3, 1);
     struct block_key kept = fixture_key(1, 0, 0);
     struct block_key torn = fixture_key(1, 1, 0);
     struct block_key next = fixture_key(1, 2, 0);
@@ -744,7 +744,8 @@ static Suite *block_recovery_suite(void)
     tcase_add_loop_test(ends, hole_left_by_a_crash_is_skipped, 0, 2);
     tcase_add_loop_test(ends, tail_torn_anywhere_is_dropped, 0, N(last_sizes));
     tcase_add_loop_test(ends, tail_with_a_wrong_byte_is_dropped, 0, 10);
-    tcase_add_loop_test(damage, flipped_bit_never_gives_wrong_bytes, 0, 100);
+    tcase_add_loop_test(damage, flipped_bit_never_gives_wrong_bytes, 0,
+                        (int)test_sized(30, 100));
     tcase_add_loop_test(damage, blocks_behind_a_damaged_header_are_found, 0,
                         56);
     tcase_add_test(damage, record_inside_a_block_is_not_taken_for_one);

@@ -17,7 +17,7 @@
 #include "tests/lib/random_ops.h"
 #include "tests/run_suite.h"
 
-#define N_OPS 4000u
+#define N_OPS test_sized(1500, 4000)
 
 /* ---------------------------------------------------------------- checks */
 
