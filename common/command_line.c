@@ -58,8 +58,7 @@ int command_line_next(struct command_line *line, struct errmsg *msg)
     }
     word = line->argv[index];
     is_long = strncmp(word, "--", 2) == 0;
-    /* NOLINTNEXTLINE(concurrency-mt-unsafe): see the header */
-    key =
+    key = /* NOLINTNEXTLINE(concurrency-mt-unsafe): see the header */
         getopt_long(line->argc, line->argv, line->letters, line->options, NULL);
     if (key == -1) {
         line->is_past_options = true;

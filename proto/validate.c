@@ -536,6 +536,12 @@ int validate_lock(const Gabion__LockFile *lock, struct errmsg *msg)
     return rc;
 }
 
+static int validate_claim(uint64_t number, struct errmsg *msg)
+{
+    return REQUIRE(number > 0 && number >> OBJECT_SHARD_SHIFT == 0, msg,
+                   "object number %" PRIu64 " is out of range", number);
+}
+
 static int validate_body(const Gabion__Op *op, struct errmsg *msg)
 {
     switch (op->body_case) {
@@ -589,10 +595,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_object_ids(op->refuse_objects->id,
                                    op->refuse_objects->n_id, msg);
     case GABION__OP__BODY_CLAIM_OBJECT:
-        return REQUIRE(op->claim_object->number > 0 &&
-                           op->claim_object->number >> OBJECT_SHARD_SHIFT == 0,
-                       msg, "object number %" PRIu64 " is out of range",
-                       op->claim_object->number);
+        return validate_claim(op->claim_object->number, msg);
     case GABION__OP__BODY_MOVE_EXTENTS:
         return validate_move(op->move_extents, msg);
     case GABION__OP__BODY_SETTLE_FILES:

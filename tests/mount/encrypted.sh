@@ -65,7 +65,7 @@ policy "$mnt/secret" default,encrypted
 [ "$(policy "$mnt/secret")" = ec:4+2,encrypted ] || fail "the policy is $(policy "$mnt/secret")"
 mkdir "$mnt/secret/below"
 write_files secret "$mnt/secret/below"
-for i in $(seq 20); do
+for _ in $(seq 20); do
     known secret 500 | dd of="$mnt/secret/log" oflag=append,sync conv=notrunc status=none
 done
 known secret 9000 >"$mnt/secret/holes"

@@ -140,9 +140,9 @@ END_TEST
 
 START_TEST(an_identity_that_expires_is_refused_from_then_on)
 {
-    struct rpc_client *rpc = connect_as(identity_issue("ours", LAPTOP, 1));
-    int64_t end = clock_mono_ms() + PATIENCE_MS;
-    int64_t expired_ms = clock_mono_ms() + 2000;
+    struct rpc_client *rpc = connect_as(identity_issue("ours", LAPTOP, 5));
+    int64_t expired_ms = clock_mono_ms() + 6000;
+    int64_t end = expired_ms + PATIENCE_MS;
     struct errmsg msg = { "" };
 
     /* Nothing is connected before. */
