@@ -150,13 +150,12 @@ static int parse_arguments(struct options *options,
         { "version", no_argument, NULL, 'V' },
         { 0 },
     };
-    const char *path = argc > 0 ? argv[0] : "";
-    const char *slash = strrchr(path, '/');
-    const char *program = slash != NULL ? slash + 1 : path;
     struct command_line line;
     int key;
 
-    arguments->is_mount_helper = strncmp(program, "mount.", 6) == 0;
+    arguments->is_mount_helper =
+        /* NOLINTNEXTLINE(concurrency-mt-unsafe): the GNU version is safe */
+        argc > 0 && strncmp(basename(argv[0]), "mount.", 6) == 0;
     command_line_init(&line, argc, argv,
                       arguments->is_mount_helper ? LETTERS HELPER_LETTERS
                                                  : LETTERS,

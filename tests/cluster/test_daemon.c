@@ -217,7 +217,7 @@ START_TEST(a_second_daemon_names_the_first)
     run_node(&first);
     run(&second, "--config", config);
     ck_assert_int_eq(end_of(&second), 2);
-    (void)snprintf(pid, sizeof pid, "pid %ld\n", (long)first.pid);
+    (void)snprintf(pid, sizeof pid, "pid %ld:", (long)first.pid);
     ck_assert_msg(strstr(second.said, pid) != NULL, "%s", second.said);
     ck_assert_uint_eq(count_lines(second.said), 1);
     ck_assert(answers(&first));
