@@ -32,8 +32,7 @@ int ino_paths_add(struct hash_table *paths, uint64_t ino, const char *path)
 
 void ino_paths_clear(struct hash_table *paths)
 {
-    HASH_TABLE_FOR_EACH(link, paths)
-    {
+    HASH_TABLE_FOR_EACH (link, paths) {
         free(HASH_ENTRY(link, struct entry, link));
     }
     hash_table_close(paths);
