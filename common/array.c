@@ -11,7 +11,7 @@ static int resize(void *array, size_t n, size_t size)
     void *items;
 
     memcpy(&items, array, sizeof items);
-    items = reallocarray(items, n, size);
+    items = n <= SIZE_MAX / size ? realloc(items, n * size) : NULL;
     if (items == NULL) {
         return -ENOMEM;
     }

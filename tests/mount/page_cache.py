@@ -101,7 +101,8 @@ while time.monotonic() < end:
 pages[mine] = 255
 pages.flush()"""
     pages = mmap.mmap(open_cached(there, here), SIZE, prot=mmap.PROT_READ)
-    writers = [subprocess.Popen([sys.executable, "-c", script, path, str(i * PAGE), sized("0.5", "2")])
+    seconds = sized("0.5", "2")
+    writers = [subprocess.Popen([sys.executable, "-c", script, path, str(i * PAGE), seconds])
                for i, path in enumerate(2 * [there, here])]
     assert [writer.wait(60) for writer in writers] == [0] * 4
     eventually(lambda: pages[:4 * PAGE:PAGE] == content(255, 4), "the last stores")
