@@ -1,0 +1,301 @@
+/* Whole-file access, for a front end that has no kernel above it and treats
+ * files as values: it replaces a file in one step and reads one version of it.
+ * docs/design/client.md describes the design.
+ *
+ * Connect with fs_connect() (client/fs.h), with `leases` off. Inodes are named
+ * by number, starting from fs_root(), and need no references. Symbolic links
+ * are never followed. The library checks no permissions.
+ *
+ * Consistency. Every change is atomic, durable on return, and applied exactly
+ * once. Every read reflects all changes that any client had completed before
+ * the call. Directories are cached under shared leases; files are not cached.
+ *
+ * Threads. All functions block and are thread-safe, also within one directory.
+ * One reader or draft is used by one thread at a time.
+ *
+ * Errors. Any function may return:
+ *   -ENOENT        The name, or the directory that was passed, does not exist.
+ *   -ENOTDIR       An inode that must be a directory is something else.
+ *   -ENAMETOOLONG  A name has more than 255 bytes.
+ *   -EINVAL        A name is empty, "." or "..", or contains a slash.
+ *   -EUCLEAN       A condition does not hold (FS_CONDITION_FAILED). Nothing was
+ *                  changed.
+ *   -E2BIG         An annotation exceeds FS_ANNOTATION_MAX.
+ *   -ETIMEDOUT, -EHOSTUNREACH, -EINTR, -EIO
+ *                  The cluster failed or the call was interrupted. A change may
+ *                  or may not have been applied; after any other error it was
+ *                  not.
+ *   -ENOSPC, -EROFS, -EACCES, -ENOKEY, -EPROTO, -ENOMEM
+ *   -EOPNOTSUPP    The cluster's feature level is too low. */
+#pragma once
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "common/err.h"
+
+#include "client/fs.h"
+
+struct cluster_map;
+
+#define FS_CONDITION_FAILED (-EUCLEAN)
+
+#define FS_ANNOTATION_MAX (256u << 10)
+
+/* Opaque bytes that belong to an inode. Mounts neither see nor copy them. An
+ * inode without an annotation has one of size 0. */
+struct fs_annotation {
+    const uint8_t *data;
+    size_t size;
+};
+
+/* The content version of every file that fs_draft_publish() creates. */
+#define FS_CONTENT_PUBLISHED 1u
+
+/* An inode at one moment. */
+struct fs_info {
+    uint64_t ino;
+    /* Files: rises when the bytes change, and at no other time. */
+    uint64_t content_version;
+    uint64_t size;
+    int64_t mtime_ns;
+    int64_t ctime_ns;
+    mode_t mode; /* type and permissions */
+    uid_t uid;
+    gid_t gid;
+    uint32_t n_links;
+    uint32_t shard;                  /* the shard that stores the inode */
+    uint32_t policy;                 /* see common/object/policy.h */
+    struct fs_annotation annotation; /* owned, unless stated otherwise */
+};
+
+/* Free the annotation and zero the struct. Functions zero their `ret_info` when
+ * they fail, so this is safe after any call. */
+void fs_info_clear(struct fs_info *info);
+
+/* A name in a directory. */
+struct fs_name {
+    uint64_t parent;
+    const char *name; /* borrowed */
+};
+
+/* What a name must refer to for a change of it to be applied. */
+struct fs_condition {
+    enum {
+        FS_IF_ANY,     /* anything, or nothing */
+        FS_IF_ABSENT,  /* nothing */
+        FS_IF_CONTENT, /* `ino`, which has `content_version` */
+    } kind;
+    uint64_t ino;
+    uint64_t content_version;
+};
+
+/* The properties of a new inode. No umask or default ACL applies. */
+struct fs_properties {
+    mode_t mode; /* permissions only */
+    uid_t uid;
+    gid_t gid;
+    struct fs_annotation annotation; /* borrowed */
+};
+
+/* The newest known cluster map, which is at most a few seconds old. The caller
+ * releases it with cluster_map_unref(). Does not block. */
+struct cluster_map *fs_whole_map(struct client *client);
+
+/* ----------------------------------------------------------------- lookups */
+
+/* Get an inode by number. A cached directory costs no RPC. */
+MUST_CHECK int fs_whole_stat(struct client *client,
+                             uint64_t ino,
+                             struct fs_info *ret_info);
+
+/* Get the inode, of any type, that a name refers to. A cached directory costs
+ * no RPC, and a file in the shard of its directory costs one. */
+MUST_CHECK int fs_whole_lookup(struct client *client,
+                               struct fs_name name,
+                               struct fs_info *ret_info);
+
+/* Follow the first `length` bytes of `path` from the directory `start`. The
+ * path consists of names of directories with single slashes between them, and
+ * may be empty. `*ret_ino` is the directory reached: after -ENOENT or -ENOTDIR,
+ * the last one that exists. */
+MUST_CHECK int fs_whole_walk(struct client *client,
+                             uint64_t start,
+                             const char *path,
+                             size_t length,
+                             uint64_t *ret_ino);
+
+/* ---------------------------------------------------------------- listings */
+
+#define FS_LIST_LIMIT_MAX 1024u
+
+struct fs_list_query {
+    uint64_t directory;
+    const char *from;   /* names at or above this, in byte order; NULL: all */
+    const char *prefix; /* names that start with this; NULL: all */
+    uint32_t limit;     /* 1..FS_LIST_LIMIT_MAX */
+};
+
+struct fs_list_entry {
+    const char *name;
+    /* For a subdirectory, only `ino`, `shard` and the type in `mode` are
+     * certain to be set; fs_whole_stat() returns the rest. */
+    struct fs_info info;
+};
+
+/* A page of a directory, in byte order of the names, without "." and "..". It
+ * owns all that its entries point to. */
+struct fs_listing {
+    struct fs_list_entry *entries;
+    size_t n_entries; /* may be below the limit, but is 0 only at the end */
+    bool is_end;      /* no further name matches */
+};
+
+/* Read one page, at a cost that does not depend on the size of the directory.
+ * `from` and `prefix` may be any strings. `*ret_listing` is zeroed on failure.
+ */
+MUST_CHECK int fs_whole_list(struct client *client,
+                             const struct fs_list_query *query,
+                             struct fs_listing *ret_listing);
+void fs_listing_clear(struct fs_listing *listing);
+
+/* ----------------------------------------------------------------- reading */
+
+/* One version of a file's content. It stays readable if the file is replaced or
+ * removed, or if the cluster moves its data. */
+struct fs_reader;
+
+/* Open the inode that a name refers to. It may be of any type, but only a
+ * regular file can be read. A small file costs one RPC, including its data. */
+MUST_CHECK int fs_reader_open(struct client *client,
+                              struct fs_name name,
+                              struct fs_reader **ret_reader);
+void fs_reader_close(struct fs_reader *reader); /* NULL is allowed */
+
+/* The inode when it was opened. Borrowed until the reader is closed. */
+const struct fs_info *fs_reader_info(const struct fs_reader *reader);
+
+/* Announce that the bytes before `end` will be read in order, so that
+ * read-ahead stops there. The default is the end of the file. */
+void fs_reader_set_end(struct fs_reader *reader, uint64_t end);
+
+/* Read exactly `size` bytes. Holes are zeros.
+ * Errors: -ESTALE a mount has changed the file in place and the bytes of this
+ *         version are gone; -EINVAL the range exceeds the file */
+MUST_CHECK int fs_reader_read(struct fs_reader *reader,
+                              uint64_t offset,
+                              void *data,
+                              size_t size);
+
+/* ----------------------------------------------------------------- writing */
+
+/* A new file that is written from start to end and has no name yet. It may take
+ * any time. If it is freed unpublished, or the process dies, the cluster
+ * reclaims its space. After a failure to append, it can only be freed. */
+struct fs_draft;
+
+/* Begin a file with the shard, realm and storage policy of `directory`. If the
+ * file's own directory does not exist yet, pass the nearest ancestor. */
+MUST_CHECK int fs_draft_new(struct client *client,
+                            uint64_t directory,
+                            struct fs_draft **ret_draft);
+void fs_draft_free(struct fs_draft *draft); /* NULL is allowed */
+
+/* Append bytes. Blocks while the client's memory for file data is in use.
+ * Errors: -EFBIG */
+MUST_CHECK int fs_draft_write(struct fs_draft *draft,
+                              const void *data,
+                              size_t size);
+
+/* Bytes of one version of a file. */
+struct fs_range {
+    uint64_t ino;
+    uint64_t content_version;
+    uint64_t offset;
+    uint64_t length; /* may be 0 */
+};
+
+/* Append ranges of other files. Ranges with the draft's shard, realm and policy
+ * are shared, hundreds per RPC; others are copied. To keep a source readable
+ * even if it is removed meanwhile, keep a reader of it open.
+ * Errors: -ESTALE a source no longer exists in that version; -EINVAL a range
+ *         exceeds its file; -EFBIG */
+MUST_CHECK int fs_draft_append(struct fs_draft *draft,
+                               const struct fs_range *ranges,
+                               size_t n_ranges);
+
+/* Make the data durable, then give the file a name if `condition` holds,
+ * replacing any non-directory. The directory need not be the draft's. Nothing
+ * can be appended afterwards. After -ENOENT, -EISDIR or a failed condition, the
+ * call may be repeated with any arguments. `ret_info` may be NULL, and gets no
+ * annotation.
+ * Errors: -EISDIR the name refers to a directory; -EXDEV the directory is in
+ *         another realm than the draft */
+MUST_CHECK int fs_draft_publish(struct fs_draft *draft,
+                                struct fs_name name,
+                                struct fs_condition condition,
+                                const struct fs_properties *properties,
+                                struct fs_info *ret_info);
+
+/* ----------------------------------------------------------------- changes */
+
+/* Remove the name of a non-directory if `condition` holds.
+ * Errors: -EISDIR; -ENOENT there is no such name, with FS_IF_ANY */
+MUST_CHECK int fs_whole_remove(struct client *client,
+                               struct fs_name name,
+                               struct fs_condition condition);
+
+/* Give an additional name to the file `source`, of which `ino` and
+ * `content_version` are used, if `condition` holds for that name. The file
+ * keeps its attributes and annotation.
+ * Errors: -ESTALE the source no longer exists in that version; -EISDIR, -EXDEV
+ *         as for fs_draft_publish(); -EMLINK */
+MUST_CHECK int fs_whole_link(struct client *client,
+                             const struct fs_info *source,
+                             struct fs_name name,
+                             struct fs_condition condition);
+
+/* As fs_whole_link(), and remove the name `from` in the same step.
+ * Errors: also -ESTALE `from` does not refer to the source */
+MUST_CHECK int fs_whole_move(struct client *client,
+                             const struct fs_info *source,
+                             struct fs_name from,
+                             struct fs_name name,
+                             struct fs_condition condition);
+
+/* Where a directory and its files are stored. */
+struct fs_placement {
+    uint32_t shard;
+    uint32_t policy;
+};
+
+/* Create a directory. If `placement` is NULL, the directory inherits its
+ * parent's policy and gets a shard as on a mount. `ret_info` may be NULL, and
+ * gets no annotation. Errors: -EEXIST; -EINVAL no such shard */
+MUST_CHECK int fs_whole_mkdir(struct client *client,
+                              struct fs_name name,
+                              const struct fs_properties *properties,
+                              const struct fs_placement *placement,
+                              struct fs_info *ret_info);
+
+/* Remove an empty directory. Unless `ino` is 0, the name must refer to that
+ * inode, or the condition fails. Errors: -ENOTEMPTY */
+MUST_CHECK int fs_whole_rmdir(struct client *client,
+                              struct fs_name name,
+                              uint64_t ino);
+
+/* A change of an annotation, and optionally of the mode and owner. */
+struct fs_annotate {
+    struct fs_annotation expected; /* borrowed */
+    struct fs_properties properties;
+    unsigned valid; /* FS_SET_MODE, _UID, _GID: which of these change */
+};
+
+/* Replace the inode's annotation if it equals `change->expected`; otherwise the
+ * condition fails. */
+MUST_CHECK int fs_whole_annotate(struct client *client,
+                                 uint64_t ino,
+                                 const struct fs_annotate *change);
