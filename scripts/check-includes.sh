@@ -8,7 +8,9 @@ bad=0
 # A file may include headers of its own folder and of folders listed before it.
 # Each program builds on the shared folders and on no other program.
 shared=(common common/{thread,tls,crypto,object,rpc} proto)
-mount=(client/{meta,cluster,data,file,inode,lease,lock} client fusefs/ops fusefs)
+library=(client/{meta,cluster,data,file,inode,lease,lock} client client/whole)
+mount=(fusefs/ops fusefs)
+gateway=(gateway/{http,protocol,auth,store,access,object,bucket,multipart} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service,raft,membership,scrub}
     storaged/meta/{db,apply,query,shard,session,txn,jobs,planner,service}
     storaged/{join,replicas,health,extract,backup} storaged)
@@ -30,7 +32,7 @@ layers() {
     local folder allowed=''
     for folder in "$@"; do
         allowed+="${allowed:+|}$folder"
-        complain "$(grep -HnE '^ *# *include *"' "$folder"/*.[ch] | grep -vE "\"($allowed)/[^/]+\"" || true)" \
+        complain "$(grep -sHnE '^ *# *include *"' "$folder"/*.[ch] | grep -vE "\"($allowed)/[^/]+\"" || true)" \
             "$folder may include only the folders before it in $0"
     done
 }
@@ -46,11 +48,13 @@ home() {
         "only $2 may use this library"
 }
 
-layers "${shared[@]}" "${mount[@]}"
+layers "${shared[@]}" "${library[@]}" "${mount[@]}"
+layers "${shared[@]}" "${library[@]}" "${gateway[@]}"
 layers "${shared[@]}" "${node[@]}"
 layers "${shared[@]}" "${tool[@]}"
 complain "$(sources | grep -v '^tests/' | xargs dirname | sort -u |
-    grep -vxF "$(printf '%s\n' "${shared[@]}" "${mount[@]}" "${node[@]}" "${tool[@]}")" || true)" \
+    grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
+        "${gateway[@]}" "${node[@]}" "${tool[@]}")" || true)" \
     "add this folder to the order in $0"
 complain "$(sources | grep -v '^tests/' | grep '\.c$' | xargs dirname | sort | uniq -c | awk '$1 > 20')" \
     'more than 20 C files: split the folder by duty'
@@ -61,8 +65,9 @@ home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
 home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^common/checksum\.c'
 home 'ini\.h' '^common/config\.c'
-home 'jansson' '^(ctl|tests)/'
-home 'microhttpd' '^common/metrics_http\.c'
+home 'jansson' '^(ctl|gateway/(auth|access)|tests)/'
+home 'microhttpd' '^(common/metrics_http\.c|gateway/http/)'
+home 'expat' '^gateway/protocol/xml_reader\.c'
 home 'systemd' '^storaged/(journal|notify)\.c'
 home 'fuse' '^fusefs/'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/raft_log|tests/)'

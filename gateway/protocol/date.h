@@ -1,0 +1,24 @@
+/* The date formats of the S3 protocol. Times count from the epoch, in UTC. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/http/arena.h"
+
+#define NS_PER_S INT64_C(1000000000)
+
+/* Format for a header: "Sun, 06 Nov 1994 08:49:37 GMT". */
+char *date_format_http(struct arena *arena, int64_t time_ns);
+
+/* Format for XML: "1994-11-06T08:49:37.000Z". Like S3, this drops the fraction
+ * of a second, so that a listing and a header give the same time. */
+char *date_format_iso(struct arena *arena, int64_t time_ns);
+
+/* Parse any of the three formats of RFC 9110, section 5.6.7. The zone may also
+ * be "UTC" or an offset such as "+0000". Returns false if `text` is invalid. */
+bool date_parse_http(const char *text, int64_t *ret_time_s);
+
+/* Parse "19941106T084937Z", or "1994-11-06T08:49:37Z" with an optional fraction
+ * of a second, which is ignored. Returns false if `text` is invalid. */
+bool date_parse_iso(const char *text, int64_t *ret_time_s);

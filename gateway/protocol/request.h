@@ -1,0 +1,96 @@
+/* An S3 request on its way through the gateway.
+ *
+ * The stages are: route, authenticate, limit the rate, load the bucket, add the
+ * CORS headers, authorize, handle, log. Each stage fills in its members of the
+ * request and returns S3_OK or the error for the client. A stage that acquires
+ * something for the whole request releases it with arena_defer(). */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+#include "gateway/http/http.h"
+#include "gateway/protocol/error.h"
+#include "gateway/protocol/operation.h"
+
+#define S3_KEY_SIZE_MAX 1024u
+
+/* A query parameter, decoded. */
+struct s3_param {
+    const char *name;
+    const char *value; /* never NULL */
+    bool has_value;    /* "name=" rather than "name" */
+};
+
+/* All pointers are borrowed, and valid until the arena is closed. */
+struct s3_request {
+    struct http_request *http;
+    struct arena *arena; /* that of `http` */
+    const char *id;      /* x-amz-request-id */
+    int64_t time_ns;     /* of arrival, by clock_real_ns() */
+
+    /* The same for all requests. */
+    const char *region;
+    struct users *users; /* see gateway/auth/ */
+    struct store *store; /* see gateway/store/ */
+
+    /* Set by routing. */
+    enum s3_operation operation;
+    const char *bucket_name; /* not validated; NULL for ListBuckets */
+    /* Decoded, valid UTF-8 of 1 to S3_KEY_SIZE_MAX bytes, but not checked as a
+     * path. NULL for operations on a bucket. */
+    const char *key;
+    bool is_virtual_host;          /* the Host header names the bucket */
+    const struct s3_param *params; /* in the order sent */
+    size_t n_params;
+
+    /* What s3_header() searches. Routing sets this to the HTTP headers followed
+     * by the x-amz-* query parameters, in which presigned URLs carry headers.
+     * For PostObject, authentication substitutes the fields of the form. */
+    const struct http_header *headers;
+    size_t n_headers;
+
+    /* Set by authentication. */
+    const struct user *user; /* NULL: anonymous */
+    struct payload *payload; /* the decoded and verified body */
+
+    /* NULL for ListBuckets and CreateBucket. */
+    struct bucket *bucket;
+
+    /* Private: see gateway/protocol/reply.h. */
+    const char *error_message;
+    struct s3_error_detail *error_details;
+    int64_t keep_alive_ms;
+};
+
+/* Carry out an operation. A handler that returns S3_OK has replied, with a
+ * function of gateway/protocol/reply.h or gateway/http/http.h. For any other
+ * value the caller sends the error, with the response headers set so far. */
+typedef enum s3_error s3_handler(struct s3_request *request);
+
+/* The value of the first header called `name`, which must be in lower case, or
+ * NULL. */
+const char *s3_header(const struct s3_request *request, const char *name);
+
+/* The value of a query parameter, or NULL. */
+const char *s3_param(const struct s3_request *request, const char *name);
+
+/* Parse a query parameter as a number from 0 to `max`. `*number` is left alone
+ * if the parameter is absent. Errors: S3_INVALID_ARGUMENT */
+MUST_CHECK enum s3_error s3_param_number(struct s3_request *request,
+                                         const char *name,
+                                         uint64_t max,
+                                         uint64_t *number);
+
+/* Set the message of the error response, and return `error`. The message may
+ * contain text from the client. */
+MUST_CHECK enum s3_error s3_fail(struct s3_request *request,
+                                 enum s3_error error,
+                                 const char *format,
+                                 ...) PRINTF_LIKE(3, 4);
+
+/* Return s3_error_from_errno(rc), with a message that describes `rc`. */
+MUST_CHECK enum s3_error s3_fail_errno(struct s3_request *request, int rc);
