@@ -6,8 +6,9 @@
  * formats of each level and explains how to add one. */
 #pragma once
 
-#define FEATURE_LEVEL_BASE      0u /* releases without feature levels */
-#define FEATURE_LEVEL_INTEGRITY 1u /* metadata is checksummed and compared */
+#define FEATURE_LEVEL_BASE        0u /* releases without feature levels */
+#define FEATURE_LEVEL_INTEGRITY   1u /* metadata is checksummed and compared */
+#define FEATURE_LEVEL_WHOLE_FILES 2u /* annotations, Publish; S3 users */
 
 /* The highest level that this program supports. */
-#define FEATURE_LEVEL_MAX FEATURE_LEVEL_INTEGRITY
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_WHOLE_FILES

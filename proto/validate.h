@@ -40,6 +40,13 @@
 #define SHARED_LEASE_RECALLS_MAX 1024u
 #define LAYOUTS_ALSO_MAX         64u
 
+/* See InspectRequest, ListByNameRequest and Annotate. */
+#define ANNOTATION_SIZE_MAX (512u << 10)
+#define INSPECT_QUERIES_MAX 64u
+#define INSPECT_EXTENTS_MAX 8192u
+#define LIST_ENTRIES_MAX    4096u
+#define LIST_BOUND_SIZE_MAX (NAME_LENGTH_MAX + 1) /* of `from` and `prefix` */
+
 /* Maximum parts per transaction, steps per part, and attributes per result. */
 #define TXN_PARTS_MAX   8u
 #define TXN_STEPS_MAX   8u
@@ -53,7 +60,8 @@ enum txn_step {
     TXN_STEP_DROP,
     TXN_STEP_MOVE,
     TXN_STEP_READ,
-    TXN_STEP_MOVES
+    TXN_STEP_MOVES,
+    TXN_STEP_PUBLISH
 };
 
 /* Maximum number of objects in one JudgeObjects request, and the verdicts as
@@ -110,6 +118,22 @@ MUST_CHECK int validate_term_check(const Gabion__TermCheckRequest *request,
 MUST_CHECK int validate_term_check_reply(const Gabion__TermCheckReply *reply,
                                          size_t n_groups,
                                          struct errmsg *msg);
+
+MUST_CHECK int validate_inspect(const Gabion__InspectRequest *request,
+                                struct errmsg *msg);
+MUST_CHECK int validate_list_by_name(const Gabion__ListByNameRequest *request,
+                                     struct errmsg *msg);
+
+/* Validate the reply to `request`, which is valid. If the reply has no error,
+ * each InodeInfo without an error has attributes, and the names of a listing
+ * match the request and ascend. */
+MUST_CHECK int validate_inspect_reply(const Gabion__InspectRequest *request,
+                                      const Gabion__InspectReply *reply,
+                                      struct errmsg *msg);
+MUST_CHECK int validate_list_by_name_reply(
+    const Gabion__ListByNameRequest *request,
+    const Gabion__ListByNameReply *reply,
+    struct errmsg *msg);
 
 /* Most objects or inodes in one ListObjects, FindExtents or FindNames. */
 #define FIND_MAX 1024u

@@ -10,6 +10,10 @@
 static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
     [FEATURE_LEVEL_INTEGRITY] =
         "UPDATE meta SET value = 10 WHERE key = 'format';",
+    [FEATURE_LEVEL_WHOLE_FILES] =
+        "CREATE TABLE inode_extra(ino INTEGER PRIMARY KEY, version_offset,"
+        " draft, annotation BLOB);"
+        "UPDATE meta SET value = 11 WHERE key = 'format';",
 };
 
 int meta_migrate_load_level(struct meta_db *db)
