@@ -1,0 +1,63 @@
+/* The history of a bucket: its noncurrent versions and delete markers, as one
+ * sorted index in .gabion-s3/versions/ (see history_name.h). A version is a
+ * hard link to the file that was once at the key's path, and a delete marker is
+ * an empty file.
+ *
+ * The file at a key's path, its *current* file, is the latest version by
+ * definition. Without such a file, the key is deleted. The history may also
+ * have an entry for the current file, and entries that an unfinished change has
+ * left; history_is_hidden() recognizes both.
+ *
+ * A version is added to the history before it leaves the key's path, and stays
+ * until it is deleted. A reader therefore misses none if it reads the current
+ * files first and the history afterwards. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/store/object.h"
+
+/* The directory of the index, for bucket_find_reserved(). */
+#define HISTORY_DIRECTORY "versions"
+
+struct history_entry {
+    char key[S3_KEY_SIZE_MAX + 1];
+    uint64_t position;    /* higher for the newer entries of a key */
+    struct object object; /* as from object_describe() */
+    /* For a delete marker: the inode of the key's next older entry, or 0. */
+    uint64_t covered_ino;
+    bool is_second_null; /* a newer entry is the null version, too */
+};
+
+/* Reads entries in the order of their keys, and newest first within a key. It
+ * needs one RPC for hundreds of entries, however large the history is. */
+struct history_cursor;
+
+/* Return a cursor over the keys that start with `prefix`, which is at the first
+ * of them. It is freed with the arena. */
+struct history_cursor *history_open(struct arena *arena,
+                                    const struct store *store,
+                                    const struct bucket *bucket,
+                                    const char *prefix);
+
+/* Move to the first entry whose key is at or above `key`, which may be any
+ * string. */
+void history_seek(struct history_cursor *cursor, const char *key);
+
+/* Move behind one version of a key. If that is the version of `current`, the
+ * key's current file or NULL, move to the key's first entry. Errors: -EINVAL
+ * the version id is malformed */
+MUST_CHECK int history_seek_after(struct history_cursor *cursor,
+                                  const char *key,
+                                  const char *version_id,
+                                  const struct object *current);
+
+/* Get the next entry, or NULL at the end. It is valid until the next call. */
+MUST_CHECK int history_next(struct history_cursor *cursor,
+                            const struct history_entry **ret_entry);
+
+/* Whether the entry must not be shown. `current` is the current file of its
+ * key, or NULL. */
+bool history_is_hidden(const struct history_entry *entry,
+                       const struct object *current);

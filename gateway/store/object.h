@@ -1,0 +1,96 @@
+/* Reading of objects, and changes of their tags and grants. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/auth/s3_checksum.h"
+#include "gateway/store/bucket.h"
+
+#define OBJECT_ETAG_SIZE       48u /* quotes, MD5 in hex, "-", a count, NUL */
+#define OBJECT_VERSION_ID_SIZE 17u
+
+/* The id of the version that is written while versioning is not enabled. */
+#define OBJECT_NULL_VERSION "null"
+
+/* One version of an object, or a delete marker. */
+struct object {
+    uint64_t size;
+    int64_t mtime_ns;
+    char etag[OBJECT_ETAG_SIZE]; /* with its quotes */
+    char version_id[OBJECT_VERSION_ID_SIZE];
+    bool is_delete_marker;
+    uint64_t owner;              /* as in its Acl */
+    struct s3_checksum checksum; /* of the present bytes, if known */
+    struct fs_info info;         /* the annotation is valid with `record` */
+
+    /* The rest is in the request's arena. object_describe() leaves it NULL. */
+    Gabion__S3__Object *record; /* has an `acl` and a `content` */
+    /* `record->content` while that is valid; otherwise empty. */
+    const Gabion__S3__Content *content;
+    struct fs_reader *reader; /* set by object_open(), except for a folder */
+};
+
+/* What a directory entry means in S3. */
+enum object_kind {
+    OBJECT_NONE,               /* a symbolic link, a device and so on */
+    OBJECT_FILE,               /* an object or a delete marker */
+    OBJECT_FOLDER,             /* a directory that is also the object "NAME/" */
+    OBJECT_DIRECTORY,          /* a directory that a mount has created */
+    OBJECT_IMPLICIT_DIRECTORY, /* exists only for the keys below it */
+};
+
+/* Classify an inode for a listing, and for OBJECT_FILE and OBJECT_FOLDER fill
+ * in `*ret_object`, which refers to no memory. An annotation that cannot be
+ * decoded is ignored. */
+enum object_kind object_describe(const struct fs_info *info,
+                                 struct object *ret_object);
+
+/* The object that a request names. */
+struct object_name {
+    const struct bucket *bucket;
+    const char *key;
+    const char *version_id; /* NULL: the latest version */
+};
+
+/* The bucket, key and parameter versionId of the request. */
+struct object_name object_name_of(const struct s3_request *request);
+
+/* Look up an object. The latest version costs one RPC.
+ *
+ * If the result is a delete marker, `*ret_object` describes it, and the error
+ * is S3_NO_SUCH_KEY for the latest version and S3_METHOD_NOT_ALLOWED for a
+ * version id. After any other error, `*ret_object` is zeroed.
+ *
+ * Errors: S3_NO_SUCH_KEY, S3_NO_SUCH_VERSION; those of key_check();
+ *         S3_INVALID_ARGUMENT the version id is malformed */
+MUST_CHECK enum s3_error object_stat(struct s3_request *request,
+                                     struct object_name name,
+                                     struct object *ret_object);
+
+/* Like object_stat(), and keep the bytes of that version readable until the
+ * request ends. */
+MUST_CHECK enum s3_error object_open(struct s3_request *request,
+                                     struct object_name name,
+                                     struct object *ret_object);
+
+/* Read bytes of an open object. Errors: those of fs_reader_read() */
+MUST_CHECK int object_read(const struct object *object,
+                           uint64_t offset,
+                           void *data,
+                           size_t size);
+
+/* Edit `object->record`, and optionally the permissions in `object->info.mode`.
+ * An error cancels the update. */
+typedef enum s3_error object_edit_cb(struct s3_request *request,
+                                     struct object *object,
+                                     void *context);
+
+/* Change the record of an object atomically. `edit` is called again if another
+ * change came first. `*ret_object` is as for object_stat().
+ * Errors: those of object_stat(); S3_OPERATION_ABORTED too many conflicts */
+MUST_CHECK enum s3_error object_update(struct s3_request *request,
+                                       struct object_name name,
+                                       object_edit_cb *edit,
+                                       void *context,
+                                       struct object *ret_object);

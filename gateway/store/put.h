@@ -1,0 +1,51 @@
+/* Creation and replacement of objects in `request->bucket`.
+ *
+ * Nothing is visible until put_commit(), which replaces the object in one step.
+ * A put that fails or is not committed leaves nothing behind. */
+#pragma once
+
+#include <stddef.h>
+
+#include "gateway/store/condition.h"
+#include "gateway/store/object.h"
+
+/* The largest body of a key that ends in a slash. */
+#define PUT_FOLDER_SIZE_MAX 1024u
+
+/* The caller fills in all but `draft`. Pointers are borrowed. */
+struct put {
+    const char *key;
+    struct condition condition;
+    /* From annotation_new_object(). It may change until put_commit(), which
+     * sets its version. */
+    Gabion__S3__Object *record;
+    mode_t mode; /* permissions of the file */
+    uid_t uid;   /* of the file and of the directories created for it */
+    gid_t gid;
+    /* Set by put_begin(), except for a folder, and freed with the request. A
+     * caller that has its own draft sets this instead of calling that. */
+    struct fs_draft *draft;
+};
+
+/* Prepare to receive the bytes. The key and the condition are checked now, so
+ * that a client need not send a body in vain.
+ * Errors: those of put_commit() */
+MUST_CHECK enum s3_error put_begin(struct s3_request *request, struct put *put);
+
+/* Append bytes. Errors: S3_INVALID_ARGUMENT too many for a folder */
+MUST_CHECK enum s3_error put_write(struct s3_request *request,
+                                   struct put *put,
+                                   const void *data,
+                                   size_t size);
+
+/* Make the object durable and visible if the condition holds at that moment.
+ * In a bucket with versioning, the previous version is kept. `*ret_object` is
+ * as from object_describe().
+ *
+ * Errors: those of key_check() and condition_check(); S3_NO_SUCH_BUCKET;
+ *         S3_KEY_CONFLICT a directory has this name, or a file has the name of
+ *         one of the key's directories; S3_CONDITIONAL_REQUEST_CONFLICT too
+ *         many conflicts */
+MUST_CHECK enum s3_error put_commit(struct s3_request *request,
+                                    struct put *put,
+                                    struct object *ret_object);
