@@ -25,12 +25,12 @@ static void leave_vector_code(void)
 #endif
 
 /* Standard form. The vector registers are left as ISA-L leaves them. */
-static uint32_t crc_of(const void *data, size_t size)
+static uint32_t crc_of(uint32_t previous, const void *data, size_t size)
 {
     /* ISA-L leaves the initial value and the final xor to its caller, counts in
      * int, and takes a pointer without const although it only reads. */
     unsigned char *next = (unsigned char *)(uintptr_t)data;
-    uint32_t crc = UINT32_MAX;
+    uint32_t crc = ~previous;
 
     while (size > 0) {
         int step = size < INT_MAX ? (int)size : INT_MAX;
@@ -42,12 +42,23 @@ static uint32_t crc_of(const void *data, size_t size)
     return ~crc;
 }
 
-uint32_t checksum_crc32c(const void *data, size_t size)
+uint32_t checksum_extend_crc32c(uint32_t crc, const void *data, size_t size)
 {
-    uint32_t crc = crc_of(data, size);
-
+    crc = crc_of(crc, data, size);
     leave_vector_code();
     return crc;
+}
+
+uint32_t checksum_extend_crc32(uint32_t crc, const void *data, size_t size)
+{
+    crc = crc32_gzip_refl(crc, data, size);
+    leave_vector_code();
+    return crc;
+}
+
+uint32_t checksum_crc32c(const void *data, size_t size)
+{
+    return checksum_extend_crc32c(0, data, size);
 }
 
 /* Size of the unit that begins at `offset`. */
@@ -61,7 +72,7 @@ void checksum_compute(const void *data, size_t size, uint32_t *ret_checksums)
     const uint8_t *bytes = data;
 
     for (size_t offset = 0; offset < size; offset += CHECKSUM_UNIT) {
-        *ret_checksums++ = crc_of(bytes + offset, unit_size(size, offset));
+        *ret_checksums++ = crc_of(0, bytes + offset, unit_size(size, offset));
     }
     leave_vector_code();
 }
@@ -72,7 +83,8 @@ long checksum_verify(const void *data, size_t size, const uint32_t *checksums)
     long damaged = -1;
 
     for (size_t offset = 0; offset < size; offset += CHECKSUM_UNIT) {
-        if (crc_of(bytes + offset, unit_size(size, offset)) != *checksums++) {
+        if (crc_of(0, bytes + offset, unit_size(size, offset)) !=
+            *checksums++) {
             damaged = (long)(offset / CHECKSUM_UNIT);
             break;
         }

@@ -16,6 +16,11 @@ static inline size_t checksum_units(size_t size)
  * checksum of "123456789" is 0xe3069283. */
 uint32_t checksum_crc32c(const void *data, size_t size);
 
+/* Given the CRC32C, or the CRC32 of gzip, of some bytes, return that of those
+ * bytes followed by `data`. The CRC of no bytes is 0. */
+uint32_t checksum_extend_crc32c(uint32_t crc, const void *data, size_t size);
+uint32_t checksum_extend_crc32(uint32_t crc, const void *data, size_t size);
+
 /* Checksums of each unit of `data`: checksum_units(size) values. */
 void checksum_compute(const void *data, size_t size, uint32_t *ret_checksums);
 

@@ -6,6 +6,8 @@ common_sources = files(
   'clock.c',
   'command_line.c',
   'config.c',
+  'crc.c',
+  'encoding.c',
   'err.c',
   'fd_io.c',
   'hash_table.c',

@@ -70,6 +70,16 @@ static int decode_confines(const Gabion__Confines *from,
     return ret_confines->path != NULL ? 0 : -ENOMEM;
 }
 
+static void decode_s3_user(const Gabion__S3User *from,
+                           struct cluster_s3_user *ret_user)
+{
+    (void)snprintf(ret_user->access_key, sizeof ret_user->access_key, "%s",
+                   from->access_key);
+    ret_user->uid = from->uid;
+    ret_user->gid = from->gid;
+    ret_user->owns_client = from->owns_client;
+}
+
 static int decode_clients(const Gabion__ClusterMap *message,
                           struct cluster_map *map)
 {
@@ -91,6 +101,9 @@ static int decode_clients(const Gabion__ClusterMap *message,
             client->limits.bytes = from->limits->bytes;
             map->has_limited = map->has_limited || from->limits->ops != 0 ||
                                from->limits->bytes != 0;
+        }
+        if (from->s3 != NULL) {
+            decode_s3_user(from->s3, &client->s3);
         }
         if (from->confines != NULL) {
             rc = decode_confines(from->confines, map, &client->confines);
@@ -284,6 +297,20 @@ static Gabion__Confines *encode_confines(
     return message;
 }
 
+static int encode_s3_user(const struct cluster_s3_user *user,
+                          Gabion__Client *client)
+{
+    client->s3 = new_message(&gabion__s3_user__descriptor);
+    if (client->s3 == NULL) {
+        return -ENOMEM;
+    }
+    client->s3->uid = user->uid;
+    client->s3->gid = user->gid;
+    client->s3->owns_client = user->owns_client;
+    client->s3->access_key = strdup(user->access_key);
+    return client->s3->access_key != NULL ? 0 : -ENOMEM;
+}
+
 static int encode_client(const struct cluster_client_entry *client,
                          Gabion__ClusterMap *message)
 {
@@ -306,6 +333,10 @@ static int encode_client(const struct cluster_client_entry *client,
         }
         added->limits->ops = client->limits.ops;
         added->limits->bytes = client->limits.bytes;
+    }
+    if (client->s3.access_key[0] != '\0' &&
+        encode_s3_user(&client->s3, added) != 0) {
+        return -ENOMEM;
     }
     if (client->confines.number != 0) {
         added->confines = encode_confines(&client->confines);

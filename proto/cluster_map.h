@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/crypto/access_key.h"
 #include "common/err.h"
 #include "common/object/objio.h"
 #include "common/object/placement.h"
@@ -54,13 +55,21 @@ struct cluster_limits {
     uint64_t bytes;
 };
 
-/* A client that was issued an identity for mounting. */
+/* A client's access through S3 gateways; see S3User in cluster.proto. */
+struct cluster_s3_user {
+    char access_key[ACCESS_KEY_ID_SIZE]; /* "": the client is not an S3 user */
+    uint32_t uid, gid;
+    bool owns_client;
+};
+
+/* A client that may mount, use S3 gateways, or both. */
 struct cluster_client_entry {
     uint64_t id; /* equals role.id */
     bool is_removed;
     char name[ROLE_NAME_SIZE];
     struct cluster_restrictions confines;
     struct cluster_limits limits;
+    struct cluster_s3_user s3;
 };
 
 /* A data encryption key that has been used; see common/crypto/key_file.h. */

@@ -291,8 +291,15 @@ static bool has_other_number(const Gabion__Client *client,
            client->confines->number != other->confines->number;
 }
 
-/* Client ids are unique, and so are the names of clients that are not
- * removed. */
+static bool has_other_access_key(const Gabion__Client *client,
+                                 const Gabion__Client *other)
+{
+    return client->s3 == NULL || other->s3 == NULL ||
+           strcmp(client->s3->access_key, other->s3->access_key) != 0;
+}
+
+/* Client ids and access keys are unique, and so are the names of clients that
+ * are not removed. */
 static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
 {
     int rc = REQUIRE(map->n_client <= MAP_CLIENTS_MAX, msg,
@@ -309,11 +316,16 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
         if (rc == 0 && client->limits != NULL) {
             rc = validate_limits(client->limits, msg);
         }
+        if (rc == 0 && client->s3 != NULL) {
+            rc = REQUIRE(access_key_is_id(client->s3->access_key), msg,
+                         "client '%s' has an invalid access key", client->name);
+        }
         for (size_t j = 0; j < i && rc == 0; j++) {
             const Gabion__Client *other = map->client[j];
 
             rc = REQUIRE(client->id != other->id &&
                              has_other_number(client, other) &&
+                             has_other_access_key(client, other) &&
                              (client->removed || other->removed ||
                               strcmp(client->name, other->name) != 0),
                          msg, "duplicate client '%s'", client->name);

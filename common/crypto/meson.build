@@ -1,5 +1,7 @@
 common_sources += files(
+  'access_key.c',
   'cipher.c',
+  'digest.c',
   'inline_cipher.c',
   'key_file.c',
   'key_ring.c',

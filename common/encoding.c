@@ -1,0 +1,105 @@
+#include "common/encoding.h"
+
+#include <errno.h>
+#include <string.h>
+
+static const char hex_digits[] = "0123456789abcdef";
+static const char base64_digits[] =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+/* Return the position of `c` among the digits, or -1. */
+static int digit_value(const char *digits, int c)
+{
+    const char *found = c != '\0' ? strchr(digits, c) : NULL;
+
+    return found != NULL ? (int)(found - digits) : -1;
+}
+
+static int hex_value(char c)
+{
+    return digit_value(hex_digits, c >= 'A' && c <= 'F' ? c - 'A' + 'a' : c);
+}
+
+void encoding_to_hex(const void *data, size_t size, char *ret_text)
+{
+    const uint8_t *bytes = data;
+
+    for (size_t i = 0; i < size; i++) {
+        *ret_text++ = hex_digits[bytes[i] >> 4];
+        *ret_text++ = hex_digits[bytes[i] & 15];
+    }
+    *ret_text = '\0';
+}
+
+int encoding_from_hex(const char *text, size_t size, uint8_t *ret_data)
+{
+    if (strlen(text) != 2 * size) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < size; i++) {
+        int high = hex_value(text[2 * i]);
+        int low = hex_value(text[2 * i + 1]);
+
+        if (high < 0 || low < 0) {
+            return -EINVAL;
+        }
+        ret_data[i] = (uint8_t)(high << 4 | low);
+    }
+    return 0;
+}
+
+void encoding_to_base64(const void *data, size_t size, char *ret_text)
+{
+    const uint8_t *bytes = data;
+
+    for (size_t i = 0; i < size; i += 3) {
+        uint32_t group = 0;
+
+        for (size_t j = 0; j < 3; j++) {
+            group = group << 8 | (i + j < size ? bytes[i + j] : 0u);
+        }
+        memset(ret_text, '=', 4);
+        for (size_t j = 0; j < 4 && i + j <= size; j++) {
+            ret_text[j] = base64_digits[group >> (18 - 6 * j) & 63];
+        }
+        ret_text += 4;
+    }
+    *ret_text = '\0';
+}
+
+int encoding_from_base64(const char *text,
+                         size_t capacity,
+                         uint8_t *ret_data,
+                         size_t *ret_size)
+{
+    size_t length = strlen(text);
+    uint32_t bits = 0;
+    unsigned n_bits = 0;
+    size_t size = 0;
+
+    if (length % 4 != 0) {
+        return -EINVAL;
+    }
+    for (int i = 0; i < 2 && length > 0 && text[length - 1] == '='; i++) {
+        length--;
+    }
+    if (length * 3 / 4 > capacity) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < length; i++) {
+        int value = digit_value(base64_digits, text[i]);
+
+        if (value < 0) {
+            return -EINVAL;
+        }
+        bits = bits << 6 | (uint32_t)value;
+        n_bits += 6;
+        if (n_bits >= 8) {
+            n_bits -= 8;
+            ret_data[size++] = (uint8_t)(bits >> n_bits);
+            bits &= (1u << n_bits) - 1;
+        }
+    }
+    *ret_size = size;
+    return bits == 0 ? 0 : -EINVAL;
+}
