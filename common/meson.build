@@ -18,6 +18,7 @@ common_sources = files(
   'path_print.c',
   'progress.c',
   'rpc_address.c',
+  'token_bucket.c',
 )
 subdir('thread')
 subdir('tls')

@@ -8,7 +8,8 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/worker.h"
-#include "storaged/access/token_bucket.h"
+#include "common/token_bucket.h"
+#include "storaged/access/call_cost.h"
 
 #define MS_NS 1000000
 
@@ -90,6 +91,8 @@ static int charge_locked(struct throttle *throttle,
     struct account *account = find_account_locked(throttle, call->client);
     int64_t wait_ms_max =
         cost->kind == CALL_WRITE ? THROTTLE_WRITE_MS : THROTTLE_MS;
+    const struct token_count limits = { call->limits.ops, call->limits.bytes };
+    const struct token_count tokens = { cost->ops, cost->bytes };
     struct token_bucket *token_bucket;
     int64_t wait_ns;
     int rc = 0;
@@ -98,7 +101,7 @@ static int charge_locked(struct throttle *throttle,
         return -ENOMEM;
     }
     token_bucket = &account->buckets[cost->kind];
-    wait_ns = token_bucket_wait_ns(token_bucket, cost, now_ns);
+    wait_ns = token_bucket_wait_ns(token_bucket, &tokens, now_ns);
     if (wait_ns > wait_ms_max * MS_NS) {
         return -EAGAIN;
     }
@@ -108,7 +111,7 @@ static int charge_locked(struct throttle *throttle,
         *ret_is_held = rc == 0;
     }
     if (rc == 0) {
-        token_bucket_take(token_bucket, &call->limits, cost, now_ns);
+        token_bucket_take(token_bucket, &limits, &tokens, now_ns);
     }
     return rc;
 }

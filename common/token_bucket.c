@@ -1,4 +1,4 @@
-#include "storaged/access/token_bucket.h"
+#include "common/token_bucket.h"
 
 #define BURST_NS    INT64_C(1000000000)
 #define COST_NS_MAX (4 * BURST_NS)
@@ -9,7 +9,7 @@ static int64_t later(int64_t a, int64_t b)
 }
 
 int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
-                             const struct call_cost *cost,
+                             const struct token_count *cost,
                              int64_t now_ns)
 {
     int64_t full_ns = token_bucket->ops_full_ns;
@@ -34,8 +34,8 @@ static int64_t take(int64_t full_ns,
 }
 
 void token_bucket_take(struct token_bucket *token_bucket,
-                       const struct cluster_limits *limits,
-                       const struct call_cost *cost,
+                       const struct token_count *limits,
+                       const struct token_count *cost,
                        int64_t now_ns)
 {
     token_bucket->ops_full_ns =
