@@ -198,6 +198,8 @@ unit_tests = {
     'lib/meta_model.c', 'lib/meta_model_bytes.c', 'lib/meta_model_leases.c', 'lib/model_errors.c'],
 }
 
+subdir('gateway')
+
 # What thread_sim.c replaces.
 thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_trylock',
               'pthread_mutex_unlock', 'pthread_cond_wait', 'pthread_cond_timedwait',

@@ -1,0 +1,13 @@
+gateway_sources = files()
+subdir('http')
+subdir('protocol')
+subdir('auth')
+subdir('store')
+subdir('access')
+subdir('object')
+subdir('bucket')
+subdir('multipart')
+
+gateway_lib = static_library('gateway', gateway_sources,
+  dependencies: [client, expat, jansson, microhttpd, openssl])
+gateway = declare_dependency(link_with: gateway_lib, dependencies: [client, jansson])

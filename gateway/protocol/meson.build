@@ -1,0 +1,4 @@
+gateway_sources += files(
+  'error.c',
+  'operation.c',
+)

@@ -1,0 +1,6 @@
+subdir('auth')
+subdir('store')
+subdir('access')
+subdir('object')
+subdir('bucket')
+subdir('multipart')
