@@ -1,0 +1,94 @@
+/* Authorization: whether the user of a request may carry it out.
+ *
+ * access_authorize() runs before every handler. It is final unless the decision
+ * depends on an object's owner, grants or tags, or on keys in the body. The
+ * handlers of such operations reach objects only through the functions below,
+ * so the object that is checked is the object that is served.
+ *
+ * All functions may return S3_ACCESS_DENIED. decision.h has the rules. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/protocol/request.h"
+#include "gateway/protocol/xml_writer.h"
+#include "gateway/store/bucket.h"
+#include "gateway/store/object.h"
+#include "gateway/store/put.h"
+
+/* Refuse the request unless some object could make it legitimate. An operation
+ * that has no entry in the table of action.c is refused. */
+MUST_CHECK enum s3_error access_authorize(struct s3_request *request);
+
+/* -------------------------------------------------------- existing objects */
+
+/* Call object_stat(), object_open() or object_update(), and authorize the
+ * request's operation on the result. For CopyObject and UploadPartCopy, `name`
+ * is the source.
+ *
+ * Only a user who may list the bucket learns that an object does not exist.
+ * After S3_ACCESS_DENIED, `*ret_object` is zeroed. An `edit` of the tags must
+ * replace the array `record->tags`, not change its elements. */
+MUST_CHECK enum s3_error access_stat_object(struct s3_request *request,
+                                            struct object_name name,
+                                            struct object *ret_object);
+MUST_CHECK enum s3_error access_open_object(struct s3_request *request,
+                                            struct object_name name,
+                                            struct object *ret_object);
+MUST_CHECK enum s3_error access_update_object(struct s3_request *request,
+                                              struct object_name name,
+                                              object_edit_cb *edit,
+                                              void *context,
+                                              struct object *ret_object);
+
+/* Authorize the deletion of one key or version by DeleteObjects. */
+MUST_CHECK enum s3_error access_check_delete(struct s3_request *request,
+                                             struct object_name name);
+
+/* ------------------------------------------------- new objects and buckets */
+
+/* Authorize the creation of `put->key` with the tags in `put->record`. Then set
+ * the record's `acl` from the request's headers or form fields, and set `mode`,
+ * `uid` and `gid`.
+ *
+ * Errors: S3_INVALID_ARGUMENT, S3_INVALID_REQUEST and
+ *         S3_UNRESOLVABLE_GRANT_BY_EMAIL_ADDRESS for a bad ACL;
+ *         S3_ACCESS_CONTROL_LIST_NOT_SUPPORTED */
+MUST_CHECK enum s3_error access_new_object(struct s3_request *request,
+                                           struct put *put);
+
+/* For CreateBucket: set the `acl` and `ownership` of `settings` from the
+ * request's headers, and return the mode and owner of the directory.
+ *
+ * Errors: as above for a bad ACL; S3_INVALID_BUCKET_ACL_WITH_OBJECT_OWNERSHIP
+ */
+MUST_CHECK enum s3_error access_new_bucket(
+    struct s3_request *request,
+    Gabion__S3__Bucket *settings,
+    struct fs_properties *ret_properties);
+
+/* ------------------------------------------------------------------ owners */
+
+/* Whether the request's user has the rights of the bucket's owner. */
+bool access_owns_bucket(const struct s3_request *request,
+                        const struct bucket *bucket);
+
+/* Whether ListBuckets shows the bucket: the user owns it, or is confined to a
+ * directory in it. */
+bool access_lists_bucket(const struct s3_request *request,
+                         const struct bucket *bucket);
+
+/* The owner, as in an Acl, of a delete marker or of an object without an ACL
+ * that the request creates for `key`. */
+uint64_t access_new_owner(const struct s3_request *request, const char *key);
+
+/* The ID, which is also the DisplayName, of an object's owner in
+ * `request->bucket`. `owner` is as in an Acl. Each call searches the users. */
+const char *access_owner_name(struct s3_request *request, uint64_t owner);
+
+/* Add an element such as Owner or Initiator, with `name` as its ID and
+ * DisplayName. */
+void access_write_owner(struct xml_writer *xml,
+                        const char *element,
+                        const char *name);
