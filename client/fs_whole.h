@@ -4,11 +4,13 @@
  *
  * Connect with fs_connect() (client/fs.h), with `leases` off. Inodes are named
  * by number, starting from fs_root(), and need no references. Symbolic links
- * are never followed. The library checks no permissions.
+ * are never followed. The library checks no permissions. A client that makes
+ * changes through this header must not also use names or files through fs.h.
  *
  * Consistency. Every change is atomic, durable on return, and applied exactly
  * once. Every read reflects all changes that any client had completed before
- * the call. Directories are cached under shared leases; files are not cached.
+ * the call. The exception is a directory's size, times and link count, which
+ * may lack this client's own changes of its entries.
  *
  * Threads. All functions block and are thread-safe, also within one directory.
  * One reader or draft is used by one thread at a time.
@@ -43,7 +45,7 @@ struct cluster_map;
 
 #define FS_CONDITION_FAILED (-EUCLEAN)
 
-#define FS_ANNOTATION_MAX (256u << 10)
+#define FS_ANNOTATION_MAX (512u << 10)
 
 /* Opaque bytes that belong to an inode. Mounts neither see nor copy them. An
  * inode without an annotation has one of size 0. */
@@ -105,9 +107,14 @@ struct fs_properties {
  * releases it with cluster_map_unref(). Does not block. */
 struct cluster_map *fs_whole_map(struct client *client);
 
+/* Query the nodes that store the map, so that fs_whole_map() returns the newest
+ * one that they have. Takes some RPCs, and a fraction of a second for each node
+ * that is down. */
+void fs_whole_refresh_map(struct client *client);
+
 /* ----------------------------------------------------------------- lookups */
 
-/* Get an inode by number. A cached directory costs no RPC. */
+/* Get an inode that has a name, by number. A cached directory costs no RPC. */
 MUST_CHECK int fs_whole_stat(struct client *client,
                              uint64_t ino,
                              struct fs_info *ret_info);
@@ -137,6 +144,7 @@ struct fs_list_query {
     const char *from;   /* names at or above this, in byte order; NULL: all */
     const char *prefix; /* names that start with this; NULL: all */
     uint32_t limit;     /* 1..FS_LIST_LIMIT_MAX */
+    uint32_t annotation_max; /* cut longer annotations to this; 0: never */
 };
 
 struct fs_list_entry {
@@ -144,6 +152,7 @@ struct fs_list_entry {
     /* For a subdirectory, only `ino`, `shard` and the type in `mode` are
      * certain to be set; fs_whole_stat() returns the rest. */
     struct fs_info info;
+    bool is_annotation_cut;
 };
 
 /* A page of a directory, in byte order of the names, without "." and "..". It
@@ -178,8 +187,8 @@ void fs_reader_close(struct fs_reader *reader); /* NULL is allowed */
 /* The inode when it was opened. Borrowed until the reader is closed. */
 const struct fs_info *fs_reader_info(const struct fs_reader *reader);
 
-/* Announce that the bytes before `end` will be read in order, so that
- * read-ahead stops there. The default is the end of the file. */
+/* Announce that no bytes from `end` on will be read, so that read-ahead stops
+ * there. The default is the end of the file. */
 void fs_reader_set_end(struct fs_reader *reader, uint64_t end);
 
 /* Read exactly `size` bytes. Holes are zeros.
@@ -248,6 +257,14 @@ MUST_CHECK int fs_whole_remove(struct client *client,
                                struct fs_name name,
                                struct fs_condition condition);
 
+/* Remove the names of several non-directories, hundreds per RPC. Names that do
+ * not exist are ignored. After an error, any of the names may remain.
+ * Errors: -EISDIR */
+MUST_CHECK int fs_whole_remove_all(struct client *client,
+                                   uint64_t parent,
+                                   const char *const *names,
+                                   size_t n_names);
+
 /* Give an additional name to the file `source`, of which `ino` and
  * `content_version` are used, if `condition` holds for that name. The file
  * keeps its attributes and annotation.
@@ -258,13 +275,15 @@ MUST_CHECK int fs_whole_link(struct client *client,
                              struct fs_name name,
                              struct fs_condition condition);
 
-/* As fs_whole_link(), and remove the name `from` in the same step.
- * Errors: also -ESTALE `from` does not refer to the source */
+/* As fs_whole_link(), and remove the name `from` in the same step. Unless
+ * `properties` is NULL, the file also gets these, and a new mtime.
+ * Errors: also -ESTALE `from` does not refer to the source, or `name` does */
 MUST_CHECK int fs_whole_move(struct client *client,
                              const struct fs_info *source,
                              struct fs_name from,
                              struct fs_name name,
-                             struct fs_condition condition);
+                             struct fs_condition condition,
+                             const struct fs_properties *properties);
 
 /* Where a directory and its files are stored. */
 struct fs_placement {
@@ -281,11 +300,12 @@ MUST_CHECK int fs_whole_mkdir(struct client *client,
                               const struct fs_placement *placement,
                               struct fs_info *ret_info);
 
-/* Remove an empty directory. Unless `ino` is 0, the name must refer to that
- * inode, or the condition fails. Errors: -ENOTEMPTY */
+/* Remove an empty directory. Unless `expected` is NULL, the name must refer to
+ * that inode and it must still have that annotation, or the condition fails.
+ * Errors: -ENOTEMPTY */
 MUST_CHECK int fs_whole_rmdir(struct client *client,
                               struct fs_name name,
-                              uint64_t ino);
+                              const struct fs_info *expected);
 
 /* A change of an annotation, and optionally of the mode and owner. */
 struct fs_annotate {
@@ -299,3 +319,21 @@ struct fs_annotate {
 MUST_CHECK int fs_whole_annotate(struct client *client,
                                  uint64_t ino,
                                  const struct fs_annotate *change);
+
+/* ------------------------------------------------------------------- locks */
+
+/* An advisory mutex among all threads of all clients. It ends with the session,
+ * so a client that is cut off for longer than the session timeout loses it
+ * without notice. Changes made under it should still have conditions. */
+struct fs_mutex;
+
+/* Acquire the mutex number `slot` of a directory, waiting at most for the
+ * client's timeout. The highest bit of `slot` is ignored. Errors: -ENOLCK */
+MUST_CHECK int fs_whole_lock(struct client *client,
+                             uint64_t directory,
+                             uint64_t slot,
+                             struct fs_mutex **ret_mutex);
+
+/* Release and free the mutex. A failed release is retried in the background.
+ * NULL is allowed. */
+void fs_whole_unlock(struct fs_mutex *mutex);
