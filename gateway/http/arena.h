@@ -26,6 +26,9 @@ void arena_close(struct arena *arena);
 /* Return `size` zeroed bytes, aligned for any type. */
 void *arena_alloc(struct arena *arena, size_t size);
 
+/* Like arena_alloc(), but the bytes are not initialised. */
+void *arena_reserve(struct arena *arena, size_t size);
+
 /* Return `n` zeroed objects of a type. */
 #define ARENA_NEW(arena, type, n) ((type *)arena_array(arena, n, sizeof(type)))
 void *arena_array(struct arena *arena, size_t n, size_t size);

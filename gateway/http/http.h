@@ -21,6 +21,18 @@
 /* The size of a body that is sent with Transfer-Encoding: chunked. */
 #define HTTP_SIZE_UNKNOWN UINT64_MAX
 
+/* Limits on the target and headers of a request together. */
+#define HTTP_HEAD_SIZE_MAX (32u << 10)
+#define HTTP_HEADERS_MAX   512u
+
+/* Why a request must be refused. Its connection is closed afterwards. */
+enum http_flaw {
+    HTTP_FLAW_NONE,
+    HTTP_FLAW_TOO_LARGE, /* a limit above is exceeded */
+    HTTP_FLAW_HEADER,    /* a header is malformed, or Host is repeated */
+    HTTP_FLAW_FRAMING,   /* the size of the body is ambiguous */
+};
+
 struct http_header {
     const char *name;  /* of a request: in lower case */
     const char *value; /* without white space at either end; may be empty */
@@ -36,6 +48,7 @@ struct http_request {
     uint64_t body_size;          /* 0 without a body; or HTTP_SIZE_UNKNOWN */
     const struct sockaddr *peer; /* AF_INET or AF_INET6 */
     bool is_tls;
+    enum http_flaw flaw;
 
     /* Progress, for the access log. */
     unsigned status; /* 0 until the handler responds */
@@ -46,6 +59,9 @@ struct http_request {
 /* The value of the first header called `name`, which must be in lower case, or
  * NULL. */
 const char *http_header(const struct http_request *request, const char *name);
+
+/* Whether `name` is a valid header name in lower case. */
+bool http_is_header_name(const char *name);
 
 /* Wait for the next piece of the body, of 1 to `size_max` bytes, and lend it
  * until the next call. `*ret_size` is 0 at the end of the body.
@@ -68,6 +84,8 @@ void http_set_headerf(struct http_request *request,
                       const char *format,
                       ...) PRINTF_LIKE(3, 4);
 
+void http_remove_header(struct http_request *request, const char *name);
+
 /* Respond with a body in memory, which is sent after the handler returns. It
  * must therefore be static or belong to the arena (see also arena_defer()). */
 void http_respond(struct http_request *request,
@@ -86,8 +104,10 @@ typedef int http_body_cb(void *context,
  * `context` may be on the caller's stack. For HEAD, `size` is only announced
  * and `read` may be NULL.
  *
- * Errors: -ECONNRESET, or that of the callback. The connection is then cut, so
- * that the client cannot take the body for complete. */
+ * Errors: -ECONNRESET, or that of the callback. If the first call of the
+ * callback fails, nothing has been sent and `request->status` is still 0.
+ * Otherwise the connection is cut, so that the client cannot take the body for
+ * complete. */
 int http_respond_stream(struct http_request *request,
                         unsigned status,
                         uint64_t size,

@@ -1,1 +1,9 @@
-gateway_sources += files()
+gateway_sources += files(
+  'arena.c',
+  'connection.c',
+  'coroutine.c',
+  'exchange.c',
+  'head.c',
+  'server.c',
+  'text.c',
+)

@@ -1,4 +1,12 @@
 gateway_sources += files(
+  'address.c',
+  'date.c',
+  'encoding.c',
   'error.c',
   'operation.c',
+  'reply.c',
+  'request.c',
+  'route.c',
+  'xml_reader.c',
+  'xml_writer.c',
 )

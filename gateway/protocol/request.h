@@ -62,8 +62,10 @@ struct s3_request {
 
     /* Private: see gateway/protocol/reply.h. */
     const char *error_message;
+    enum s3_error described_error; /* the error that the message is for */
     struct s3_error_detail *error_details;
-    int64_t keep_alive_ms;
+    int64_t keep_alive_ms; /* when s3_keep_alive() sends next */
+    bool is_kept_alive;    /* it has sent the status */
 };
 
 /* Carry out an operation. A handler that returns S3_OK has replied, with a
@@ -94,3 +96,7 @@ MUST_CHECK enum s3_error s3_fail(struct s3_request *request,
 
 /* Return s3_error_from_errno(rc), with a message that describes `rc`. */
 MUST_CHECK enum s3_error s3_fail_errno(struct s3_request *request, int rc);
+
+/* The message that s3_fail() has set for `error`, or else its default. */
+const char *s3_error_message(const struct s3_request *request,
+                             enum s3_error error);

@@ -1,0 +1,79 @@
+/* The open connections of a server, and their time limits.
+ *
+ * A connection has a deadline whenever the server waits for its client. The
+ * headers of a request share one deadline, so a client cannot keep a connection
+ * by sending them slowly. A background thread shuts down the socket of a
+ * connection whose deadline has passed, which ends the connection's thread.
+ *
+ * The timeout of libmicrohttpd is not used, because it also counts the time
+ * that a handler spends waiting for the cluster.
+ *
+ * The set is thread-safe. A connection is updated only by its own thread. */
+#pragma once
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+#include "common/err.h"
+#include "common/thread/worker.h"
+
+#include "gateway/http/coroutine.h"
+
+struct connection_set {
+    int64_t idle_ms;
+    unsigned n_max;
+    struct worker sweeper;
+    pthread_mutex_t lock;
+    LIST_HEAD(, connection) all; /* guarded by lock; owned */
+    unsigned n;                  /* guarded by lock */
+    bool is_draining;            /* atomic */
+};
+
+struct connection {
+    struct connection_set *set;  /* borrowed */
+    int fd;                      /* borrowed */
+    struct coroutine *coroutine; /* owned: runs the handlers */
+    int64_t waiting_since_ms;    /* atomic; INT64_MAX: the server is busy */
+    bool is_idle;                /* atomic: no request is in progress */
+    bool is_evicted;             /* guarded by the set's lock */
+    LIST_ENTRY(connection) link; /* guarded by the set's lock */
+};
+
+/* Start with no connections. Whether or not this succeeds, the set must be
+ * closed, when it has no connections. Errors: -EAGAIN */
+MUST_CHECK int connection_set_init(struct connection_set *set,
+                                   unsigned n_max,
+                                   int64_t idle_ms);
+void connection_set_close(struct connection_set *set);
+
+unsigned connection_set_count(struct connection_set *set);
+
+/* From now on, close each connection as soon as it is idle. */
+void connection_set_drain(struct connection_set *set);
+bool connection_set_is_draining(const struct connection_set *set);
+
+/* Add an idle connection. If that fills the set, close the connection that has
+ * been idle longest, to leave room for the next client. Errors: -ENOMEM */
+MUST_CHECK int connection_new(struct connection_set *set,
+                              int fd,
+                              struct connection **ret_connection);
+
+/* Call this before the socket is closed. NULL is allowed. */
+void connection_free(struct connection *connection);
+
+/* Record that a request has begun. Its headers keep the current deadline. */
+void connection_begin_request(struct connection *connection);
+
+/* Record that the request is over, and start waiting for the next one. */
+void connection_end_request(struct connection *connection);
+
+/* Lift the deadline while the server works, and set a new one afterwards. */
+void connection_set_busy(struct connection *connection);
+void connection_set_waiting(struct connection *connection);
+
+/* Signal the end of the output, and discard input until the client closes its
+ * side or the deadline passes. Closing a socket with unread input would reset
+ * the connection, and the client could lose the response (RFC 9112, 9.6). */
+void connection_linger(struct connection *connection);

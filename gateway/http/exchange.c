@@ -1,0 +1,433 @@
+#include "gateway/http/exchange.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#include "common/container.h"
+
+#include "gateway/http/head.h"
+
+/* An unread body up to this size is discarded to keep the connection. */
+#define DISCARD_SIZE_MAX (256u << 10)
+
+/* How much of a stream is read before the status is sent, and later at once. */
+#define STREAM_FIRST_SIZE (64u << 10)
+#define STREAM_BLOCK_SIZE (256u << 10)
+
+/* The buffer of a response that http_write() supplies. */
+#define CHUNKED_BLOCK_SIZE 1024u
+
+/* Bytes that have not been consumed yet. */
+struct piece {
+    const char *data; /* borrowed */
+    size_t size;
+};
+
+struct response_header {
+    struct response_header *next;
+    const char *name;
+    const char *value;
+};
+
+/* The exchange and all that it points to are in `arena`, unless borrowed. */
+struct exchange {
+    struct http_request request;
+    struct arena arena;
+    const struct http_server_config *config; /* borrowed */
+    struct MHD_Connection *mhd;              /* borrowed */
+    struct connection *connection;           /* borrowed */
+
+    struct piece input;
+    bool is_input_complete;
+    bool is_input_abandoned; /* the response was queued before the body */
+    bool is_over;            /* nothing more can be received or sent */
+
+    /* The response body is `output`, followed by what `read` supplies up to
+     * `response_size`. If that is HTTP_SIZE_UNKNOWN, the handler refills
+     * `output` instead. */
+    struct response_header *headers;
+    uint64_t response_size;
+    struct piece output;
+    http_body_cb *read;
+    void *read_context; /* borrowed */
+    int send_rc;        /* why the response is incomplete, or 0 */
+};
+
+static struct exchange *exchange_of(struct http_request *request)
+{
+    return CONTAINER_OF(request, struct exchange, request);
+}
+
+/* Consume up to `size_max` bytes. */
+static struct piece take(struct piece *from, size_t size_max)
+{
+    struct piece taken = { from->data, MIN(from->size, size_max) };
+
+    from->data += taken.size;
+    from->size -= taken.size;
+    return taken;
+}
+
+/* ----------------------------------------------------- the handler's side */
+
+static void pause_handler(struct exchange *exchange)
+{
+    coroutine_pause(exchange->connection->coroutine);
+}
+
+int http_read(struct http_request *request,
+              size_t size_max,
+              const void **ret_data,
+              size_t *ret_size)
+{
+    struct exchange *exchange = exchange_of(request);
+    struct piece piece = { "", 0 };
+
+    assert(size_max > 0 && request->status == 0);
+    while (exchange->input.size == 0 && !exchange->is_input_complete) {
+        if (exchange->is_over) {
+            return -ECONNRESET;
+        }
+        pause_handler(exchange);
+    }
+    if (exchange->input.size > 0) {
+        piece = take(&exchange->input, size_max);
+    }
+    request->n_received += piece.size;
+    *ret_data = piece.data;
+    *ret_size = piece.size;
+    return 0;
+}
+
+/* The link that points to the header, or else the end of the list. */
+static struct response_header **find_header(struct exchange *exchange,
+                                            const char *name)
+{
+    struct response_header **link = &exchange->headers;
+
+    while (*link != NULL && strcasecmp((*link)->name, name) != 0) {
+        link = &(*link)->next;
+    }
+    return link;
+}
+
+void http_set_header(struct http_request *request,
+                     const char *name,
+                     const char *value)
+{
+    struct response_header **link = find_header(exchange_of(request), name);
+    /* libmicrohttpd refuses an empty value, and clients strip the space. */
+    char *copy = arena_strdup(request->arena, value[0] != '\0' ? value : " ");
+
+    for (char *c = copy; *c != '\0'; c++) {
+        if (((unsigned char)*c < ' ' && *c != '\t') || *c == 0x7f) {
+            *c = ' ';
+        }
+    }
+    if (*link == NULL) {
+        *link = ARENA_NEW(request->arena, struct response_header, 1);
+        (*link)->name = arena_strdup(request->arena, name);
+    }
+    (*link)->value = copy;
+}
+
+void http_set_headerf(struct http_request *request,
+                      const char *name,
+                      const char *format,
+                      ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    http_set_header(request, name, arena_vprintf(request->arena, format, args));
+    va_end(args);
+}
+
+void http_remove_header(struct http_request *request, const char *name)
+{
+    struct response_header **link = find_header(exchange_of(request), name);
+
+    if (*link != NULL) {
+        *link = (*link)->next;
+    }
+}
+
+static bool is_head(const struct http_request *request)
+{
+    return strcmp(request->method, MHD_HTTP_METHOD_HEAD) == 0;
+}
+
+void http_respond(struct http_request *request,
+                  unsigned status,
+                  const void *body,
+                  size_t size)
+{
+    struct exchange *exchange = exchange_of(request);
+
+    assert(request->status == 0);
+    request->status = status;
+    exchange->output = (struct piece){ body, size };
+    exchange->response_size = size;
+}
+
+int http_respond_stream(struct http_request *request,
+                        unsigned status,
+                        uint64_t size,
+                        http_body_cb *read,
+                        void *context)
+{
+    struct exchange *exchange = exchange_of(request);
+    size_t first_size = is_head(request) ? 0 : MIN(size, STREAM_FIRST_SIZE);
+    void *first = arena_reserve(request->arena, first_size);
+    int rc = first_size > 0 ? read(context, 0, first, first_size) : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    http_respond(request, status, first, first_size);
+    exchange->response_size = size;
+    if (size == first_size || is_head(request)) {
+        return 0;
+    }
+    exchange->read = read;
+    exchange->read_context = context;
+    while (!exchange->is_over) {
+        pause_handler(exchange);
+    }
+    return exchange->send_rc;
+}
+
+void http_respond_chunked(struct http_request *request, unsigned status)
+{
+    http_respond(request, status, NULL, 0);
+    exchange_of(request)->response_size = HTTP_SIZE_UNKNOWN;
+}
+
+int http_write(struct http_request *request, const void *data, size_t size)
+{
+    struct exchange *exchange = exchange_of(request);
+
+    assert(exchange->response_size == HTTP_SIZE_UNKNOWN);
+    exchange->output = (struct piece){ data, size };
+    while (exchange->output.size > 0 && !exchange->is_over) {
+        pause_handler(exchange);
+    }
+    return exchange->is_over ? -ECONNRESET : 0;
+}
+
+/* ------------------------------------------------------ the library's side */
+
+static bool is_handler_paused(const struct exchange *exchange)
+{
+    return coroutine_is_active(exchange->connection->coroutine);
+}
+
+static void resume_handler(struct exchange *exchange)
+{
+    connection_set_busy(exchange->connection);
+    coroutine_resume(exchange->connection->coroutine);
+    connection_set_waiting(exchange->connection);
+}
+
+/* An MHD_ContentReaderCallback. */
+static ssize_t produce_body(void *context,
+                            uint64_t offset,
+                            char *buffer,
+                            size_t size)
+{
+    struct exchange *exchange = context;
+
+    if (exchange->output.size == 0 && exchange->read == NULL &&
+        is_handler_paused(exchange)) {
+        resume_handler(exchange);
+    }
+    if (exchange->output.size > 0) {
+        struct piece piece = take(&exchange->output, size);
+
+        memcpy(buffer, piece.data, piece.size);
+        size = piece.size;
+    } else if (exchange->read != NULL) {
+        connection_set_busy(exchange->connection);
+        exchange->send_rc =
+            exchange->read(exchange->read_context, offset, buffer, size);
+        connection_set_waiting(exchange->connection);
+    } else {
+        return MHD_CONTENT_READER_END_OF_STREAM;
+    }
+    if (exchange->send_rc != 0) {
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    }
+    exchange->request.n_sent += size;
+    return (ssize_t)size;
+}
+
+static struct MHD_Response *create_response(struct exchange *exchange)
+{
+    /* The library does not write to a persistent buffer. */
+    union {
+        const void *constant;
+        void *mutable;
+    } body = { exchange->output.data };
+
+    if (exchange->response_size != exchange->output.size) {
+        return MHD_create_response_from_callback(
+            exchange->response_size,
+            exchange->read != NULL ? STREAM_BLOCK_SIZE : CHUNKED_BLOCK_SIZE,
+            produce_body, exchange, NULL);
+    }
+    if (!is_head(&exchange->request)) {
+        exchange->request.n_sent = exchange->output.size;
+    }
+    return MHD_create_response_from_buffer(exchange->output.size, body.mutable,
+                                           MHD_RESPMEM_PERSISTENT);
+}
+
+static bool queue_response(struct exchange *exchange)
+{
+    unsigned status = exchange->request.status;
+    struct MHD_Response *response = create_response(exchange);
+    enum MHD_Result result;
+
+    assert(status != 0);
+    if (response == NULL) {
+        return false;
+    }
+    if (connection_set_is_draining(exchange->connection->set)) {
+        http_set_header(&exchange->request, "Connection", "close");
+    }
+    for (const struct response_header *header = exchange->headers;
+         header != NULL; header = header->next) {
+        (void)MHD_add_response_header(response, header->name, header->value);
+    }
+    result = MHD_queue_response(exchange->mhd, status, response);
+    MHD_destroy_response(response);
+    return result == MHD_YES;
+}
+
+struct header_list {
+    struct arena *arena;
+    struct http_header *headers;
+    size_t n;
+};
+
+/* An MHD_KeyValueIterator. */
+static enum MHD_Result add_request_header(void *context,
+                                          enum MHD_ValueKind kind,
+                                          const char *name,
+                                          const char *value)
+{
+    struct header_list *list = context;
+
+    (void)kind;
+    list->headers[list->n++] =
+        head_make_header(list->arena, name, value != NULL ? value : "");
+    return MHD_YES;
+}
+
+static void read_head(struct exchange *exchange, const char *method)
+{
+    struct http_request *request = &exchange->request;
+    struct header_list list = { .arena = request->arena };
+    int n =
+        MHD_get_connection_values(exchange->mhd, MHD_HEADER_KIND, NULL, NULL);
+
+    list.headers = ARENA_NEW(request->arena, struct http_header, n);
+    (void)MHD_get_connection_values(exchange->mhd, MHD_HEADER_KIND,
+                                    add_request_header, &list);
+    request->method = arena_strdup(request->arena, method);
+    request->headers = list.headers;
+    request->n_headers = list.n;
+    head_check(request);
+    exchange->is_input_complete = request->body_size == 0;
+}
+
+static void run_handler(void *context)
+{
+    struct exchange *exchange = context;
+
+    exchange->config->handle(exchange->config->context, &exchange->request);
+}
+
+/* Whether a response that is ready should be sent without reading the body. */
+static bool should_abandon_input(const struct http_request *request)
+{
+    return request->flaw != HTTP_FLAW_NONE ||
+           request->body_size > DISCARD_SIZE_MAX ||
+           (request->body_size > 0 && http_header(request, "expect") != NULL);
+}
+
+static bool start_handler(struct exchange *exchange, const char *method)
+{
+    read_head(exchange, method);
+    connection_set_busy(exchange->connection);
+    coroutine_start(exchange->connection->coroutine, run_handler, exchange);
+    connection_set_waiting(exchange->connection);
+    if (exchange->request.status != 0 &&
+        should_abandon_input(&exchange->request)) {
+        exchange->is_input_abandoned = true;
+        return queue_response(exchange);
+    }
+    return true;
+}
+
+bool exchange_advance(struct exchange *exchange,
+                      const char *method,
+                      const void *data,
+                      size_t size)
+{
+    if (exchange->request.method == NULL) {
+        return start_handler(exchange, method);
+    }
+    if (exchange->request.status == 0) {
+        exchange->input = (struct piece){ data, size };
+        exchange->is_input_complete = size == 0;
+        resume_handler(exchange);
+    }
+    return size > 0 || queue_response(exchange);
+}
+
+struct exchange *exchange_new(const struct http_server_config *config,
+                              struct MHD_Connection *mhd,
+                              struct connection *connection,
+                              const char *target)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
+    struct arena arena = { 0 };
+    struct exchange *exchange = ARENA_NEW(&arena, struct exchange, 1);
+
+    assert(info != NULL);
+    exchange->arena = arena;
+    exchange->config = config;
+    exchange->mhd = mhd;
+    exchange->connection = connection;
+    exchange->request.arena = &exchange->arena;
+    exchange->request.peer = info->client_addr;
+    exchange->request.is_tls = config->tls_key != NULL;
+    head_set_target(&exchange->request, target);
+    connection_begin_request(connection);
+    return exchange;
+}
+
+void exchange_finish(struct exchange *exchange, bool is_sent)
+{
+    struct connection *connection = exchange->connection;
+    bool should_linger = is_sent && exchange->is_input_abandoned;
+
+    exchange->is_over = true;
+    if (!is_sent && exchange->send_rc == 0) {
+        exchange->send_rc = -ECONNRESET;
+    }
+    if (is_handler_paused(exchange)) {
+        resume_handler(exchange);
+    }
+    assert(!is_handler_paused(exchange));
+    arena_close(&exchange->arena);
+    connection_end_request(connection);
+    if (should_linger) {
+        connection_linger(connection);
+    }
+}

@@ -1,0 +1,123 @@
+#include "gateway/http/head.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+/* The characters of a header name in lower case (RFC 9110, 5.6.2). */
+#define TOKEN_CHARS "abcdefghijklmnopqrstuvwxyz-0123456789!#$%&'*+.^_`|~"
+
+/* A proxy may send the scheme and the host, too (RFC 9112, 3.2.2). */
+static const char *skip_origin(const char *target)
+{
+    if (strncasecmp(target, "http://", 7) == 0 ||
+        strncasecmp(target, "https://", 8) == 0) {
+        target = strchr(target, '/') + 2;
+        target += strcspn(target, "/?");
+    }
+    return target;
+}
+
+void head_set_target(struct http_request *request, const char *target)
+{
+    char *path = arena_strdup(request->arena, skip_origin(target));
+    char *query = strchrnul(path, '?');
+
+    if (*query == '?') {
+        *query++ = '\0';
+    }
+    request->path = path[0] != '\0' ? path : "/";
+    request->query = query;
+}
+
+struct http_header head_make_header(struct arena *arena,
+                                    const char *name,
+                                    const char *value)
+{
+    char *lower = arena_strdup(arena, name);
+    size_t size;
+
+    for (char *c = lower; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
+    value += strspn(value, " \t");
+    size = strlen(value);
+    while (size > 0 && (value[size - 1] == ' ' || value[size - 1] == '\t')) {
+        size--;
+    }
+    return (struct http_header){ lower, arena_copy(arena, value, size) };
+}
+
+const char *http_header(const struct http_request *request, const char *name)
+{
+    for (size_t i = 0; i < request->n_headers; i++) {
+        if (strcmp(request->headers[i].name, name) == 0) {
+            return request->headers[i].value;
+        }
+    }
+    return NULL;
+}
+
+bool http_is_header_name(const char *name)
+{
+    return name[0] != '\0' && name[strspn(name, TOKEN_CHARS)] == '\0';
+}
+
+static bool is_framing_header(const char *name)
+{
+    return strcmp(name, "content-length") == 0 ||
+           strcmp(name, "transfer-encoding") == 0;
+}
+
+static enum http_flaw check_headers(const struct http_request *request)
+{
+    size_t size = strlen(request->path) + strlen(request->query);
+    unsigned n_framing = 0;
+    unsigned n_hosts = 0;
+
+    for (size_t i = 0; i < request->n_headers; i++) {
+        const struct http_header *header = &request->headers[i];
+
+        if (!http_is_header_name(header->name) ||
+            strchr(header->value, '\r') != NULL) {
+            return HTTP_FLAW_HEADER;
+        }
+        size += strlen(header->name) + strlen(header->value) + strlen(": \r\n");
+        n_framing += is_framing_header(header->name);
+        n_hosts += strcmp(header->name, "host") == 0;
+    }
+    if (size > HTTP_HEAD_SIZE_MAX || request->n_headers > HTTP_HEADERS_MAX) {
+        return HTTP_FLAW_TOO_LARGE;
+    }
+    if (n_hosts > 1) {
+        return HTTP_FLAW_HEADER;
+    }
+    return n_framing > 1 ? HTTP_FLAW_FRAMING : HTTP_FLAW_NONE;
+}
+
+static bool is_length(const char *text)
+{
+    size_t n_digits = strspn(text, "0123456789");
+
+    return n_digits > 0 && n_digits < 20 && text[n_digits] == '\0';
+}
+
+void head_check(struct http_request *request)
+{
+    const char *encoding = http_header(request, "transfer-encoding");
+    const char *length = http_header(request, "content-length");
+
+    request->flaw = check_headers(request);
+    request->body_size = 0;
+    if (request->flaw != HTTP_FLAW_NONE) {
+        return;
+    }
+    if (encoding != NULL && strcasecmp(encoding, "chunked") == 0) {
+        request->body_size = HTTP_SIZE_UNKNOWN;
+    } else if (length != NULL && is_length(length)) {
+        request->body_size = strtoull(length, NULL, 10);
+    } else if (encoding != NULL || length != NULL) {
+        request->flaw = HTTP_FLAW_FRAMING;
+    }
+}

@@ -1,0 +1,263 @@
+#include "gateway/http/server.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <microhttpd.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "common/rpc_address.h"
+
+#include "gateway/http/connection.h"
+#include "gateway/http/exchange.h"
+
+/* The buffer of a connection, half of which receives input. The library clears
+ * it after every request, so a larger one would slow small requests. */
+#define BUFFER_SIZE (128u << 10)
+
+/* Handlers do not run on this stack. */
+#define THREAD_STACK_SIZE (1u << 20)
+
+/* A GnuTLS priority string. */
+#define TLS_PRIORITIES "NORMAL:-VERS-TLS1.0:-VERS-TLS1.1"
+
+struct http_server {
+    struct http_server_config config;
+    struct connection_set connections;
+    struct MHD_Daemon *daemon; /* owned */
+    int listener; /* owned; -1 while the daemon owns it, or there is none */
+    int port;
+};
+
+/* An MHD_NotifyConnectionCallback. */
+static void on_connection(void *context,
+                          struct MHD_Connection *mhd,
+                          void **state,
+                          enum MHD_ConnectionNotificationCode event)
+{
+    struct http_server *server = context;
+    const union MHD_ConnectionInfo *info;
+    struct connection *connection = NULL;
+
+    if (event == MHD_CONNECTION_NOTIFY_CLOSED) {
+        connection_free(*state);
+        return;
+    }
+    info = MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD);
+    assert(info != NULL);
+    if (connection_new(&server->connections, info->connect_fd, &connection) !=
+        0) {
+        (void)shutdown(info->connect_fd, SHUT_RDWR);
+    }
+    *state = connection;
+}
+
+/* The callback of MHD_OPTION_URI_LOG_CALLBACK, which alone gets the target
+ * before it is decoded. Returns the state of the request. */
+static void *on_request_line(void *context,
+                             const char *target,
+                             struct MHD_Connection *mhd)
+{
+    const struct http_server *server = context;
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+
+    if (info == NULL || info->socket_context == NULL || target == NULL) {
+        return NULL;
+    }
+    return exchange_new(&server->config, mhd, info->socket_context, target);
+}
+
+/* An MHD_AccessHandlerCallback.
+ * NOLINTNEXTLINE(readability-function-size) */
+static enum MHD_Result on_input(void *context,
+                                struct MHD_Connection *mhd,
+                                const char *path,
+                                const char *method,
+                                const char *version,
+                                const char *data,
+                                size_t *data_size,
+                                void **state)
+{
+    size_t size = *data_size;
+
+    (void)context;
+    (void)mhd;
+    (void)path;
+    (void)version;
+    *data_size = 0;
+    return *state != NULL && exchange_advance(*state, method, data, size)
+               ? MHD_YES
+               : MHD_NO;
+}
+
+/* An MHD_RequestCompletedCallback. */
+static void on_request_end(void *context,
+                           struct MHD_Connection *mhd,
+                           void **state,
+                           enum MHD_RequestTerminationCode reason)
+{
+    (void)context;
+    (void)mhd;
+    if (*state != NULL) {
+        exchange_finish(*state, reason == MHD_REQUEST_TERMINATED_COMPLETED_OK);
+        *state = NULL;
+    }
+}
+
+/* An MHD_LogCallback. Only the format is logged, because an argument may be a
+ * URL with a signature. */
+static void on_log(void *context, const char *format, va_list args)
+{
+    (void)context;
+    (void)args;
+    log_debug("libmicrohttpd: %.*s", (int)strcspn(format, "\n"), format);
+}
+
+static int bind_listener(int fd, const struct sockaddr_storage *address)
+{
+    const int on = 1;
+    socklen_t size = address->ss_family == AF_INET6
+                         ? sizeof(struct sockaddr_in6)
+                         : sizeof(struct sockaddr_in);
+
+    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
+        bind(fd, (const struct sockaddr *)address, size) != 0 ||
+        listen(fd, SOMAXCONN) != 0) {
+        return -errno;
+    }
+    return 0;
+}
+
+static int open_listener(struct http_server *server, struct errmsg *msg)
+{
+    union {
+        struct sockaddr_storage storage;
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } address;
+    socklen_t size = sizeof address;
+    int rc = rpc_address_resolve(server->config.address, &address.storage, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    server->listener = socket(address.any.sa_family,
+                              SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (server->listener < 0 ||
+        bind_listener(server->listener, &address.storage) != 0 ||
+        getsockname(server->listener, &address.any, &size) != 0) {
+        return rpc_address_diagnose(server->config.address, msg);
+    }
+    server->port =
+        ntohs(address.any.sa_family == AF_INET6 ? address.v6.sin6_port
+                                                : address.v4.sin_port);
+    return 0;
+}
+
+static int start_daemon(struct http_server *server, struct errmsg *msg)
+{
+    const struct http_server_config *config = &server->config;
+    bool has_tls = config->tls_key != NULL;
+    unsigned flags = MHD_USE_THREAD_PER_CONNECTION |
+                     MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC |
+                     MHD_USE_ERROR_LOG | (has_tls ? MHD_USE_TLS : 0);
+
+    /* Without TLS, the list of options ends before the key. */
+    server->daemon = MHD_start_daemon(
+        flags, 0, NULL, NULL, on_input, NULL,
+        /* clang-format off */
+        MHD_OPTION_EXTERNAL_LOGGER, on_log, NULL,
+        MHD_OPTION_NOTIFY_CONNECTION, on_connection, server,
+        MHD_OPTION_URI_LOG_CALLBACK, on_request_line, server,
+        MHD_OPTION_NOTIFY_COMPLETED, on_request_end, NULL,
+        MHD_OPTION_LISTEN_SOCKET, server->listener,
+        MHD_OPTION_CONNECTION_LIMIT, config->connections_max,
+        MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)BUFFER_SIZE,
+        MHD_OPTION_THREAD_STACK_SIZE, (size_t)THREAD_STACK_SIZE,
+        has_tls ? MHD_OPTION_HTTPS_MEM_KEY : MHD_OPTION_END, config->tls_key,
+        MHD_OPTION_HTTPS_MEM_CERT, config->tls_certificate,
+        MHD_OPTION_HTTPS_PRIORITIES, TLS_PRIORITIES,
+        /* clang-format on */
+        MHD_OPTION_END);
+    server->listener = -1;
+    if (server->daemon != NULL) {
+        return 0;
+    }
+    errmsg_set(msg, "cannot start the HTTP server%s",
+               has_tls ? ": the TLS certificate and key must be in PEM format, "
+                         "unencrypted, and belong together"
+                       : "");
+    return has_tls ? -EINVAL : -EAGAIN;
+}
+
+int http_server_new(const struct http_server_config *config,
+                    struct http_server **ret_server,
+                    struct errmsg *msg)
+{
+    struct http_server *server = calloc(1, sizeof *server);
+    int rc;
+
+    if (server == NULL) {
+        errmsg_set(msg, "%s", err_text(ENOMEM));
+        return -ENOMEM;
+    }
+    server->config = *config;
+    server->listener = -1;
+    rc = connection_set_init(&server->connections, config->connections_max,
+                             config->idle_ms);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
+        goto fail;
+    }
+    rc = open_listener(server, msg);
+    if (rc == 0) {
+        rc = start_daemon(server, msg);
+    }
+    if (rc != 0) {
+        goto fail;
+    }
+    *ret_server = server;
+    return 0;
+fail:
+    http_server_free(server);
+    return rc;
+}
+
+void http_server_free(struct http_server *server)
+{
+    if (server == NULL) {
+        return;
+    }
+    if (server->daemon != NULL) {
+        MHD_stop_daemon(server->daemon);
+    }
+    if (server->listener >= 0) {
+        (void)close(server->listener);
+    }
+    connection_set_close(&server->connections);
+    free(server);
+}
+
+void http_server_drain(struct http_server *server)
+{
+    /* The library may use the descriptor until it stops, so it stays open. */
+    server->listener = MHD_quiesce_daemon(server->daemon);
+    (void)shutdown(server->listener, SHUT_RDWR);
+    connection_set_drain(&server->connections);
+}
+
+int http_server_port(const struct http_server *server)
+{
+    return server->port;
+}
+
+unsigned http_server_count_connections(struct http_server *server)
+{
+    return connection_set_count(&server->connections);
+}

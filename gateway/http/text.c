@@ -1,0 +1,58 @@
+#include "gateway/http/text.h"
+
+#include <string.h>
+
+#define CAPACITY_MIN 512u
+
+static void grow(struct text *text, size_t needed)
+{
+    size_t capacity = text->capacity > 0 ? 2 * text->capacity : CAPACITY_MIN;
+    char *data;
+
+    if (capacity < needed) {
+        capacity = needed;
+    }
+    data = arena_reserve(text->arena, capacity);
+    if (text->size > 0) {
+        memcpy(data, text->data, text->size);
+    }
+    text->data = data;
+    text->capacity = capacity;
+}
+
+void text_add_bytes(struct text *text, const void *data, size_t size)
+{
+    if (size == 0) {
+        return;
+    }
+    if (size >= text->capacity - text->size) {
+        grow(text, text->size + size + 1);
+    }
+    memcpy(text->data + text->size, data, size);
+    text->size += size;
+    text->data[text->size] = '\0';
+}
+
+void text_add(struct text *text, const char *string)
+{
+    text_add_bytes(text, string, strlen(string));
+}
+
+void text_add_char(struct text *text, char c)
+{
+    text_add_bytes(text, &c, 1);
+}
+
+void text_printf(struct text *text, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    text_add(text, arena_vprintf(text->arena, format, args));
+    va_end(args);
+}
+
+const char *text_get(const struct text *text)
+{
+    return text->data != NULL ? text->data : "";
+}

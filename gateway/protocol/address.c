@@ -1,0 +1,167 @@
+#include "gateway/protocol/address.h"
+
+#include <ctype.h>
+#include <string.h>
+#include <strings.h>
+
+#include "gateway/http/head.h"
+#include "gateway/protocol/encoding.h"
+
+#define PARAMS_MAX 256u
+
+/* The bucket that the Host header names, or NULL. */
+static const char *bucket_of_host(struct s3_request *request,
+                                  const char *domain)
+{
+    const char *host = http_header(request->http, "host");
+    size_t host_size;
+    size_t size;
+    char *name;
+
+    if (host == NULL || domain == NULL) {
+        return NULL;
+    }
+    host_size = strcspn(host, ":");
+    if (host_size < strlen(domain) + 2) {
+        return NULL;
+    }
+    size = host_size - strlen(domain) - 1;
+    if (host[size] != '.' ||
+        strncasecmp(host + size + 1, domain, strlen(domain)) != 0) {
+        return NULL;
+    }
+    name = arena_copy(request->arena, host, size);
+    for (char *c = name; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
+    return name;
+}
+
+/* Decode a part of the path. Returns NULL unless the result is UTF-8. */
+static const char *decode(struct arena *arena, const char *text, size_t size)
+{
+    const char *decoded = url_decode(arena, text, size);
+
+    return decoded != NULL && utf8_is_valid(decoded) ? decoded : NULL;
+}
+
+static enum s3_error parse_path(struct s3_request *request)
+{
+    const char *rest = request->http->path;
+    const char *key;
+
+    if (*rest++ != '/') {
+        return S3_INVALID_URI;
+    }
+    if (!request->is_virtual_host && *rest != '\0') {
+        size_t size = strcspn(rest, "/");
+
+        request->bucket_name = decode(request->arena, rest, size);
+        if (request->bucket_name == NULL || size == 0) {
+            return S3_INVALID_URI;
+        }
+        rest += size + (rest[size] == '/');
+    }
+    if (request->bucket_name != NULL &&
+        strchr(request->bucket_name, '/') != NULL) {
+        return S3_INVALID_BUCKET_NAME;
+    }
+    if (*rest == '\0') {
+        return S3_OK;
+    }
+    key = decode(request->arena, rest, strlen(rest));
+    if (key == NULL) {
+        return s3_fail(request, S3_INVALID_URI,
+                       "A key must be percent-encoded UTF-8 without NUL.");
+    }
+    if (strlen(key) > S3_KEY_SIZE_MAX) {
+        return S3_KEY_TOO_LONG;
+    }
+    request->key = key;
+    return S3_OK;
+}
+
+static bool parse_param(struct arena *arena,
+                        const char *text,
+                        size_t size,
+                        struct s3_param *ret_param)
+{
+    size_t name_size = strcspn(text, "=&");
+    size_t value_index = name_size + (name_size < size);
+
+    ret_param->has_value = name_size < size;
+    ret_param->name = url_decode_query(arena, text, name_size);
+    ret_param->value =
+        url_decode_query(arena, text + value_index, size - value_index);
+    return ret_param->name != NULL && ret_param->value != NULL;
+}
+
+static enum s3_error parse_query(struct s3_request *request)
+{
+    const char *rest = request->http->query;
+    struct s3_param *params;
+    size_t n_max = 1;
+
+    for (const char *c = rest; *c != '\0'; c++) {
+        n_max += *c == '&';
+    }
+    if (n_max > PARAMS_MAX) {
+        return s3_fail(request, S3_INVALID_URI,
+                       "A query may have at most %u parameters.", PARAMS_MAX);
+    }
+    params = ARENA_NEW(request->arena, struct s3_param, n_max);
+    request->params = params;
+    for (rest += strspn(rest, "&"); *rest != '\0'; rest += strspn(rest, "&")) {
+        size_t size = strcspn(rest, "&");
+
+        if (!parse_param(request->arena, rest, size,
+                         &params[request->n_params])) {
+            return S3_INVALID_URI;
+        }
+        request->n_params++;
+        rest += size;
+    }
+    return S3_OK;
+}
+
+static enum s3_error add_query_headers(struct s3_request *request)
+{
+    struct http_header *headers =
+        ARENA_NEW(request->arena, struct http_header,
+                  request->n_headers + request->n_params);
+
+    for (size_t i = 0; i < request->n_headers; i++) {
+        headers[i] = request->headers[i];
+    }
+    request->headers = headers;
+    for (size_t i = 0; i < request->n_params; i++) {
+        const struct s3_param *param = &request->params[i];
+        struct http_header header;
+
+        if (strncasecmp(param->name, "x-amz-", 6) != 0) {
+            continue;
+        }
+        header = head_make_header(request->arena, param->name, param->value);
+        if (!http_is_header_name(header.name)) {
+            return s3_fail(request, S3_INVALID_ARGUMENT,
+                           "'%s' is not a valid header name.", param->name);
+        }
+        headers[request->n_headers++] = header;
+    }
+    return S3_OK;
+}
+
+enum s3_error address_parse(struct s3_request *request, const char *domain)
+{
+    enum s3_error error;
+
+    request->headers = request->http->headers;
+    request->n_headers = request->http->n_headers;
+    request->bucket_name = bucket_of_host(request, domain);
+    request->is_virtual_host = request->bucket_name != NULL;
+    error = parse_path(request);
+    if (error == S3_OK) {
+        error = parse_query(request);
+    }
+    return error == S3_OK ? add_query_headers(request) : error;
+}
