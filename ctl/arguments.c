@@ -262,13 +262,13 @@ static int parse_role(const char *text,
     return 0;
 }
 
-static int check_client_name(const char *name, struct errmsg *msg)
+static int check_name(const char *what, const char *name, struct errmsg *msg)
 {
     if (!role_is_name(name)) {
         errmsg_set(msg,
-                   "invalid client name '%s': use up to %d letters, digits, "
+                   "invalid %s name '%s': use up to %d letters, digits, "
                    "'-', '_' and '.'",
-                   name, ROLE_NAME_SIZE - 1);
+                   what, name, ROLE_NAME_SIZE - 1);
         return -EINVAL;
     }
     return 0;
@@ -291,6 +291,7 @@ enum operand {
     ARG_FILE,
     ARG_DIR,
     ARG_CLIENT,
+    ARG_USER,
     ARG_ROLE,
     ARG_ADDRESS,
     ARG_NODE,
@@ -306,6 +307,7 @@ static const char *const operand_names[] = {
     [ARG_FILE] = "the name of the identity file to create",
     [ARG_DIR] = "the name of the directory to create",
     [ARG_CLIENT] = "the client name",
+    [ARG_USER] = "the user name",
     [ARG_ROLE] = "the role, node/ID or admin/NAME",
     [ARG_ADDRESS] = "the address of the new node",
     [ARG_NODE] = "the node id",
@@ -316,8 +318,11 @@ static const char *const operand_names[] = {
 
 #define OPERANDS_MAX 2u
 
+/* The only group whose name has two words. */
+#define S3_GROUP "s3 user"
+
 struct syntax {
-    const char *group; /* the first of two words, or "" */
+    const char *group; /* the words before the last one, or "" */
     const char *word;
     enum command command;
     enum operand operands[OPERANDS_MAX];
@@ -354,6 +359,11 @@ static const struct syntax commands[] = {
     { "node", "drain", COMMAND_NODE_DRAIN, { ARG_NODE } },
     { "node", "remove", COMMAND_NODE_REMOVE, { ARG_NODE } },
     { "node", "weight", COMMAND_NODE_WEIGHT, { ARG_NODE, ARG_WEIGHT } },
+    { S3_GROUP, "list", COMMAND_S3_USER_LIST, { ARG_NONE } },
+    { S3_GROUP, "add", COMMAND_S3_USER_ADD, { ARG_USER } },
+    { S3_GROUP, "show", COMMAND_S3_USER_SHOW, { ARG_USER } },
+    { S3_GROUP, "rotate", COMMAND_S3_USER_ROTATE, { ARG_USER } },
+    { S3_GROUP, "remove", COMMAND_S3_USER_REMOVE, { ARG_USER } },
 };
 
 /* Find a command or, if `word` is NULL, the first one of the group. Returns
@@ -369,26 +379,46 @@ static const struct syntax *find_command(const char *group, const char *word)
     return NULL;
 }
 
-/* Find the command that argv[1] and, for a group, argv[2] name. Returns NULL
- * after an error. */
+/* The name that a group has if it begins with `word`. */
+static const char *group_of(const char *word)
+{
+    return strcmp(word, "s3") == 0 ? S3_GROUP : word;
+}
+
+static int count_words(const char *group)
+{
+    return (*group != '\0') + (strchr(group, ' ') != NULL);
+}
+
+/* Find the command that the first words of argv name. Returns NULL after an
+ * error. */
 static const struct syntax *parse_command(int argc,
                                           char *const *argv,
                                           struct errmsg *msg)
 {
-    bool is_group = *argv[1] != '\0' && find_command(argv[1], NULL) != NULL;
-    const struct syntax *syntax;
+    const char *group = group_of(argv[1]);
+    const struct syntax *syntax = NULL;
+    int last = count_words(group) + 1;
 
-    if (is_group && argc == 2) {
+    if (*group == '\0' || strchr(argv[1], ' ') != NULL ||
+        find_command(group, NULL) == NULL) {
+        syntax = find_command("", argv[1]);
+        if (syntax == NULL) {
+            errmsg_set(msg, "unknown command '%s': see gabion --help", argv[1]);
+        }
+        return syntax;
+    }
+    if (last == 3 && argc > 2 && strcmp(argv[2], strchr(group, ' ') + 1) != 0) {
+        last = 2;
+    } else if (argc <= last) {
         errmsg_set(msg, "missing subcommand: see gabion %s --help", argv[1]);
         return NULL;
+    } else {
+        syntax = find_command(group, argv[last]);
     }
-    syntax =
-        is_group ? find_command(argv[1], argv[2]) : find_command("", argv[1]);
-    if (syntax == NULL && is_group) {
+    if (syntax == NULL) {
         errmsg_set(msg, "unknown subcommand '%s': see gabion %s --help",
-                   argv[2], argv[1]);
-    } else if (syntax == NULL) {
-        errmsg_set(msg, "unknown command '%s': see gabion --help", argv[1]);
+                   argv[last], argv[1]);
     }
     return syntax;
 }
@@ -409,7 +439,7 @@ static int parse_help(int argc,
         return 0;
     }
     if (syntax == NULL) {
-        syntax = find_command(topic, NULL);
+        syntax = find_command(group_of(topic), NULL);
     }
     if (syntax == NULL) {
         errmsg_set(msg, "unknown command '%s': see gabion --help", topic);
@@ -422,15 +452,16 @@ static int parse_help(int argc,
 /* ------------------------------------------------------------------ options */
 
 /* Sets of commands. */
-#define IN(name) (UINT32_C(1) << COMMAND_##name)
-#define IN_ALL   UINT32_MAX
+#define IN(name)    (UINT64_C(1) << COMMAND_##name)
+#define IN_ALL      UINT64_MAX
+#define ADD_CLIENTS (IN(CLIENT_ADD) | IN(S3_USER_ADD))
 #define NEED_AUTHORITY \
     (IN(IDENTITY) | IN(NODE_TOKEN) | IN(CLIENT_ADD) | IN(CLIENT_RENEW))
 #define NEED_NO_CLUSTER                                         \
     (IN(VERSION) | IN(POLICY) | IN(IDENTITY) | IN(NODE_TOKEN) | \
      IN(NODE_JOIN) | IN(CLUSTER_CREATE))
 
-static bool is_in(enum command command, uint32_t set)
+static bool is_in(enum command command, uint64_t set)
 {
     return (set >> command & 1) != 0;
 }
@@ -441,7 +472,7 @@ static const struct {
     const char *name;
     int key;
     bool has_value;
-    uint32_t commands;
+    uint64_t commands;
 } options[] = {
     { "cluster", 'c', true, IN_ALL },
     { "identity", 'i', true, IN_ALL },
@@ -458,10 +489,10 @@ static const struct {
     { "cancel", 'C', false, IN(NODE_DRAIN) },
     { "valid", 'V', true, IN(NODE_TOKEN) },
     { "dir", 'd', true, IN(NODE_JOIN) },
-    { "path", 'p', true, IN(CLIENT_ADD) },
-    { "owner", 'O', true, IN(CLIENT_ADD) },
-    { "mode", 'm', true, IN(CLIENT_ADD) },
-    { "squash", 's', true, IN(CLIENT_ADD) },
+    { "path", 'p', true, ADD_CLIENTS },
+    { "owner", 'O', true, ADD_CLIENTS },
+    { "mode", 'm', true, ADD_CLIENTS },
+    { "squash", 's', true, ADD_CLIENTS },
     { "ops", 'o', true, IN(CLIENT_LIMIT) },
     { "bytes", 'b', true, IN(CLIENT_LIMIT) },
 };
@@ -562,8 +593,9 @@ static int take_operand(struct arguments *arguments,
         arguments->path = word;
         return 0;
     case ARG_CLIENT:
+    case ARG_USER:
         arguments->client = word;
-        return check_client_name(word, msg);
+        return check_name(operand == ARG_USER ? "user" : "client", word, msg);
     case ARG_ROLE:
         return parse_role(word, &arguments->role, msg);
     case ARG_ADDRESS:
@@ -660,7 +692,8 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
         error = "missing --authority FILE: give the cluster's authority.pem";
     } else if (arguments->metadata && arguments->quick) {
         error = "--metadata and --quick cannot be combined";
-    } else if (arguments->has_owner &&
+    } else if (arguments->command == COMMAND_CLIENT_ADD &&
+               arguments->has_owner &&
                (arguments->subtree == NULL || *arguments->subtree == '\0')) {
         error = "--owner needs --path with a directory to create";
     } else if (arguments->recursive && arguments->policy == NULL) {
@@ -719,7 +752,7 @@ int arguments_parse(int argc,
     if (is_in(syntax->command, IN(RECOVER) | IN(EXTRACT) | IN(RESTORE))) {
         return 0; /* gabion-storaged parses the rest */
     }
-    n_words = syntax->group[0] != '\0' ? 2 : 1;
+    n_words = count_words(syntax->group) + 1;
     rc =
         parse_words(syntax, argc - n_words, argv + n_words, ret_arguments, msg);
     if (rc == 0) {

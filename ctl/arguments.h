@@ -38,6 +38,11 @@ enum command {
     COMMAND_EXTRACT, /* arguments go to gabion-storaged */
     COMMAND_RESTORE, /* arguments go to gabion-storaged */
     COMMAND_BACKUP,
+    COMMAND_S3_USER_ADD,
+    COMMAND_S3_USER_LIST,
+    COMMAND_S3_USER_SHOW,
+    COMMAND_S3_USER_ROTATE,
+    COMMAND_S3_USER_REMOVE,
 };
 
 /* Strings are borrowed from argv or the environment unless marked as owned, and
@@ -56,16 +61,16 @@ struct arguments {
     const char *identity;  /* path of the identity file */
     const char *authority; /* path of authority.pem */
     const char *token;     /* node join */
-    const char *client;    /* client commands; validated */
+    const char *client;    /* client and s3 commands; validated */
     const char *policy;    /* policy; validated; NULL: show it */
     char *address;         /* owned: node add */
-    char *subtree;         /* owned: client add; like "/home/ann" */
+    char *subtree;         /* owned: --path; like "/home/ann" */
     struct role role;      /* identity */
 
     uint64_t bytes;    /* client limit */
     uint32_t ops;      /* client limit */
-    uint32_t squash;   /* client add: as in cluster.proto */
-    uint32_t uid, gid; /* client add */
+    uint32_t squash;   /* client add, s3 user add: as in cluster.proto */
+    uint32_t uid, gid; /* client add, s3 user add */
     uint32_t node;     /* node commands other than add and join */
     uint32_t zone;     /* node add */
     uint32_t weight;   /* node add, node weight */
@@ -80,8 +85,8 @@ struct arguments {
     bool once;                 /* top: print a single time */
     bool cancel;               /* node drain: cancel the drain */
     bool recursive;            /* policy: apply recursively */
-    bool read_only;            /* client add */
-    bool has_owner;            /* client add: uid and gid were given */
+    bool read_only;            /* client add, s3 user add */
+    bool has_owner;            /* uid and gid were given */
     bool sets_ops, sets_bytes; /* client limit: ops, bytes were given */
 };
 

@@ -9,7 +9,6 @@
 #include "common/log.h"
 #include "ctl/create.h"
 #include "ctl/realm.h"
-#include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "proto/ino.h"
 
@@ -65,11 +64,10 @@ static int change_client(struct rpc_client *rpc,
     return rc;
 }
 
-/* Errors: -ENOENT, described in `msg` */
-static int find_client(const struct cluster_map *map,
-                       const char *name,
-                       const struct cluster_client_entry **ret_client,
-                       struct errmsg *msg)
+int client_find(const struct cluster_map *map,
+                const char *name,
+                const struct cluster_client_entry **ret_client,
+                struct errmsg *msg)
 {
     for (size_t i = 0; i < map->n_clients; i++) {
         if (!map->clients[i].is_removed &&
@@ -84,7 +82,7 @@ static int find_client(const struct cluster_map *map,
 
 /* ---------------------------------------------------------------- additions */
 
-static bool is_confined(const struct client_new *client)
+bool client_is_confined(const struct client_new *client)
 {
     return client->path[0] != '\0' || client->is_read_only ||
            client->squash != GABION__SQUASH__SQUASH_NONE;
@@ -96,7 +94,7 @@ static void choose_id(const struct client_new *client, struct role *role)
         (void)getrandom(&role->id, sizeof role->id, 0);
         role->id &= ~CLUSTER_CONFINED_BITS;
     } while (role->id == 0);
-    role->id |= is_confined(client) ? CLUSTER_CONFINED_BITS : 0;
+    role->id |= client_is_confined(client) ? CLUSTER_CONFINED_BITS : 0;
 }
 
 static bool is_world_writable(const struct client_new *client)
@@ -105,8 +103,8 @@ static bool is_world_writable(const struct client_new *client)
 }
 
 /* Register the client, then create its directory, which needs the number that
- * the cluster assigns. A crash in between leaves a client without any access.
- */
+ * the cluster assigns. A crash in between leaves a client that cannot mount. If
+ * `place` is zeroed, the client gets no directory. */
 static int register_client(struct rpc_client *rpc,
                            const struct cluster_map *map,
                            const struct client_new *client,
@@ -127,9 +125,9 @@ static int register_client(struct rpc_client *rpc,
     confines.above = ino_realm(place->parent);
     confines.read_only = client->is_read_only;
     confines.squash = client->squash;
-    rc = change_client(rpc, map, role, is_confined(client) ? &confines : NULL,
-                       msg);
-    if (rc != 0 || client->path[0] == '\0' || place->ino != 0) {
+    rc = change_client(rpc, map, role,
+                       client_is_confined(client) ? &confines : NULL, msg);
+    if (rc != 0 || place->name == NULL || place->ino != 0) {
         return rc;
     }
     rc = realm_create(rpc, map, confines.number, &owner, place, msg);
@@ -190,6 +188,55 @@ int client_add(struct rpc_client *rpc,
     return rc;
 }
 
+int client_add_without_identity(struct rpc_client *rpc,
+                                const struct cluster_map *map,
+                                const struct client_new *client,
+                                struct errmsg *msg)
+{
+    struct role role = { .kind = ROLE_CLIENT };
+    struct realm_place place = { 0 };
+
+    (void)snprintf(role.name, sizeof role.name, "%s", client->name);
+    choose_id(client, &role);
+    if (client->path[0] != '\0') {
+        int rc = realm_find(rpc, map, client->path, &place, msg);
+
+        if (rc != 0 && rc != -EEXIST) {
+            return rc;
+        }
+    }
+    return register_client(rpc, map, client, &role, &place, msg);
+}
+
+int client_set_s3(struct rpc_client *rpc,
+                  const struct cluster_map *map,
+                  const struct cluster_client_entry *client,
+                  const struct cluster_s3_user *user,
+                  struct errmsg *msg)
+{
+    Gabion__ChangeS3User change = GABION__CHANGE_S3_USER__INIT;
+    Gabion__S3User message = GABION__S3_USER__INIT;
+    Gabion__ChangeClientRequest request;
+    struct role role = { .kind = ROLE_CLIENT, .id = client->id };
+    struct cluster_s3_user previous = client->s3;
+    struct cluster_s3_user next;
+    uint32_t number;
+
+    (void)snprintf(role.name, sizeof role.name, "%s", client->name);
+    change.previous_key = previous.access_key;
+    if (user != NULL) {
+        next = *user;
+        message.access_key = next.access_key;
+        message.uid = next.uid;
+        message.gid = next.gid;
+        message.owns_client = next.owns_client;
+        change.user = &message;
+    }
+    gabion__change_client_request__init(&request);
+    request.s3 = &change;
+    return send_change(rpc, map, &role, &request, &number, msg);
+}
+
 int client_renew(const struct cluster_map *map,
                  const char *name,
                  const char *authority,
@@ -198,7 +245,7 @@ int client_renew(const struct cluster_map *map,
 {
     struct role role = { .kind = ROLE_CLIENT };
     const struct cluster_client_entry *client;
-    int rc = find_client(map, name, &client, msg);
+    int rc = client_find(map, name, &client, msg);
 
     if (rc != 0) {
         return rc;
@@ -232,7 +279,7 @@ int client_limit(struct rpc_client *rpc,
     struct role role = { .kind = ROLE_CLIENT };
     const struct cluster_client_entry *client;
     uint32_t number;
-    int rc = find_client(map, name, &client, msg);
+    int rc = client_find(map, name, &client, msg);
 
     if (rc != 0) {
         return rc;
@@ -284,12 +331,11 @@ static const char *const squashes[] = {
     [GABION__SQUASH__SQUASH_ALL] = "all",
 };
 
-/* Print a line with the client's name and restrictions. */
-static void print_client(const struct cluster_client_entry *client, FILE *file)
+void client_print_settings(const struct cluster_client_entry *client,
+                           FILE *file)
 {
     const struct cluster_restrictions *confines = &client->confines;
 
-    (void)fputs(client->name, file);
     if (confines->number != 0) {
         (void)fprintf(file, " %s %s squash=%s",
                       confines->path[0] != '\0' ? confines->path : "/",
@@ -300,7 +346,13 @@ static void print_client(const struct cluster_client_entry *client, FILE *file)
     (void)fputc('\n', file);
 }
 
-static json_t *client_json(const struct cluster_client_entry *client)
+static void print_client(const struct cluster_client_entry *client, FILE *file)
+{
+    (void)fputs(client->name, file);
+    client_print_settings(client, file);
+}
+
+json_t *client_json(const struct cluster_client_entry *client)
 {
     const struct cluster_restrictions *confines = &client->confines;
     bool has_path = confines->number != 0 && confines->path[0] != '\0';
@@ -341,7 +393,7 @@ int client_show(const struct cluster_map *map,
                 struct errmsg *msg)
 {
     const struct cluster_client_entry *client;
-    int rc = find_client(map, name, &client, msg);
+    int rc = client_find(map, name, &client, msg);
 
     if (rc == 0 && json) {
         json_print(client_json(client), file);

@@ -6,6 +6,7 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
+#include "ctl/util/json.h"
 #include "proto/cluster_map.h"
 
 struct client_new {
@@ -20,6 +21,16 @@ struct client_new {
     FILE *notices; /* borrowed: for advice to the user; may be NULL */
 };
 
+/* Whether a new client has any restriction. */
+bool client_is_confined(const struct client_new *client);
+
+/* Find the client that has this name. It is borrowed from the map.
+ * Errors, described in `msg`: -ENOENT */
+MUST_CHECK int client_find(const struct cluster_map *map,
+                           const char *name,
+                           const struct cluster_client_entry **ret_client,
+                           struct errmsg *msg);
+
 /* Issue an identity for a new client and register the client with the cluster.
  * A directory that it is confined to is created with its ancestors, unless
  * another client is already confined to it. If a writable directory is given no
@@ -32,6 +43,23 @@ MUST_CHECK int client_add(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct client_new *client,
                           struct errmsg *msg);
+
+/* Register a client for use through S3 gateways, as client_add() does, but
+ * without an identity. The owner applies only if the directory is created.
+ * Gateways confine users by path, so the directory may also be an ordinary one
+ * that exists. Such a client can never mount. */
+MUST_CHECK int client_add_without_identity(struct rpc_client *rpc,
+                                           const struct cluster_map *map,
+                                           const struct client_new *client,
+                                           struct errmsg *msg);
+
+/* Replace the S3 access of `client` by `user`, or revoke it if `user` is NULL.
+ * Errors: those of map_change(); -EBUSY its key has changed meanwhile */
+MUST_CHECK int client_set_s3(struct rpc_client *rpc,
+                             const struct cluster_map *map,
+                             const struct cluster_client_entry *client,
+                             const struct cluster_s3_user *user,
+                             struct errmsg *msg);
 
 /* Issue another identity for an existing client, to replace one that expires or
  * to rotate its key. The old identity remains valid. Errors: those of
@@ -65,6 +93,13 @@ MUST_CHECK int client_limit(struct rpc_client *rpc,
                             const char *name,
                             const struct client_limits *wanted,
                             struct errmsg *msg);
+
+/* End a line with the client's restrictions and limits, each after a space. */
+void client_print_settings(const struct cluster_client_entry *client,
+                           FILE *file);
+
+/* The client as `gabion client list --json` shows it. */
+json_t *client_json(const struct cluster_client_entry *client);
 
 /* Print one client in the format of client_list(). Errors, described in `msg`:
  * -ENOENT */

@@ -30,6 +30,7 @@ static const char overview[] =
     "  cluster    create a cluster, or spread its data over hosts\n"
     "  node       list, add, drain and remove storage nodes\n"
     "  client     list, add, limit and remove the clients that may mount\n"
+    "  s3         list, add, rotate and remove the users of the S3 gateway\n"
     "  identity   create a certificate for an administrator or a node\n"
     "  policy     show or set erasure coding, replication and encryption of a path\n"
     "\n"
@@ -258,9 +259,11 @@ static const char client_page[] =
     "  renew   write a new identity for a client, to replace an expired one.\n"
     "          Identities are valid for ten years, and mounts renew them in time\n"
     "  limit   show or set rate limits, shared by all mounts of the client. Reads,\n"
-    "          writes and metadata count separately. Excess requests are delayed\n"
+    "          writes and metadata count separately. Excess requests are delayed.\n"
+    "          Each S3 gateway applies the limits too, and replies 503 SlowDown\n"
     "  remove  revoke a client's access. Its mounts fail within seconds and lose\n"
-    "          their unwritten data. The name can be reused\n"
+    "          their unwritten data, and its S3 keys stop working. The name can be\n"
+    "          reused\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS JSON_OPTION AUTHORITY_OPTION
     "\n"
@@ -289,6 +292,49 @@ static const char client_page[] =
     "  gabion client add ann ann.pem --authority authority.pem --path /home/ann \\\n"
     "      --owner 1000\n"
     "  gabion client add web web.pem --authority authority.pem --path /www --mode ro\n"
+    "  gabion client limit web --ops 500 --bytes 20M\n";
+
+static const char s3_page[] =
+    "gabion s3 user list --cluster HOST [--json]\n"
+    "gabion s3 user add NAME [--owner USER] [--path DIR] [--mode ro|rw]\n"
+    "                   [--squash root|all] --cluster HOST [--json]\n"
+    "gabion s3 user show NAME --cluster HOST [--json]\n"
+    "gabion s3 user rotate NAME --cluster HOST [--json]\n"
+    "gabion s3 user remove NAME --cluster HOST\n"
+    "\n"
+    "Manage the users of the S3 gateway, gabion-s3. A user is a client that has an\n"
+    "access key. The client's restrictions and rate limits apply to its S3 requests\n"
+    "as to its mounts, and gabion client remove revokes both. Changes reach all\n"
+    "gateways within seconds.\n"
+    "\n"
+    "Commands:\n"
+    "  list    list the users with their access keys and restrictions\n"
+    "  add     give the client NAME a key pair, and print it. If there is no such\n"
+    "          client, add one\n"
+    "  show    print a user's access key and secret key\n"
+    "  rotate  replace a user's key pair, and print the new one. The old one and its\n"
+    "          presigned URLs stop working\n"
+    "  remove  revoke a user's keys, and remove the client if s3 user add created it.\n"
+    "          Its buckets stay; a new client of the same name does not own them\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Options of add:\n"
+    "  --owner USER[:GROUP]\n"
+    "                   owner of the user's files on a mount: numeric ids, or names\n"
+    "                   on this machine (default: the owner of the client's own\n"
+    "                   directory unless that is root, otherwise nobody)\n"
+    "  --path DIR       restrict a new client to the buckets and keys at or below\n"
+    "                   DIR, such as /buckets/www. DIR is created if it is missing\n"
+    "  --mode ro|rw     allow read-only or read-write access (default: rw)\n"
+    "  --squash root|all\n"
+    "                   map the owner root, or any owner, to nobody (65534)\n"
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples, with GABION_CLUSTER set:\n"
+    "  export $(gabion s3 user add ann --owner 1000)\n"
+    "  gabion s3 user add web --path /buckets/www --mode ro\n"
     "  gabion client limit web --ops 500 --bytes 20M\n";
 
 static const char backup_page[] =
@@ -393,6 +439,12 @@ const char *help_text(enum command help_topic)
     case COMMAND_CLIENT_LIMIT:
     case COMMAND_CLIENT_REMOVE:
         return client_page;
+    case COMMAND_S3_USER_ADD:
+    case COMMAND_S3_USER_LIST:
+    case COMMAND_S3_USER_SHOW:
+    case COMMAND_S3_USER_ROTATE:
+    case COMMAND_S3_USER_REMOVE:
+        return s3_page;
     case COMMAND_CLUSTER_CREATE:
     case COMMAND_CLUSTER_SPREAD:
     case COMMAND_IDENTITY:

@@ -16,6 +16,7 @@
 #include "ctl/node.h"
 #include "ctl/node_files.h"
 #include "ctl/path_policy.h"
+#include "ctl/s3_user.h"
 #include "ctl/scrub.h"
 #include "ctl/status/df.h"
 #include "ctl/status/node_list.h"
@@ -210,12 +211,12 @@ static int run_node(struct rpc_client *rpc,
     return finish(rc, &msg);
 }
 
-static int run_client(struct rpc_client *rpc,
-                      const struct cluster_map *map,
-                      const struct arguments *arguments)
+/* The client that `client add` or `s3 user add` describes. */
+static struct client_new describe_client(const struct arguments *arguments)
 {
-    char everywhere[] = "";
-    const struct client_new client = {
+    static char everywhere[] = "";
+
+    return (struct client_new){
         .name = arguments->client,
         .authority = arguments->authority,
         .file = arguments->path,
@@ -227,6 +228,41 @@ static int run_client(struct rpc_client *rpc,
         .gid = arguments->gid,
         .notices = stderr,
     };
+}
+
+static int run_s3_user(struct rpc_client *rpc,
+                       struct cluster_map *map,
+                       const struct arguments *arguments)
+{
+    const struct client_new client = describe_client(arguments);
+    struct s3_user_command command = { .rpc = rpc,
+                                       .map = cluster_map_ref(map),
+                                       .name = arguments->client,
+                                       .json = arguments->json,
+                                       .file = stdout };
+    struct errmsg msg = { "" };
+    int rc;
+
+    if (arguments->command == COMMAND_S3_USER_ADD) {
+        rc = s3_user_add(&command, &client, &msg);
+    } else if (arguments->command == COMMAND_S3_USER_SHOW) {
+        rc = s3_user_show(&command, &msg);
+    } else if (arguments->command == COMMAND_S3_USER_ROTATE) {
+        rc = s3_user_rotate(&command, &msg);
+    } else if (arguments->command == COMMAND_S3_USER_REMOVE) {
+        rc = s3_user_remove(&command, &msg);
+    } else {
+        rc = s3_user_list(&command, &msg);
+    }
+    cluster_map_unref(command.map);
+    return finish(rc, &msg);
+}
+
+static int run_client(struct rpc_client *rpc,
+                      const struct cluster_map *map,
+                      const struct arguments *arguments)
+{
+    const struct client_new client = describe_client(arguments);
     const struct client_limits limits = { .sets_ops = arguments->sets_ops,
                                           .ops = arguments->ops,
                                           .sets_bytes = arguments->sets_bytes,
@@ -300,6 +336,12 @@ static int run_command(struct rpc_client *rpc,
     case COMMAND_CLIENT_LIMIT:
     case COMMAND_CLIENT_REMOVE:
         return run_client(rpc, map, arguments);
+    case COMMAND_S3_USER_ADD:
+    case COMMAND_S3_USER_LIST:
+    case COMMAND_S3_USER_SHOW:
+    case COMMAND_S3_USER_ROTATE:
+    case COMMAND_S3_USER_REMOVE:
+        return run_s3_user(rpc, map, arguments);
     default:
         return run_node(rpc, map, arguments);
     }

@@ -8,6 +8,7 @@ ctl_sources = files(
   'node_files.c',
   'path_policy.c',
   'realm.c',
+  's3_user.c',
   'scrub.c',
   'scrub_replicas.c',
 )

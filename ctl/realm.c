@@ -4,9 +4,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
-#include "common/log.h"
 #include "ctl/util/shard_call.h"
+#include "ctl/util/shard_session.h"
 #include "proto/ino.h"
 
 #define ROOT_INO UINT64_C(1)
@@ -115,89 +114,6 @@ int realm_find(struct rpc_client *rpc,
 
 /* ----------------------------------------------------------------- creating */
 
-/* A session of this program at one shard. */
-struct shard_session {
-    struct rpc_client *rpc;        /* borrowed */
-    const struct cluster_map *map; /* borrowed */
-    uint32_t shard;
-    uint64_t number;   /* 0: none yet */
-    uint64_t sequence; /* of the last op */
-};
-
-/* Have the shard apply an op. `*ret_ino`: OpResult.ino. Errors: those of
- * shard_call() and of the op, described in `msg` */
-static int submit(struct shard_session *session,
-                  Gabion__Op *op,
-                  uint64_t *ret_ino,
-                  struct errmsg *msg)
-{
-    Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
-    struct call_spec spec = {
-        .shard = session->shard,
-        .method = "/gabion.Meta/Submit",
-        .request = &request.base,
-        .reply_type = &gabion__submit_reply__descriptor,
-    };
-    const Gabion__SubmitReply *reply;
-    ProtobufCMessage *message = NULL;
-    int rc;
-
-    op->session = session->number;
-    op->sequence = ++session->sequence;
-    op->now_ns = clock_real_ns();
-    request.cluster = session->map->id;
-    request.shard = session->shard;
-    request.op = &op;
-    request.n_op = 1;
-    rc = shard_call(session->rpc, session->map, &spec, &message, msg);
-    if (rc != 0) {
-        return rc;
-    }
-    reply = (const Gabion__SubmitReply *)message;
-    rc = reply->n_result == 1 ? -reply->result[0]->error : -EPROTO;
-    if (rc == 0) {
-        *ret_ino = reply->result[0]->ino;
-    } else {
-        errmsg_set(msg, "cannot create the client's directory: %s",
-                   err_text(rc));
-    }
-    protobuf_c_message_free_unpacked(message, NULL);
-    return rc;
-}
-
-static int open_session(struct shard_session *session, struct errmsg *msg)
-{
-    Gabion__OpenSession body;
-    Gabion__Op op = GABION__OP__INIT;
-    char host[] = "gabion";
-
-    gabion__open_session__init(&body);
-    body.host = host;
-    op.body_case = GABION__OP__BODY_OPEN_SESSION;
-    op.open_session = &body;
-    return submit(session, &op, &session->number, msg);
-}
-
-/* Failure is harmless: the session expires within seconds. */
-static void close_session(struct shard_session *session)
-{
-    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-    struct errmsg msg;
-    uint64_t ino;
-    int rc;
-
-    if (session->number == 0) {
-        return;
-    }
-    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
-    op.close_session = &body;
-    rc = submit(session, &op, &ino, &msg);
-    if (rc != 0) {
-        log_debug("session not closed error=%s", err_text(rc));
-    }
-}
-
 static int reserve_ino(struct shard_session *session,
                        uint64_t *ret_ino,
                        struct errmsg *msg)
@@ -208,7 +124,7 @@ static int reserve_ino(struct shard_session *session,
     body.count = 1;
     op.body_case = GABION__OP__BODY_RESERVE_INODES;
     op.reserve_inodes = &body;
-    return submit(session, &op, ret_ino, msg);
+    return shard_session_submit(session, &op, ret_ino, msg);
 }
 
 /* Create the first component of `place`, in the slot of its parent, and set
@@ -237,7 +153,7 @@ static int create(struct shard_session *session,
     body.exclusive = true;
     op.body_case = GABION__OP__BODY_CREATE;
     op.create = &body;
-    rc = submit(session, &op, &ino, msg);
+    rc = shard_session_submit(session, &op, &ino, msg);
     if (rc == 0) {
         place->ino = body.ino;
     }
@@ -254,19 +170,19 @@ static int create_in_session(struct shard_session first,
 {
     struct shard_session other = first;
     struct shard_session *session = &first;
-    int rc = open_session(&first, msg);
+    int rc = shard_session_open(&first, msg);
 
     other.shard = first.map->slot_shard[ino_slot(place->parent)];
     if (rc == 0 && other.shard != 0) {
         session = &other;
         other.number = first.number;
-        rc = open_session(&other, msg);
+        rc = shard_session_open(&other, msg);
     }
     if (rc == 0) {
         rc = create(session, realm, owner, place, msg);
     }
-    close_session(&other);
-    close_session(&first);
+    shard_session_close(&other);
+    shard_session_close(&first);
     return rc;
 }
 
@@ -294,7 +210,9 @@ int realm_create(struct rpc_client *rpc,
                  struct realm_place *place,
                  struct errmsg *msg)
 {
-    const struct shard_session session = { .rpc = rpc, .map = map };
+    const struct shard_session session = {
+        .rpc = rpc, .map = map, .purpose = "create the client's directory"
+    };
 
     while (!is_last(place)) {
         int rc = create_ancestor(session, place, msg);

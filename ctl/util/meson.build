@@ -3,5 +3,6 @@ ctl_sources += files(
   'map_change.c',
   'newest_map.c',
   'shard_call.c',
+  'shard_session.c',
   'size_text.c',
 )

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/feature.h"
 #include "common/tls/role.h"
 #include "proto/ino.h"
 #include "proto/validate.h"
@@ -157,6 +158,14 @@ static int add_client(Gabion__ClusterMap *map,
     return 0;
 }
 
+static void clear_s3_user(Gabion__Client *client)
+{
+    if (client->s3 != NULL) {
+        gabion__s3_user__free_unpacked(client->s3, NULL);
+        client->s3 = NULL;
+    }
+}
+
 static int remove_client(Gabion__ClusterMap *map, const char *name)
 {
     Gabion__Client *found = find_client(map, name);
@@ -165,6 +174,7 @@ static int remove_client(Gabion__ClusterMap *map, const char *name)
         return -ENOENT;
     }
     found->removed = true;
+    clear_s3_user(found);
     map->version++;
     return 0;
 }
@@ -211,9 +221,79 @@ static int set_limits(Gabion__ClusterMap *map,
     return 0;
 }
 
+/* NULL when out of memory. */
+static Gabion__S3User *copy_s3_user(const Gabion__S3User *user)
+{
+    Gabion__S3User *copy = malloc(sizeof *copy);
+
+    if (copy == NULL) {
+        return NULL;
+    }
+    gabion__s3_user__init(copy);
+    copy->uid = user->uid;
+    copy->gid = user->gid;
+    copy->owns_client = user->owns_client;
+    copy->access_key = strdup(user->access_key);
+    if (copy->access_key == NULL) {
+        free(copy);
+        return NULL;
+    }
+    return copy;
+}
+
+static const char *access_key_of(const Gabion__S3User *user)
+{
+    return user != NULL ? user->access_key : "";
+}
+
+static bool is_new_access_key(const Gabion__ClusterMap *map, const char *key)
+{
+    for (size_t i = 0; i < map->n_client; i++) {
+        if (strcmp(access_key_of(map->client[i]->s3), key) == 0) {
+            return false;
+        }
+    }
+    return access_key_is_id(key);
+}
+
+static int set_s3_user(Gabion__ClusterMap *map,
+                       const Gabion__ChangeClientRequest *request)
+{
+    const Gabion__S3User *user = request->s3->user;
+    Gabion__Client *client = find_client(map, request->name);
+
+    if (map->feature_level < FEATURE_LEVEL_WHOLE_FILES) {
+        return -EOPNOTSUPP;
+    }
+    if (client == NULL || client->id != request->id) {
+        return -ENOENT;
+    }
+    if (strcmp(access_key_of(client->s3), access_key_of(user)) == 0) {
+        return -EALREADY;
+    }
+    if (strcmp(access_key_of(client->s3), request->s3->previous_key) != 0) {
+        return -EBUSY;
+    }
+    if (user != NULL && !is_new_access_key(map, user->access_key)) {
+        return -EINVAL;
+    }
+    clear_s3_user(client);
+    if (user != NULL) {
+        client->s3 = copy_s3_user(user);
+        if (client->s3 == NULL) {
+            return -ENOMEM;
+        }
+    }
+    map->version++;
+    return 0;
+}
+
 static int change(Gabion__ClusterMap *map,
                   const Gabion__ChangeClientRequest *request)
 {
+    if (request->s3 != NULL) {
+        return set_s3_user(map, request);
+    }
     if (request->limits != NULL) {
         return set_limits(map, request);
     }
@@ -239,6 +319,12 @@ int client_change_apply(Gabion__ClusterMap *map,
             MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
         errmsg_set(msg, "the rate limit is out of range");
+    } else if (rc == -EOPNOTSUPP) {
+        errmsg_set(msg, "S3 users need feature level %u",
+                   FEATURE_LEVEL_WHOLE_FILES);
+    } else if (rc == -EBUSY) {
+        errmsg_set(msg, "the access key of %s was changed concurrently",
+                   request->name);
     } else if (rc == -EINVAL && request->confines != NULL) {
         errmsg_set(msg, "%s is not the directory of an existing client",
                    request->confines->path);

@@ -1,4 +1,4 @@
-/* Adds and removes the clients that may mount, and sets their limits. Pure:
+/* Adds and removes the clients, and sets their limits and access keys. Pure:
  * modifies a map or returns the reason why it cannot. */
 #pragma once
 
@@ -8,10 +8,11 @@
 
 /* Turn `map` into its next version. `*ret_number` is the client's number if it
  * is confined, otherwise 0. After an error the caller must discard the map.
- * Errors, described in `msg`: -EINVAL invalid client name or confinement;
- * -EEXIST the name exists with another id; -ENOENT no such client; -ENOSPC too
- * many clients, including removed ones; -ERANGE a limit is out of range;
- * -EALREADY nothing would change; -ENOMEM */
+ * Errors, described in `msg`: -EINVAL invalid client name, confinement or
+ * access key; -EEXIST the name exists with another id; -ENOENT no such client;
+ * -ENOSPC too many clients, including removed ones; -ERANGE a limit is out of
+ * range; -EOPNOTSUPP the feature level has no S3 users; -EBUSY the client has
+ * another access key; -EALREADY nothing would change; -ENOMEM */
 MUST_CHECK int client_change_apply(Gabion__ClusterMap *map,
                                    const Gabion__ChangeClientRequest *request,
                                    uint32_t *ret_number,

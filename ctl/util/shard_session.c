@@ -1,0 +1,77 @@
+#include "ctl/util/shard_session.h"
+
+#include <errno.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "ctl/util/shard_call.h"
+
+int shard_session_submit(struct shard_session *session,
+                         Gabion__Op *op,
+                         uint64_t *ret_ino,
+                         struct errmsg *msg)
+{
+    Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
+    struct call_spec spec = {
+        .shard = session->shard,
+        .method = "/gabion.Meta/Submit",
+        .request = &request.base,
+        .reply_type = &gabion__submit_reply__descriptor,
+    };
+    const Gabion__SubmitReply *reply;
+    ProtobufCMessage *message = NULL;
+    int rc;
+
+    op->session = session->number;
+    op->sequence = ++session->sequence;
+    op->now_ns = clock_real_ns();
+    request.cluster = session->map->id;
+    request.shard = session->shard;
+    request.op = &op;
+    request.n_op = 1;
+    rc = shard_call(session->rpc, session->map, &spec, &message, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (const Gabion__SubmitReply *)message;
+    rc = reply->n_result == 1 ? -reply->result[0]->error : -EPROTO;
+    if (rc == 0) {
+        *ret_ino = reply->result[0]->ino;
+    } else {
+        errmsg_set(msg, "cannot %s: %s", session->purpose, err_text(rc));
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
+}
+
+int shard_session_open(struct shard_session *session, struct errmsg *msg)
+{
+    Gabion__OpenSession body;
+    Gabion__Op op = GABION__OP__INIT;
+    char host[] = "gabion";
+
+    gabion__open_session__init(&body);
+    body.host = host;
+    op.body_case = GABION__OP__BODY_OPEN_SESSION;
+    op.open_session = &body;
+    return shard_session_submit(session, &op, &session->number, msg);
+}
+
+void shard_session_close(struct shard_session *session)
+{
+    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    struct errmsg msg;
+    uint64_t ino;
+    int rc;
+
+    if (session->number == 0) {
+        return;
+    }
+    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+    op.close_session = &body;
+    rc = shard_session_submit(session, &op, &ino, &msg);
+    if (rc != 0) {
+        log_debug("session not closed error=%s", err_text(rc));
+    }
+}
