@@ -1,1 +1,15 @@
-gateway_sources += files()
+gateway_sources += files(
+  'auth.c',
+  'aws_chunked.c',
+  'body_source.c',
+  'form_data.c',
+  'payload.c',
+  'post_form.c',
+  'post_policy.c',
+  'rate_limiter.c',
+  's3_checksum.c',
+  'signature.c',
+  'signature_v2.c',
+  'signature_v4.c',
+  'users.c',
+)

@@ -26,6 +26,8 @@ enum s3_checksum_type {
     S3_CHECKSUM_COMPOSITE = 1,   /* the checksums of the parts */
 };
 
+#define S3_CHECKSUM_HEADER_PREFIX "x-amz-checksum-"
+
 #define S3_CHECKSUM_SIZE_MAX  32u
 #define S3_CHECKSUM_TEXT_SIZE 56u /* base64, "-", a 32-bit count, NUL */
 

@@ -30,6 +30,7 @@ struct user {
 enum users_direction {
     USERS_UPLOAD,
     USERS_DOWNLOAD,
+    N_USERS_DIRECTIONS
 };
 
 /* `client` is borrowed for the life of `*ret_users`. On a cluster with TLS it
@@ -48,7 +49,7 @@ const struct user *users_find_name(struct s3_request *request,
 const struct user *users_find_uid(struct s3_request *request, uint32_t uid);
 
 /* Find the user that has an access key, and derive the secret key. If the key
- * could be one that was created a moment ago, this waits briefly for a newer
+ * could be one that was created a moment ago, this first queries the newest
  * map.
  *
  * Errors: S3_INVALID_ACCESS_KEY_ID; S3_SERVICE_UNAVAILABLE and others if the
@@ -60,7 +61,7 @@ MUST_CHECK enum s3_error users_find_key(
     char ret_secret[ACCESS_KEY_SECRET_SIZE]);
 
 /* Count an authenticated request against the rate limits of its user. Anonymous
- * requests are not limited. Errors: S3_SLOW_DOWN */
+ * requests are not limited. Errors: S3_SLOW_DOWN, S3_INVALID_ACCESS_KEY_ID */
 MUST_CHECK enum s3_error users_admit(struct s3_request *request);
 
 /* Count a piece of a transfer, of at most a few MiB, against the byte limit of

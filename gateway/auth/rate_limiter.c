@@ -1,0 +1,107 @@
+#include "gateway/auth/rate_limiter.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "common/token_bucket.h"
+
+struct account {
+    uint64_t client; /* id; 0: unused */
+    struct token_bucket requests;
+    struct token_bucket bytes[N_USERS_DIRECTIONS];
+};
+
+/* A hash table with linear probing. Accounts are never removed, and it cannot
+ * fill up, because a cluster has a limited number of client ids in its life. */
+struct rate_limiter {
+    pthread_mutex_t lock; /* guards the accounts */
+    struct account accounts[MAP_CLIENTS_MAX];
+};
+
+int rate_limiter_new(struct rate_limiter **ret_limiter)
+{
+    struct rate_limiter *limiter = calloc(1, sizeof *limiter);
+
+    if (limiter == NULL) {
+        return -ENOMEM;
+    }
+    (void)pthread_mutex_init(&limiter->lock, NULL);
+    *ret_limiter = limiter;
+    return 0;
+}
+
+void rate_limiter_free(struct rate_limiter *limiter)
+{
+    if (limiter == NULL) {
+        return;
+    }
+    (void)pthread_mutex_destroy(&limiter->lock);
+    free(limiter);
+}
+
+/* Client ids are random, so they need no hashing. */
+static struct account *find_account_locked(struct rate_limiter *limiter,
+                                           uint64_t client)
+{
+    struct account *account = NULL;
+
+    for (size_t i = 0; i < MAP_CLIENTS_MAX; i++) {
+        account = &limiter->accounts[(client + i) % MAP_CLIENTS_MAX];
+        if (account->client == client || account->client == 0) {
+            break;
+        }
+    }
+    account->client = client;
+    return account;
+}
+
+bool rate_limiter_admit(struct rate_limiter *limiter,
+                        const struct cluster_client_entry *client,
+                        enum users_direction direction,
+                        int64_t now_ns)
+{
+    static const struct token_count request = { .ops = 1 };
+    static const struct token_count byte = { .bytes = 1 };
+    const struct token_count limits = { client->limits.ops,
+                                        client->limits.bytes };
+    struct account *account;
+    bool is_admitted;
+
+    if (limits.ops == 0 && limits.bytes == 0) {
+        return true;
+    }
+    (void)pthread_mutex_lock(&limiter->lock);
+    account = find_account_locked(limiter, client->id);
+    is_admitted =
+        token_bucket_wait_ns(&account->requests, &request, now_ns) == 0 &&
+        token_bucket_wait_ns(&account->bytes[direction], &byte, now_ns) <=
+            RATE_LIMITER_BACKLOG_NS_MAX;
+    if (is_admitted) {
+        token_bucket_take(&account->requests, &limits, &request, now_ns);
+    }
+    (void)pthread_mutex_unlock(&limiter->lock);
+    return is_admitted;
+}
+
+int64_t rate_limiter_charge(struct rate_limiter *limiter,
+                            const struct cluster_client_entry *client,
+                            enum users_direction direction,
+                            uint64_t size,
+                            int64_t now_ns)
+{
+    const struct token_count limits = { .bytes = client->limits.bytes };
+    const struct token_count cost = { .bytes = size };
+    struct token_bucket *bucket;
+    int64_t wait_ns;
+
+    if (limits.bytes == 0) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&limiter->lock);
+    bucket = &find_account_locked(limiter, client->id)->bytes[direction];
+    token_bucket_take(bucket, &limits, &cost, now_ns);
+    wait_ns = token_bucket_wait_ns(bucket, &cost, now_ns);
+    (void)pthread_mutex_unlock(&limiter->lock);
+    return wait_ns;
+}

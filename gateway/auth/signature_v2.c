@@ -1,0 +1,276 @@
+#include "gateway/auth/signature_v2.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/encoding.h"
+
+#include "gateway/http/text.h"
+#include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
+
+/* The query parameters that are signed, in byte order. Every parameter that
+ * selects an operation must be listed, or the holder of a presigned URL could
+ * turn it into another operation. */
+static const char *const subresources[] = {
+    "accelerate",
+    "acl",
+    "analytics",
+    "attributes",
+    "cors",
+    "delete",
+    "inventory",
+    "lifecycle",
+    "location",
+    "logging",
+    "metrics",
+    "notification",
+    "object-lock",
+    "ownershipControls",
+    "partNumber",
+    "policy",
+    "policyStatus",
+    "publicAccessBlock",
+    "replication",
+    "requestPayment",
+    "response-cache-control",
+    "response-content-disposition",
+    "response-content-encoding",
+    "response-content-language",
+    "response-content-type",
+    "response-expires",
+    "restore",
+    "select",
+    "select-type",
+    "tagging",
+    "torrent",
+    "uploadId",
+    "uploads",
+    "versionId",
+    "versioning",
+    "versions",
+    "website",
+};
+
+/* ------------------------------------------------------------------ parsing */
+
+static enum s3_error parse_header(struct s3_request *request,
+                                  struct signature *signature)
+{
+    const char *credentials = http_header(request->http, "authorization") +
+                              strlen(SIGNATURE_V2_PREFIX);
+    const char *colon = strrchr(credentials, ':');
+    const char *date = http_header(request->http, "x-amz-date");
+    int64_t time_s;
+
+    if (colon == NULL) {
+        return s3_fail(
+            request, S3_INVALID_ARGUMENT,
+            "The Authorization header must be AWS AccessKeyId:Signature.");
+    }
+    signature->access_key =
+        arena_copy(request->arena, credentials, (size_t)(colon - credentials));
+    signature->value = colon + 1;
+    if (date == NULL) {
+        date = http_header(request->http, "date");
+    }
+    if (date == NULL || !date_parse_http(date, &time_s) || time_s < 0) {
+        return s3_fail(
+            request, S3_ACCESS_DENIED,
+            "Authentication requires a valid Date or x-amz-date header.");
+    }
+    return signature_check_skew(request, time_s);
+}
+
+static enum s3_error parse_query(struct s3_request *request,
+                                 struct signature *signature)
+{
+    const char *expires = s3_param(request, "Expires");
+    uint64_t expiry_s;
+
+    signature->access_key = s3_param(request, "AWSAccessKeyId");
+    signature->value = s3_param(request, "Signature");
+    if (signature->access_key == NULL || signature->value == NULL ||
+        expires == NULL || !decimal_parse(expires, INT64_MAX, &expiry_s)) {
+        return s3_fail(request, S3_ACCESS_DENIED,
+                       "A presigned URL needs AWSAccessKeyId, Signature and "
+                       "Expires, in seconds since the epoch.");
+    }
+    return signature_check_expiry(request, (int64_t)expiry_s);
+}
+
+static enum s3_error parse_form(struct s3_request *request,
+                                struct signature *signature)
+{
+    signature->access_key = s3_header(request, "awsaccesskeyid");
+    signature->value = s3_header(request, "signature");
+    if (signature->access_key == NULL || signature->value == NULL ||
+        s3_header(request, "policy") == NULL) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "A signed form needs the fields AWSAccessKeyId, policy "
+                       "and signature before the file.");
+    }
+    return S3_OK;
+}
+
+enum s3_error signature_v2_parse(struct s3_request *request,
+                                 enum signature_place place,
+                                 struct signature *ret_signature)
+{
+    *ret_signature = (struct signature){ .place = place };
+    switch (place) {
+    case SIGNATURE_IN_HEADER:
+        return parse_header(request, ret_signature);
+    case SIGNATURE_IN_QUERY:
+        return parse_query(request, ret_signature);
+    default:
+        return parse_form(request, ret_signature);
+    }
+}
+
+/* ------------------------------------------------------- the string to sign */
+
+static void add_line(struct text *text, const char *value)
+{
+    text_add(text, value != NULL ? value : "");
+    text_add_char(text, '\n');
+}
+
+/* Order pointers into one array of headers by name, then as they were sent. */
+static int compare_headers(const void *a, const void *b)
+{
+    const struct http_header *x = *(const struct http_header *const *)a;
+    const struct http_header *y = *(const struct http_header *const *)b;
+    int order = strcmp(x->name, y->name);
+
+    return order != 0 ? order : (x > y) - (x < y);
+}
+
+/* Whether one of `request->headers` is a query parameter that repeats an HTTP
+ * header. boto3 puts signed headers into the URL, and its users often send them
+ * as headers too. */
+static bool is_repeated_in_query(const struct s3_request *request, size_t index)
+{
+    const struct http_header *header = &request->headers[index];
+    const char *value;
+
+    if (index < request->http->n_headers) {
+        return false;
+    }
+    value = http_header(request->http, header->name);
+    return value != NULL && strcmp(value, header->value) == 0;
+}
+
+/* Add the x-amz-* headers, including those in the query: handlers obey both. */
+static void add_amz_headers(const struct s3_request *request, struct text *text)
+{
+    const struct http_header **sorted = ARENA_NEW(
+        request->arena, const struct http_header *, request->n_headers + 1);
+    size_t n = 0;
+
+    for (size_t i = 0; i < request->n_headers; i++) {
+        if (strncmp(request->headers[i].name, "x-amz-", 6) == 0 &&
+            !is_repeated_in_query(request, i)) {
+            sorted[n++] = &request->headers[i];
+        }
+    }
+    qsort(sorted, n, sizeof(void *), compare_headers);
+    for (size_t i = 0; i < n; i++) {
+        const char *name = sorted[i]->name;
+        bool is_last = i + 1 == n || strcmp(name, sorted[i + 1]->name) != 0;
+
+        if (i == 0 || strcmp(name, sorted[i - 1]->name) != 0) {
+            text_printf(text, "%s:", name);
+        }
+        text_add(text, sorted[i]->value);
+        text_add_char(text, is_last ? '\n' : ',');
+    }
+}
+
+static void add_subresources(const struct s3_request *request,
+                             struct text *text)
+{
+    char separator = '?';
+
+    for (size_t i = 0; i < sizeof subresources / sizeof *subresources; i++) {
+        for (size_t j = 0; j < request->n_params; j++) {
+            const struct s3_param *param = &request->params[j];
+
+            if (strcmp(param->name, subresources[i]) != 0) {
+                continue;
+            }
+            text_printf(text, "%c%s", separator, param->name);
+            if (param->value[0] != '\0') {
+                text_printf(text, "=%s", param->value);
+            }
+            separator = '&';
+        }
+    }
+}
+
+static const char *string_to_sign(const struct s3_request *request,
+                                  const struct signature *signature,
+                                  const char *path)
+{
+    const struct http_request *http = request->http;
+    struct text text = { .arena = request->arena };
+
+    add_line(&text, http->method);
+    add_line(&text, http_header(http, "content-md5"));
+    add_line(&text, http_header(http, "content-type"));
+    if (signature->place == SIGNATURE_IN_QUERY) {
+        add_line(&text, s3_param(request, "Expires"));
+    } else {
+        add_line(&text, http_header(http, "x-amz-date") == NULL
+                            ? http_header(http, "date")
+                            : NULL);
+    }
+    add_amz_headers(request, &text);
+    if (request->is_virtual_host) {
+        text_printf(&text, "/%s", request->bucket_name);
+    }
+    text_add(&text, path);
+    add_subresources(request, &text);
+    return text_get(&text);
+}
+
+/* ------------------------------------------------------------- verification */
+
+static bool signs(const struct signature *signature,
+                  const char *secret,
+                  const char *string)
+{
+    char correct[ENCODING_BASE64_SIZE(DIGEST_SHA1_SIZE)];
+    uint8_t mac[DIGEST_SHA1_SIZE];
+
+    if (digest_hmac(DIGEST_SHA1, secret, strlen(secret), string, strlen(string),
+                    mac) != 0) {
+        return false;
+    }
+    encoding_to_base64(mac, sizeof mac, correct);
+    return signature_is_equal(signature->value, correct);
+}
+
+enum s3_error signature_v2_verify(struct s3_request *request,
+                                  const struct signature *signature,
+                                  const char *secret)
+{
+    const char *path = request->http->path;
+    const char *string = signature->place == SIGNATURE_IN_FORM
+                             ? s3_header(request, "policy")
+                             : string_to_sign(request, signature, path);
+
+    if (signs(signature, secret, string)) {
+        return S3_OK;
+    }
+    /* botocore requests /bucket but signs /bucket/. */
+    if (signature->place != SIGNATURE_IN_FORM && request->key == NULL &&
+        strrchr(path, '/') == path && path[1] != '\0') {
+        path = arena_printf(request->arena, "%s/", path);
+        if (signs(signature, secret,
+                  string_to_sign(request, signature, path))) {
+            return S3_OK;
+        }
+    }
+    return signature_fail(request, string);
+}

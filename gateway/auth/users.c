@@ -1,0 +1,293 @@
+#include "gateway/auth/users.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "proto/cluster_map.h"
+
+#include "client/fs_whole.h"
+#include "gateway/auth/rate_limiter.h"
+#include "gateway/protocol/date.h"
+
+#define ROOT_INO UINT64_C(1)
+#define NOBODY   65534u
+
+/* Unknown access keys cause a query for the map at most this often. */
+#define REFRESH_PERIOD_NS (NS_PER_S / 10)
+
+struct users {
+    struct client *client;        /* borrowed */
+    struct rate_limiter *limiter; /* owned */
+
+    pthread_mutex_t refresh_lock; /* held while the map is queried */
+    int64_t refresh_ns;           /* guarded: when the last query began */
+
+    /* The master secret never changes, so it is read only once. */
+    pthread_mutex_t master_lock; /* guards the two below */
+    bool has_master;
+    struct access_key_master master;
+};
+
+int users_new(struct client *client, struct users **ret_users)
+{
+    struct users *users = calloc(1, sizeof *users);
+
+    if (users == NULL || rate_limiter_new(&users->limiter) != 0) {
+        free(users);
+        return -ENOMEM;
+    }
+    users->client = client;
+    (void)pthread_mutex_init(&users->refresh_lock, NULL);
+    (void)pthread_mutex_init(&users->master_lock, NULL);
+    *ret_users = users;
+    return 0;
+}
+
+void users_free(struct users *users)
+{
+    if (users == NULL) {
+        return;
+    }
+    rate_limiter_free(users->limiter);
+    (void)pthread_mutex_destroy(&users->refresh_lock);
+    (void)pthread_mutex_destroy(&users->master_lock);
+    explicit_bzero(&users->master, sizeof users->master);
+    free(users);
+}
+
+static void sleep_ns(int64_t duration_ns)
+{
+    if (duration_ns > 0) {
+        const struct timespec duration = { duration_ns / NS_PER_S,
+                                           duration_ns % NS_PER_S };
+
+        (void)nanosleep(&duration, NULL);
+    }
+}
+
+/* ------------------------------------------------------------------ lookups */
+
+typedef bool match_cb(const struct cluster_client_entry *client,
+                      const void *wanted);
+
+/* Apply the client's --squash to a uid or gid. */
+static uint32_t squash(const struct cluster_client_entry *client, uint32_t id)
+{
+    Gabion__Squash mode = client->confines.squash;
+
+    return mode == GABION__SQUASH__SQUASH_ALL ||
+                   (mode == GABION__SQUASH__SQUASH_ROOT && id == 0)
+               ? NOBODY
+               : id;
+}
+
+static struct user *new_user(struct arena *arena,
+                             const struct cluster_client_entry *client)
+{
+    struct user *user = ARENA_NEW(arena, struct user, 1);
+
+    user->id = client->id;
+    memcpy(user->name, client->name, sizeof user->name);
+    memcpy(user->access_key, client->s3.access_key, sizeof user->access_key);
+    user->uid = squash(client, client->s3.uid);
+    user->gid = squash(client, client->s3.gid);
+    user->path = client->confines.number != 0
+                     ? arena_strdup(arena, client->confines.path)
+                     : "";
+    user->is_read_only = client->confines.is_read_only;
+    return user;
+}
+
+static const struct user *find(struct s3_request *request,
+                               match_cb *matches,
+                               const void *wanted)
+{
+    struct cluster_map *map = fs_whole_map(request->users->client);
+    const struct user *user = NULL;
+
+    for (size_t i = 0; i < map->n_clients && user == NULL; i++) {
+        const struct cluster_client_entry *client = &map->clients[i];
+
+        if (!client->is_removed && client->s3.access_key[0] != '\0' &&
+            matches(client, wanted)) {
+            user = new_user(request->arena, client);
+        }
+    }
+    cluster_map_unref(map);
+    return user;
+}
+
+static bool has_id(const struct cluster_client_entry *client, const void *id)
+{
+    return client->id == *(const uint64_t *)id;
+}
+
+static bool has_name(const struct cluster_client_entry *client,
+                     const void *name)
+{
+    return strcmp(client->name, name) == 0;
+}
+
+static bool has_uid(const struct cluster_client_entry *client, const void *uid)
+{
+    return squash(client, client->s3.uid) == *(const uint32_t *)uid;
+}
+
+static bool has_key(const struct cluster_client_entry *client, const void *key)
+{
+    return strcmp(client->s3.access_key, key) == 0;
+}
+
+const struct user *users_find_id(struct s3_request *request, uint64_t id)
+{
+    return find(request, has_id, &id);
+}
+
+const struct user *users_find_name(struct s3_request *request, const char *name)
+{
+    return find(request, has_name, name);
+}
+
+const struct user *users_find_uid(struct s3_request *request, uint32_t uid)
+{
+    return find(request, has_uid, &uid);
+}
+
+/* --------------------------------------------------------------------- keys */
+
+/* Return once a query for the map that began after this call has ended.
+ * Concurrent callers share one query. */
+static void refresh_map(struct users *users)
+{
+    int64_t called_ns = clock_mono_ns();
+
+    (void)pthread_mutex_lock(&users->refresh_lock);
+    if (users->refresh_ns <= called_ns) {
+        sleep_ns(users->refresh_ns + REFRESH_PERIOD_NS - clock_mono_ns());
+        users->refresh_ns = clock_mono_ns();
+        fs_whole_refresh_map(users->client);
+    }
+    (void)pthread_mutex_unlock(&users->refresh_lock);
+}
+
+/* Errors: those of fs_whole_stat(); -ENOKEY */
+static int get_master(struct users *users, struct access_key_master *ret_master)
+{
+    struct fs_info root;
+    bool has_master;
+    int rc;
+
+    (void)pthread_mutex_lock(&users->master_lock);
+    has_master = users->has_master;
+    *ret_master = users->master;
+    (void)pthread_mutex_unlock(&users->master_lock);
+    if (has_master) {
+        return 0;
+    }
+    rc = fs_whole_stat(users->client, ROOT_INO, &root);
+    if (rc == 0 && root.annotation.size != sizeof *ret_master) {
+        rc = -ENOKEY;
+    }
+    if (rc == 0) {
+        memcpy(ret_master, root.annotation.data, sizeof *ret_master);
+        (void)pthread_mutex_lock(&users->master_lock);
+        users->master = *ret_master;
+        users->has_master = true;
+        (void)pthread_mutex_unlock(&users->master_lock);
+    }
+    fs_info_clear(&root);
+    return rc;
+}
+
+enum s3_error users_find_key(struct s3_request *request,
+                             const char *access_key,
+                             const struct user **ret_user,
+                             char ret_secret[ACCESS_KEY_SECRET_SIZE])
+{
+    const struct user *user = find(request, has_key, access_key);
+    struct access_key_master master;
+    int rc;
+
+    if (user == NULL && access_key_is_id(access_key)) {
+        refresh_map(request->users);
+        user = find(request, has_key, access_key);
+    }
+    if (user == NULL) {
+        return S3_INVALID_ACCESS_KEY_ID;
+    }
+    rc = get_master(request->users, &master);
+    if (rc == 0) {
+        rc = access_key_derive_secret(&master, access_key, ret_secret);
+    }
+    explicit_bzero(&master, sizeof master);
+    *ret_user = user;
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
+/* -------------------------------------------------------------- rate limits */
+
+/* The client of the request's user, or NULL if its key has been revoked. */
+static const struct cluster_client_entry *current_client(
+    const struct cluster_map *map,
+    const struct user *user)
+{
+    const struct cluster_client_entry *client =
+        cluster_map_client(map, user->id);
+
+    return client != NULL && !client->is_removed &&
+                   has_key(client, user->access_key)
+               ? client
+               : NULL;
+}
+
+enum s3_error users_admit(struct s3_request *request)
+{
+    enum users_direction direction =
+        request->http->body_size > 0 ? USERS_UPLOAD : USERS_DOWNLOAD;
+    const struct cluster_client_entry *client;
+    struct cluster_map *map;
+    enum s3_error error = S3_OK;
+
+    if (request->user == NULL) {
+        return S3_OK;
+    }
+    map = fs_whole_map(request->users->client);
+    client = current_client(map, request->user);
+    if (client == NULL) {
+        error = S3_INVALID_ACCESS_KEY_ID;
+    } else if (!rate_limiter_admit(request->users->limiter, client, direction,
+                                   clock_mono_ns())) {
+        error = S3_SLOW_DOWN;
+    }
+    cluster_map_unref(map);
+    return error;
+}
+
+enum s3_error users_pace(struct s3_request *request,
+                         enum users_direction direction,
+                         size_t size)
+{
+    const struct cluster_client_entry *client;
+    struct cluster_map *map;
+    enum s3_error error = S3_OK;
+    int64_t wait_ns = 0;
+
+    if (request->user == NULL) {
+        return S3_OK;
+    }
+    map = fs_whole_map(request->users->client);
+    client = current_client(map, request->user);
+    if (client == NULL) {
+        error = S3_INVALID_ACCESS_KEY_ID;
+    } else {
+        wait_ns = rate_limiter_charge(request->users->limiter, client,
+                                      direction, size, clock_mono_ns());
+    }
+    cluster_map_unref(map);
+    sleep_ns(wait_ns);
+    return error;
+}
