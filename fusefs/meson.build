@@ -2,7 +2,6 @@ fusefs_sources = files(
   'daemon.c',
   'syslog_forwarder.c',
   'mount.c',
-  'mount_source.c',
   'mountpoint.c',
   'option_list.c',
   'options.c',

@@ -8,8 +8,9 @@
 
 #include "common/command_line.h"
 #include "common/config.h"
-#include "fusefs/mount_source.h"
 #include "fusefs/option_list.h"
+
+#include "client/cluster/mount_source.h"
 
 #define TIMEOUT_DEFAULT_MS   30000
 #define CACHE_DEFAULT        (256ull << 20)

@@ -8,10 +8,11 @@
 #include <string.h>
 
 #include "common/rpc_address.h"
-#include "fusefs/mount_source.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/options.h"
 #include "tests/fuzz/fuzz.h"
+
+#include "client/cluster/mount_source.h"
 
 #define TEXT_SIZE 4096
 

@@ -7,9 +7,10 @@
 
 #include <check.h>
 
-#include "fusefs/mount_source.h"
 #include "fusefs/options.h"
 #include "tests/run_suite.h"
+
+#include "client/cluster/mount_source.h"
 
 #define ARGS_MAX 12
 

@@ -1,4 +1,4 @@
-#include "fusefs/mount_source.h"
+#include "client/cluster/mount_source.h"
 
 #include <errno.h>
 #include <stdbool.h>
