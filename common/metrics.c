@@ -277,6 +277,9 @@ void metric_write_table(FILE *page,
             write_histogram(page, names->seconds, &label, &entry->calls);
         }
     }
+    if (names->errors == NULL) {
+        return;
+    }
     (void)snprintf(help, sizeof help, "%s that ended with an error",
                    names->help);
     metric_begin(page, names->errors, METRIC_COUNTER, help);

@@ -106,7 +106,7 @@ void metric_write_calls(FILE *page,
 struct metric_table_names {
     const char *seconds; /* of the histogram: "gabion_..._seconds" */
     /* Name of the counter: "gabion_..._errors_total". It has an additional
-     * label `error`, such as "ENOENT". */
+     * label `error`, such as "ENOENT". NULL: errors are not exported. */
     const char *errors;
     const char *label; /* label for the table's keys: "method" */
     const char *help;  /* what is counted: "RPCs served" */

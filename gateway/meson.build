@@ -1,4 +1,13 @@
-gateway_sources = files()
+gateway_sources = files(
+  'access_log.c',
+  'backend.c',
+  'dispatch.c',
+  'memory.c',
+  'options.c',
+  'request_metrics.c',
+  'service.c',
+  'usage.c',
+)
 subdir('http')
 subdir('protocol')
 subdir('auth')

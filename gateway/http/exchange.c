@@ -14,8 +14,8 @@
 #define DISCARD_SIZE_MAX (256u << 10)
 
 /* How much of a stream is read before the status is sent, and later at once. */
-#define STREAM_FIRST_SIZE (64u << 10)
-#define STREAM_BLOCK_SIZE (256u << 10)
+#define STREAM_FIRST_SIZE (32u << 10)
+#define STREAM_BLOCK_SIZE (128u << 10)
 
 /* The buffer of a response that http_write() supplies. */
 #define CHUNKED_BLOCK_SIZE 1024u

@@ -7,9 +7,9 @@
 
 #include "gateway/http/http.h"
 
-/* An upper bound on the memory of a connection with an ordinary request: the
+/* The memory of a connection with an ordinary request: the
  * buffers for input, output and TLS, two stacks and the arena. */
-#define HTTP_CONNECTION_MEMORY (512u << 10)
+#define HTTP_CONNECTION_MEMORY (384u << 10)
 
 struct http_server;
 

@@ -1,0 +1,132 @@
+#include "gateway/access_log.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <netdb.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/fd_io.h"
+
+#include "gateway/auth/users.h"
+#include "gateway/http/text.h"
+#include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
+
+#define FAILURE_LOG_PERIOD_MS 60000
+
+/* Returns a descriptor or a negative errno. */
+static int open_file(const char *path, struct errmsg *msg)
+{
+    int fd = strcmp(path, "-") == 0
+                 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0)
+                 : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+
+    if (fd < 0) {
+        fd = -errno;
+        errmsg_set(msg, "cannot open the access log %s: %s", path,
+                   err_text(fd));
+    }
+    return fd;
+}
+
+int access_log_init(struct access_log *log,
+                    const char *path,
+                    struct errmsg *msg)
+{
+    int fd;
+
+    *log = (struct access_log){ .path = path, .fd = -1 };
+    if (path == NULL) {
+        return 0;
+    }
+    fd = open_file(path, msg);
+    if (fd < 0) {
+        return fd;
+    }
+    log->fd = fd;
+    return 0;
+}
+
+void access_log_close(struct access_log *log)
+{
+    if (log->fd >= 0) {
+        (void)close(log->fd);
+        log->fd = -1;
+    }
+}
+
+void access_log_reopen(struct access_log *log)
+{
+    struct errmsg msg = { "" };
+    int fd;
+
+    if (log->fd < 0) {
+        return;
+    }
+    fd = open_file(log->path, &msg);
+    if (fd < 0) {
+        log_warn("keeping the old access log error=\"%s\"", msg.text);
+        return;
+    }
+    /* This replaces the file atomically, so writers need no lock. */
+    (void)dup3(fd, log->fd, O_CLOEXEC);
+    (void)close(fd);
+}
+
+/* Add a pair, unless `value` is NULL. */
+static void add_pair(struct text *line, const char *key, const char *value)
+{
+    if (value != NULL) {
+        text_printf(line, " %s=%s", key, url_encode_path(line->arena, value));
+    }
+}
+
+static void add_peer(struct text *line, const struct sockaddr *peer)
+{
+    socklen_t size = peer->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6)
+                                                 : sizeof(struct sockaddr_in);
+    char host[NI_MAXHOST];
+
+    if (getnameinfo(peer, size, host, sizeof host, NULL, 0, NI_NUMERICHOST) ==
+        0) {
+        text_printf(line, " client=%s", host);
+    }
+}
+
+void access_log_write(struct access_log *log,
+                      struct s3_request *request,
+                      enum s3_error error,
+                      int64_t duration_ns)
+{
+    const struct http_request *http = request->http;
+    struct text line = { .arena = request->arena };
+    uint64_t n_dropped;
+    int rc;
+
+    if (log->fd < 0) {
+        return;
+    }
+    text_printf(&line, "%.19s.%03dZ",
+                date_format_iso(request->arena, request->time_ns),
+                (int)(request->time_ns % NS_PER_S / 1000000));
+    add_pair(&line, "request", request->id);
+    add_peer(&line, http->peer);
+    add_pair(&line, "user", request->user != NULL ? request->user->name : "-");
+    add_pair(&line, "method", http->method);
+    add_pair(&line, "operation", s3_operation_name(request->operation));
+    add_pair(&line, "bucket", request->bucket_name);
+    add_pair(&line, "key", request->key);
+    text_printf(&line, " status=%u", http->status);
+    add_pair(&line, "error",
+             error != S3_OK ? s3_error_info(error)->code : NULL);
+    text_printf(&line, " received=%" PRIu64 " sent=%" PRIu64 " ms=%.3f\n",
+                http->n_received, http->n_sent, (double)duration_ns / 1e6);
+    rc = fd_write_all(log->fd, line.data, line.size);
+    if (rc != 0 &&
+        log_limit_allow(&log->failures, FAILURE_LOG_PERIOD_MS, &n_dropped)) {
+        log_warn("cannot write the access log error=\"%s\" suppressed=%" PRIu64,
+                 err_text(rc), n_dropped);
+    }
+}

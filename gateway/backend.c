@@ -1,0 +1,105 @@
+#include "gateway/backend.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "common/tls/identity.h"
+
+#include "client/fs_whole.h"
+#include "gateway/auth/users.h"
+#include "gateway/memory.h"
+#include "gateway/multipart/expiry.h"
+#include "gateway/store/store.h"
+
+/* Whole files are stored when they are published, whatever this is. */
+#define WRITEBACK_MS 5000
+
+/* Nodes hide the users and their secret from an ordinary client. */
+static int check_identity(const char *path, struct errmsg *msg)
+{
+    struct identity *identity = NULL;
+    int rc = path != NULL ? identity_load(path, &identity, msg) : 0;
+
+    if (identity != NULL && identity_role(identity)->kind != ROLE_ADMIN) {
+        errmsg_set(msg,
+                   "%s is not an administrator's identity, which the gateway "
+                   "needs to verify access keys",
+                   path);
+        rc = -EPERM;
+    }
+    identity_unref(identity);
+    return rc;
+}
+
+static struct client_config make_config(const struct gateway_options *options)
+{
+    return (struct client_config){
+        .seeds = options->seeds,
+        .n_seeds = options->n_seeds,
+        .subdir = "",
+        .identity = options->identity,
+        .timeout_ms = options->timeout_ms,
+        .writeback_ms = WRITEBACK_MS,
+        .cache_size = memory_divide(options->memory).file_data_size,
+        .atime = ATIME_NONE,
+    };
+}
+
+int backend_new(const struct gateway_options *options,
+                bool (*is_interrupted)(void),
+                struct backend **ret_backend,
+                struct errmsg *msg)
+{
+    const struct client_config config = make_config(options);
+    struct backend *backend = calloc(1, sizeof *backend);
+    int rc = -ENOMEM;
+
+    msg->text[0] = '\0';
+    if (backend != NULL) {
+        rc = check_identity(options->identity, msg);
+    }
+    if (rc == 0) {
+        rc = fs_connect(&config, is_interrupted, &backend->client, msg);
+    }
+    if (rc == 0) {
+        rc = users_new(backend->client, &backend->users);
+    }
+    if (rc == 0) {
+        rc = store_new(backend->client, options->buckets, &backend->store, msg);
+    }
+    if (rc == 0) {
+        rc = upload_expiry_start(backend->store, options->upload_expiry_ms,
+                                 &backend->expiry);
+    }
+    if (rc != 0) {
+        goto fail;
+    }
+    *ret_backend = backend;
+    return 0;
+fail:
+    if (msg->text[0] == '\0') {
+        errmsg_set(msg, "cannot start: %s", err_text(rc));
+    }
+    backend_free(backend);
+    return rc;
+}
+
+void backend_free(struct backend *backend)
+{
+    if (backend != NULL) {
+        upload_expiry_stop(backend->expiry);
+        store_free(backend->store);
+        users_free(backend->users);
+        (void)fs_disconnect(backend->client);
+        free(backend);
+    }
+}
+
+int backend_probe(const struct backend *backend)
+{
+    struct fs_info root;
+    int rc = fs_whole_stat(backend->client, fs_root(backend->client), &root);
+
+    fs_info_clear(&root);
+    return rc;
+}

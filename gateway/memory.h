@@ -1,0 +1,45 @@
+/* How the gateway stays within its `memory` setting.
+ *
+ * A fixed amount is set aside for code, gRPC and cached directories. The rest
+ * has three parts, each with its own limit:
+ *
+ *   file data    The client library's cache. Uploads and downloads wait for it.
+ *   connections  The server accepts only as many as fit.
+ *   documents    Listings and XML bodies, which a request holds whole. Such a
+ *                request first reserves an estimate of its needs, and waits if
+ *                too little is free. */
+#pragma once
+
+#include <pthread.h>
+#include <stdint.h>
+
+#include "gateway/protocol/request.h"
+
+#define MEMORY_MIN (UINT64_C(128) << 20)
+#define MEMORY_MAX (UINT64_C(64) << 30)
+
+struct memory_shares {
+    uint64_t file_data_size;
+    unsigned connections_max;
+    uint64_t documents_size;
+};
+
+/* Divide a total from MEMORY_MIN to MEMORY_MAX. */
+struct memory_shares memory_divide(uint64_t total);
+
+/* The memory for documents. Thread-safe. */
+struct memory_pool {
+    uint64_t size;
+    int64_t wait_ms;
+    pthread_mutex_t lock;
+    pthread_cond_t released;
+    uint64_t used; /* guarded by lock */
+};
+
+void memory_pool_init(struct memory_pool *pool, uint64_t size, int64_t wait_ms);
+void memory_pool_close(struct memory_pool *pool);
+
+/* Reserve what a routed request needs, until its arena is closed. Most requests
+ * need nothing. Errors: S3_SLOW_DOWN after `wait_ms` */
+MUST_CHECK enum s3_error memory_reserve(struct memory_pool *pool,
+                                        struct s3_request *request);

@@ -1,0 +1,62 @@
+#include <check.h>
+
+#include "tests/run_suite.h"
+
+#include "gateway/http/server.h"
+#include "gateway/memory.h"
+
+START_TEST(the_shares_leave_room_for_the_program)
+{
+    for (uint64_t total = MEMORY_MIN; total <= MEMORY_MAX; total *= 2) {
+        struct memory_shares shares = memory_divide(total);
+
+        ck_assert_uint_ge(shares.connections_max, 32);
+        ck_assert_uint_le(shares.file_data_size + shares.documents_size +
+                              (uint64_t)shares.connections_max *
+                                  HTTP_CONNECTION_MEMORY,
+                          total - (64u << 20));
+    }
+}
+END_TEST
+
+static enum s3_error reserve(struct memory_pool *pool,
+                             struct arena *arena,
+                             enum s3_operation operation)
+{
+    struct http_request http = { .body_size = HTTP_SIZE_UNKNOWN };
+    struct s3_request request = { .http = &http,
+                                  .arena = arena,
+                                  .operation = operation };
+
+    return memory_reserve(pool, &request);
+}
+
+START_TEST(a_full_pool_refuses_documents_but_not_uploads)
+{
+    struct memory_pool pool;
+    struct arena first = { 0 };
+    struct arena others = { 0 };
+
+    memory_pool_init(&pool, 8u << 20, 10);
+    ck_assert_int_eq(reserve(&pool, &first, S3_OP_DELETE_OBJECTS), S3_OK);
+    ck_assert_int_eq(reserve(&pool, &others, S3_OP_LIST_OBJECTS), S3_OK);
+    ck_assert_int_eq(reserve(&pool, &others, S3_OP_LIST_OBJECTS), S3_SLOW_DOWN);
+    ck_assert_int_eq(reserve(&pool, &others, S3_OP_UPLOAD_PART), S3_OK);
+    arena_close(&first);
+    ck_assert_int_eq(reserve(&pool, &others, S3_OP_LIST_OBJECTS), S3_OK);
+    arena_close(&others);
+    memory_pool_close(&pool);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("gateway_memory");
+    TCase *tcase = tcase_create("gateway_memory");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase, the_shares_leave_room_for_the_program);
+    tcase_add_test(tcase, a_full_pool_refuses_documents_but_not_uploads);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
