@@ -38,3 +38,11 @@ struct fs_annotation annotation_encode(
 /* Move the bytes of `info->annotation` into the arena. Afterwards `info` must
  * not be passed to fs_info_clear(). */
 void annotation_adopt(struct arena *arena, struct fs_info *info);
+
+/* Replace the annotation of the inode if it is still that of `info`, and set
+ * its permissions to `mode` if those differ from the ones in `info`.
+ * Errors: those of fs_whole_annotate() */
+MUST_CHECK int annotation_replace(struct client *client,
+                                  const struct fs_info *info,
+                                  const Gabion__S3__Annotation *annotation,
+                                  mode_t mode);

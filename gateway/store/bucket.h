@@ -1,6 +1,7 @@
 /* Buckets and their settings. See gateway/store/store.h for the layout. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/protocol/request.h"
@@ -40,6 +41,16 @@ typedef enum s3_error bucket_edit_cb(struct s3_request *request,
 MUST_CHECK enum s3_error bucket_update(struct s3_request *request,
                                        bucket_edit_cb *edit,
                                        void *context);
+
+/* Whether versioning is enabled or suspended. */
+bool bucket_has_versions(const struct bucket *bucket);
+
+/* Get the present state of versioning, which may have changed since the bucket
+ * was loaded. Normally costs no RPC. Errors: -ENOENT the bucket is gone */
+MUST_CHECK int bucket_get_versioning(
+    const struct store *store,
+    const struct bucket *bucket,
+    Gabion__S3__Bucket__Versioning *ret_versioning);
 
 /* When the bucket was created. For a directory that a mount has created, this
  * is the earlier of its mtime and ctime. */

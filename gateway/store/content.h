@@ -7,6 +7,8 @@
 #include "gateway/auth/s3_checksum.h"
 #include "gateway/store/annotation.h"
 
+#define CONTENT_PARTS_MAX 10000u
+
 /* Record the MD5, which has DIGEST_MD5_SIZE bytes. */
 void content_set_md5(struct arena *arena,
                      Gabion__S3__Content *content,

@@ -28,6 +28,7 @@ struct history_entry {
     /* For a delete marker: the inode of the key's next older entry, or 0. */
     uint64_t covered_ino;
     bool is_second_null; /* a newer entry is the null version, too */
+    uint64_t first_null_covered_ino; /* the `covered_ino` of that entry */
 };
 
 /* Reads entries in the order of their keys, and newest first within a key. It
@@ -41,23 +42,41 @@ struct history_cursor *history_open(struct arena *arena,
                                     const struct bucket *bucket,
                                     const char *prefix);
 
+/* Like history_open(), for the entries of one key. */
+struct history_cursor *history_open_key(struct arena *arena,
+                                        const struct store *store,
+                                        const struct bucket *bucket,
+                                        const char *key);
+
 /* Move to the first entry whose key is at or above `key`, which may be any
  * string. */
 void history_seek(struct history_cursor *cursor, const char *key);
 
-/* Move behind one version of a key. If that is the version of `current`, the
- * key's current file or NULL, move to the key's first entry. Errors: -EINVAL
- * the version id is malformed */
+/* Resume a listing behind one version of a key, which may have been deleted.
+ * `current` is the key's current file, or NULL. `*ret_is_current_after` is set
+ * if that file is older than the version, and so has not been listed yet.
+ * Errors: -EINVAL the version id is malformed */
 MUST_CHECK int history_seek_after(struct history_cursor *cursor,
                                   const char *key,
                                   const char *version_id,
-                                  const struct object *current);
+                                  const struct object *current,
+                                  bool *ret_is_current_after);
 
 /* Get the next entry, or NULL at the end. It is valid until the next call. */
 MUST_CHECK int history_next(struct history_cursor *cursor,
                             const struct history_entry **ret_entry);
 
+/* Get the entry of one version that `current`, which may be NULL, does not
+ * hide, and move behind it. The null version is found by reading the newer
+ * entries. Errors: -ENOENT */
+MUST_CHECK int history_find(struct history_cursor *cursor,
+                            const char *key,
+                            uint64_t version,
+                            const struct object *current,
+                            const struct history_entry **ret_entry);
+
 /* Whether the entry must not be shown. `current` is the current file of its
- * key, or NULL. */
+ * key, or NULL. Hidden are the current file's own entry, a delete marker
+ * directly above that entry, and all null versions but the newest. */
 bool history_is_hidden(const struct history_entry *entry,
                        const struct object *current);

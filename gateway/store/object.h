@@ -18,6 +18,7 @@ struct object {
     uint64_t size;
     int64_t mtime_ns;
     char etag[OBJECT_ETAG_SIZE]; /* with its quotes */
+    uint64_t version;            /* 0: the null version */
     char version_id[OBJECT_VERSION_ID_SIZE];
     bool is_delete_marker;
     uint64_t owner;              /* as in its Acl */
@@ -40,11 +41,22 @@ enum object_kind {
     OBJECT_IMPLICIT_DIRECTORY, /* exists only for the keys below it */
 };
 
-/* Classify an inode for a listing, and for OBJECT_FILE and OBJECT_FOLDER fill
- * in `*ret_object`, which refers to no memory. An annotation that cannot be
- * decoded is ignored. */
+/* Classify an inode, and describe it in `*ret_object`, which refers to no
+ * memory. Only `info` is set unless the result is OBJECT_FILE or OBJECT_FOLDER.
+ * An annotation that cannot be decoded is ignored. */
 enum object_kind object_describe(const struct fs_info *info,
                                  struct object *ret_object);
+
+/* Describe a file or folder whose annotation is already decoded. */
+void object_describe_record(const struct fs_info *info,
+                            const Gabion__S3__Object *record,
+                            struct object *ret_object);
+
+void object_format_version(uint64_t version,
+                           char ret_version_id[OBJECT_VERSION_ID_SIZE]);
+
+/* Parse a version id. Returns false if it is malformed. */
+bool object_parse_version(const char *version_id, uint64_t *ret_version);
 
 /* The object that a request names. */
 struct object_name {
@@ -56,14 +68,19 @@ struct object_name {
 /* The bucket, key and parameter versionId of the request. */
 struct object_name object_name_of(const struct s3_request *request);
 
+/* Check the key and parse the version id; `*ret_version` is 0 without one.
+ * Errors: those of key_check(); S3_INVALID_ARGUMENT */
+MUST_CHECK enum s3_error object_check_name(struct s3_request *request,
+                                           struct object_name name,
+                                           uint64_t *ret_version);
+
 /* Look up an object. The latest version costs one RPC.
  *
  * If the result is a delete marker, `*ret_object` describes it, and the error
  * is S3_NO_SUCH_KEY for the latest version and S3_METHOD_NOT_ALLOWED for a
  * version id. After any other error, `*ret_object` is zeroed.
  *
- * Errors: S3_NO_SUCH_KEY, S3_NO_SUCH_VERSION; those of key_check();
- *         S3_INVALID_ARGUMENT the version id is malformed */
+ * Errors: S3_NO_SUCH_KEY, S3_NO_SUCH_VERSION; those of object_check_name() */
 MUST_CHECK enum s3_error object_stat(struct s3_request *request,
                                      struct object_name name,
                                      struct object *ret_object);

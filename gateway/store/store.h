@@ -11,6 +11,7 @@
  * return any error of s3_fail_errno(). */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -45,3 +46,7 @@ MUST_CHECK int store_find_root(const struct store *store, uint64_t *ret_ino);
 /* Find the directory of the buckets, and create it if it does not exist.
  * Errors: -ENOTDIR */
 MUST_CHECK int store_make_root(const struct store *store, uint64_t *ret_ino);
+
+/* Whether an error of client/fs_whole.h means that another client has changed
+ * or removed what the call relied on, so that another attempt makes sense. */
+bool store_is_conflict(int rc);

@@ -1,0 +1,370 @@
+#include "gateway/store/history.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/store/history_name.h"
+
+/* Most callers want only a few entries after a seek, so pages start small. */
+#define PAGE_FIRST  4u
+#define PAGE_GROWTH 16u
+
+struct history_cursor {
+    const struct store *store;
+    uint64_t bucket_ino;
+    char prefix[HISTORY_NAME_SIZE]; /* of all codes */
+    char start[HISTORY_NAME_SIZE];  /* the code of the last seek */
+
+    /* The directory that is being read is `directories[depth]`.
+     * `code` starts with the names of the
+     * directories, and continues with that of the entry read last. */
+    uint64_t directories[HISTORY_NAME_DEPTH_MAX + 1];
+    size_t depth;
+    char code[HISTORY_NAME_SIZE];
+    char from[NAME_MAX + 2]; /* the lowest name of the next page */
+    struct fs_listing page;
+    size_t page_index;
+    uint32_t page_limit;
+
+    struct history_entry entry;
+    struct history_entry ahead; /* read to see what a delete marker covers */
+    bool has_ahead;
+    bool key_has_null; /* an entry for `entry.key` was the null version */
+    uint64_t null_covered_ino; /* the `covered_ino` of that entry */
+};
+
+/* Copy the first name of `code`, or nothing unless `code` continues the names
+ * of the directories that the cursor is in. */
+static void first_name_here(const struct history_cursor *cursor,
+                            const char *code,
+                            char ret_name[NAME_MAX + 1])
+{
+    size_t skipped = cursor->depth * HISTORY_NAME_PIECE;
+    const char *rest =
+        strncmp(code, cursor->code, skipped) == 0 ? code + skipped : "";
+
+    (void)snprintf(ret_name, NAME_MAX + 1, "%.*s",
+                   (int)history_name_first_length(rest), rest);
+}
+
+static void drop_page(struct history_cursor *cursor)
+{
+    fs_listing_clear(&cursor->page);
+    cursor->page_index = 0;
+}
+
+static void seek_code(struct history_cursor *cursor, const char *code)
+{
+    (void)snprintf(cursor->start, sizeof(cursor->start), "%s", code);
+    cursor->depth = 0;
+    first_name_here(cursor, cursor->start, cursor->from);
+    drop_page(cursor);
+    cursor->page_limit = PAGE_FIRST;
+    cursor->has_ahead = false;
+    cursor->key_has_null = false;
+}
+
+static void close_cursor(void *cursor)
+{
+    drop_page(cursor);
+}
+
+static struct history_cursor *new_cursor(struct arena *arena,
+                                         const struct store *store,
+                                         const struct bucket *bucket)
+{
+    struct history_cursor *cursor = ARENA_NEW(arena, struct history_cursor, 1);
+
+    cursor->store = store;
+    cursor->bucket_ino = bucket->info.ino;
+    seek_code(cursor, "");
+    arena_defer(arena, close_cursor, cursor);
+    return cursor;
+}
+
+struct history_cursor *history_open(struct arena *arena,
+                                    const struct store *store,
+                                    const struct bucket *bucket,
+                                    const char *prefix)
+{
+    struct history_cursor *cursor = new_cursor(arena, store, bucket);
+
+    history_name_escape(prefix, cursor->prefix);
+    return cursor;
+}
+
+struct history_cursor *history_open_key(struct arena *arena,
+                                        const struct store *store,
+                                        const struct bucket *bucket,
+                                        const char *key)
+{
+    struct history_cursor *cursor = new_cursor(arena, store, bucket);
+
+    history_name_of_key(key, cursor->prefix);
+    return cursor;
+}
+
+void history_seek(struct history_cursor *cursor, const char *key)
+{
+    char code[HISTORY_NAME_SIZE];
+
+    history_name_escape(key, code);
+    seek_code(cursor, code);
+}
+
+/* Read the next page of the current directory. A directory that does not exist
+ * counts as empty. */
+static int read_page(struct history_cursor *cursor)
+{
+    char prefix[NAME_MAX + 1];
+    struct fs_list_query query = {
+        .from = cursor->from,
+        .prefix = prefix,
+        .limit = cursor->page_limit,
+    };
+    int rc = 0;
+
+    drop_page(cursor);
+    first_name_here(cursor, cursor->prefix, prefix);
+    if (cursor->depth == 0) {
+        rc = bucket_find_reserved(cursor->store, cursor->bucket_ino,
+                                  HISTORY_DIRECTORY, &cursor->directories[0]);
+    }
+    if (rc == 0) {
+        query.directory = cursor->directories[cursor->depth];
+        rc = fs_whole_list(cursor->store->client, &query, &cursor->page);
+    }
+    cursor->page_limit *= PAGE_GROWTH;
+    if (cursor->page_limit > FS_LIST_LIMIT_MAX) {
+        cursor->page_limit = FS_LIST_LIMIT_MAX;
+    }
+    if (rc == -ENOENT) {
+        cursor->page.is_end = true;
+        return 0;
+    }
+    return rc;
+}
+
+/* Have the next page start behind the name that has `length` bytes. */
+static void continue_after(struct history_cursor *cursor,
+                           const char *name,
+                           size_t length)
+{
+    (void)snprintf(cursor->from, sizeof(cursor->from), "%.*s\x01", (int)length,
+                   name);
+}
+
+static void descend(struct history_cursor *cursor, uint64_t ino)
+{
+    cursor->directories[++cursor->depth] = ino;
+    first_name_here(cursor, cursor->start, cursor->from);
+    drop_page(cursor);
+    cursor->page_limit = PAGE_FIRST;
+}
+
+static void ascend(struct history_cursor *cursor)
+{
+    cursor->depth--;
+    continue_after(cursor, cursor->code + cursor->depth * HISTORY_NAME_PIECE,
+                   HISTORY_NAME_PIECE);
+    drop_page(cursor);
+    cursor->page_limit = PAGE_FIRST;
+}
+
+/* Consume the next name of the page. Returns true if it is an entry; names that
+ * a mount has put here are skipped. */
+static bool take_name(struct history_cursor *cursor,
+                      struct history_entry *ret_entry)
+{
+    const struct fs_list_entry *name =
+        &cursor->page.entries[cursor->page_index++];
+    size_t length = strlen(name->name);
+
+    memcpy(cursor->code + cursor->depth * HISTORY_NAME_PIECE, name->name,
+           length + 1);
+    continue_after(cursor, name->name, length);
+    if (S_ISDIR(name->info.mode)) {
+        if (length == HISTORY_NAME_PIECE &&
+            cursor->depth < HISTORY_NAME_DEPTH_MAX) {
+            descend(cursor, name->info.ino);
+        }
+        return false;
+    }
+    return history_name_parse(cursor->code, ret_entry->key,
+                              &ret_entry->position) &&
+           object_describe(&name->info, &ret_entry->object) == OBJECT_FILE;
+}
+
+/* Read the next entry into `ahead`, unless the history has ended. */
+static int read_ahead(struct history_cursor *cursor)
+{
+    int rc = 0;
+
+    while (rc == 0 && !cursor->has_ahead) {
+        if (cursor->page_index < cursor->page.n_entries) {
+            cursor->has_ahead = take_name(cursor, &cursor->ahead);
+        } else if (!cursor->page.is_end) {
+            rc = read_page(cursor);
+        } else if (cursor->depth > 0) {
+            ascend(cursor);
+        } else {
+            break;
+        }
+    }
+    return rc;
+}
+
+static void note_null(struct history_cursor *cursor,
+                      struct history_entry *entry)
+{
+    if (cursor->key_has_null) {
+        entry->is_second_null = true;
+        entry->first_null_covered_ino = cursor->null_covered_ino;
+    } else {
+        cursor->key_has_null = true;
+        cursor->null_covered_ino = entry->covered_ino;
+    }
+}
+
+int history_next(struct history_cursor *cursor,
+                 const struct history_entry **ret_entry)
+{
+    struct history_entry *entry = &cursor->entry;
+    int rc = read_ahead(cursor);
+
+    *ret_entry = NULL;
+    if (rc != 0 || !cursor->has_ahead) {
+        return rc;
+    }
+    if (strcmp(entry->key, cursor->ahead.key) != 0) {
+        cursor->key_has_null = false;
+    }
+    *entry = cursor->ahead;
+    cursor->has_ahead = false;
+    if (entry->object.is_delete_marker) {
+        rc = read_ahead(cursor);
+        if (cursor->has_ahead && strcmp(entry->key, cursor->ahead.key) == 0) {
+            entry->covered_ino = cursor->ahead.object.info.ino;
+        }
+    }
+    if (entry->object.version == 0) {
+        note_null(cursor, entry);
+    }
+    *ret_entry = rc == 0 ? entry : NULL;
+    return rc;
+}
+
+/* Move to the entry for `key` and `position`, or to the one after it. */
+static void seek_position(struct history_cursor *cursor,
+                          const char *key,
+                          uint64_t position)
+{
+    char code[HISTORY_NAME_SIZE];
+
+    history_name_code(key, position, code);
+    seek_code(cursor, code);
+}
+
+int history_find(struct history_cursor *cursor,
+                 const char *key,
+                 uint64_t version,
+                 const struct object *current,
+                 const struct history_entry **ret_entry)
+{
+    /* Only the null version is not stored at the position of its number. */
+    seek_position(cursor, key, version != 0 ? version : UINT64_MAX);
+    for (;;) {
+        const struct history_entry *entry;
+        int rc = history_next(cursor, &entry);
+
+        if (rc != 0) {
+            return rc;
+        }
+        if (entry == NULL || strcmp(entry->key, key) != 0 ||
+            entry->position < version) {
+            return -ENOENT;
+        }
+        if (entry->object.version == version &&
+            !history_is_hidden(entry, current)) {
+            *ret_entry = entry;
+            return 0;
+        }
+    }
+}
+
+/* Get the position of a version. That of the null version is 0 if the history
+ * does not have it. */
+static int find_position(struct history_cursor *cursor,
+                         const char *key,
+                         uint64_t version,
+                         uint64_t *ret_position)
+{
+    const struct history_entry *entry;
+    int rc;
+
+    *ret_position = version;
+    if (version != 0) {
+        return 0;
+    }
+    rc = history_find(cursor, key, 0, NULL, &entry);
+    if (rc == 0) {
+        *ret_position = entry->position;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int history_seek_after(struct history_cursor *cursor,
+                       const char *key,
+                       const char *version_id,
+                       const struct object *current,
+                       bool *ret_is_current_after)
+{
+    uint64_t current_position = 0;
+    uint64_t position;
+    uint64_t version;
+    int rc;
+
+    *ret_is_current_after = false;
+    if (!object_parse_version(version_id, &version)) {
+        return -EINVAL;
+    }
+    if (current != NULL && current->version == version) {
+        history_seek(cursor, key);
+        return 0;
+    }
+    rc = find_position(cursor, key, version, &position);
+    if (rc == 0 && current != NULL) {
+        rc = find_position(cursor, key, current->version, &current_position);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (position == 0) {
+        /* The null version is gone, and its place is unknown. Repeating
+         * entries does less harm than omitting some. */
+        history_seek(cursor, key);
+        *ret_is_current_after = current != NULL;
+        return 0;
+    }
+    seek_position(cursor, key, position - 1);
+    *ret_is_current_after =
+        current_position != 0 && current_position < position;
+    return 0;
+}
+
+bool history_is_hidden(const struct history_entry *entry,
+                       const struct object *current)
+{
+    if (current == NULL) {
+        return entry->is_second_null;
+    }
+    if (entry->object.version == current->version ||
+        entry->covered_ino == current->info.ino) {
+        return true;
+    }
+    /* A delete marker that is hidden itself does not replace a null version. */
+    return entry->is_second_null &&
+           entry->first_null_covered_ino != current->info.ino;
+}

@@ -1,0 +1,105 @@
+#include "gateway/store/history_name.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define KEY_END         ' '
+#define LOW_ESCAPE      '!'
+#define LOW_SHIFT       64
+#define SLASH_ESCAPE    '.'
+#define SLASH_ESCAPED   '_'
+#define POSITION_DIGITS 16u
+
+/* Returns the end of the code. */
+static char *escape(const char *key, char *code)
+{
+    for (size_t i = 0; key[i] != '\0' && i <= S3_KEY_SIZE_MAX; i++) {
+        if ((unsigned char)key[i] <= LOW_ESCAPE) {
+            *code++ = LOW_ESCAPE;
+            *code++ = (char)(key[i] + LOW_SHIFT);
+        } else if (key[i] == SLASH_ESCAPE || key[i] == '/') {
+            *code++ = SLASH_ESCAPE;
+            *code++ = key[i] == '/' ? SLASH_ESCAPED : SLASH_ESCAPE;
+        } else {
+            *code++ = key[i];
+        }
+    }
+    *code = '\0';
+    return code;
+}
+
+void history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE])
+{
+    (void)escape(key, ret_code);
+}
+
+void history_name_of_key(const char *key, char ret_code[HISTORY_NAME_SIZE])
+{
+    char *end = escape(key, ret_code);
+
+    end[0] = KEY_END;
+    end[1] = '\0';
+}
+
+void history_name_code(const char *key,
+                       uint64_t position,
+                       char ret_code[HISTORY_NAME_SIZE])
+{
+    (void)snprintf(escape(key, ret_code), POSITION_DIGITS + 2, "%c%016" PRIx64,
+                   KEY_END, ~position);
+}
+
+size_t history_name_first_length(const char *code)
+{
+    size_t length = strlen(code);
+
+    if (length <= HISTORY_NAME_PIECE ||
+        memchr(code, KEY_END, HISTORY_NAME_PIECE) != NULL) {
+        return length;
+    }
+    return HISTORY_NAME_PIECE;
+}
+
+void history_name_path(const char *key,
+                       uint64_t position,
+                       char ret_path[HISTORY_NAME_SIZE])
+{
+    char code[HISTORY_NAME_SIZE];
+
+    history_name_code(key, position, code);
+    for (const char *rest = code; *rest != '\0';) {
+        size_t length = history_name_first_length(rest);
+
+        ret_path = mempcpy(ret_path, rest, length);
+        rest += length;
+        *ret_path++ = *rest != '\0' ? '/' : '\0';
+    }
+}
+
+bool history_name_parse(const char *code,
+                        char ret_key[S3_KEY_SIZE_MAX + 1],
+                        uint64_t *ret_position)
+{
+    const char *end = strchr(code, KEY_END);
+    char canonical[HISTORY_NAME_SIZE];
+    size_t length = 0;
+
+    if (end == NULL) {
+        return false;
+    }
+    for (const char *c = code; c < end && length < S3_KEY_SIZE_MAX; c++) {
+        if (*c == LOW_ESCAPE) {
+            ret_key[length++] = (char)(*++c - LOW_SHIFT);
+        } else if (*c == SLASH_ESCAPE) {
+            ret_key[length++] = *++c == SLASH_ESCAPED ? '/' : SLASH_ESCAPE;
+        } else {
+            ret_key[length++] = *c;
+        }
+    }
+    ret_key[length] = '\0';
+    *ret_position = ~(uint64_t)strtoull(end + 1, NULL, 16);
+    history_name_code(ret_key, *ret_position, canonical);
+    return length > 0 && strcmp(code, canonical) == 0;
+}

@@ -1,0 +1,393 @@
+#include "gateway/store/object.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/encoding.h"
+#include "common/mix64.h"
+
+#include "gateway/store/content.h"
+#include "gateway/store/history.h"
+#include "gateway/store/history_name.h"
+#include "gateway/store/key.h"
+#include "gateway/store/tree.h"
+
+static const Gabion__S3__Content no_content = GABION__S3__CONTENT__INIT;
+
+/* ------------------------------------------------------------- description */
+
+static void format_etag(const Gabion__S3__Content *content,
+                        const struct fs_info *info,
+                        char ret_etag[OBJECT_ETAG_SIZE])
+{
+    char md5[ENCODING_HEX_SIZE(DIGEST_MD5_SIZE)];
+
+    if (content->md5.len == 0) {
+        /* Unique, because mix64() is a bijection. The suffix keeps clients from
+         * taking it for an MD5. */
+        uint64_t low = mix64(mix64(info->ino) ^ info->content_version);
+        uint64_t high = mix64(info->ino ^ low);
+
+        (void)snprintf(ret_etag, OBJECT_ETAG_SIZE,
+                       "\"%016" PRIx64 "%016" PRIx64 "-1\"", high, low);
+        return;
+    }
+    encoding_to_hex(content->md5.data, DIGEST_MD5_SIZE, md5);
+    if (content->n_parts > 0) {
+        (void)snprintf(ret_etag, OBJECT_ETAG_SIZE, "\"%s-%" PRIu32 "\"", md5,
+                       content->n_parts);
+    } else {
+        (void)snprintf(ret_etag, OBJECT_ETAG_SIZE, "\"%s\"", md5);
+    }
+}
+
+void object_format_version(uint64_t version,
+                           char ret_version_id[OBJECT_VERSION_ID_SIZE])
+{
+    if (version == 0) {
+        memcpy(ret_version_id, OBJECT_NULL_VERSION,
+               sizeof(OBJECT_NULL_VERSION));
+    } else {
+        (void)snprintf(ret_version_id, OBJECT_VERSION_ID_SIZE, "%016" PRIx64,
+                       version);
+    }
+}
+
+bool object_parse_version(const char *version_id, uint64_t *ret_version)
+{
+    char canonical[OBJECT_VERSION_ID_SIZE];
+
+    *ret_version = strtoull(version_id, NULL, 16);
+    object_format_version(*ret_version, canonical);
+    return strcmp(version_id, canonical) == 0;
+}
+
+static const Gabion__S3__Content *valid_content(
+    const struct fs_info *info,
+    const Gabion__S3__Object *record)
+{
+    return S_ISDIR(info->mode) || info->content_version == FS_CONTENT_PUBLISHED
+               ? record->content
+               : &no_content;
+}
+
+void object_describe_record(const struct fs_info *info,
+                            const Gabion__S3__Object *record,
+                            struct object *ret_object)
+{
+    const Gabion__S3__Content *content = valid_content(info, record);
+    bool is_folder = S_ISDIR(info->mode);
+
+    *ret_object = (struct object){
+        .size = is_folder ? record->folder_body.len : info->size,
+        .mtime_ns = is_folder ? record->folder_mtime_ns : info->mtime_ns,
+        .version = record->version,
+        .is_delete_marker = record->is_delete_marker,
+        .owner = record->acl->owner,
+        .checksum = content_checksum(content),
+        .info = *info,
+    };
+    ret_object->info.annotation = (struct fs_annotation){ 0 };
+    format_etag(content, info, ret_object->etag);
+    object_format_version(record->version, ret_object->version_id);
+}
+
+/* Also gives a record to a file that a mount has created. */
+static enum object_kind classify(struct arena *arena,
+                                 const struct fs_info *info,
+                                 Gabion__S3__Annotation *annotation)
+{
+    if (S_ISREG(info->mode)) {
+        if (annotation->object == NULL) {
+            annotation->object = annotation_new_object(arena);
+        }
+        return OBJECT_FILE;
+    }
+    if (!S_ISDIR(info->mode)) {
+        return OBJECT_NONE;
+    }
+    if (annotation->object != NULL) {
+        return OBJECT_FOLDER;
+    }
+    return annotation->is_implicit ? OBJECT_IMPLICIT_DIRECTORY
+                                   : OBJECT_DIRECTORY;
+}
+
+enum object_kind object_describe(const struct fs_info *info,
+                                 struct object *ret_object)
+{
+    Gabion__S3__Annotation *annotation;
+    struct arena arena = { 0 };
+    enum object_kind kind;
+
+    if (annotation_decode(&arena, info->annotation, &annotation) != 0) {
+        annotation = annotation_new(&arena);
+    }
+    kind = classify(&arena, info, annotation);
+    if (kind == OBJECT_FILE || kind == OBJECT_FOLDER) {
+        object_describe_record(info, annotation->object, ret_object);
+    } else {
+        *ret_object = (struct object){ .info = *info };
+        ret_object->info.annotation = (struct fs_annotation){ 0 };
+    }
+    arena_close(&arena);
+    return kind;
+}
+
+/* ------------------------------------------------------------------ lookup */
+
+/* One lookup of an object, and its result. */
+struct lookup {
+    struct s3_request *request;
+    struct object_name name;
+    bool wants_reader;
+    struct object *object;
+    Gabion__S3__Annotation *annotation; /* contains `object->record` */
+};
+
+struct object_name object_name_of(const struct s3_request *request)
+{
+    return (struct object_name){
+        .bucket = request->bucket,
+        .key = request->key,
+        .version_id = s3_param(request, "versionId"),
+    };
+}
+
+enum s3_error object_check_name(struct s3_request *request,
+                                struct object_name name,
+                                uint64_t *ret_version)
+{
+    *ret_version = 0;
+    if (name.version_id != NULL &&
+        !object_parse_version(name.version_id, ret_version)) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "Invalid version id specified");
+    }
+    return key_check(request, name.key);
+}
+
+static void close_reader(void *reader)
+{
+    fs_reader_close(reader);
+}
+
+static int open_path(struct arena *arena,
+                     struct tree tree,
+                     const char *path,
+                     struct fs_reader **ret_reader)
+{
+    struct fs_name name;
+    int rc = tree_find_parent(tree, path, &name);
+
+    if (rc == 0) {
+        rc = fs_reader_open(tree.client, name, ret_reader);
+    }
+    if (rc == 0) {
+        arena_defer(arena, close_reader, *ret_reader);
+    }
+    return rc;
+}
+
+/* Load the object at a path below `root`. Errors: -ENOENT */
+static int load(struct lookup *lookup, uint64_t root, const char *path)
+{
+    struct arena *arena = lookup->request->arena;
+    struct tree tree = { lookup->request->store->client, root };
+    enum object_kind kind = key_is_folder(path) ? OBJECT_FOLDER : OBJECT_FILE;
+    struct object *object = lookup->object;
+    struct fs_reader *reader = NULL;
+    struct fs_info info = { 0 };
+    int rc;
+
+    if (lookup->wants_reader && kind == OBJECT_FILE) {
+        rc = open_path(arena, tree, path, &reader);
+        if (rc == 0) {
+            info = *fs_reader_info(reader);
+        }
+    } else {
+        rc = tree_lookup(tree, path, &info);
+        annotation_adopt(arena, &info);
+    }
+    if (rc == 0) {
+        rc = annotation_decode(arena, info.annotation, &lookup->annotation);
+    }
+    if (rc != 0) {
+        return rc == -ENOTDIR ? -ENOENT : rc;
+    }
+    if (classify(arena, &info, lookup->annotation) != kind) {
+        return -ENOENT;
+    }
+    object_describe_record(&info, lookup->annotation->object, object);
+    object->info = info;
+    object->record = lookup->annotation->object;
+    object->content = valid_content(&info, object->record);
+    object->reader = reader;
+    return 0;
+}
+
+static int load_current(struct lookup *lookup)
+{
+    return load(lookup, lookup->name.bucket->info.ino, lookup->name.key);
+}
+
+static struct history_cursor *open_history(const struct lookup *lookup)
+{
+    return history_open_key(lookup->request->arena, lookup->request->store,
+                            lookup->name.bucket, lookup->name.key);
+}
+
+static int load_entry(struct lookup *lookup, const struct history_entry *entry)
+{
+    char path[HISTORY_NAME_SIZE];
+    uint64_t index;
+    int rc = bucket_find_reserved(lookup->request->store,
+                                  lookup->name.bucket->info.ino,
+                                  HISTORY_DIRECTORY, &index);
+
+    history_name_path(entry->key, entry->position, path);
+    return rc != 0 ? rc : load(lookup, index, path);
+}
+
+/* Load the current file, or else the delete marker that has replaced it. */
+static int load_latest(struct lookup *lookup)
+{
+    const struct history_entry *newest;
+    int rc = load_current(lookup);
+
+    if (rc != -ENOENT || !bucket_has_versions(lookup->name.bucket)) {
+        return rc;
+    }
+    rc = history_next(open_history(lookup), &newest);
+    if (rc != 0) {
+        return rc;
+    }
+    return newest != NULL && newest->object.is_delete_marker
+               ? load_entry(lookup, newest)
+               : -ENOENT;
+}
+
+static int load_version(struct lookup *lookup, uint64_t version)
+{
+    const struct history_entry *entry;
+    int rc = load_current(lookup);
+
+    if (rc == 0 ? lookup->object->version == version : rc != -ENOENT) {
+        return rc;
+    }
+    rc = history_find(open_history(lookup), lookup->name.key, version,
+                      rc == 0 ? lookup->object : NULL, &entry);
+    if (rc == 0) {
+        rc = load_entry(lookup, entry);
+    }
+    if (rc == -ENOENT && version == 0) {
+        /* A new null version may just have replaced the one in the history. */
+        rc = load_current(lookup);
+    }
+    return rc == 0 && lookup->object->version != version ? -ENOENT : rc;
+}
+
+static enum s3_error look_up(struct lookup *lookup)
+{
+    bool is_latest = lookup->name.version_id == NULL;
+    uint64_t version;
+    enum s3_error error =
+        object_check_name(lookup->request, lookup->name, &version);
+    int rc;
+
+    *lookup->object = (struct object){ 0 };
+    if (error != S3_OK) {
+        return error;
+    }
+    rc = is_latest ? load_latest(lookup) : load_version(lookup, version);
+    if (rc == 0 && lookup->object->is_delete_marker) {
+        return is_latest ? S3_NO_SUCH_KEY : S3_METHOD_NOT_ALLOWED;
+    }
+    if (rc == 0) {
+        return S3_OK;
+    }
+    *lookup->object = (struct object){ 0 };
+    if (rc == -ENOENT) {
+        return is_latest ? S3_NO_SUCH_KEY : S3_NO_SUCH_VERSION;
+    }
+    return s3_fail_errno(lookup->request, rc);
+}
+
+enum s3_error object_stat(struct s3_request *request,
+                          struct object_name name,
+                          struct object *ret_object)
+{
+    return look_up(&(struct lookup){
+        .request = request,
+        .name = name,
+        .object = ret_object,
+    });
+}
+
+enum s3_error object_open(struct s3_request *request,
+                          struct object_name name,
+                          struct object *ret_object)
+{
+    return look_up(&(struct lookup){
+        .request = request,
+        .name = name,
+        .wants_reader = true,
+        .object = ret_object,
+    });
+}
+
+int object_read(const struct object *object,
+                uint64_t offset,
+                void *data,
+                size_t size)
+{
+    if (size == 0) {
+        return 0;
+    }
+    if (object->reader != NULL) {
+        return fs_reader_read(object->reader, offset, data, size);
+    }
+    if (offset > object->record->folder_body.len ||
+        size > object->record->folder_body.len - offset) {
+        return -EINVAL;
+    }
+    memcpy(data, object->record->folder_body.data + offset, size);
+    return 0;
+}
+
+enum s3_error object_update(struct s3_request *request,
+                            struct object_name name,
+                            object_edit_cb *edit,
+                            void *context,
+                            struct object *ret_object)
+{
+    struct lookup lookup = {
+        .request = request,
+        .name = name,
+        .object = ret_object,
+    };
+
+    for (unsigned i = 0; i < STORE_ATTEMPTS_MAX; i++) {
+        enum s3_error error = look_up(&lookup);
+        struct fs_info before = ret_object->info;
+        int rc;
+
+        if (error == S3_OK) {
+            error = edit(request, ret_object, context);
+        }
+        if (error != S3_OK) {
+            return error;
+        }
+        /* The mode of a directory governs other objects than its folder. */
+        rc = annotation_replace(
+            request->store->client, &before, lookup.annotation,
+            S_ISDIR(before.mode) ? before.mode : ret_object->info.mode);
+        if (!store_is_conflict(rc)) {
+            return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+        }
+    }
+    return S3_OPERATION_ABORTED;
+}

@@ -1,0 +1,218 @@
+#include "gateway/store/put.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+
+#include "gateway/store/change.h"
+#include "gateway/store/key.h"
+#include "gateway/store/versioning.h"
+
+/* The context of the attempts to commit a put. */
+struct commit {
+    struct put *put;
+    struct object *result;
+};
+
+static struct change change_of(const struct s3_request *request,
+                               const struct put *put)
+{
+    return (struct change){
+        .store = request->store,
+        .bucket = request->bucket,
+        .key = put->key,
+        .condition = &put->condition,
+    };
+}
+
+static enum s3_error check_condition(struct s3_request *request,
+                                     const struct put *put)
+{
+    struct change change = change_of(request, put);
+    int rc = change_look(&change);
+    enum s3_error error = rc == 0
+                              ? condition_check(&put->condition, change.current)
+                              : s3_fail_errno(request, rc);
+
+    arena_close(&change.arena);
+    return error;
+}
+
+static void free_draft(void *draft)
+{
+    fs_draft_free(draft);
+}
+
+/* Begin the file in the deepest directory of the key that exists. */
+static int begin_draft(const struct s3_request *request, struct put *put)
+{
+    struct tree tree = { request->store->client, request->bucket->info.ino };
+    int rc = -ENOENT;
+
+    for (unsigned i = 0; i < STORE_ATTEMPTS_MAX && rc == -ENOENT; i++) {
+        struct fs_name name = { .parent = tree.root };
+
+        rc = tree_find_parent(tree, put->key, &name);
+        if (rc == 0 || rc == -ENOENT) {
+            rc = fs_draft_new(tree.client, name.parent, &put->draft);
+        }
+        if (name.parent == tree.root) {
+            break;
+        }
+    }
+    return rc;
+}
+
+enum s3_error put_begin(struct s3_request *request, struct put *put)
+{
+    enum s3_error error = key_check(request, put->key);
+    int rc;
+
+    if (error == S3_OK && condition_is_set(&put->condition)) {
+        error = check_condition(request, put);
+    }
+    if (error != S3_OK || key_is_folder(put->key)) {
+        return error;
+    }
+    rc = begin_draft(request, put);
+    if (rc != 0) {
+        return rc == -ENOENT ? S3_NO_SUCH_BUCKET
+                             : change_fail(request, put->key, rc);
+    }
+    arena_defer(request->arena, free_draft, put->draft);
+    return S3_OK;
+}
+
+static enum s3_error write_folder(struct s3_request *request,
+                                  ProtobufCBinaryData *body,
+                                  const void *data,
+                                  size_t size)
+{
+    if (size > PUT_FOLDER_SIZE_MAX - body->len) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "A key that ends in a slash is a directory, and cannot "
+                       "have more than %u bytes.",
+                       PUT_FOLDER_SIZE_MAX);
+    }
+    if (body->data == NULL) {
+        body->data = arena_alloc(request->arena, PUT_FOLDER_SIZE_MAX);
+    }
+    memcpy(body->data + body->len, data, size);
+    body->len += size;
+    return S3_OK;
+}
+
+enum s3_error put_write(struct s3_request *request,
+                        struct put *put,
+                        const void *data,
+                        size_t size)
+{
+    int rc;
+
+    if (put->draft == NULL) {
+        return write_folder(request, &put->record->folder_body, data, size);
+    }
+    rc = fs_draft_write(put->draft, data, size);
+    if (rc == -ENOENT) {
+        /* The directory in which the draft began is gone. */
+        return S3_OPERATION_ABORTED;
+    }
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
+static int attempt_folder(struct change *change, void *context)
+{
+    const struct commit *commit = context;
+    const struct put *put = commit->put;
+    struct fs_name directory;
+    int rc = tree_make_parent(change_tree(change), put->key, put->uid, put->gid,
+                              &directory);
+
+    if (rc == 0) {
+        rc = change_look(change);
+    }
+    if (rc == 0) {
+        rc = change_check(change, change->current);
+    }
+    if (rc == 0) {
+        put->record->folder_mtime_ns = clock_real_ns();
+        rc = change_set_folder(change, put->record);
+    }
+    if (rc == 0) {
+        object_describe_record(&change->occupant.info, put->record,
+                               commit->result);
+    }
+    return rc;
+}
+
+static int publish(struct change *change,
+                   const struct commit *commit,
+                   struct fs_name name,
+                   struct fs_condition condition)
+{
+    Gabion__S3__Annotation *annotation = annotation_new(&change->arena);
+    const struct put *put = commit->put;
+    struct fs_properties properties = {
+        .mode = put->mode,
+        .uid = put->uid,
+        .gid = put->gid,
+    };
+    struct fs_info info;
+    int rc;
+
+    annotation->object = put->record;
+    properties.annotation = annotation_encode(&change->arena, annotation);
+    rc = fs_draft_publish(put->draft, name, condition, &properties, &info);
+    if (rc == 0) {
+        object_describe_record(&info, put->record, commit->result);
+    }
+    return rc;
+}
+
+static int attempt_file(struct change *change, void *context)
+{
+    const struct commit *commit = context;
+    const struct put *put = commit->put;
+    struct fs_condition condition = { .kind = FS_IF_ANY };
+    bool has_history = change->mutex != NULL;
+    struct fs_name name;
+    int rc = 0;
+
+    if (has_history || condition_is_set(&put->condition)) {
+        rc = change_look(change);
+        if (rc == 0) {
+            rc = change_check(change, change->current);
+        }
+        condition = change_unchanged(change);
+    }
+    if (rc == 0) {
+        rc = change_make_name(change, put->uid, put->gid, &name);
+    }
+    put->record->version = 0;
+    if (rc == 0 && has_history) {
+        rc = versioning_begin_put(change, &put->record->version);
+    }
+    if (rc == 0) {
+        rc = publish(change, commit, name, condition);
+    }
+    if (rc == 0 && has_history) {
+        versioning_finish(change);
+    }
+    return rc;
+}
+
+enum s3_error put_commit(struct s3_request *request,
+                         struct put *put,
+                         struct object *ret_object)
+{
+    struct change change = change_of(request, put);
+    struct commit commit = { put, ret_object };
+    enum s3_error error = key_check(request, put->key);
+
+    if (error != S3_OK) {
+        return error;
+    }
+    return change_run(request, &change,
+                      key_is_folder(put->key) ? attempt_folder : attempt_file,
+                      &commit);
+}

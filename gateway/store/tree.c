@@ -1,0 +1,237 @@
+#include "gateway/store/tree.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <string.h>
+
+#include "gateway/protocol/request.h"
+#include "gateway/store/annotation.h"
+#include "gateway/store/object.h"
+
+/* The most directories that a key can have. */
+#define DEPTH_MAX (S3_KEY_SIZE_MAX / 2)
+
+/* The length of what precedes the last slash in `length` bytes, or 0. */
+static size_t before_last_slash(const char *path, size_t length)
+{
+    const char *slash = memrchr(path, '/', length);
+
+    return slash != NULL ? (size_t)(slash - path) : 0;
+}
+
+static size_t length_of_parent(const char *path)
+{
+    return before_last_slash(path, strlen(path));
+}
+
+/* The offset of the name that follows a parent path of this length. */
+static size_t name_offset(size_t parent_length)
+{
+    return parent_length > 0 ? parent_length + 1 : 0;
+}
+
+static int copy_name(const char *start,
+                     size_t length,
+                     char ret_name[NAME_MAX + 1])
+{
+    if (length > NAME_MAX) {
+        return -ENAMETOOLONG;
+    }
+    memcpy(ret_name, start, length);
+    ret_name[length] = '\0';
+    return 0;
+}
+
+int tree_find_parent(struct tree tree,
+                     const char *path,
+                     struct fs_name *ret_name)
+{
+    size_t length = length_of_parent(path);
+
+    ret_name->name = path + name_offset(length);
+    return fs_whole_walk(tree.client, tree.root, path, length,
+                         &ret_name->parent);
+}
+
+int tree_lookup(struct tree tree, const char *path, struct fs_info *ret_info)
+{
+    struct fs_name name;
+    int rc = tree_find_parent(tree, path, &name);
+
+    if (rc != 0) {
+        *ret_info = (struct fs_info){ 0 };
+        return rc;
+    }
+    return name.name[0] == '\0'
+               ? fs_whole_stat(tree.client, name.parent, ret_info)
+               : fs_whole_lookup(tree.client, name, ret_info);
+}
+
+/* A directory stays in its parent's shard, so that a file that was begun in the
+ * parent, or a copy of one there, needs no transaction between shards. */
+static int make_directory(struct client *client,
+                          struct fs_name name,
+                          const struct fs_properties *properties)
+{
+    struct fs_info parent;
+    int rc = fs_whole_stat(client, name.parent, &parent);
+
+    if (rc == 0) {
+        struct fs_placement placement = { parent.shard, parent.policy };
+
+        rc = fs_whole_mkdir(client, name, properties, &placement, NULL);
+    }
+    fs_info_clear(&parent);
+    return rc == -EEXIST ? 0 : rc;
+}
+
+/* Replace `*directory` by its subdirectory `name`, which may be new. */
+static int enter(struct client *client,
+                 const char *name,
+                 const struct fs_properties *properties,
+                 uint64_t *directory)
+{
+    struct fs_name entry = { *directory, name };
+    int rc = fs_whole_walk(client, entry.parent, name, strlen(name), directory);
+
+    if (rc != -ENOENT) {
+        return rc;
+    }
+    rc = make_directory(client, entry, properties);
+    if (rc != 0) {
+        return rc;
+    }
+    return fs_whole_walk(client, entry.parent, name, strlen(name), directory);
+}
+
+int tree_make(struct tree tree,
+              const char *path,
+              size_t length,
+              const struct fs_properties *properties,
+              uint64_t *ret_ino)
+{
+    const char *end = path + length;
+    int rc = 0;
+
+    *ret_ino = tree.root;
+    while (rc == 0 && path < end) {
+        size_t name_length = strcspn(path, "/");
+        char name[NAME_MAX + 1];
+
+        rc = copy_name(path, name_length, name);
+        if (rc == 0) {
+            rc = enter(tree.client, name, properties, ret_ino);
+        }
+        path += name_length + 1;
+    }
+    return rc;
+}
+
+int tree_make_parent(struct tree tree,
+                     const char *path,
+                     uid_t uid,
+                     gid_t gid,
+                     struct fs_name *ret_name)
+{
+    struct fs_properties properties = {
+        .mode = TREE_DIRECTORY_MODE,
+        .uid = uid,
+        .gid = gid,
+    };
+    size_t length = length_of_parent(path);
+    struct arena arena = { 0 };
+    int rc;
+
+    if (length > 0) {
+        Gabion__S3__Annotation *annotation = annotation_new(&arena);
+
+        annotation->is_implicit = true;
+        properties.annotation = annotation_encode(&arena, annotation);
+    }
+    ret_name->name = path + name_offset(length);
+    rc = tree_make(tree, path, length, &properties, &ret_name->parent);
+    arena_close(&arena);
+    return rc;
+}
+
+static int remove_unused(struct client *client,
+                         struct fs_name name,
+                         unsigned depth);
+
+/* Empty a directory of the unused directories in it, `depth` levels deep. */
+static int remove_children(struct client *client, uint64_t ino, unsigned depth)
+{
+    struct fs_list_query query = { .directory = ino, .limit = 1 };
+    bool is_empty = false;
+    int rc = 0;
+
+    while (rc == 0 && !is_empty) {
+        struct fs_listing listing;
+
+        rc = fs_whole_list(client, &query, &listing);
+        is_empty = listing.n_entries == 0;
+        if (!is_empty) {
+            const struct fs_list_entry *entry = &listing.entries[0];
+            struct fs_name child = { ino, entry->name };
+
+            rc = depth > 0 && S_ISDIR(entry->info.mode)
+                     ? remove_unused(client, child, depth - 1)
+                     : -ENOTEMPTY;
+        }
+        fs_listing_clear(&listing);
+    }
+    return rc;
+}
+
+/* Succeeds if the directory is gone, even if another caller has removed it. */
+static int remove_unused(struct client *client,
+                         struct fs_name name,
+                         unsigned depth)
+{
+    struct object unused;
+    struct fs_info info;
+    int rc = fs_whole_lookup(client, name, &info);
+
+    if (rc == 0) {
+        rc = object_describe(&info, &unused) == OBJECT_IMPLICIT_DIRECTORY
+                 ? remove_children(client, info.ino, depth)
+                 : -ENOTEMPTY;
+    }
+    if (rc == 0) {
+        /* The condition fails if the directory has become a folder. */
+        rc = fs_whole_rmdir(client, name, &info);
+    }
+    fs_info_clear(&info);
+    if (rc == FS_CONDITION_FAILED) {
+        return -ENOTEMPTY;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+void tree_prune(struct tree tree, const char *path)
+{
+    size_t length = length_of_parent(path);
+    int rc = 0;
+
+    while (length > 0 && (rc == 0 || rc == -ENOENT)) {
+        size_t parent_length = before_last_slash(path, length);
+        size_t offset = name_offset(parent_length);
+        char last[NAME_MAX + 1];
+        struct fs_name name = { .name = last };
+
+        rc = copy_name(path + offset, length - offset, last);
+        if (rc == 0) {
+            rc = fs_whole_walk(tree.client, tree.root, path, parent_length,
+                               &name.parent);
+        }
+        if (rc == 0) {
+            rc = remove_unused(tree.client, name, 0);
+        }
+        length = parent_length;
+    }
+}
+
+int tree_remove_unused(struct client *client, struct fs_name name)
+{
+    return remove_unused(client, name, DEPTH_MAX);
+}

@@ -1,0 +1,443 @@
+#include "gateway/store/versioning.h"
+
+#include "common/clock.h"
+
+#include "gateway/store/history.h"
+#include "gateway/store/history_name.h"
+
+#define MARKER_MODE 0600
+
+static bool is_enabled(const struct change *change)
+{
+    return change->versioning == GABION__S3__BUCKET__VERSIONING__ENABLED;
+}
+
+static struct history_cursor *open_history(struct change *change)
+{
+    return history_open_key(&change->arena, change->store, change->bucket,
+                            change->key);
+}
+
+/* ----------------------------------------------------------------- entries */
+
+/* The place of an entry in the index. */
+struct place {
+    struct tree index;
+    char path[HISTORY_NAME_SIZE];
+    struct fs_name name; /* borrows from `path` */
+};
+
+static int find_place(const struct change *change,
+                      uint64_t position,
+                      struct place *ret_place)
+{
+    int rc = bucket_find_reserved(change->store, change->bucket->info.ino,
+                                  HISTORY_DIRECTORY, &ret_place->index.root);
+
+    ret_place->index.client = change->store->client;
+    history_name_path(change->key, position, ret_place->path);
+    return rc != 0 ? rc
+                   : tree_find_parent(ret_place->index, ret_place->path,
+                                      &ret_place->name);
+}
+
+static int make_place(const struct change *change,
+                      uint64_t position,
+                      struct place *ret_place)
+{
+    const struct fs_info *bucket = &change->bucket->info;
+    int rc = bucket_make_reserved(change->store, change->bucket,
+                                  HISTORY_DIRECTORY, &ret_place->index.root);
+
+    ret_place->index.client = change->store->client;
+    history_name_path(change->key, position, ret_place->path);
+    return rc != 0
+               ? rc
+               : tree_make_parent(ret_place->index, ret_place->path,
+                                  bucket->uid, bucket->gid, &ret_place->name);
+}
+
+static int remove_entry(const struct change *change, uint64_t position)
+{
+    struct place place;
+    int rc = find_place(change, position, &place);
+
+    if (rc == 0) {
+        rc = fs_whole_remove(change->store->client, place.name,
+                             (struct fs_condition){ .kind = FS_IF_ANY });
+    }
+    if (rc == 0) {
+        tree_prune(place.index, place.path);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* Create a file that has the bytes of `source`. */
+static int publish(struct client *client,
+                   const struct fs_range *source,
+                   struct fs_name name,
+                   struct fs_condition condition,
+                   const struct fs_properties *properties)
+{
+    struct fs_draft *draft = NULL;
+    int rc = fs_draft_new(client, name.parent, &draft);
+
+    if (rc == 0 && source->length > 0) {
+        rc = fs_draft_append(draft, source, 1);
+    }
+    if (rc == 0) {
+        rc = fs_draft_publish(draft, name, condition, properties, NULL);
+    }
+    fs_draft_free(draft);
+    return rc;
+}
+
+/* Get the present annotation of a file, with a record. */
+static int read_annotation(struct change *change,
+                           uint64_t ino,
+                           struct fs_info *ret_info,
+                           Gabion__S3__Annotation **ret_annotation)
+{
+    int rc = fs_whole_stat(change->store->client, ino, ret_info);
+
+    annotation_adopt(&change->arena, ret_info);
+    if (rc == 0) {
+        rc = annotation_decode(&change->arena, ret_info->annotation,
+                               ret_annotation);
+    }
+    if (rc == 0 && (*ret_annotation)->object == NULL) {
+        (*ret_annotation)->object = annotation_new_object(&change->arena);
+    }
+    return rc;
+}
+
+static int copy_file(struct change *change,
+                     const struct fs_info *file,
+                     struct fs_name name,
+                     struct fs_condition condition)
+{
+    struct fs_range bytes = { file->ino, file->content_version, 0, file->size };
+    struct fs_properties properties = {
+        .mode = file->mode & ACCESSPERMS,
+        .uid = file->uid,
+        .gid = file->gid,
+    };
+    Gabion__S3__Annotation *annotation;
+    struct fs_info info;
+    int rc = read_annotation(change, file->ino, &info, &annotation);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (file->content_version != FS_CONTENT_PUBLISHED) {
+        annotation->object->content = NULL;
+    }
+    properties.annotation = annotation_encode(&change->arena, annotation);
+    return publish(change->store->client, &bytes, name, condition, &properties);
+}
+
+/* Give a file another name. A directory to which a client is confined is a
+ * realm that no hard link may enter or leave, so there the file is copied. */
+static int link_file(struct change *change,
+                     const struct fs_info *file,
+                     struct fs_name name,
+                     struct fs_condition condition)
+{
+    int rc = fs_whole_link(change->store->client, file, name, condition);
+
+    return rc == -EXDEV ? copy_file(change, file, name, condition) : rc;
+}
+
+/* Make a version of the history the current file. Its entry stays, so that a
+ * listing in progress cannot miss it. */
+static int restore(struct change *change, const struct history_entry *entry)
+{
+    const struct fs_info *file = &entry->object.info;
+    struct fs_name name;
+    int rc = change_make_name(change, file->uid, file->gid, &name);
+
+    return rc != 0 ? rc
+                   : link_file(change, file, name, change_unchanged(change));
+}
+
+/* ---------------------------------------------------------------- clean-up */
+
+/* Turn a null version into a regular one, whose number is its position. */
+static int assign_version(struct change *change,
+                          const struct history_entry *entry)
+{
+    Gabion__S3__Annotation *annotation;
+    struct fs_info info;
+    int rc =
+        read_annotation(change, entry->object.info.ino, &info, &annotation);
+
+    if (rc != 0) {
+        return rc;
+    }
+    annotation->object->version = entry->position;
+    return annotation_replace(change->store->client, &info, annotation,
+                              info.mode);
+}
+
+static bool is_current(const struct change *change,
+                       const struct history_entry *entry)
+{
+    return change->current != NULL &&
+           entry->object.info.ino == change->current->info.ino;
+}
+
+/* Dispose of the null versions that the latest one has replaced. While
+ * versioning is enabled only a mount creates null versions, and that must not
+ * destroy older data. */
+static int drop_old_nulls(struct change *change)
+{
+    struct history_cursor *history = open_history(change);
+    const struct history_entry *entry;
+    int rc = history_next(history, &entry);
+
+    while (rc == 0 && entry != NULL) {
+        if (entry->object.version == 0 && !is_current(change, entry) &&
+            history_is_hidden(entry, change->current)) {
+            rc = is_enabled(change) && !entry->object.is_delete_marker
+                     ? assign_version(change, entry)
+                     : remove_entry(change, entry->position);
+        }
+        if (rc == 0) {
+            rc = history_next(history, &entry);
+        }
+    }
+    return rc;
+}
+
+/* Remove what an earlier change has left behind, and get the newest entry that
+ * remains, or NULL. */
+static int clean_up(struct change *change,
+                    const struct history_entry **ret_newest)
+{
+    const struct object *latest = change->current;
+    const struct history_entry *newest;
+    int rc = history_next(open_history(change), &newest);
+
+    if (rc == 0 && newest != NULL && latest != NULL &&
+        newest->covered_ino == latest->info.ino) {
+        rc = remove_entry(change, newest->position);
+        if (rc == 0) {
+            rc = history_next(open_history(change), &newest);
+        }
+    }
+    *ret_newest = newest;
+    if (rc != 0 || newest == NULL ||
+        (latest != NULL ? latest : &newest->object)->version != 0) {
+        return rc;
+    }
+    rc = drop_old_nulls(change);
+    return rc != 0 ? rc : history_next(open_history(change), ret_newest);
+}
+
+void versioning_finish(struct change *change)
+{
+    if (!is_enabled(change) && change_look(change) == 0) {
+        (void)drop_old_nulls(change);
+    }
+}
+
+/* ----------------------------------------------------------------- changes */
+
+static uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Link the current file, if any, into the history. `*ret_next` is a position
+ * above all others. It follows the clock so that a deleted version's id is not
+ * used again. */
+static int archive(struct change *change,
+                   const struct history_entry *newest,
+                   uint64_t *ret_next)
+{
+    const struct object *current = change->current;
+    uint64_t highest = newest != NULL ? newest->position : 0;
+    int rc = 0;
+
+    if (current != NULL && (newest == NULL || !is_current(change, newest))) {
+        uint64_t position =
+            current->version != 0 ? current->version : highest + 1;
+        struct place place;
+
+        rc = make_place(change, position, &place);
+        if (rc == 0) {
+            rc = link_file(change, &current->info, place.name,
+                           (struct fs_condition){ .kind = FS_IF_ANY });
+        }
+        highest = max_u64(highest, position);
+    }
+    *ret_next = max_u64(highest + 1, (uint64_t)clock_real_ns());
+    return rc;
+}
+
+int versioning_begin_put(struct change *change, uint64_t *ret_version)
+{
+    const struct history_entry *newest;
+    uint64_t next = 0;
+    int rc = clean_up(change, &newest);
+    bool keeps_current = is_enabled(change) || (change->current != NULL &&
+                                                change->current->version != 0);
+
+    if (rc == 0 && keeps_current) {
+        rc = archive(change, newest, &next);
+    }
+    *ret_version = is_enabled(change) ? next : 0;
+    return rc;
+}
+
+static int create_marker(struct change *change,
+                         uint64_t position,
+                         uint64_t version,
+                         uint64_t owner)
+{
+    Gabion__S3__Annotation *annotation = annotation_new(&change->arena);
+    struct fs_properties properties = {
+        .mode = MARKER_MODE,
+        .uid = change->bucket->info.uid,
+        .gid = change->bucket->info.gid,
+    };
+    struct place place;
+    int rc = make_place(change, position, &place);
+
+    if (rc != 0) {
+        return rc;
+    }
+    annotation->object = annotation_new_object(&change->arena);
+    annotation->object->acl->owner = owner;
+    annotation->object->version = version;
+    annotation->object->is_delete_marker = true;
+    properties.annotation = annotation_encode(&change->arena, annotation);
+    return publish(change->store->client, &(struct fs_range){ 0 }, place.name,
+                   (struct fs_condition){ .kind = FS_IF_ABSENT }, &properties);
+}
+
+/* Hide the key behind a new delete marker. */
+static int cover(struct change *change,
+                 const struct history_entry *newest,
+                 uint64_t owner,
+                 uint64_t *ret_version)
+{
+    uint64_t position;
+    int rc = archive(change, newest, &position);
+
+    *ret_version = is_enabled(change) ? position : 0;
+    if (rc == 0) {
+        rc = create_marker(change, position, *ret_version, owner);
+    }
+    if (rc != 0 || change->current == NULL) {
+        return rc;
+    }
+    rc = change_remove_current(change);
+    if (store_is_conflict(rc)) {
+        /* A mount has replaced the file, which no longer hides the marker. */
+        (void)remove_entry(change, position);
+    }
+    return rc;
+}
+
+int versioning_add_marker(struct change *change,
+                          uint64_t owner,
+                          struct deletion_result *ret_result)
+{
+    const struct object *latest = change->current;
+    const struct history_entry *newest;
+    uint64_t version = 0;
+    int rc = clean_up(change, &newest);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (latest == NULL && newest != NULL && newest->object.is_delete_marker) {
+        latest = &newest->object;
+    }
+    if (condition_is_set(change->condition)) {
+        if (latest == NULL) {
+            return 0;
+        }
+        rc = change_check(change, latest);
+    }
+    if (rc == 0) {
+        rc = cover(change, newest, owner, &version);
+    }
+    if (rc == 0) {
+        versioning_finish(change);
+        object_format_version(version, ret_result->version_id);
+        ret_result->is_delete_marker = true;
+    }
+    return rc;
+}
+
+/* Remove the current version, whose entry is `entry` or NULL. */
+static int remove_current(struct change *change,
+                          const struct history_entry *entry)
+{
+    const struct history_entry *next;
+    int rc = entry != NULL ? remove_entry(change, entry->position) : 0;
+
+    if (rc == 0) {
+        rc = history_next(open_history(change), &next);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return next != NULL && !next->object.is_delete_marker
+               ? restore(change, next)
+               : change_remove_current(change);
+}
+
+/* Remove the delete marker that is the latest version. `history` is behind it.
+ */
+static int uncover(struct change *change,
+                   struct history_cursor *history,
+                   uint64_t position)
+{
+    const struct history_entry *next;
+    int rc = history_next(history, &next);
+
+    if (rc == 0 && next != NULL && !next->object.is_delete_marker) {
+        rc = restore(change, next);
+    }
+    return rc != 0 ? rc : remove_entry(change, position);
+}
+
+int versioning_remove(struct change *change,
+                      uint64_t version,
+                      struct deletion_result *ret_result)
+{
+    struct history_cursor *history = open_history(change);
+    const struct object *current = change->current;
+    const struct history_entry *entry = NULL;
+    const struct history_entry *newest;
+    int rc = clean_up(change, &newest);
+
+    if (rc != 0) {
+        return rc;
+    }
+    object_format_version(version, ret_result->version_id);
+    rc = history_find(history, change->key, version, NULL, &entry);
+    if (rc != 0 && rc != -ENOENT) {
+        return rc;
+    }
+    if (current != NULL && current->version == version) {
+        rc = change_check(change, current);
+        return rc != 0 ? rc : remove_current(change, entry);
+    }
+    if (entry == NULL) {
+        return 0;
+    }
+    rc = change_check(change, &entry->object);
+    if (rc != 0) {
+        return rc;
+    }
+    ret_result->is_delete_marker = entry->object.is_delete_marker;
+    if (current == NULL && entry->object.is_delete_marker && newest != NULL &&
+        newest->position == entry->position) {
+        return uncover(change, history, entry->position);
+    }
+    return remove_entry(change, entry->position);
+}

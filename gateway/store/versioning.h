@@ -1,0 +1,44 @@
+/* Changes of a key that has a history. Private to gateway/store/.
+ *
+ * The caller holds the key's mutex and has called change_look(). The mutex
+ * orders the gateways; conditions protect against mounts, which do not take it.
+ * A change has several steps, of which exactly one (*) is visible:
+ *
+ *   put                    link the current file into the history
+ *                          * replace it
+ *   delete                 link the current file into the history
+ *                          add a delete marker above it
+ *                          * remove the current file
+ *   delete the current     remove its link from the history
+ *   version                * link the next version to the path, or remove it
+ *   delete the newest      * link the next version to the path
+ *   delete marker          remove the marker
+ *
+ * A new null version or null marker also replaces the old one, which is removed
+ * last. history_is_hidden() hides whatever the other steps leave behind if the
+ * gateway is killed, and the next change of the key begins by removing it. */
+#pragma once
+
+#include <stdint.h>
+
+#include "gateway/store/change.h"
+#include "gateway/store/delete.h"
+
+/* Prepare to replace the current file, and choose the version of its successor.
+ */
+MUST_CHECK int versioning_begin_put(struct change *change,
+                                    uint64_t *ret_version);
+
+/* Clean up after the current file has been replaced. A failure is ignored: what
+ * remains is hidden, and is removed later. */
+void versioning_finish(struct change *change);
+
+/* Delete the key by adding a delete marker. Errors: CHANGE_REFUSED */
+MUST_CHECK int versioning_add_marker(struct change *change,
+                                     uint64_t owner,
+                                     struct deletion_result *ret_result);
+
+/* Remove one version or delete marker, if it exists. Errors: CHANGE_REFUSED */
+MUST_CHECK int versioning_remove(struct change *change,
+                                 uint64_t version,
+                                 struct deletion_result *ret_result);
