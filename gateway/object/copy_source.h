@@ -1,6 +1,7 @@
 /* The source of CopyObject and UploadPartCopy. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "gateway/store/object.h"
@@ -9,6 +10,13 @@ struct copy_source {
     struct object_name name;
     struct object object; /* open */
 };
+
+/* Parse "[/]BUCKET/KEY[?versionId=ID]" into all of `*ret_name` but its bucket.
+ * Returns false if the header is malformed. */
+bool copy_source_parse(struct arena *arena,
+                       const char *header,
+                       const char **ret_bucket_name,
+                       struct object_name *ret_name);
 
 /* Open and authorize the object that x-amz-copy-source names, test the
  * x-amz-copy-source-if-* conditions, and set x-amz-copy-source-version-id.

@@ -1,1 +1,15 @@
-gateway_sources += files()
+gateway_sources += files(
+  'attributes.c',
+  'body.c',
+  'content_type.c',
+  'copy_object.c',
+  'copy_source.c',
+  'delete_object.c',
+  'get_object.c',
+  'metadata.c',
+  'object_tagging.c',
+  'precondition.c',
+  'put_object.c',
+  'range.c',
+  'tags.c',
+)

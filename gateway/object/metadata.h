@@ -1,38 +1,63 @@
-/* What a request specifies about a new object, and the response headers that
+/* What a request specifies about a new object, and the parts of a response that
  * describe an object. */
 #pragma once
 
+#include <stdbool.h>
+
+#include "gateway/protocol/xml_writer.h"
 #include "gateway/store/put.h"
 
-/* The limit for user metadata: the names without "x-amz-meta-", and the values.
- */
+/* The limit for user metadata: values, and names without "x-amz-meta-". */
 #define METADATA_USER_SIZE_MAX 2048u
 
 /* The limit for all stored headers. */
 #define METADATA_SIZE_MAX 8192u
 
-/* Set `record->headers` from the request: Content-Type, Cache-Control and the
- * like, and x-amz-meta-*. Errors: S3_METADATA_TOO_LARGE, S3_INVALID_ARGUMENT */
-MUST_CHECK enum s3_error metadata_parse_headers(struct s3_request *request,
-                                                Gabion__S3__Object *record);
+/* The only storage class. A directory's policy determines the redundancy. */
+#define METADATA_STORAGE_CLASS "STANDARD"
 
-/* Refuse any storage class but STANDARD. Errors: S3_INVALID_STORAGE_CLASS */
-MUST_CHECK enum s3_error metadata_check_storage_class(
-    struct s3_request *request);
+/* Whether a header in lower case is stored with an object although it is not
+ * user metadata: Content-Type, Cache-Control and so on. */
+bool metadata_is_standard_header(const char *name);
+
+/* ---------------------------------------------------------------- requests */
 
 /* The If-Match and If-None-Match of a request that writes an object. */
 struct condition metadata_parse_condition(const struct s3_request *request);
 
-/* Describe the object that the request creates at `request->key`, with its
- * headers, tags, ACL, owner and condition, and authorize its creation.
- * Errors: those of the functions above, of key_check(), tags_parse_header() and
- * access_new_object() */
+/* Begin a put with the request's key and condition, and an empty record.
+ * Errors: those of key_check(); S3_INVALID_STORAGE_CLASS */
+MUST_CHECK enum s3_error metadata_new_put(struct s3_request *request,
+                                          struct put *ret_put);
+
+/* Set `record->headers` to the standard headers and user metadata of the
+ * request. Errors: S3_METADATA_TOO_LARGE, S3_INVALID_ARGUMENT */
+MUST_CHECK enum s3_error metadata_parse_headers(struct s3_request *request,
+                                                Gabion__S3__Object *record);
+
+/* Set `record->headers` to those that a GET of the source would return. */
+void metadata_copy_headers(struct arena *arena,
+                           const Gabion__S3__Object *source,
+                           const char *source_key,
+                           Gabion__S3__Object *record);
+
+/* Describe the object that the request creates, with its headers, tags, ACL,
+ * owner and condition, and authorize its creation.
+ * Errors: those of metadata_new_put(), metadata_parse_headers(),
+ * tags_parse_header() and access_new_object() */
 MUST_CHECK enum s3_error metadata_parse(struct s3_request *request,
                                         struct put *ret_put);
 
-/* Set the stored headers of an object, with a default Content-Type. */
+/* --------------------------------------------------------------- responses */
+
+/* Set the stored headers of the object at `request->key`. A file that a mount
+ * has created gets the content type of its extension. */
 void metadata_reply_headers(struct s3_request *request,
                             const struct object *object);
+
+/* Set the stored headers that belong in a response with status 304. */
+void metadata_reply_cache_headers(struct s3_request *request,
+                                  const struct object *object);
 
 /* Set x-amz-version-id for an object of `request->bucket` that was read or
  * changed, if the bucket has ever had versioning. */
@@ -48,9 +73,17 @@ MUST_CHECK enum s3_error metadata_reply_missing(struct s3_request *request,
                                                 const struct object *object,
                                                 enum s3_error error);
 
-/* Set x-amz-checksum-* for a checksum, unless there is none. */
+/* Set the header x-amz-checksum-ALGORITHM, unless there is no checksum. */
 void metadata_reply_checksum(struct s3_request *request,
                              const struct s3_checksum *checksum);
 
-/* Return "COMPOSITE" or "FULL_OBJECT". */
+/* Set x-amz-checksum-type, unless the object has no checksum. */
+void metadata_reply_checksum_type(struct s3_request *request,
+                                  const struct object *object);
+
+/* Add the element ChecksumALGORITHM, unless there is no checksum. */
+void metadata_write_checksum(struct xml_writer *xml,
+                             const struct s3_checksum *checksum);
+
+/* Return "COMPOSITE" or "FULL_OBJECT", or NULL if there is no checksum. */
 const char *metadata_checksum_type(const struct s3_checksum *checksum);

@@ -1,0 +1,230 @@
+/* GetObject and HeadObject. Headers and bytes come from one open version. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <strings.h>
+
+#include "gateway/access/access.h"
+#include "gateway/auth/users.h"
+#include "gateway/object/handlers.h"
+#include "gateway/object/metadata.h"
+#include "gateway/object/precondition.h"
+#include "gateway/object/range.h"
+#include "gateway/protocol/date.h"
+#include "gateway/store/content.h"
+
+/* Query parameters with this prefix replace a stored header. */
+#define OVERRIDE_PREFIX "response-"
+
+/* The bytes of an object that a request selects. */
+struct download {
+    struct s3_request *request;
+    struct object object;
+    struct range range;
+    bool is_partial;
+    uint32_t n_parts;            /* of the object, if a part is selected */
+    struct s3_checksum checksum; /* of the selected bytes, if known */
+    enum s3_error error;         /* why the user may not continue */
+};
+
+/* The header that a query parameter overrides, or NULL. */
+static const char *overridden_header(const struct s3_param *param)
+{
+    size_t length = strlen(OVERRIDE_PREFIX);
+
+    return strncmp(param->name, OVERRIDE_PREFIX, length) == 0 &&
+                   metadata_is_standard_header(param->name + length)
+               ? param->name + length
+               : NULL;
+}
+
+/* Otherwise any link could have a public object rendered as a web page. */
+static enum s3_error check_overrides(struct s3_request *request)
+{
+    for (size_t i = 0; request->user == NULL && i < request->n_params; i++) {
+        if (overridden_header(&request->params[i]) != NULL) {
+            return s3_fail(request, S3_INVALID_REQUEST,
+                           "An anonymous request cannot override response "
+                           "headers.");
+        }
+    }
+    return S3_OK;
+}
+
+static void apply_overrides(struct s3_request *request)
+{
+    for (size_t i = 0; i < request->n_params; i++) {
+        const char *name = overridden_header(&request->params[i]);
+
+        if (name != NULL) {
+            http_set_header(request->http, name, request->params[i].value);
+        }
+    }
+}
+
+/* An object that was not uploaded in parts has one part. */
+static enum s3_error select_part(struct download *download)
+{
+    struct s3_request *request = download->request;
+    const Gabion__S3__Content *content = download->object.content;
+    struct content_part part;
+    uint64_t number = 0;
+    enum s3_error error =
+        s3_param_number(request, "partNumber", CONTENT_PARTS_MAX, &number);
+
+    if (error != S3_OK) {
+        return error;
+    }
+    if (number == 0) {
+        return s3_fail(request, S3_INVALID_ARGUMENT,
+                       "Parts are numbered from 1.");
+    }
+    if (content_get_part(content, (uint32_t)number, &part)) {
+        download->range = (struct range){ part.offset, part.size };
+        download->checksum = part.checksum;
+        download->n_parts = content->n_parts;
+    } else if (number > 1) {
+        return s3_fail(request, S3_INVALID_PART,
+                       "The object has no part %" PRIu64 ".", number);
+    }
+    download->is_partial = download->range.length > 0;
+    return S3_OK;
+}
+
+static enum s3_error select_range(struct download *download, const char *header)
+{
+    uint64_t size = download->object.size;
+    enum range_result result = range_parse(header, size, &download->range);
+
+    if (result == RANGE_UNSATISFIABLE) {
+        http_set_headerf(download->request->http, "Content-Range",
+                         "bytes */%" PRIu64, size);
+        return S3_INVALID_RANGE;
+    }
+    download->is_partial = result == RANGE_VALID;
+    if (download->range.length < size) {
+        download->checksum = (struct s3_checksum){ 0 };
+    }
+    return S3_OK;
+}
+
+static enum s3_error select_bytes(struct download *download)
+{
+    struct s3_request *request = download->request;
+    const char *range = s3_header(request, "range");
+
+    download->range = (struct range){ 0, download->object.size };
+    download->checksum = download->object.checksum;
+    if (s3_param(request, "partNumber") != NULL) {
+        return range == NULL
+                   ? select_part(download)
+                   : s3_fail(
+                         request, S3_INVALID_REQUEST,
+                         "A request cannot have both Range and partNumber.");
+    }
+    if (range != NULL &&
+        precondition_allows_range(request, &download->object)) {
+        return select_range(download, range);
+    }
+    return S3_OK;
+}
+
+static void set_validators(struct s3_request *request,
+                           const struct object *object)
+{
+    http_set_header(request->http, "ETag", object->etag);
+    http_set_header(request->http, "Last-Modified",
+                    date_format_http(request->arena, object->mtime_ns));
+    metadata_reply_version(request, object);
+}
+
+static void set_headers(const struct download *download)
+{
+    struct s3_request *request = download->request;
+    const struct object *object = &download->object;
+    const char *checksum_mode = s3_header(request, "x-amz-checksum-mode");
+
+    set_validators(request, object);
+    metadata_reply_headers(request, object);
+    apply_overrides(request);
+    http_set_header(request->http, "Accept-Ranges", "bytes");
+    if (download->is_partial) {
+        http_set_headerf(
+            request->http, "Content-Range",
+            "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, download->range.offset,
+            download->range.offset + download->range.length - 1, object->size);
+    }
+    if (download->n_parts > 0) {
+        http_set_headerf(request->http, "x-amz-mp-parts-count", "%" PRIu32,
+                         download->n_parts);
+    }
+    if (object->record->n_tags > 0) {
+        http_set_headerf(request->http, "x-amz-tagging-count", "%zu",
+                         object->record->n_tags);
+    }
+    if (checksum_mode != NULL && strcasecmp(checksum_mode, "ENABLED") == 0 &&
+        download->checksum.algorithm != S3_CHECKSUM_NONE) {
+        metadata_reply_checksum(request, &download->checksum);
+        metadata_reply_checksum_type(request, object);
+    }
+}
+
+static int read_body(void *context, uint64_t offset, void *buffer, size_t size)
+{
+    struct download *download = context;
+
+    download->error = users_pace(download->request, USERS_DOWNLOAD, size);
+    if (download->error != S3_OK) {
+        return -EACCES;
+    }
+    return object_read(&download->object, download->range.offset + offset,
+                       buffer, size);
+}
+
+static enum s3_error send_body(struct download *download)
+{
+    struct s3_request *request = download->request;
+    int rc;
+
+    if (download->object.reader != NULL) {
+        fs_reader_set_end(download->object.reader,
+                          download->range.offset + download->range.length);
+    }
+    rc = http_respond_stream(request->http, download->is_partial ? 206 : 200,
+                             download->range.length, read_body, download);
+    if (download->error != S3_OK) {
+        return download->error;
+    }
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
+enum s3_error handle_get_object(struct s3_request *request)
+{
+    struct download download = { .request = request };
+    struct object *object = &download.object;
+    struct object_name name = object_name_of(request);
+    enum s3_error error = check_overrides(request);
+
+    if (error != S3_OK) {
+        return error;
+    }
+    error = request->operation == S3_OP_HEAD_OBJECT
+                ? access_stat_object(request, name, object)
+                : access_open_object(request, name, object);
+    if (error != S3_OK) {
+        return metadata_reply_missing(request, object, error);
+    }
+    error = precondition_check(request, "", object);
+    if (error == S3_NOT_MODIFIED) {
+        set_validators(request, object);
+        metadata_reply_cache_headers(request, object);
+    }
+    if (error == S3_OK) {
+        error = select_bytes(&download);
+    }
+    if (error != S3_OK) {
+        return error;
+    }
+    set_headers(&download);
+    return send_body(&download);
+}

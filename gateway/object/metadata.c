@@ -1,0 +1,313 @@
+#include "gateway/object/metadata.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "gateway/access/access.h"
+#include "gateway/http/text.h"
+#include "gateway/object/content_type.h"
+#include "gateway/object/tags.h"
+#include "gateway/protocol/date.h"
+#include "gateway/store/key.h"
+
+#define USER_PREFIX "x-amz-meta-"
+
+/* The characters of a header's name (RFC 9110, section 5.6.2). */
+#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789!#$%&'*+-.^_`|~"
+
+/* Describes the transfer of a body, and not the object. */
+#define TRANSFER_CODING "aws-chunked"
+
+static bool is_user_header(const char *name)
+{
+    return strncmp(name, USER_PREFIX, strlen(USER_PREFIX)) == 0;
+}
+
+bool metadata_is_standard_header(const char *name)
+{
+    static const char *const names[] = {
+        "cache-control",    "content-disposition", "content-encoding",
+        "content-language", "content-type",        "expires",
+    };
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        if (strcmp(names[i], name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static Gabion__S3__Pair *find_header(const Gabion__S3__Object *record,
+                                     const char *name)
+{
+    for (size_t i = 0; i < record->n_headers; i++) {
+        if (strcmp(record->headers[i]->name, name) == 0) {
+            return record->headers[i];
+        }
+    }
+    return NULL;
+}
+
+/* The values of a repeated header are joined with commas. */
+static void add_header(struct arena *arena,
+                       Gabion__S3__Object *record,
+                       const char *name,
+                       const char *value)
+{
+    Gabion__S3__Pair *header = find_header(record, name);
+
+    if (header != NULL) {
+        header->value = arena_printf(arena, "%s,%s", header->value, value);
+    } else {
+        record->headers[record->n_headers++] =
+            annotation_new_pair(arena, name, value);
+    }
+}
+
+static const char *without_transfer_coding(struct arena *arena,
+                                           const char *codings)
+{
+    struct text kept = { .arena = arena };
+
+    if (strcasestr(codings, TRANSFER_CODING) == NULL) {
+        return codings;
+    }
+    while (*codings != '\0') {
+        size_t length = strcspn(codings, ", \t");
+
+        if (length > 0 &&
+            (length != strlen(TRANSFER_CODING) ||
+             strncasecmp(codings, TRANSFER_CODING, length) != 0)) {
+            text_add(&kept, kept.size > 0 ? ", " : "");
+            text_add_bytes(&kept, codings, length);
+        }
+        codings += length + strspn(codings + length, ", \t");
+    }
+    return text_get(&kept);
+}
+
+/* A name from a form or a query may be any text. */
+static enum s3_error check_headers(struct s3_request *request)
+{
+    size_t user_size = 0;
+    size_t size = 0;
+
+    for (size_t i = 0; i < request->n_headers; i++) {
+        const char *name = request->headers[i].name;
+        size_t header_size = strlen(name) + strlen(request->headers[i].value);
+
+        if (is_user_header(name)) {
+            if (name[strspn(name, TOKEN_CHARACTERS)] != '\0') {
+                return s3_fail(request, S3_INVALID_ARGUMENT,
+                               "\"%s\" cannot be the name of a header.", name);
+            }
+            user_size += header_size - strlen(USER_PREFIX);
+            size += header_size;
+        } else if (metadata_is_standard_header(name)) {
+            size += header_size;
+        }
+    }
+    return user_size > METADATA_USER_SIZE_MAX || size > METADATA_SIZE_MAX
+               ? S3_METADATA_TOO_LARGE
+               : S3_OK;
+}
+
+enum s3_error metadata_parse_headers(struct s3_request *request,
+                                     Gabion__S3__Object *record)
+{
+    struct arena *arena = request->arena;
+    enum s3_error error = check_headers(request);
+
+    if (error != S3_OK) {
+        return error;
+    }
+    record->headers =
+        ARENA_NEW(arena, Gabion__S3__Pair *, request->n_headers + 1);
+    record->n_headers = 0;
+    for (size_t i = 0; i < request->n_headers; i++) {
+        const char *name = request->headers[i].name;
+        const char *value = request->headers[i].value;
+
+        if (strcmp(name, "content-encoding") == 0) {
+            value = without_transfer_coding(arena, value);
+        }
+        if (is_user_header(name) ||
+            (metadata_is_standard_header(name) && value[0] != '\0')) {
+            add_header(arena, record, name, value);
+        }
+    }
+    if (find_header(record, "content-type") == NULL) {
+        add_header(arena, record, "content-type", CONTENT_TYPE_DEFAULT);
+    }
+    return S3_OK;
+}
+
+void metadata_copy_headers(struct arena *arena,
+                           const Gabion__S3__Object *source,
+                           const char *source_key,
+                           Gabion__S3__Object *record)
+{
+    record->headers =
+        ARENA_NEW(arena, Gabion__S3__Pair *, source->n_headers + 1);
+    record->n_headers = source->n_headers;
+    for (size_t i = 0; i < source->n_headers; i++) {
+        record->headers[i] = source->headers[i];
+    }
+    if (find_header(record, "content-type") == NULL) {
+        add_header(arena, record, "content-type",
+                   content_type_of_key(source_key));
+    }
+}
+
+enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
+{
+    const char *storage_class = s3_header(request, "x-amz-storage-class");
+
+    *ret_put = (struct put){
+        .key = request->key,
+        .condition = metadata_parse_condition(request),
+        .record = annotation_new_object(request->arena),
+    };
+    if (storage_class != NULL &&
+        strcmp(storage_class, METADATA_STORAGE_CLASS) != 0) {
+        return s3_fail(request, S3_INVALID_STORAGE_CLASS,
+                       "The only storage class is " METADATA_STORAGE_CLASS ".");
+    }
+    return key_check(request, request->key);
+}
+
+struct condition metadata_parse_condition(const struct s3_request *request)
+{
+    return (struct condition){
+        .if_match = s3_header(request, "if-match"),
+        .if_none_match = s3_header(request, "if-none-match"),
+    };
+}
+
+enum s3_error metadata_parse(struct s3_request *request, struct put *ret_put)
+{
+    enum s3_error error = metadata_new_put(request, ret_put);
+    struct tags tags;
+
+    if (error == S3_OK) {
+        error = metadata_parse_headers(request, ret_put->record);
+    }
+    if (error == S3_OK) {
+        error = tags_parse_header(request, &tags);
+    }
+    if (error != S3_OK) {
+        return error;
+    }
+    ret_put->record->tags = tags.pairs;
+    ret_put->record->n_tags = tags.n_pairs;
+    return access_new_object(request, ret_put);
+}
+
+void metadata_reply_headers(struct s3_request *request,
+                            const struct object *object)
+{
+    const Gabion__S3__Object *record = object->record;
+
+    for (size_t i = 0; i < record->n_headers; i++) {
+        http_set_header(request->http, record->headers[i]->name,
+                        record->headers[i]->value);
+    }
+    if (find_header(record, "content-type") == NULL) {
+        http_set_header(request->http, "content-type",
+                        content_type_of_key(request->key));
+    }
+}
+
+void metadata_reply_cache_headers(struct s3_request *request,
+                                  const struct object *object)
+{
+    static const char *const names[] = { "cache-control", "expires" };
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
+        const Gabion__S3__Pair *header = find_header(object->record, names[i]);
+
+        if (header != NULL) {
+            http_set_header(request->http, header->name, header->value);
+        }
+    }
+}
+
+void metadata_reply_version(struct s3_request *request,
+                            const struct object *object)
+{
+    if (bucket_has_versions(request->bucket)) {
+        http_set_header(request->http, "x-amz-version-id", object->version_id);
+    }
+}
+
+void metadata_reply_new_version(struct s3_request *request,
+                                const struct object *object)
+{
+    if (object->version != 0) {
+        http_set_header(request->http, "x-amz-version-id", object->version_id);
+    }
+}
+
+enum s3_error metadata_reply_missing(struct s3_request *request,
+                                     const struct object *object,
+                                     enum s3_error error)
+{
+    if (error != S3_NO_SUCH_KEY && error != S3_METHOD_NOT_ALLOWED) {
+        return error;
+    }
+    http_set_header(request->http, "x-amz-delete-marker",
+                    object->is_delete_marker ? "true" : "false");
+    if (object->is_delete_marker) {
+        http_set_header(request->http, "x-amz-version-id", object->version_id);
+    }
+    if (error == S3_METHOD_NOT_ALLOWED) {
+        http_set_header(request->http, "Allow", "DELETE");
+        http_set_header(request->http, "Last-Modified",
+                        date_format_http(request->arena, object->mtime_ns));
+    }
+    return error;
+}
+
+void metadata_reply_checksum(struct s3_request *request,
+                             const struct s3_checksum *checksum)
+{
+    char text[S3_CHECKSUM_TEXT_SIZE];
+
+    if (checksum->algorithm != S3_CHECKSUM_NONE) {
+        s3_checksum_format(checksum, text);
+        http_set_header(request->http, s3_checksum_header(checksum->algorithm),
+                        text);
+    }
+}
+
+void metadata_write_checksum(struct xml_writer *xml,
+                             const struct s3_checksum *checksum)
+{
+    char text[S3_CHECKSUM_TEXT_SIZE];
+
+    if (checksum->algorithm != S3_CHECKSUM_NONE) {
+        s3_checksum_format(checksum, text);
+        xml_add(xml, s3_checksum_element(checksum->algorithm), text);
+    }
+}
+
+const char *metadata_checksum_type(const struct s3_checksum *checksum)
+{
+    if (checksum->algorithm == S3_CHECKSUM_NONE) {
+        return NULL;
+    }
+    return s3_checksum_type_name(checksum->n_parts > 0
+                                     ? S3_CHECKSUM_COMPOSITE
+                                     : S3_CHECKSUM_FULL_OBJECT);
+}
+
+void metadata_reply_checksum_type(struct s3_request *request,
+                                  const struct object *object)
+{
+    const char *type = metadata_checksum_type(&object->checksum);
+
+    if (type != NULL) {
+        http_set_header(request->http, "x-amz-checksum-type", type);
+    }
+}

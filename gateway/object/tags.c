@@ -1,0 +1,176 @@
+#include "gateway/object/tags.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "gateway/protocol/encoding.h"
+#include "gateway/protocol/reply.h"
+
+#define KEY_LENGTH_MAX   128u
+#define VALUE_LENGTH_MAX 256u
+
+#define RESERVED_PREFIX "aws:"
+
+/* Whether `text` is UTF-8 without control characters, and has at most
+ * `length_max` characters. */
+static bool is_valid_text(const char *text, size_t length_max)
+{
+    for (size_t length = 0; *text != '\0'; length++) {
+        size_t size = utf8_char_size(text);
+
+        if (size == 0 || length == length_max || (unsigned char)*text < ' ') {
+            return false;
+        }
+        text += size;
+    }
+    return true;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return strcmp((*(Gabion__S3__Pair *const *)a)->name,
+                  (*(Gabion__S3__Pair *const *)b)->name);
+}
+
+static enum s3_error sort_and_check(struct s3_request *request,
+                                    const struct tags *tags)
+{
+    qsort(tags->pairs, tags->n_pairs, sizeof(Gabion__S3__Pair *), compare_keys);
+    for (size_t i = 0; i < tags->n_pairs; i++) {
+        const Gabion__S3__Pair *tag = tags->pairs[i];
+
+        if (tag->name[0] == '\0' || !is_valid_text(tag->name, KEY_LENGTH_MAX) ||
+            strncasecmp(tag->name, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) ==
+                0) {
+            return s3_fail(
+                request, S3_INVALID_TAG,
+                "A tag's key must have 1 to %u printable characters, "
+                "and must not start with \"" RESERVED_PREFIX "\".",
+                KEY_LENGTH_MAX);
+        }
+        if (!is_valid_text(tag->value, VALUE_LENGTH_MAX)) {
+            return s3_fail(
+                request, S3_INVALID_TAG,
+                "A tag's value may have up to %u printable characters.",
+                VALUE_LENGTH_MAX);
+        }
+        if (i > 0 && strcmp(tag->name, tags->pairs[i - 1]->name) == 0) {
+            return s3_fail(request, S3_INVALID_TAG,
+                           "The tag \"%s\" occurs more than once.", tag->name);
+        }
+    }
+    return S3_OK;
+}
+
+static struct tags new_tags(struct arena *arena, size_t n_max)
+{
+    return (struct tags){ .pairs =
+                              ARENA_NEW(arena, Gabion__S3__Pair *, n_max) };
+}
+
+static enum s3_error fail_too_many(struct s3_request *request, size_t n_max)
+{
+    return s3_fail(request, S3_INVALID_TAG, "There may be at most %zu tags.",
+                   n_max);
+}
+
+enum s3_error tags_parse_xml(struct s3_request *request,
+                             const struct xml_node *tagging,
+                             size_t n_max,
+                             struct tags *ret_tags)
+{
+    const struct xml_node *set = xml_child(tagging, "TagSet");
+
+    *ret_tags = new_tags(request->arena, n_max);
+    if (set == NULL) {
+        return S3_MALFORMED_XML;
+    }
+    for (const struct xml_node *tag = xml_child(set, "Tag"); tag != NULL;
+         tag = xml_next(tag)) {
+        const char *key = xml_child_text(tag, "Key");
+        const char *value = xml_child_text(tag, "Value");
+
+        if (key == NULL || value == NULL) {
+            return S3_MALFORMED_XML;
+        }
+        if (ret_tags->n_pairs == n_max) {
+            return fail_too_many(request, n_max);
+        }
+        ret_tags->pairs[ret_tags->n_pairs++] =
+            annotation_new_pair(request->arena, key, value);
+    }
+    return sort_and_check(request, ret_tags);
+}
+
+/* Parse "key" or "key=value". Returns NULL if it is not URL-encoded. */
+static Gabion__S3__Pair *parse_pair(struct arena *arena,
+                                    const char *text,
+                                    size_t length)
+{
+    size_t key_length = strcspn(text, "=&");
+    size_t value_offset = key_length < length ? key_length + 1 : length;
+    const char *key = url_decode_query(arena, text, key_length);
+    const char *value =
+        url_decode_query(arena, text + value_offset, length - value_offset);
+
+    return key != NULL && value != NULL ? annotation_new_pair(arena, key, value)
+                                        : NULL;
+}
+
+static enum s3_error parse_query(struct s3_request *request,
+                                 const char *text,
+                                 struct tags *ret_tags)
+{
+    *ret_tags = new_tags(request->arena, TAGS_PER_OBJECT_MAX);
+    text += strspn(text, "&");
+    while (*text != '\0') {
+        size_t length = strcspn(text, "&");
+        Gabion__S3__Pair *tag = parse_pair(request->arena, text, length);
+
+        if (tag == NULL) {
+            return s3_fail(request, S3_INVALID_ARGUMENT,
+                           "The header x-amz-tagging must be encoded like the "
+                           "query of a URL.");
+        }
+        if (ret_tags->n_pairs == TAGS_PER_OBJECT_MAX) {
+            return fail_too_many(request, TAGS_PER_OBJECT_MAX);
+        }
+        ret_tags->pairs[ret_tags->n_pairs++] = tag;
+        text += length;
+        text += strspn(text, "&");
+    }
+    return sort_and_check(request, ret_tags);
+}
+
+enum s3_error tags_parse_header(struct s3_request *request,
+                                struct tags *ret_tags)
+{
+    const char *query = s3_header(request, "x-amz-tagging");
+    const char *xml = request->operation == S3_OP_POST_OBJECT
+                          ? s3_header(request, "tagging")
+                          : NULL;
+
+    *ret_tags = (struct tags){ 0 };
+    if (xml != NULL) {
+        return tags_parse_xml(
+            request, xml_parse(request->arena, xml, strlen(xml), "Tagging"),
+            TAGS_PER_OBJECT_MAX, ret_tags);
+    }
+    return query != NULL ? parse_query(request, query, ret_tags) : S3_OK;
+}
+
+enum s3_error tags_reply(struct s3_request *request, struct tags tags)
+{
+    struct xml_writer xml;
+
+    xml_begin(&xml, request->arena, "Tagging");
+    xml_open(&xml, "TagSet");
+    for (size_t i = 0; i < tags.n_pairs; i++) {
+        xml_open(&xml, "Tag");
+        xml_add(&xml, "Key", tags.pairs[i]->name);
+        xml_add(&xml, "Value", tags.pairs[i]->value);
+        xml_close(&xml);
+    }
+    return s3_reply_xml(request, &xml);
+}
