@@ -1,1 +1,16 @@
-gateway_sources += files()
+gateway_sources += files(
+  'bucket_name.c',
+  'create_bucket.c',
+  'delete_bucket.c',
+  'dir_scan.c',
+  'key_page.c',
+  'key_walk.c',
+  'list_buckets.c',
+  'list_objects.c',
+  'list_versions.c',
+  'location.c',
+  'object_xml.c',
+  'page.c',
+  'settings.c',
+  'upload_dirs.c',
+)

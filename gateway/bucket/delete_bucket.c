@@ -1,0 +1,186 @@
+/* DeleteBucket.
+ *
+ * A bucket is empty if it contains nothing but multipart uploads and
+ * directories that are not folders. The handler checks that first, so that a
+ * refusal changes nothing. Then it removes the directories from the bottom up.
+ * It unlinks no file other than the parts of uploads, and a shard removes only
+ * an empty directory. A concurrent PUT therefore either makes the deletion
+ * fail, or fails itself with NoSuchBucket. */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "gateway/bucket/dir_scan.h"
+#include "gateway/bucket/handlers.h"
+#include "gateway/bucket/key_walk.h"
+#include "gateway/bucket/page.h"
+#include "gateway/bucket/upload_dirs.h"
+#include "gateway/protocol/reply.h"
+#include "gateway/store/history.h"
+
+#define UPLOADS_KEY STORE_RESERVED_NAME "/" UPLOAD_DIRS_NAME "/"
+#define HISTORY_KEY STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
+
+/* A walk does not reach anything deeper. */
+#define DEPTH_MAX (KEY_WALK_SIZE_MAX / 2)
+
+#define ATTEMPTS_MAX 3u
+
+/* Get a directory that may be removed once it is empty.
+ * Errors: -ENOTEMPTY the entry is anything else; -ENOENT */
+static int stat_removable(struct client *client,
+                          const struct fs_info *listed,
+                          struct fs_info *ret_info)
+{
+    struct object object;
+    int rc;
+
+    if (!S_ISDIR(listed->mode)) {
+        return -ENOTEMPTY;
+    }
+    rc = fs_whole_stat(client, listed->ino, ret_info);
+    if (rc == 0 && object_describe(ret_info, &object) == OBJECT_FOLDER) {
+        return -ENOTEMPTY;
+    }
+    return rc;
+}
+
+/* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion
+ */
+static int find_content(struct s3_request *request,
+                        struct key_walk *walk,
+                        const char **ret_key)
+{
+    for (;;) {
+        struct fs_info info = { 0 };
+        struct key_entry entry;
+        int rc = key_walk_next(walk, &entry);
+
+        if (rc != 0 || entry.key == NULL) {
+            return rc;
+        }
+        if (strcmp(entry.key, UPLOADS_KEY) == 0) {
+            key_walk_seek(walk, page_after_prefix(request->arena, UPLOADS_KEY,
+                                                  strlen(UPLOADS_KEY)));
+            continue;
+        }
+        rc = stat_removable(request->store->client, entry.info, &info);
+        fs_info_clear(&info);
+        if (rc != 0 && rc != -ENOENT) {
+            *ret_key = arena_strdup(request->arena, entry.key);
+            return rc;
+        }
+    }
+}
+
+static enum s3_error check_empty(struct s3_request *request)
+{
+    struct key_walk_config config = {
+        .client = request->store->client,
+        .root = request->bucket->info.ino,
+        .prefix = "",
+    };
+    struct key_walk *walk = NULL;
+    const char *key = "";
+    int rc = key_walk_new(&config, &walk);
+
+    if (rc == 0) {
+        rc = find_content(request, walk, &key);
+    }
+    key_walk_free(walk);
+    if (rc != -ENOTEMPTY) {
+        return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    }
+    if (strncmp(key, HISTORY_KEY, strlen(HISTORY_KEY)) == 0) {
+        return s3_fail(request, S3_BUCKET_NOT_EMPTY,
+                       "The bucket contains versions or delete markers.");
+    }
+    /* The name helps with what no listing shows, such as a symbolic link. */
+    return s3_fail(request, S3_BUCKET_NOT_EMPTY, "The bucket contains '%s'.",
+                   key);
+}
+
+/* Remove all directories below one. Errors: -ENOTEMPTY it has other content */
+static int remove_subdirectories(struct client *client,
+                                 uint64_t directory,
+                                 unsigned depth)
+{
+    struct dir_scan scan = { .client = client, .directory = directory };
+    const struct fs_list_entry *entry;
+    int rc = depth <= DEPTH_MAX ? 0 : -ENOTEMPTY;
+    int scan_rc;
+
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+        struct fs_name name = { directory, entry->name };
+        struct fs_info info = { 0 };
+
+        rc = stat_removable(client, &entry->info, &info);
+        if (rc == 0) {
+            rc = remove_subdirectories(client, info.ino, depth + 1);
+        }
+        if (rc == 0) {
+            rc = fs_whole_rmdir(client, name, &info);
+        }
+        fs_info_clear(&info);
+        rc = rc == -ENOENT ? 0 : rc;
+    }
+    scan_rc = dir_scan_close(&scan);
+    return rc != 0 ? rc : scan_rc;
+}
+
+static int remove_uploads(const struct store *store, uint64_t bucket_ino)
+{
+    struct dir_scan scan = { .client = store->client };
+    const struct fs_list_entry *entry;
+    int scan_rc;
+    int rc = bucket_find_reserved(store, bucket_ino, UPLOAD_DIRS_NAME,
+                                  &scan.directory);
+
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+        struct fs_name name = { scan.directory, entry->name };
+
+        rc = upload_dirs_remove(store->client, name, entry->info.ino);
+    }
+    scan_rc = dir_scan_close(&scan);
+    rc = rc != 0 ? rc : scan_rc;
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int remove_bucket(const struct store *store, const struct bucket *bucket)
+{
+    struct fs_name name = { bucket->parent, bucket->name };
+    int rc = remove_uploads(store, bucket->info.ino);
+
+    if (rc == 0) {
+        rc = remove_subdirectories(store->client, bucket->info.ino, 0);
+    }
+    return rc == 0 ? fs_whole_rmdir(store->client, name, &bucket->info) : rc;
+}
+
+enum s3_error handle_delete_bucket(struct s3_request *request)
+{
+    for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
+        enum s3_error error = check_empty(request);
+        int rc;
+
+        if (error != S3_OK) {
+            return error;
+        }
+        rc = remove_bucket(request->store, request->bucket);
+        switch (rc) {
+        case 0:
+            return s3_reply_empty(request, 204);
+        case -ENOENT:
+            return S3_NO_SUCH_BUCKET;
+        case FS_CONDITION_FAILED:
+            return s3_fail(request, S3_OPERATION_ABORTED,
+                           "The bucket was changed during its deletion.");
+        case -ENOTEMPTY:
+        case -ENOTDIR:
+            break;
+        default:
+            return s3_fail_errno(request, rc);
+        }
+    }
+    return S3_BUCKET_NOT_EMPTY;
+}

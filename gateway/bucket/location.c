@@ -1,0 +1,84 @@
+#include "gateway/bucket/location.h"
+
+#include <string.h>
+
+#include "gateway/auth/payload.h"
+#include "gateway/bucket/handlers.h"
+#include "gateway/protocol/reply.h"
+
+#define CONFIGURATION_SIZE_MAX (64u << 10)
+#define REGION_SIZE_MAX        63u
+
+#define REGION_CHARACTERS \
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+
+static bool is_accepted(const struct s3_request *request, const char *region)
+{
+    size_t size = strlen(region);
+
+    return size == 0 || strcmp(region, request->region) == 0 ||
+           (strcmp(request->region, LOCATION_DEFAULT) == 0 &&
+            size <= REGION_SIZE_MAX &&
+            strspn(region, REGION_CHARACTERS) == size);
+}
+
+enum s3_error location_read(struct s3_request *request,
+                            Gabion__S3__Bucket *settings)
+{
+    const struct xml_node *root;
+    const char *body;
+    size_t size;
+    enum s3_error error =
+        payload_read_all(request, CONFIGURATION_SIZE_MAX, &body, &size);
+
+    if (error != S3_OK || size == 0) {
+        return error;
+    }
+    root = xml_parse(request->arena, body, size, "CreateBucketConfiguration");
+    if (root == NULL) {
+        return S3_MALFORMED_XML;
+    }
+    for (const struct xml_node *node = root->children; node != NULL;
+         node = node->next) {
+        if (strcmp(node->name, "LocationConstraint") == 0) {
+            settings->location = arena_strdup(request->arena, node->text);
+        } else if (node->children != NULL) {
+            return s3_fail(request, S3_NOT_IMPLEMENTED,
+                           "CreateBucket does not support the element %s.",
+                           node->name);
+        }
+    }
+    if (!is_accepted(request, settings->location)) {
+        return s3_fail(request, S3_INVALID_LOCATION_CONSTRAINT,
+                       "The location '%s' is not valid in the region %s.",
+                       settings->location, request->region);
+    }
+    return S3_OK;
+}
+
+const char *location_region(const struct s3_request *request,
+                            const struct bucket *bucket)
+{
+    const char *location = bucket->settings->location;
+
+    return location[0] != '\0' ? location : request->region;
+}
+
+enum s3_error handle_get_bucket_location(struct s3_request *request)
+{
+    const char *region = location_region(request, request->bucket);
+    struct xml_writer xml;
+
+    xml_begin(&xml, request->arena, "LocationConstraint");
+    if (strcmp(region, LOCATION_DEFAULT) != 0) {
+        xml_add_text(&xml, region);
+    }
+    return s3_reply_xml(request, &xml);
+}
+
+enum s3_error handle_head_bucket(struct s3_request *request)
+{
+    http_set_header(request->http, "x-amz-bucket-region",
+                    location_region(request, request->bucket));
+    return s3_reply_empty(request, 200);
+}
