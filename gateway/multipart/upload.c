@@ -1,0 +1,289 @@
+#include "gateway/multipart/upload.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include "common/log.h"
+#include "proto/ino.h"
+
+#include "gateway/access/access.h"
+#include "gateway/auth/users.h"
+#include "gateway/bucket/page.h"
+#include "gateway/bucket/upload_dirs.h"
+
+int upload_read(struct arena *arena,
+                struct client *client,
+                struct fs_name name,
+                struct upload *ret_upload)
+{
+    Gabion__S3__Annotation *annotation;
+    int rc;
+
+    *ret_upload = (struct upload){
+        .name = { name.parent, arena_strdup(arena, name.name) },
+    };
+    if (!upload_name_parse(name.name, &ret_upload->id)) {
+        return -ENOENT;
+    }
+    rc = fs_whole_lookup(client, name, &ret_upload->info);
+    if (rc != 0) {
+        return rc;
+    }
+    annotation_adopt(arena, &ret_upload->info);
+    if (!S_ISDIR(ret_upload->info.mode)) {
+        return -ENOENT;
+    }
+    rc = annotation_decode(arena, ret_upload->info.annotation, &annotation);
+    if (rc == 0) {
+        ret_upload->record = annotation->upload;
+    }
+    return rc;
+}
+
+int upload_lock(struct arena *arena,
+                struct client *client,
+                struct upload *upload,
+                struct fs_mutex **ret_mutex)
+{
+    int rc = fs_whole_lock(client, upload->info.ino, 0, ret_mutex);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = upload_read(arena, client, upload->name, upload);
+    if (rc != 0) {
+        fs_whole_unlock(*ret_mutex);
+    }
+    return rc;
+}
+
+int upload_end(struct client *client, const struct upload *upload)
+{
+    struct fs_annotate change = { .expected = upload->info.annotation };
+    int rc = 0;
+
+    if (upload->record != NULL) {
+        rc = fs_whole_annotate(client, upload->info.ino, &change);
+    }
+    if (rc != 0) {
+        return rc == FS_CONDITION_FAILED ? -ENOENT : rc;
+    }
+    rc = upload_dirs_remove(client, upload->name, upload->info.ino);
+    if (rc != 0) {
+        log_warn("cannot remove the parts of an upload name=%s error=\"%s\"",
+                 upload->name.name, err_text(rc));
+    }
+    return 0;
+}
+
+/* Find the directory of the request's key, or if that does not exist yet, the
+ * ancestor whose placement it will have. */
+static int find_key_directory(const struct s3_request *request,
+                              uint64_t *ret_ino)
+{
+    const char *key = request->key;
+    const char *slash = strrchr(key, '/');
+    int rc =
+        fs_whole_walk(request->store->client, request->bucket->info.ino, key,
+                      slash != NULL ? (size_t)(slash - key) : 0, ret_ino);
+
+    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
+}
+
+static int find_placement(const struct s3_request *request,
+                          struct fs_placement *ret_placement)
+{
+    struct fs_info info;
+    uint64_t ino;
+    int rc = find_key_directory(request, &ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_whole_stat(request->store->client, ino, &info);
+    *ret_placement = (struct fs_placement){ info.shard, info.policy };
+    fs_info_clear(&info);
+    return rc;
+}
+
+static struct fs_annotation encode_record(const struct s3_request *request,
+                                          const struct put *put)
+{
+    Gabion__S3__Annotation annotation = *annotation_new(request->arena);
+    Gabion__S3__Upload record = GABION__S3__UPLOAD__INIT;
+
+    record.key = arena_strdup(request->arena, put->key);
+    record.object = put->record;
+    record.initiator = request->user != NULL ? request->user->id : 0;
+    record.initiated_ns = request->time_ns;
+    record.mode = put->mode;
+    annotation.upload = &record;
+    return annotation_encode(request->arena, &annotation);
+}
+
+static int make_directory(struct s3_request *request,
+                          const struct put *put,
+                          struct upload_id id)
+{
+    struct upload_name text = upload_name_of(put->key, id);
+    struct fs_name name = { .name = text.text };
+    struct fs_properties properties = {
+        .mode = 0700,
+        .uid = put->uid,
+        .gid = put->gid,
+        .annotation = encode_record(request, put),
+    };
+    struct fs_placement placement;
+    int rc = find_placement(request, &placement);
+
+    if (rc == 0) {
+        rc = bucket_make_reserved(request->store, request->bucket,
+                                  UPLOAD_DIRS_NAME, &name.parent);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return fs_whole_mkdir(request->store->client, name, &properties, &placement,
+                          NULL);
+}
+
+enum s3_error upload_create(struct s3_request *request,
+                            const struct put *put,
+                            struct upload_id *ret_id)
+{
+    uint64_t random;
+    int rc = -ENOENT;
+
+    if (getrandom(&random, sizeof random, 0) < 0) {
+        return s3_fail_errno(request, -errno);
+    }
+    *ret_id = upload_id_new(request->time_ns, random);
+
+    /* Either directory on the way may be removed for being empty. */
+    for (unsigned i = 0; rc == -ENOENT && i < STORE_ATTEMPTS_MAX; i++) {
+        rc = make_directory(request, put, *ret_id);
+    }
+    if (rc == -ENOENT) {
+        return S3_NO_SUCH_BUCKET;
+    }
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
+enum s3_error upload_error(struct s3_request *request, int rc)
+{
+    if (rc == -ENOENT) {
+        return S3_NO_SUCH_UPLOAD;
+    }
+    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+}
+
+enum s3_error upload_find(struct s3_request *request, struct upload *ret_upload)
+{
+    struct upload_name text;
+    struct fs_name name = { .name = text.text };
+    struct upload_id id;
+    int rc;
+
+    if (!upload_id_parse(page_param(request, "uploadId"), &id)) {
+        return S3_NO_SUCH_UPLOAD;
+    }
+    text = upload_name_of(request->key, id);
+    rc = bucket_find_reserved(request->store, request->bucket->info.ino,
+                              UPLOAD_DIRS_NAME, &name.parent);
+    if (rc == 0) {
+        rc = upload_read(request->arena, request->store->client, name,
+                         ret_upload);
+    }
+    if (rc != 0) {
+        return upload_error(request, rc);
+    }
+    /* The name contains only the start of the key. */
+    if (ret_upload->record == NULL ||
+        strcmp(ret_upload->record->key, request->key) != 0) {
+        return S3_NO_SUCH_UPLOAD;
+    }
+    return S3_OK;
+}
+
+enum s3_error upload_find_and_lock(struct s3_request *request,
+                                   struct upload *ret_upload,
+                                   struct fs_mutex **ret_mutex)
+{
+    enum s3_error error = upload_find(request, ret_upload);
+    int rc;
+
+    if (error != S3_OK) {
+        return error;
+    }
+    rc = upload_lock(request->arena, request->store->client, ret_upload,
+                     ret_mutex);
+    if (rc == 0 && ret_upload->record == NULL) {
+        fs_whole_unlock(*ret_mutex);
+        return S3_NO_SUCH_UPLOAD;
+    }
+    return upload_error(request, rc);
+}
+
+static void free_draft(void *draft)
+{
+    fs_draft_free(draft);
+}
+
+enum s3_error upload_begin_part(struct s3_request *request,
+                                const struct upload *upload,
+                                struct put *put)
+{
+    int rc =
+        fs_draft_new(request->store->client, upload->info.ino, &put->draft);
+
+    if (rc == 0) {
+        arena_defer(request->arena, free_draft, put->draft);
+    }
+    return upload_error(request, rc);
+}
+
+enum s3_error upload_begin_object(struct s3_request *request,
+                                  const struct upload *upload,
+                                  struct put *put)
+{
+    uint64_t directory;
+    int rc = find_key_directory(request, &directory);
+
+    if (rc != 0) {
+        return s3_fail_errno(request, rc);
+    }
+    return ino_realm(directory) == ino_realm(upload->info.ino)
+               ? upload_begin_part(request, upload, put)
+               : put_begin(request, put);
+}
+
+enum s3_checksum_algorithm upload_checksum_algorithm(
+    const struct upload *upload)
+{
+    return upload->record->object->content->checksum_algorithm;
+}
+
+enum s3_checksum_type upload_checksum_type(const struct upload *upload)
+{
+    return upload->record->object->content->checksum_type;
+}
+
+void upload_add_xml(struct xml_writer *xml,
+                    struct s3_request *request,
+                    const struct upload *upload)
+{
+    const Gabion__S3__Upload *record = upload->record;
+    enum s3_checksum_algorithm algorithm = upload_checksum_algorithm(upload);
+
+    access_write_owner(xml, "Initiator",
+                       access_owner_name(request, record->initiator));
+    access_write_owner(xml, "Owner",
+                       access_owner_name(request, record->object->acl->owner));
+    xml_add(xml, "StorageClass", "STANDARD");
+    if (algorithm != S3_CHECKSUM_NONE) {
+        xml_add(xml, "ChecksumAlgorithm", s3_checksum_name(algorithm));
+        xml_add(xml, "ChecksumType",
+                s3_checksum_type_name(upload_checksum_type(upload)));
+    }
+}
