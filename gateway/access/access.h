@@ -21,6 +21,12 @@
  * that has no entry in the table of action.c is refused. */
 MUST_CHECK enum s3_error access_authorize(struct s3_request *request);
 
+/* Call bucket_update(), and authorize the request again on the settings that
+ * `edit` is about to change. */
+MUST_CHECK enum s3_error access_update_bucket(struct s3_request *request,
+                                              bucket_edit_cb *edit,
+                                              void *context);
+
 /* -------------------------------------------------------- existing objects */
 
 /* Call object_stat(), object_open() or object_update(), and authorize the

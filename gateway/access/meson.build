@@ -1,1 +1,17 @@
-gateway_sources += files()
+gateway_sources += files(
+  'access.c',
+  'acl_handlers.c',
+  'action.c',
+  'bucket_policy.c',
+  'bucket_policy_parse.c',
+  'cors.c',
+  'cors_handlers.c',
+  'decision.c',
+  'grants.c',
+  'owner.c',
+  'policy_condition.c',
+  'policy_handlers.c',
+  'query.c',
+  's3_acl.c',
+  'wildcard.c',
+)

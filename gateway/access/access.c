@@ -1,0 +1,457 @@
+#include "gateway/access/access.h"
+
+#include <string.h>
+
+#include "gateway/access/decision.h"
+#include "gateway/access/owner.h"
+#include "gateway/access/s3_acl.h"
+#include "gateway/auth/users.h"
+
+/* Decide the query for another operation. */
+static enum decision decide_as(struct query query, enum s3_operation operation)
+{
+    query.operation = operation;
+    return decide(&query);
+}
+
+/* The operation whose permission suffices, too, unless `operation` is denied.
+ * A user who may upload parts may list and discard them. */
+static enum s3_operation implied_by(enum s3_operation operation)
+{
+    switch (operation) {
+    case S3_OP_ABORT_MULTIPART_UPLOAD:
+    case S3_OP_LIST_PARTS:
+        return S3_OP_UPLOAD_PART;
+    case S3_OP_GET_OBJECT_ATTRIBUTES:
+        return S3_OP_GET_OBJECT;
+    default:
+        return S3_OP_UNKNOWN;
+    }
+}
+
+static enum s3_error check(const struct query *query)
+{
+    enum decision decision = decide(query);
+
+    if (decision == DECISION_NOT_ALLOWED) {
+        decision = decide_as(*query, implied_by(query->operation));
+    }
+    return decision == DECISION_ALLOWED ? S3_OK : S3_ACCESS_DENIED;
+}
+
+static enum s3_error check_expected_owner(struct s3_request *request,
+                                          const struct bucket *bucket,
+                                          const char *header)
+{
+    const char *expected = s3_header(request, header);
+
+    if (expected != NULL &&
+        strcmp(expected, owner_name(request, bucket, OWNER_OF_BUCKET)) != 0) {
+        return s3_fail(request, S3_ACCESS_DENIED,
+                       "The bucket does not belong to %s.", expected);
+    }
+    return S3_OK;
+}
+
+/* ---------------------------------------------------------- whole requests */
+
+static bool may_create_bucket(const struct s3_request *request)
+{
+    return request->user != NULL && !request->user->is_read_only &&
+           (!owner_is_confined(request) ||
+            owner_path_contains(request, request->bucket_name, NULL));
+}
+
+/* Whether DeleteObjects could succeed for some key, which is all that can be
+ * decided before its body is read. */
+static bool may_delete_some(const struct query *query)
+{
+    const struct s3_request *request = query->request;
+
+    if (request->user != NULL && request->user->is_read_only) {
+        return false;
+    }
+    if (owner_is_confined(request)) {
+        return access_lists_bucket(request, query->bucket);
+    }
+    return *query->bucket->settings->policy != '\0' ||
+           decide(query) == DECISION_ALLOWED;
+}
+
+static enum s3_error check_request(struct s3_request *request,
+                                   const struct bucket *bucket)
+{
+    const struct action *action = action_of(request->operation, false);
+    struct query query = { .request = request,
+                           .operation = request->operation,
+                           .bucket = bucket };
+
+    if (action == NULL) {
+        return S3_ACCESS_DENIED;
+    }
+    if (request->operation == S3_OP_DELETE_OBJECTS) {
+        return may_delete_some(&query) ? S3_OK : S3_ACCESS_DENIED;
+    }
+    /* A parameter counts only where the handler honours it. */
+    if (action->scope == ACTION_ON_LISTING) {
+        query.prefix = s3_param(request, "prefix");
+    } else if (action->scope != ACTION_ON_BUCKET) {
+        query.key = request->key;
+    }
+    if (action_of(request->operation, true) != action) {
+        query.version_id = s3_param(request, "versionId");
+    }
+    /* The handler repeats these queries once it has the objects. */
+    query.is_preliminary = action->scope == ACTION_ON_OBJECT ||
+                           strcmp(action->name, "s3:PutObject") == 0;
+    return check(&query);
+}
+
+enum s3_error access_authorize(struct s3_request *request)
+{
+    enum s3_error error;
+
+    switch (request->operation) {
+    case S3_OP_PREFLIGHT: /* a browser sends it without credentials */
+        return S3_OK;
+    case S3_OP_LIST_BUCKETS:
+        return request->user != NULL ? S3_OK : S3_ACCESS_DENIED;
+    case S3_OP_CREATE_BUCKET:
+        return may_create_bucket(request) ? S3_OK : S3_ACCESS_DENIED;
+    default:
+        break;
+    }
+    error = check_request(request, request->bucket);
+    if (error != S3_OK) {
+        return error;
+    }
+    return check_expected_owner(request, request->bucket,
+                                "x-amz-expected-bucket-owner");
+}
+
+struct bucket_change {
+    bucket_edit_cb *edit;
+    void *context;
+};
+
+static enum s3_error check_and_edit_bucket(struct s3_request *request,
+                                           struct bucket *bucket,
+                                           void *context)
+{
+    const struct bucket_change *change = context;
+    enum s3_error error = check_request(request, bucket);
+
+    return error != S3_OK ? error
+                          : change->edit(request, bucket, change->context);
+}
+
+enum s3_error access_update_bucket(struct s3_request *request,
+                                   bucket_edit_cb *edit,
+                                   void *context)
+{
+    struct bucket_change change = { edit, context };
+
+    return bucket_update(request, check_and_edit_bucket, &change);
+}
+
+/* -------------------------------------------------------- existing objects */
+
+static bool is_copy(const struct s3_request *request)
+{
+    return request->operation == S3_OP_COPY_OBJECT ||
+           request->operation == S3_OP_UPLOAD_PART_COPY;
+}
+
+static struct query object_query(struct s3_request *request,
+                                 struct object_name name)
+{
+    return (struct query){
+        .request = request,
+        .operation = is_copy(request) ? S3_OP_GET_OBJECT : request->operation,
+        .bucket = name.bucket,
+        .key = name.key,
+        .version_id = name.version_id,
+    };
+}
+
+/* Replace the outcome of a failed lookup by S3_ACCESS_DENIED if it would show
+ * what the user may not list. */
+static enum s3_error conceal(struct s3_request *request,
+                             struct object_name name,
+                             enum s3_error error)
+{
+    struct query listing = { .request = request,
+                             .operation = S3_OP_LIST_OBJECTS,
+                             .bucket = name.bucket,
+                             .prefix = name.key };
+    bool is_absent = error == S3_NO_SUCH_KEY || error == S3_NO_SUCH_VERSION ||
+                     error == S3_METHOD_NOT_ALLOWED;
+
+    if (is_absent && decide(&listing) != DECISION_ALLOWED) {
+        request->error_message = NULL;
+        request->error_details = NULL;
+        return S3_ACCESS_DENIED;
+    }
+    return error;
+}
+
+/* access_authorize() has not seen the source of a copy. */
+static enum s3_error check_source(struct s3_request *request,
+                                  struct object_name name)
+{
+    struct query query = object_query(request, name);
+
+    query.is_preliminary = true;
+    if (check(&query) != S3_OK) {
+        return S3_ACCESS_DENIED;
+    }
+    return check_expected_owner(request, name.bucket,
+                                "x-amz-source-expected-bucket-owner");
+}
+
+typedef enum s3_error lookup_cb(struct s3_request *request,
+                                struct object_name name,
+                                struct object *ret_object);
+
+static enum s3_error look_up(struct s3_request *request,
+                             struct object_name name,
+                             lookup_cb *lookup,
+                             struct object *ret_object)
+{
+    struct query query = object_query(request, name);
+    enum s3_error error =
+        is_copy(request) ? check_source(request, name) : S3_OK;
+
+    if (error == S3_OK) {
+        error = conceal(request, name, lookup(request, name, ret_object));
+    }
+    if (error == S3_OK) {
+        query.object = ret_object->record;
+        error = check(&query);
+    }
+    if (error == S3_ACCESS_DENIED) {
+        *ret_object = (struct object){ 0 };
+    }
+    return error;
+}
+
+enum s3_error access_stat_object(struct s3_request *request,
+                                 struct object_name name,
+                                 struct object *ret_object)
+{
+    return look_up(request, name, object_stat, ret_object);
+}
+
+enum s3_error access_open_object(struct s3_request *request,
+                                 struct object_name name,
+                                 struct object *ret_object)
+{
+    return look_up(request, name, object_open, ret_object);
+}
+
+struct object_change {
+    struct query query;
+    object_edit_cb *edit;
+    void *context;
+};
+
+/* A policy may restrict the new tags, which are known only after the edit. */
+static enum s3_error check_and_edit_object(struct s3_request *request,
+                                           struct object *object,
+                                           void *context)
+{
+    const struct object_change *change = context;
+    Gabion__S3__Object before = *object->record;
+    struct query query = change->query;
+    enum s3_error error;
+
+    query.object = &before;
+    query.is_preliminary = request->operation == S3_OP_PUT_OBJECT_TAGGING;
+    error = check(&query);
+    if (error == S3_OK) {
+        error = change->edit(request, object, change->context);
+    }
+    if (error == S3_OK && query.is_preliminary) {
+        query.new_object = object->record;
+        query.is_preliminary = false;
+        error = check(&query);
+    }
+    return error;
+}
+
+enum s3_error access_update_object(struct s3_request *request,
+                                   struct object_name name,
+                                   object_edit_cb *edit,
+                                   void *context,
+                                   struct object *ret_object)
+{
+    struct object_change change = { object_query(request, name), edit,
+                                    context };
+    enum s3_error error = object_update(request, name, check_and_edit_object,
+                                        &change, ret_object);
+
+    error = conceal(request, name, error);
+    if (error == S3_ACCESS_DENIED) {
+        *ret_object = (struct object){ 0 };
+    }
+    return error;
+}
+
+enum s3_error access_check_delete(struct s3_request *request,
+                                  struct object_name name)
+{
+    struct query query = object_query(request, name);
+
+    query.operation = S3_OP_DELETE_OBJECT;
+    return check(&query);
+}
+
+/* ------------------------------------------------- new objects and buckets */
+
+/* Authorize a new object. A policy that denies changes of ACLs or tags also
+ * denies giving them to a new object. */
+static enum s3_error check_new_object(struct s3_request *request,
+                                      const struct put *put)
+{
+    struct query query = { .request = request,
+                           .operation = request->operation,
+                           .bucket = request->bucket,
+                           .key = put->key,
+                           .object = put->record,
+                           .new_object = put->record };
+
+    if ((put->record->acl->explicit_grants &&
+         decide_as(query, S3_OP_PUT_OBJECT_ACL) == DECISION_DENIED) ||
+        (put->record->n_tags > 0 &&
+         decide_as(query, S3_OP_PUT_OBJECT_TAGGING) == DECISION_DENIED)) {
+        return S3_ACCESS_DENIED;
+    }
+    query.object = NULL;
+    return check(&query);
+}
+
+static enum s3_error set_new_acl(struct s3_request *request,
+                                 const char *key,
+                                 Gabion__S3__Acl *acl)
+{
+    const struct bucket *bucket = request->bucket;
+    enum ownership ownership = bucket->settings->ownership;
+    const char *canned = s3_header(request, "x-amz-acl");
+    struct grants grants;
+    enum s3_error error = grants_from_headers(request, &grants);
+
+    if (error != S3_OK) {
+        return error;
+    }
+    acl->owner = access_new_owner(request, key);
+    if (ownership >= OWNERSHIP_BUCKET_OWNER_PREFERRED && canned != NULL &&
+        strcmp(canned, "bucket-owner-full-control") == 0) {
+        acl->owner = OWNER_OF_BUCKET;
+        return s3_acl_set(request, bucket, &grants, acl);
+    }
+    error = s3_acl_set(request, bucket, &grants, acl);
+    /* With ACLs disabled, only the owner's own "private" changes nothing. */
+    if (error == S3_OK && ownership == OWNERSHIP_BUCKET_OWNER_ENFORCED &&
+        grants.is_given &&
+        (acl->explicit_grants || !owner_has_rights(request, bucket, key))) {
+        return S3_ACCESS_CONTROL_LIST_NOT_SUPPORTED;
+    }
+    return error;
+}
+
+enum s3_error access_new_object(struct s3_request *request, struct put *put)
+{
+    const struct user *user = request->user;
+    enum s3_error error = set_new_acl(request, put->key, put->record->acl);
+
+    if (error != S3_OK) {
+        return error;
+    }
+    put->mode = s3_acl_file_mode(put->record->acl);
+    put->uid = user != NULL ? user->uid : request->bucket->info.uid;
+    put->gid = user != NULL ? user->gid : request->bucket->info.gid;
+    return check_new_object(request, put);
+}
+
+enum s3_error access_new_bucket(struct s3_request *request,
+                                Gabion__S3__Bucket *settings,
+                                struct fs_properties *ret_properties)
+{
+    const char *ownership = s3_header(request, "x-amz-object-ownership");
+    struct bucket bucket = { .name = request->bucket_name,
+                             .settings = settings };
+    struct grants grants;
+    enum s3_error error = grants_from_headers(request, &grants);
+
+    settings->acl->owner = request->user->id;
+    if (error == S3_OK) {
+        error = s3_acl_set(request, &bucket, &grants, settings->acl);
+    }
+    if (error != S3_OK) {
+        return error;
+    }
+    if (ownership != NULL) {
+        settings->ownership = ownership_parse(ownership);
+        if (settings->ownership == OWNERSHIP_NOT_SET) {
+            return s3_fail(request, S3_INVALID_ARGUMENT,
+                           "Invalid object ownership: %s", ownership);
+        }
+    }
+    if (settings->ownership == OWNERSHIP_BUCKET_OWNER_ENFORCED &&
+        s3_acl_is_shared(settings->acl)) {
+        return S3_INVALID_BUCKET_ACL_WITH_OBJECT_OWNERSHIP;
+    }
+    *ret_properties = (struct fs_properties){
+        .mode = s3_acl_bucket_mode(settings->acl),
+        .uid = request->user->uid,
+        .gid = request->user->gid,
+    };
+    return S3_OK;
+}
+
+/* ------------------------------------------------------------------ owners */
+
+bool access_owns_bucket(const struct s3_request *request,
+                        const struct bucket *bucket)
+{
+    return owner_has_rights(request, bucket, NULL);
+}
+
+bool access_lists_bucket(const struct s3_request *request,
+                         const struct bucket *bucket)
+{
+    return owner_has_rights(request, bucket, NULL) ||
+           (owner_is_confined(request) &&
+            owner_path_is_in(request, bucket->name));
+}
+
+uint64_t access_new_owner(const struct s3_request *request, const char *key)
+{
+    const struct bucket *bucket = request->bucket;
+
+    if (request->user == NULL || owner_has_rights(request, bucket, key) ||
+        bucket->settings->ownership == OWNERSHIP_BUCKET_OWNER_ENFORCED) {
+        return OWNER_OF_BUCKET;
+    }
+    return request->user->id;
+}
+
+const char *access_owner_name(struct s3_request *request, uint64_t owner)
+{
+    const struct bucket *bucket = request->bucket;
+    const char *name =
+        owner_name(request, bucket, owner_of_object(request, bucket, owner));
+
+    /* The user may have been removed between the two lookups. */
+    return name != NULL ? name : owner_name(request, bucket, OWNER_OF_BUCKET);
+}
+
+void access_write_owner(struct xml_writer *xml,
+                        const char *element,
+                        const char *name)
+{
+    xml_open(xml, element);
+    xml_add(xml, "ID", name);
+    xml_add(xml, "DisplayName", name);
+    xml_close(xml);
+}

@@ -1,0 +1,61 @@
+/* Bucket policies in the IAM policy language. Pure.
+ *
+ * The parser refuses every element, action, operator and condition key that the
+ * evaluation would not honour, so no part of a stored policy is ignored. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/err.h"
+
+#include "gateway/access/policy_condition.h"
+#include "gateway/access/query.h"
+
+#define BUCKET_POLICY_SIZE_MAX (20u << 10)
+
+/* An element such as Action, or NotAction. */
+struct policy_list {
+    const char **items;
+    size_t n_items;
+    bool is_negated;
+};
+
+struct policy_statement {
+    bool is_allow;
+    struct policy_list principals; /* names of users, or "*" for everyone */
+    struct policy_list actions;    /* patterns */
+    struct policy_list resources;  /* patterns for "BUCKET" or "BUCKET/KEY" */
+    struct policy_condition *conditions; /* all of them must hold */
+    size_t n_conditions;
+};
+
+/* Everything but `text` is in the arena that was given to the parser. */
+struct bucket_policy {
+    const char *text;   /* borrowed */
+    bool has_variables; /* see gateway/access/wildcard.h */
+    struct policy_statement *statements;
+    size_t n_statements;
+};
+
+enum policy_effect {
+    POLICY_NO_EFFECT, /* no statement applies */
+    POLICY_ALLOW,
+    POLICY_DENY,
+};
+
+/* Parse the policy of the bucket called `bucket_name`. Returns NULL if it is
+ * invalid, with the reason in `msg`, which may be NULL. */
+const struct bucket_policy *bucket_policy_parse(struct arena *arena,
+                                                const char *text,
+                                                const char *bucket_name,
+                                                struct errmsg *msg);
+
+/* Apply the policy to a query whose operation has an action. A Deny overrides
+ * any Allow. A condition on a deferred key counts in the user's favour. */
+enum policy_effect bucket_policy_evaluate(const struct bucket_policy *policy,
+                                          const struct query *query);
+
+/* Whether the policy allows something to everyone, without a condition that
+ * names users or small networks. */
+bool bucket_policy_is_public(const struct bucket_policy *policy);

@@ -1,0 +1,376 @@
+/* From the JSON of a bucket policy to its statements. Each parse function
+ * returns false after it has set the parser's message. */
+#include <jansson.h>
+#include <string.h>
+
+#include "common/tls/role.h"
+
+#include "gateway/access/action.h"
+#include "gateway/access/bucket_policy.h"
+#include "gateway/access/wildcard.h"
+
+#define S3_ARN  "arn:aws:s3:::"
+#define IAM_ARN "arn:aws:iam::"
+
+struct parser {
+    struct arena *arena;
+    const char *bucket_name;
+    bool has_variables;
+    struct errmsg *msg;
+};
+
+static bool refuse(struct parser *parser, const char *reason, const char *what)
+{
+    errmsg_set(parser->msg, "%s: %s", reason, what);
+    return false;
+}
+
+/* The language treats a single value like an array of one. */
+static size_t count_items(const json_t *json)
+{
+    return json_is_array(json) ? json_array_size(json) : json != NULL;
+}
+
+static json_t *get_item(json_t *json, size_t index)
+{
+    return json_is_array(json) ? json_array_get(json, index) : json;
+}
+
+/* The text of a string, an integer or a boolean; otherwise NULL. */
+static const char *scalar_text(struct arena *arena, const json_t *json)
+{
+    if (json_is_string(json)) {
+        return arena_strdup(arena, json_string_value(json));
+    }
+    if (json_is_integer(json)) {
+        return arena_printf(arena, "%" JSON_INTEGER_FORMAT,
+                            json_integer_value(json));
+    }
+    if (json_is_boolean(json)) {
+        return json_is_true(json) ? "true" : "false";
+    }
+    return NULL;
+}
+
+/* Append the one or more values of the element `name` to a list. */
+static bool parse_values(struct parser *parser,
+                         const char *name,
+                         json_t *json,
+                         struct policy_list *list)
+{
+    size_t n = count_items(json);
+    const char **items =
+        ARENA_NEW(parser->arena, const char *, list->n_items + n);
+
+    for (size_t i = 0; i < list->n_items; i++) {
+        items[i] = list->items[i];
+    }
+    list->items = items;
+    for (size_t i = 0; i < n; i++) {
+        const char *text = scalar_text(parser->arena, get_item(json, i));
+
+        if (text == NULL) {
+            return refuse(parser, "Expected strings in", name);
+        }
+        items[list->n_items++] = text;
+    }
+    return n > 0 || refuse(parser, "Missing or empty element", name);
+}
+
+/* Check that `json` is an object, with no members but those in `names`. */
+static bool check_members(struct parser *parser,
+                          const char *what,
+                          json_t *json,
+                          const char *const *names)
+{
+    const char *name;
+    json_t *value;
+
+    if (!json_is_object(json) || json_object_size(json) == 0) {
+        return refuse(parser, "Expected an object with members", what);
+    }
+    json_object_foreach (json, name, value) {
+        size_t i = 0;
+
+        while (names != NULL && names[i] != NULL &&
+               strcmp(names[i], name) != 0) {
+            i++;
+        }
+        if (names != NULL && names[i] == NULL) {
+            return refuse(parser, "Unsupported element", name);
+        }
+    }
+    return true;
+}
+
+/* Get the element "NotNAME" or "NAME", of which there must be exactly one. */
+static json_t *get_either(struct parser *parser,
+                          const json_t *statement,
+                          const char *negated_name,
+                          struct policy_list *list)
+{
+    const char *name = negated_name + strlen("Not");
+    json_t *plain = json_object_get(statement, name);
+    json_t *negated = json_object_get(statement, negated_name);
+
+    if ((plain == NULL) == (negated == NULL)) {
+        errmsg_set(parser->msg, "A statement needs either %s or %s", name,
+                   negated_name);
+        return NULL;
+    }
+    list->is_negated = negated != NULL;
+    return negated != NULL ? negated : plain;
+}
+
+/* Reduce "NAME", IAM_ARN "NAME:root" or IAM_ARN "ACCOUNT:user/NAME" to the
+ * name. Returns NULL for anything else but "*". */
+static const char *principal_name(struct arena *arena, const char *principal)
+{
+    const char *name = principal;
+
+    if (strcmp(principal, "*") == 0) {
+        return principal;
+    }
+    if (strncmp(principal, IAM_ARN, strlen(IAM_ARN)) == 0) {
+        const char *account = principal + strlen(IAM_ARN);
+        size_t size = strcspn(account, ":");
+
+        if (strcmp(account + size, ":root") == 0) {
+            name = arena_copy(arena, account, size);
+        } else if (strncmp(account + size, ":user/", strlen(":user/")) == 0) {
+            name = account + size + strlen(":user/");
+        }
+    }
+    return role_is_name(name) ? name : NULL;
+}
+
+static bool parse_principals(struct parser *parser,
+                             json_t *statement,
+                             struct policy_list *list)
+{
+    static const char *const kinds[] = { "AWS", "CanonicalUser", NULL };
+    json_t *json = get_either(parser, statement, "NotPrincipal", list);
+    const char *kind;
+    json_t *value;
+
+    if (json_is_string(json) && strcmp(json_string_value(json), "*") == 0) {
+        return parse_values(parser, "Principal", json, list);
+    }
+    if (json == NULL || !check_members(parser, "Principal", json, kinds)) {
+        return false;
+    }
+    json_object_foreach (json, kind, value) {
+        if (!parse_values(parser, kind, value, list)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < list->n_items; i++) {
+        const char *name = principal_name(parser->arena, list->items[i]);
+
+        if (name == NULL) {
+            return refuse(parser, "Invalid principal", list->items[i]);
+        }
+        list->items[i] = name;
+    }
+    return true;
+}
+
+static bool parse_actions(struct parser *parser,
+                          json_t *statement,
+                          struct policy_list *list)
+{
+    json_t *json = get_either(parser, statement, "NotAction", list);
+
+    if (json == NULL || !parse_values(parser, "Action", json, list)) {
+        return false;
+    }
+    for (size_t i = 0; i < list->n_items; i++) {
+        if (!action_pattern_is_known(list->items[i])) {
+            return refuse(parser, "Invalid action", list->items[i]);
+        }
+    }
+    return true;
+}
+
+/* Reduce an ARN to its pattern. Returns NULL unless the pattern could match the
+ * policy's bucket or its keys. */
+static const char *resource_pattern(const struct parser *parser,
+                                    const char *arn)
+{
+    static const struct wildcard_syntax syntax = { .has_wildcards = true };
+    const char *pattern, *bucket;
+
+    if (strcmp(arn, "*") == 0) {
+        return arn;
+    }
+    if (strncmp(arn, S3_ARN, strlen(S3_ARN)) != 0 ||
+        (parser->has_variables && !wildcard_variables_are_known(arn))) {
+        return NULL;
+    }
+    pattern = arn + strlen(S3_ARN);
+    bucket = arena_copy(parser->arena, pattern, strcspn(pattern, "/"));
+    return wildcard_match(bucket, parser->bucket_name, &syntax) ? pattern
+                                                                : NULL;
+}
+
+static bool parse_resources(struct parser *parser,
+                            json_t *statement,
+                            struct policy_list *list)
+{
+    json_t *json = get_either(parser, statement, "NotResource", list);
+
+    if (json == NULL || !parse_values(parser, "Resource", json, list)) {
+        return false;
+    }
+    for (size_t i = 0; i < list->n_items; i++) {
+        const char *pattern = resource_pattern(parser, list->items[i]);
+
+        if (pattern == NULL) {
+            return refuse(parser, "Invalid resource", list->items[i]);
+        }
+        list->items[i] = pattern;
+    }
+    return true;
+}
+
+/* Append a condition for each key of one operator. */
+static bool parse_operator(struct parser *parser,
+                           const char *name,
+                           json_t *json,
+                           struct policy_statement *statement)
+{
+    const char *key;
+    json_t *values;
+
+    if (!check_members(parser, name, json, NULL)) {
+        return false;
+    }
+    json_object_foreach (json, key, values) {
+        struct policy_condition *condition =
+            &statement->conditions[statement->n_conditions++];
+        struct policy_list list = { 0 };
+
+        if (!parse_values(parser, key, values, &list)) {
+            return false;
+        }
+        condition->key = arena_strdup(parser->arena, key);
+        condition->values = list.items;
+        condition->n_values = list.n_items;
+        condition->has_variables = parser->has_variables;
+        if (policy_condition_prepare(condition, name, parser->msg) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool parse_conditions(struct parser *parser,
+                             json_t *json,
+                             struct policy_statement *statement)
+{
+    const char *name;
+    json_t *keys;
+    size_t n = 0;
+
+    if (!json_is_object(json)) {
+        return refuse(parser, "Expected an object", "Condition");
+    }
+    json_object_foreach (json, name, keys) {
+        n += json_object_size(keys);
+    }
+    statement->conditions =
+        ARENA_NEW(parser->arena, struct policy_condition, n);
+    json_object_foreach (json, name, keys) {
+        if (!parse_operator(parser, name, keys, statement)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_text(const json_t *json, const char *text)
+{
+    return json_is_string(json) && strcmp(json_string_value(json), text) == 0;
+}
+
+static bool parse_statement(struct parser *parser,
+                            json_t *json,
+                            struct policy_statement *statement)
+{
+    static const char *const elements[] = {
+        "Sid",       "Effect",   "Principal",   "NotPrincipal", "Action",
+        "NotAction", "Resource", "NotResource", "Condition",    NULL,
+    };
+    const json_t *effect = json_object_get(json, "Effect");
+    json_t *conditions = json_object_get(json, "Condition");
+
+    if (!check_members(parser, "Statement", json, elements)) {
+        return false;
+    }
+    statement->is_allow = is_text(effect, "Allow");
+    if (!statement->is_allow && !is_text(effect, "Deny")) {
+        return refuse(parser, "Expected Allow or Deny in", "Effect");
+    }
+    if (statement->is_allow && json_object_get(json, "NotPrincipal") != NULL) {
+        return refuse(parser, "Allow cannot be used with", "NotPrincipal");
+    }
+    return parse_principals(parser, json, &statement->principals) &&
+           parse_actions(parser, json, &statement->actions) &&
+           parse_resources(parser, json, &statement->resources) &&
+           (conditions == NULL ||
+            parse_conditions(parser, conditions, statement));
+}
+
+static bool parse_policy(struct parser *parser,
+                         json_t *json,
+                         struct bucket_policy *policy)
+{
+    static const char *const elements[] = { "Version", "Id", "Statement",
+                                            NULL };
+    const json_t *version = json_object_get(json, "Version");
+    json_t *statements = json_object_get(json, "Statement");
+
+    if (!check_members(parser, "the policy", json, elements)) {
+        return false;
+    }
+    parser->has_variables = is_text(version, "2012-10-17");
+    if (version != NULL && !parser->has_variables &&
+        !is_text(version, "2008-10-17")) {
+        return refuse(parser, "Expected 2012-10-17 in", "Version");
+    }
+    policy->has_variables = parser->has_variables;
+    policy->n_statements = count_items(statements);
+    policy->statements =
+        ARENA_NEW(parser->arena, struct policy_statement, policy->n_statements);
+    for (size_t i = 0; i < policy->n_statements; i++) {
+        if (!parse_statement(parser, get_item(statements, i),
+                             &policy->statements[i])) {
+            return false;
+        }
+    }
+    return policy->n_statements > 0 ||
+           refuse(parser, "Missing or empty element", "Statement");
+}
+
+const struct bucket_policy *bucket_policy_parse(struct arena *arena,
+                                                const char *text,
+                                                const char *bucket_name,
+                                                struct errmsg *msg)
+{
+    struct parser parser = { .arena = arena,
+                             .bucket_name = bucket_name,
+                             .msg = msg };
+    struct bucket_policy *policy = ARENA_NEW(arena, struct bucket_policy, 1);
+    json_error_t error;
+    json_t *json = json_loads(text, JSON_REJECT_DUPLICATES, &error);
+    bool is_valid;
+
+    if (json == NULL) {
+        errmsg_set(msg, "Invalid JSON in line %d: %s", error.line, error.text);
+        return NULL;
+    }
+    policy->text = text;
+    is_valid = parse_policy(&parser, json, policy);
+    json_decref(json);
+    return is_valid ? policy : NULL;
+}

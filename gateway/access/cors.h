@@ -1,0 +1,42 @@
+/* The CORS configuration of a bucket. Its parsed XML serves as the list of
+ * rules. Pure. */
+#pragma once
+
+#include <stddef.h>
+
+#include "common/err.h"
+
+#include "gateway/protocol/error.h"
+#include "gateway/protocol/xml_reader.h"
+#include "gateway/protocol/xml_writer.h"
+
+#define CORS_SIZE_MAX  (64u << 10)
+#define CORS_RULES_MAX 100u
+
+/* The root element of a configuration. */
+#define CORS_ROOT "CORSConfiguration"
+
+/* What a browser wants to do. The strings are borrowed. */
+struct cors_request {
+    const char *origin;
+    const char *method;
+    const char *headers; /* names separated by commas, or NULL */
+};
+
+/* Check a configuration; `root` is NULL if the XML was malformed. The other
+ * functions require one that has passed.
+ *
+ * Errors, with the reason in `msg`: S3_MALFORMED_XML, S3_INVALID_REQUEST */
+MUST_CHECK enum s3_error cors_check(const struct xml_node *root,
+                                    struct errmsg *msg);
+
+/* Write the whole document, in the form that is stored and returned. */
+void cors_write(const struct xml_node *root,
+                struct arena *arena,
+                struct xml_writer *xml);
+
+/* The first CORSRule that allows the request, or NULL. `*ret_origin` is then
+ * the value for Access-Control-Allow-Origin. */
+const struct xml_node *cors_find_rule(const struct xml_node *root,
+                                      const struct cors_request *request,
+                                      const char **ret_origin);

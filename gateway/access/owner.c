@@ -1,0 +1,142 @@
+#include "gateway/access/owner.h"
+
+#include <string.h>
+
+#include "gateway/auth/users.h"
+#include "gateway/http/text.h"
+
+static const char *const ownership_names[] = {
+    [OWNERSHIP_OBJECT_WRITER] = "ObjectWriter",
+    [OWNERSHIP_BUCKET_OWNER_PREFERRED] = "BucketOwnerPreferred",
+    [OWNERSHIP_BUCKET_OWNER_ENFORCED] = "BucketOwnerEnforced",
+};
+
+enum ownership ownership_parse(const char *name)
+{
+    enum ownership ownership = OWNERSHIP_BUCKET_OWNER_ENFORCED;
+
+    while (ownership != OWNERSHIP_NOT_SET &&
+           strcmp(name, ownership_names[ownership]) != 0) {
+        ownership--;
+    }
+    return ownership;
+}
+
+const char *ownership_name(enum ownership ownership)
+{
+    return ownership <= OWNERSHIP_BUCKET_OWNER_ENFORCED
+               ? ownership_names[ownership]
+               : NULL;
+}
+
+/* Join the names of `directory` and a rest to "/NAME/NAME/REST". Two results
+ * with empty rests are prefixes of each other if one contains the other. */
+static const char *join(struct arena *arena,
+                        const char *directory,
+                        const char *rest)
+{
+    struct text path = { .arena = arena };
+
+    text_add_char(&path, '/');
+    for (directory += strspn(directory, "/"); *directory != '\0';
+         directory += strspn(directory, "/")) {
+        size_t size = strcspn(directory, "/");
+
+        text_add_bytes(&path, directory, size);
+        text_add_char(&path, '/');
+        directory += size;
+    }
+    text_add(&path, rest);
+    return text_get(&path);
+}
+
+static const char *user_path(const struct s3_request *request)
+{
+    return join(request->arena, request->user->path, "");
+}
+
+static const char *key_path(const struct s3_request *request,
+                            const char *bucket_name,
+                            const char *key)
+{
+    return join(request->arena, request->store->path,
+                arena_printf(request->arena, "%s/%s", bucket_name, key));
+}
+
+static bool starts_with(const char *text, const char *start)
+{
+    return strncmp(text, start, strlen(start)) == 0;
+}
+
+bool owner_is_confined(const struct s3_request *request)
+{
+    return request->user != NULL && request->user->path[0] != '\0';
+}
+
+/* The comparison is by name. That suffices because the store refuses keys with
+ * "..", and follows no symbolic link. */
+bool owner_path_contains(const struct s3_request *request,
+                         const char *bucket_name,
+                         const char *prefix)
+{
+    return starts_with(
+        key_path(request, bucket_name, prefix != NULL ? prefix : ""),
+        user_path(request));
+}
+
+bool owner_path_is_in(const struct s3_request *request, const char *bucket_name)
+{
+    return starts_with(user_path(request), key_path(request, bucket_name, ""));
+}
+
+bool owner_has_rights(const struct s3_request *request,
+                      const struct bucket *bucket,
+                      const char *prefix)
+{
+    const struct user *user = request->user;
+    uint64_t creator = bucket->settings->acl->owner;
+
+    if (owner_is_confined(request)) {
+        return owner_path_contains(request, bucket->name, prefix);
+    }
+    return user != NULL &&
+           (creator != 0 ? user->id == creator : user->uid == bucket->info.uid);
+}
+
+uint64_t owner_of_object(struct s3_request *request,
+                         const struct bucket *bucket,
+                         uint64_t owner)
+{
+    if (owner == OWNER_OF_BUCKET ||
+        bucket->settings->ownership == OWNERSHIP_BUCKET_OWNER_ENFORCED ||
+        users_find_id(request, owner) == NULL) {
+        return OWNER_OF_BUCKET;
+    }
+    return owner;
+}
+
+/* Of several users that own a mount's directory, each sees its own name. */
+static const struct user *find_bucket_owner(struct s3_request *request,
+                                            const struct bucket *bucket)
+{
+    if (bucket->settings->acl->owner != 0) {
+        return users_find_id(request, bucket->settings->acl->owner);
+    }
+    return owner_has_rights(request, bucket, NULL)
+               ? request->user
+               : users_find_uid(request, bucket->info.uid);
+}
+
+const char *owner_name(struct s3_request *request,
+                       const struct bucket *bucket,
+                       uint64_t owner)
+{
+    const struct user *user = owner == OWNER_OF_BUCKET
+                                  ? find_bucket_owner(request, bucket)
+                                  : users_find_id(request, owner);
+
+    if (user == NULL && owner == OWNER_OF_BUCKET) {
+        return arena_printf(request->arena, "uid:%u", bucket->info.uid);
+    }
+    return user != NULL ? user->name : NULL;
+}

@@ -1,0 +1,309 @@
+#include "gateway/access/policy_condition.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "gateway/access/wildcard.h"
+#include "gateway/auth/users.h"
+#include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
+
+enum operand {
+    OPERAND_STRING,
+    OPERAND_STRING_ANY_CASE,
+    OPERAND_PATTERN,
+    OPERAND_NUMBER,
+    OPERAND_DATE,
+    OPERAND_BOOL,
+    OPERAND_NETWORK,
+    OPERAND_ABSENCE,
+};
+
+/* How the request's number or date may compare with the policy's. */
+enum {
+    LESS = 1,
+    EQUAL = 2,
+    GREATER = 4
+};
+
+struct policy_operator {
+    const char *name;
+    enum operand operand;
+    unsigned orders;
+    bool is_negated; /* no value may match */
+};
+
+static const struct policy_operator operators[] = {
+    { "StringEquals", OPERAND_STRING, EQUAL, false },
+    { "StringNotEquals", OPERAND_STRING, EQUAL, true },
+    { "StringEqualsIgnoreCase", OPERAND_STRING_ANY_CASE, EQUAL, false },
+    { "StringNotEqualsIgnoreCase", OPERAND_STRING_ANY_CASE, EQUAL, true },
+    { "StringLike", OPERAND_PATTERN, EQUAL, false },
+    { "StringNotLike", OPERAND_PATTERN, EQUAL, true },
+    { "NumericEquals", OPERAND_NUMBER, EQUAL, false },
+    { "NumericNotEquals", OPERAND_NUMBER, EQUAL, true },
+    { "NumericLessThan", OPERAND_NUMBER, LESS, false },
+    { "NumericLessThanEquals", OPERAND_NUMBER, LESS | EQUAL, false },
+    { "NumericGreaterThan", OPERAND_NUMBER, GREATER, false },
+    { "NumericGreaterThanEquals", OPERAND_NUMBER, GREATER | EQUAL, false },
+    { "DateEquals", OPERAND_DATE, EQUAL, false },
+    { "DateNotEquals", OPERAND_DATE, EQUAL, true },
+    { "DateLessThan", OPERAND_DATE, LESS, false },
+    { "DateLessThanEquals", OPERAND_DATE, LESS | EQUAL, false },
+    { "DateGreaterThan", OPERAND_DATE, GREATER, false },
+    { "DateGreaterThanEquals", OPERAND_DATE, GREATER | EQUAL, false },
+    { "Bool", OPERAND_BOOL, EQUAL, false },
+    { "IpAddress", OPERAND_NETWORK, EQUAL, false },
+    { "NotIpAddress", OPERAND_NETWORK, EQUAL, true },
+    { "Null", OPERAND_ABSENCE, EQUAL, false },
+    { NULL, OPERAND_STRING, 0, false },
+};
+
+/* ---------------------------------------------------------------- operands */
+
+struct network {
+    int family;
+    uint8_t address[16];
+    uint64_t n_bits; /* of the prefix */
+};
+
+/* Parse "ADDRESS" or "ADDRESS/BITS". */
+static bool parse_network(const char *text, struct network *ret_network)
+{
+    char address[INET6_ADDRSTRLEN] = "";
+    size_t size = strcspn(text, "/");
+
+    if (size >= sizeof(address)) {
+        return false;
+    }
+    memcpy(address, text, size);
+    *ret_network = strchr(address, ':') != NULL
+                       ? (struct network){ .family = AF_INET6, .n_bits = 128 }
+                       : (struct network){ .family = AF_INET, .n_bits = 32 };
+    return inet_pton(ret_network->family, address, ret_network->address) == 1 &&
+           (text[size] == '\0' ||
+            decimal_parse(text + size + 1, ret_network->n_bits,
+                          &ret_network->n_bits));
+}
+
+static bool network_contains(const char *network_text, const char *host_text)
+{
+    struct network network, host;
+
+    if (!parse_network(network_text, &network) ||
+        !parse_network(host_text, &host) || network.family != host.family) {
+        return false;
+    }
+    for (unsigned i = 0; i < network.n_bits; i++) {
+        if ((network.address[i / 8] ^ host.address[i / 8]) & (0x80 >> i % 8)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A date is in ISO 8601, with or without a time, or is seconds since 1970. */
+static bool parse_ordered(enum operand operand,
+                          const char *text,
+                          int64_t *ret_number)
+{
+    char midnight[64];
+    uint64_t number;
+
+    if (decimal_parse(text, INT64_MAX, &number)) {
+        *ret_number = (int64_t)number;
+        return true;
+    }
+    snprintf(midnight, sizeof(midnight), "%.32sT00:00:00Z", text);
+    return operand == OPERAND_DATE && (date_parse_iso(text, ret_number) ||
+                                       date_parse_iso(midnight, ret_number));
+}
+
+static bool is_in_order(const struct policy_operator *op,
+                        const char *limit_text,
+                        const char *text)
+{
+    int64_t limit, number;
+
+    if (!parse_ordered(op->operand, limit_text, &limit) ||
+        !parse_ordered(op->operand, text, &number)) {
+        return false;
+    }
+    if (number == limit) {
+        return (op->orders & EQUAL) != 0;
+    }
+    return (op->orders & (number < limit ? LESS : GREATER)) != 0;
+}
+
+static bool is_valid_value(const struct policy_condition *condition,
+                           const char *value)
+{
+    struct network network;
+    int64_t number;
+
+    switch (condition->op->operand) {
+    case OPERAND_NUMBER:
+    case OPERAND_DATE:
+        return parse_ordered(condition->op->operand, value, &number);
+    case OPERAND_BOOL:
+    case OPERAND_ABSENCE:
+        return strcasecmp(value, "true") == 0 ||
+               strcasecmp(value, "false") == 0;
+    case OPERAND_NETWORK:
+        return parse_network(value, &network);
+    default:
+        return !condition->has_variables || wildcard_variables_are_known(value);
+    }
+}
+
+/* ------------------------------------------------------------- preparation */
+
+static bool skip(const char **text, const char *word)
+{
+    bool is_found = strncmp(*text, word, strlen(word)) == 0;
+
+    if (is_found) {
+        *text += strlen(word);
+    }
+    return is_found;
+}
+
+/* Parse "[ForAllValues:|ForAnyValue:]OPERATOR[IfExists]". */
+static bool parse_operator(struct policy_condition *condition, const char *name)
+{
+    condition->is_for_all = skip(&name, "ForAllValues:");
+    condition->is_for_any =
+        !condition->is_for_all && skip(&name, "ForAnyValue:");
+    for (const struct policy_operator *op = operators; op->name != NULL; op++) {
+        const char *rest = name;
+
+        if (!skip(&rest, op->name)) {
+            continue;
+        }
+        condition->is_if_exists =
+            op->operand != OPERAND_ABSENCE && skip(&rest, "IfExists");
+        if (*rest == '\0') {
+            condition->op = op;
+            return true;
+        }
+    }
+    return false;
+}
+
+int policy_condition_prepare(struct policy_condition *condition,
+                             const char *operator_name,
+                             struct errmsg *msg)
+{
+    if (!parse_operator(condition, operator_name)) {
+        errmsg_set(msg, "Unsupported condition operator: %s", operator_name);
+        return -EINVAL;
+    }
+    if (!query_key_is_known(condition->key)) {
+        errmsg_set(msg, "Unsupported condition key: %s", condition->key);
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < condition->n_values; i++) {
+        if (!is_valid_value(condition, condition->values[i])) {
+            errmsg_set(msg, "Invalid value for %s: %s", operator_name,
+                       condition->values[i]);
+            return -EINVAL;
+        }
+    }
+    return 0;
+}
+
+/* -------------------------------------------------------------- evaluation */
+
+/* Whether a value of the request matches one of the condition's. */
+static bool matches(const struct policy_condition *condition,
+                    const struct user *user,
+                    const char *actual)
+{
+    enum operand operand = condition->op->operand;
+    struct wildcard_syntax syntax = {
+        .has_wildcards = operand == OPERAND_PATTERN,
+        .ignores_case = operand != OPERAND_PATTERN && operand != OPERAND_STRING,
+        .has_variables = condition->has_variables,
+        .user = user != NULL ? user->name : NULL,
+    };
+    bool is_match = false;
+
+    for (size_t i = 0; i < condition->n_values && !is_match; i++) {
+        const char *wanted = condition->values[i];
+
+        if (operand == OPERAND_NUMBER || operand == OPERAND_DATE) {
+            is_match = is_in_order(condition->op, wanted, actual);
+        } else if (operand == OPERAND_NETWORK) {
+            is_match = network_contains(wanted, actual);
+        } else {
+            is_match = wildcard_match(wanted, actual, &syntax);
+        }
+    }
+    return is_match;
+}
+
+bool policy_condition_holds(const struct policy_condition *condition,
+                            const struct query *query,
+                            bool if_deferred)
+{
+    struct query_values actual = query_get(query, condition->key);
+    const struct user *user = query->request->user;
+    bool is_negated = condition->op->is_negated;
+    size_t n_satisfied = 0;
+
+    if (actual.is_deferred) {
+        return if_deferred;
+    }
+    if (condition->op->operand == OPERAND_ABSENCE) {
+        return matches(condition, user, actual.n_items == 0 ? "true" : "false");
+    }
+    if (actual.n_items == 0 && condition->is_if_exists) {
+        return true;
+    }
+    for (size_t i = 0; i < actual.n_items; i++) {
+        if (matches(condition, user, actual.items[i]) != is_negated) {
+            n_satisfied++;
+        }
+    }
+    if (condition->is_for_all || (is_negated && !condition->is_for_any)) {
+        return n_satisfied == actual.n_items;
+    }
+    return n_satisfied > 0;
+}
+
+static bool is_narrow(const struct policy_condition *condition,
+                      const char *value)
+{
+    struct network network;
+
+    switch (condition->op->operand) {
+    case OPERAND_NETWORK:
+        return strcasecmp(condition->key, "aws:SourceIp") == 0 &&
+               parse_network(value, &network) &&
+               network.n_bits >= (network.family == AF_INET ? 8 : 32);
+    case OPERAND_STRING:
+    case OPERAND_STRING_ANY_CASE:
+    case OPERAND_PATTERN:
+        return query_key_names_user(condition->key) &&
+               strpbrk(value, "*?$") == NULL;
+    default:
+        return false;
+    }
+}
+
+bool policy_condition_excludes_public(const struct policy_condition *condition)
+{
+    if (condition->op->is_negated || condition->is_if_exists ||
+        condition->is_for_all) {
+        return false;
+    }
+    for (size_t i = 0; i < condition->n_values; i++) {
+        if (!is_narrow(condition, condition->values[i])) {
+            return false;
+        }
+    }
+    return true;
+}

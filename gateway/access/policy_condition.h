@@ -1,0 +1,37 @@
+/* The conditions of a bucket policy, as in the IAM policy language. Pure. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/err.h"
+
+#include "gateway/access/query.h"
+
+/* One key of one operator, such as "StringLike": {"s3:prefix": ["a*", "b*"]}.
+ * The strings are borrowed. */
+struct policy_condition {
+    const char *key;
+    const char **values; /* one of them must match */
+    size_t n_values;
+    bool has_variables; /* see gateway/access/wildcard.h */
+
+    /* Set by policy_condition_prepare(). */
+    const struct policy_operator *op;
+    bool is_if_exists, is_for_all, is_for_any;
+};
+
+/* Check the key and the values, and look up the operator.
+ * Errors: -EINVAL, with the reason in `msg` */
+MUST_CHECK int policy_condition_prepare(struct policy_condition *condition,
+                                        const char *operator_name,
+                                        struct errmsg *msg);
+
+/* Evaluate the condition. If the query defers its key, return `if_deferred`. */
+bool policy_condition_holds(const struct policy_condition *condition,
+                            const struct query *query,
+                            bool if_deferred);
+
+/* Whether only named users or small networks can satisfy the condition. As in
+ * Amazon S3, a network is small up to /8 in IPv4 and /32 in IPv6. */
+bool policy_condition_excludes_public(const struct policy_condition *condition);

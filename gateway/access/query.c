@@ -1,0 +1,244 @@
+#include "gateway/access/query.h"
+
+#include <arpa/inet.h>
+#include <assert.h>
+#include <inttypes.h>
+#include <netinet/in.h>
+#include <string.h>
+#include <strings.h>
+
+#include "gateway/auth/users.h"
+#include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
+
+/* Where the value of a condition key comes from. */
+enum source {
+    FROM_USER,
+    FROM_USER_TYPE,
+    FROM_ADDRESS,
+    FROM_TRANSPORT,
+    FROM_TIME,
+    FROM_AUTH_TYPE,
+    FROM_PREFIX,
+    FROM_VERSION,
+    FROM_COPY_SOURCE,
+    FROM_PARAMETER,
+    FROM_HTTP_HEADER, /* never a field of a form */
+    FROM_HEADER,
+    FROM_OBJECT_HEADER, /* describes a new object */
+    FROM_TAG,
+    FROM_NEW_TAG,
+    FROM_NEW_TAG_KEYS,
+};
+
+/* A name that ends in a slash is followed by the key of a tag. The name of a
+ * header or parameter is what follows the colon, unless `field` is set. */
+struct condition_key {
+    const char *name;
+    enum source source;
+    const char *field;
+};
+
+static const struct condition_key condition_keys[] = {
+    { "aws:username", FROM_USER, NULL },
+    { "aws:userid", FROM_USER, NULL },
+    { "aws:PrincipalAccount", FROM_USER, NULL },
+    { "aws:PrincipalType", FROM_USER_TYPE, NULL },
+    { "aws:SourceIp", FROM_ADDRESS, NULL },
+    { "aws:SecureTransport", FROM_TRANSPORT, NULL },
+    { "aws:CurrentTime", FROM_TIME, NULL },
+    { "aws:EpochTime", FROM_TIME, NULL },
+    { "aws:Referer", FROM_HTTP_HEADER, "referer" },
+    { "aws:UserAgent", FROM_HTTP_HEADER, "user-agent" },
+    { "s3:authType", FROM_AUTH_TYPE, NULL },
+    { "s3:prefix", FROM_PREFIX, NULL },
+    { "s3:delimiter", FROM_PARAMETER, NULL },
+    { "s3:max-keys", FROM_PARAMETER, NULL },
+    { "s3:VersionId", FROM_VERSION, NULL },
+    { "s3:if-match", FROM_HEADER, NULL },
+    { "s3:if-none-match", FROM_HEADER, NULL },
+    { "s3:x-amz-content-sha256", FROM_HEADER, NULL },
+    { "s3:x-amz-copy-source", FROM_COPY_SOURCE, NULL },
+    { "s3:x-amz-metadata-directive", FROM_HEADER, NULL },
+    { "s3:x-amz-acl", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-grant-read", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-grant-write", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-grant-read-acp", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-grant-write-acp", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-grant-full-control", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-server-side-encryption", FROM_OBJECT_HEADER, NULL },
+    { "s3:x-amz-storage-class", FROM_OBJECT_HEADER, NULL },
+    { "s3:ExistingObjectTag/", FROM_TAG, NULL },
+    { "s3:RequestObjectTag/", FROM_NEW_TAG, NULL },
+    { "s3:RequestObjectTagKeys", FROM_NEW_TAG_KEYS, NULL },
+    { NULL, FROM_USER, NULL },
+};
+
+static const struct condition_key *find_key(const char *name)
+{
+    for (const struct condition_key *key = condition_keys; key->name != NULL;
+         key++) {
+        size_t size = strlen(key->name);
+        bool has_tag = key->name[size - 1] == '/';
+
+        if (strncasecmp(name, key->name, size) == 0 &&
+            has_tag == (name[size] != '\0')) {
+            return key;
+        }
+    }
+    return NULL;
+}
+
+bool query_key_is_known(const char *name)
+{
+    return find_key(name) != NULL;
+}
+
+bool query_key_names_user(const char *name)
+{
+    const struct condition_key *key = find_key(name);
+
+    return key != NULL && key->source == FROM_USER;
+}
+
+/* An IPv4 client of an IPv6 socket gets its IPv4 address. */
+static const char *peer_address(const struct s3_request *request)
+{
+    const struct sockaddr *peer = request->http->peer;
+    char *text = arena_alloc(request->arena, INET6_ADDRSTRLEN);
+    struct sockaddr_in6 v6;
+    struct sockaddr_in v4;
+
+    if (peer->sa_family == AF_INET) {
+        memcpy(&v4, peer, sizeof(v4));
+        return inet_ntop(AF_INET, &v4.sin_addr, text, INET6_ADDRSTRLEN);
+    }
+    memcpy(&v6, peer, sizeof(v6));
+    if (IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr)) {
+        return inet_ntop(AF_INET, &v6.sin6_addr.s6_addr[12], text,
+                         INET6_ADDRSTRLEN);
+    }
+    return inet_ntop(AF_INET6, &v6.sin6_addr, text, INET6_ADDRSTRLEN);
+}
+
+static const char *auth_type(const struct s3_request *request)
+{
+    if (request->user == NULL) {
+        return NULL;
+    }
+    if (request->operation == S3_OP_POST_OBJECT) {
+        return "POST";
+    }
+    return http_header(request->http, "authorization") != NULL
+               ? "REST-HEADER"
+               : "REST-QUERY-STRING";
+}
+
+/* As "BUCKET/KEY", so that no other spelling evades a condition. */
+static const char *copy_source(const struct s3_request *request)
+{
+    const char *source = s3_header(request, "x-amz-copy-source");
+
+    if (source != NULL) {
+        source = url_decode(request->arena, source, strlen(source));
+    }
+    return source != NULL ? source + strspn(source, "/") : NULL;
+}
+
+static const char *tag_value(const Gabion__S3__Object *object, const char *key)
+{
+    for (size_t i = 0; object != NULL && i < object->n_tags; i++) {
+        if (strcmp(object->tags[i]->name, key) == 0) {
+            return object->tags[i]->value;
+        }
+    }
+    return NULL;
+}
+
+/* The value of a key that has at most one, or NULL. */
+static const char *single_value(const struct query *query,
+                                const struct condition_key *key,
+                                const char *name)
+{
+    const struct s3_request *request = query->request;
+    const char *field = key->field != NULL
+                            ? key->field
+                            : key->name + strcspn(key->name, ":") + 1;
+
+    switch (key->source) {
+    case FROM_USER:
+        return request->user != NULL ? request->user->name : NULL;
+    case FROM_USER_TYPE:
+        return request->user != NULL ? "User" : "Anonymous";
+    case FROM_ADDRESS:
+        return peer_address(request);
+    case FROM_TRANSPORT:
+        return request->http->is_tls ? "true" : "false";
+    case FROM_TIME:
+        return arena_printf(request->arena, "%" PRId64,
+                            request->time_ns / NS_PER_S);
+    case FROM_AUTH_TYPE:
+        return auth_type(request);
+    case FROM_PREFIX:
+        return query->prefix;
+    case FROM_VERSION:
+        return query->version_id;
+    case FROM_COPY_SOURCE:
+        return copy_source(request);
+    case FROM_PARAMETER:
+        return s3_param(request, field);
+    case FROM_HTTP_HEADER:
+        return http_header(request->http, field);
+    case FROM_HEADER:
+    case FROM_OBJECT_HEADER:
+        return s3_header(request, field);
+    case FROM_TAG:
+        return tag_value(query->object, name + strlen(key->name));
+    case FROM_NEW_TAG:
+        return tag_value(query->new_object, name + strlen(key->name));
+    case FROM_NEW_TAG_KEYS:
+        break;
+    }
+    return NULL;
+}
+
+static bool is_deferred(const struct query *query, enum source source)
+{
+    bool continues_upload = query->operation == S3_OP_UPLOAD_PART ||
+                            query->operation == S3_OP_UPLOAD_PART_COPY ||
+                            query->operation == S3_OP_COMPLETE_MULTIPART_UPLOAD;
+
+    switch (source) {
+    case FROM_TAG:
+        return query->is_preliminary;
+    case FROM_NEW_TAG:
+    case FROM_NEW_TAG_KEYS:
+        return query->is_preliminary || continues_upload;
+    case FROM_OBJECT_HEADER:
+        return continues_upload;
+    default:
+        return false;
+    }
+}
+
+struct query_values query_get(const struct query *query, const char *name)
+{
+    const struct condition_key *key = find_key(name);
+    struct arena *arena = query->request->arena;
+    struct query_values values = { 0 };
+
+    assert(key != NULL);
+    values.is_deferred = is_deferred(query, key->source);
+    if (key->source == FROM_NEW_TAG_KEYS && query->new_object != NULL) {
+        values.n_items = query->new_object->n_tags;
+        values.items = ARENA_NEW(arena, const char *, values.n_items);
+        for (size_t i = 0; i < values.n_items; i++) {
+            values.items[i] = query->new_object->tags[i]->name;
+        }
+        return values;
+    }
+    values.items = ARENA_NEW(arena, const char *, 1);
+    values.items[0] = single_value(query, key, name);
+    values.n_items = values.items[0] != NULL ? 1 : 0;
+    return values;
+}

@@ -1,0 +1,46 @@
+/* The stored ACL of a bucket or an object. */
+#pragma once
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "gateway/access/grants.h"
+#include "gateway/store/bucket.h"
+
+/* The bits are stored: see Bucket in gateway/store/annotation.proto. */
+enum public_access_block {
+    BLOCK_PUBLIC_ACLS = 1,
+    IGNORE_PUBLIC_ACLS = 2,
+    BLOCK_PUBLIC_POLICY = 4,
+    RESTRICT_PUBLIC_BUCKETS = 8,
+};
+
+/* Replace the grants of `acl`, which belongs to `bucket` or to an object in it.
+ * The owner stays: for an object, `acl->owner` must be its effective owner.
+ *
+ * Errors: S3_INVALID_ARGUMENT  A grantee is not a user.
+ *         S3_ACCESS_DENIED     The grants name another owner, or are public
+ *                              although the bucket blocks that. */
+MUST_CHECK enum s3_error s3_acl_set(struct s3_request *request,
+                                    const struct bucket *bucket,
+                                    const struct grants *grants,
+                                    Gabion__S3__Acl *acl);
+
+/* Whether a grant gives `permission` to the request's user. `is_bucket_owner`
+ * is whether that user has the rights of the bucket's owner. */
+bool s3_acl_grants(const struct s3_request *request,
+                   const struct bucket *bucket,
+                   const Gabion__S3__Acl *acl,
+                   bool is_bucket_owner,
+                   enum permission permission);
+
+/* Whether a grant names all users or all authenticated users. */
+bool s3_acl_is_public(const Gabion__S3__Acl *acl);
+
+/* Whether a grant names anyone but the bucket's owner. */
+bool s3_acl_is_shared(const Gabion__S3__Acl *acl);
+
+/* The permissions of a file or a bucket's directory: everything for the owner,
+ * and for the group and others what the ACL grants to all users. */
+mode_t s3_acl_file_mode(const Gabion__S3__Acl *acl);
+mode_t s3_acl_bucket_mode(const Gabion__S3__Acl *acl);

@@ -1,0 +1,122 @@
+#include "gateway/access/wildcard.h"
+
+#include <string.h>
+#include <strings.h>
+
+struct variable {
+    const char *name;
+    const char *value; /* NULL: the user's name */
+};
+
+static const struct variable variables[] = {
+    { "${aws:username}", NULL },
+    { "${aws:userid}", NULL },
+    { "${*}", "*" },
+    { "${?}", "?" },
+    { "${$}", "$" },
+    { NULL, NULL },
+};
+
+/* The variable that `pattern` starts with, or NULL. */
+static const struct variable *find_variable(const char *pattern)
+{
+    if (*pattern != '$') {
+        return NULL;
+    }
+    for (const struct variable *v = variables; v->name != NULL; v++) {
+        if (strncasecmp(pattern, v->name, strlen(v->name)) == 0) {
+            return v;
+        }
+    }
+    return NULL;
+}
+
+/* Skip one UTF-8 character of a text that is not empty. */
+static const char *skip_character(const char *text)
+{
+    do {
+        text++;
+    } while ((*text & 0xc0) == 0x80);
+    return text;
+}
+
+/* If the first element of the pattern, which is not a star, matches the start
+ * of the text, advance both. */
+static bool match_element(const char **pattern,
+                          const char **text,
+                          const struct wildcard_syntax *syntax)
+{
+    const struct variable *variable =
+        syntax->has_variables ? find_variable(*pattern) : NULL;
+    const char *literal = *pattern;
+    size_t size = 1;
+
+    if (**pattern == '\0' || **text == '\0') {
+        return false;
+    }
+    if (**pattern == '?' && syntax->has_wildcards) {
+        *pattern += 1;
+        *text = skip_character(*text);
+        return true;
+    }
+    if (variable != NULL) {
+        literal = variable->value != NULL ? variable->value : syntax->user;
+        if (literal == NULL) {
+            return false;
+        }
+        size = strlen(literal);
+    }
+    if ((syntax->ignores_case ? strncasecmp(*text, literal, size)
+                              : strncmp(*text, literal, size)) != 0) {
+        return false;
+    }
+    *pattern += variable != NULL ? strlen(variable->name) : 1;
+    *text += size;
+    return true;
+}
+
+/* After a mismatch, only the last star has to take more of the text: whatever
+ * an earlier star could take, the last one can take as well. */
+bool wildcard_match(const char *pattern,
+                    const char *text,
+                    const struct wildcard_syntax *syntax)
+{
+    const char *after_star = NULL;
+    const char *star_end = NULL; /* of the text that the last star has taken */
+
+    while (*pattern != '\0' || *text != '\0') {
+        if (*pattern == '*' && syntax->has_wildcards) {
+            after_star = ++pattern;
+            star_end = text;
+        } else if (!match_element(&pattern, &text, syntax)) {
+            if (after_star == NULL || *star_end == '\0') {
+                return false;
+            }
+            star_end = skip_character(star_end);
+            pattern = after_star;
+            text = star_end;
+        }
+    }
+    return true;
+}
+
+bool wildcard_match_any_case(const char *pattern, const char *text)
+{
+    static const struct wildcard_syntax syntax = { .has_wildcards = true,
+                                                   .ignores_case = true };
+
+    return wildcard_match(pattern, text, &syntax);
+}
+
+bool wildcard_variables_are_known(const char *pattern)
+{
+    while ((pattern = strstr(pattern, "${")) != NULL) {
+        const struct variable *variable = find_variable(pattern);
+
+        if (variable == NULL) {
+            return false;
+        }
+        pattern += strlen(variable->name);
+    }
+    return true;
+}
