@@ -60,6 +60,9 @@ struct s3_request {
     /* NULL for ListBuckets and CreateBucket. */
     struct bucket *bucket;
 
+    /* Private to gateway/access/: the policy that was parsed last, or NULL. */
+    const struct bucket_policy *policy;
+
     /* Private: see gateway/protocol/reply.h. */
     const char *error_message;
     enum s3_error described_error; /* the error that the message is for */

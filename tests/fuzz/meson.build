@@ -14,6 +14,7 @@ fuzz_targets = {
   'raft_log': [],
   'records': ['records_world.c'],
   'rpc_message': [],
+  's3_access': [],
   'secrets': [],
   'state': ['wire_mutate.c', 'wire_sample.c'],
   'superblock': [],

@@ -1,1 +1,5 @@
-unit_tests += {}
+unit_tests += {
+  'gateway/access/test_action.c': [],
+  'gateway/access/test_bucket_policy.c': [],
+  'gateway/access/test_wildcard.c': [],
+}

@@ -1,0 +1,3 @@
+# One test for all files, so that they share a cluster.
+test('s3', files('run.sh'), args: [meson.project_build_root()],
+  suite: 's3', priority: 120, timeout: 1200)

@@ -1,0 +1,402 @@
+"""Authorization: ACLs, policies, the public access block, ownership, and a user's limits."""
+import json
+import os
+
+import s3test
+
+ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
+
+# A request for each operation on the bucket or on its object "a".
+READS = ["", "?list-type=2", "?versions", "?uploads", "?location", "?versioning", "?tagging",
+         "?acl", "?policy", "?policyStatus", "?cors", "?publicAccessBlock", "?ownershipControls",
+         "/a", "/a?acl", "/a?tagging", "/a?attributes", "/a?uploadId=1"]
+CHANGES = [("DELETE", ""), ("POST", "?delete"), ("PUT", "?versioning"), ("PUT", "?acl"),
+           ("PUT", "/a"), ("DELETE", "/a"), ("PUT", "/a?acl"), ("POST", "/a?uploads"),
+           ("PUT", "/a?uploadId=1&partNumber=1"), ("POST", "/a?uploadId=1"),
+           ("DELETE", "/a?uploadId=1"), ("DELETE", "/a?versionId=null")]
+CHANGES += [(method, target) for method in ("PUT", "DELETE")
+            for target in ("?tagging", "?policy", "?cors", "?publicAccessBlock",
+                           "?ownershipControls", "/a?tagging")]
+
+
+class AccessTestCase(s3test.TestCase):
+    """Settings change through one gateway, and must hold at once on the other."""
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.other_user = s3test.other_user()
+        cls.other = s3test.client(cls.other_user, s3test.SECOND_ENDPOINT)
+        cls.anonymous = s3test.client(None, s3test.SECOND_ENDPOINT)
+
+    def denied(self):
+        return self.assertFails(403, "AccessDenied")
+
+    def read(self, client, key, **arguments):
+        return client.get_object(Bucket=self.bucket, Key=key, **arguments)["Body"].read()
+
+    def write(self, client, key, **arguments):
+        return client.put_object(Bucket=self.bucket, Key=key, Body=b"new", **arguments)
+
+    def statement(self, effect, action, resource="/*", principal="*", **more):
+        return {"Effect": effect, "Principal": {"AWS": principal}, "Action": action,
+                "Resource": f"arn:aws:s3:::{self.bucket}{resource}", **more}
+
+    def set_policy(self, *statements):
+        policy = json.dumps({"Version": "2012-10-17", "Statement": statements})
+        self.s3.put_bucket_policy(Bucket=self.bucket, Policy=policy)
+        return policy
+
+    def assertAllDenied(self, user, requests):
+        for method, target in requests:
+            with self.subTest(method=method, target=target):
+                headers = {"x-amz-object-attributes": "ETag", "x-amz-acl": "public-read"}
+                response = s3test.request(method, f"/{self.bucket}{target}", headers, user=user)
+                self.assertError(response, 403, "AccessDenied")
+
+
+class Acls(AccessTestCase):
+    def grants(self, acl):
+        return [(grant["Grantee"].get("ID") or grant["Grantee"]["URI"], grant["Permission"])
+                for grant in acl["Grants"]]
+
+    def test_everything_is_private_by_default(self):
+        self.put("a", b"secret")
+        for user in None, self.other_user:
+            self.assertAllDenied(user, [("GET", target) for target in READS] + CHANGES)
+        self.assertError(s3test.request("GET", "/"), 403, "AccessDenied")
+        self.assertError(s3test.request("PUT", "/" + s3test.unique("test")), 403, "AccessDenied")
+        self.assertNotIn(self.bucket, [b["Name"] for b in self.other.list_buckets()["Buckets"]])
+        self.assertEqual(self.get("a"), b"secret")
+
+    def test_only_a_user_who_may_list_learns_what_is_missing(self):
+        with self.denied():
+            self.read(self.anonymous, "missing")
+        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read")
+        with self.assertFails(404, "NoSuchKey"):
+            self.read(self.anonymous, "missing")
+
+    def test_a_delete_marker_is_concealed(self):
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Enabled"})
+        self.put("a")
+        marker = self.s3.delete_object(Bucket=self.bucket, Key="a")["VersionId"]
+        for target in "a", f"a?versionId={marker}":
+            response = s3test.request("GET", f"/{self.bucket}/{target}")
+            self.assertError(response, 403, "AccessDenied")
+            self.assertNotIn("x-amz-delete-marker", response.headers)
+
+    def test_an_acl_belongs_to_one_version(self):
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Enabled"})
+        public = self.put("a", b"public", ACL="public-read")["VersionId"]
+        self.put("a", b"private")
+        self.assertEqual(self.read(self.anonymous, "a", VersionId=public), b"public")
+        with self.denied():
+            self.read(self.anonymous, "a")
+
+    def test_a_grant_gives_one_permission_to_one_user(self):
+        self.put("a", b"old", GrantRead=f'id="{self.other_user.name}"')
+        self.assertEqual(self.read(self.other, "a"), b"old")
+        with self.denied():
+            self.read(self.anonymous, "a")
+        with self.denied():
+            self.other.get_object_acl(Bucket=self.bucket, Key="a")
+        self.s3.put_object_acl(Bucket=self.bucket, Key="a", ACL="private")
+        with self.denied():
+            self.read(self.other, "a")
+
+    def test_an_acl_survives_a_round_trip_as_xml(self):
+        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read")
+        acl = self.s3.get_bucket_acl(Bucket=self.bucket)
+        acl["Grants"].append({"Grantee": {"Type": "CanonicalUser", "ID": self.other_user.name},
+                              "Permission": "WRITE"})
+        self.s3.put_bucket_acl(Bucket=self.bucket, AccessControlPolicy={
+            "Owner": acl["Owner"], "Grants": acl["Grants"]})
+        self.assertEqual(self.grants(self.second.get_bucket_acl(Bucket=self.bucket)), [
+            (ALL_USERS, "READ"), (self.user.name, "FULL_CONTROL"), (self.other_user.name, "WRITE")])
+        self.write(self.other, "a")
+
+    def test_a_bad_acl_is_refused_and_stores_nothing(self):
+        for status, code, arguments in [
+                (400, "InvalidArgument", dict(ACL="public")),
+                (400, "InvalidArgument", dict(GrantRead="id=nobody-has-this-name")),
+                (400, "InvalidArgument", dict(GrantRead="uri=http://example.com/")),
+                (400, "InvalidArgument", dict(GrantRead=",".join([f"id={self.user.name}"] * 101))),
+                (400, "UnresolvableGrantByEmailAddress", dict(GrantRead="emailAddress=a@b.c")),
+                (400, "InvalidRequest", dict(ACL="private", GrantRead=f"uri={ALL_USERS}"))]:
+            with self.subTest(arguments), self.assertFails(status, code):
+                self.put("a", **arguments)
+        self.assertEqual(self.keys(), [])
+        response = s3test.request("PUT", f"/{self.bucket}?acl", body=b"<a>", user=self.user)
+        self.assertError(response, 400, "MalformedACLError")
+        with self.denied():
+            self.s3.put_bucket_acl(Bucket=self.bucket, AccessControlPolicy={
+                "Owner": {"ID": self.other_user.name}, "Grants": []})
+
+    def test_the_source_of_a_copy_is_checked(self):
+        self.put("private", b"1")
+        self.put("public", b"2", ACL="public-read")
+        target = dict(Bucket=s3test.unique("test"), Key="copy")
+        self.other.create_bucket(Bucket=target["Bucket"])
+        upload = self.other.create_multipart_upload(**target)["UploadId"]
+        for key in "private", "missing":
+            with self.denied():
+                self.other.copy_object(**target, CopySource=f"{self.bucket}/{key}")
+            with self.denied():
+                self.other.upload_part_copy(**target, CopySource=f"{self.bucket}/{key}",
+                                            UploadId=upload, PartNumber=1)
+        with self.denied():
+            self.other.copy_object(**target, CopySource=f"{self.bucket}/public",
+                                   ExpectedSourceBucketOwner=self.other_user.name)
+        self.other.copy_object(**target, CopySource=f"{self.bucket}/public",
+                               ExpectedSourceBucketOwner=self.user.name)
+        with self.denied():
+            self.anonymous.get_object(**target)
+
+    def test_the_expected_owner_is_checked(self):
+        self.put("a", ExpectedBucketOwner=self.user.name)
+        with self.denied():
+            self.put("b", ExpectedBucketOwner=self.other_user.name)
+
+    def test_the_mode_follows_the_acl(self):
+        def mode(path):
+            return path.stat().st_mode & 0o7777
+
+        self.put("a")
+        self.put("b", ACL="public-read")
+        self.assertEqual([mode(self.directory / name) for name in (".", "a", "b")],
+                         [0o700, 0o600, 0o644])
+        (self.directory / "a").chmod(0o700)
+        self.s3.put_object_acl(Bucket=self.bucket, Key="a", ACL="public-read")
+        self.s3.put_object_acl(Bucket=self.bucket, Key="b", ACL="private")
+        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read")
+        self.assertEqual([mode(self.directory / name) for name in (".", "a", "b")],
+                         [0o755, 0o744, 0o600])
+
+    def test_a_mounts_directory_belongs_to_its_uid_whatever_its_mode(self):
+        self.bucket = s3test.unique("test")
+        directory = s3test.MOUNTED_BUCKETS / self.bucket
+        directory.mkdir(0o777)
+        (directory / "a").write_bytes(b"1")
+        self.assertEqual(self.get("a"), b"1")
+        with self.denied():
+            self.read(self.other, "a")
+        os.chown(directory, 4242, -1)
+        self.assertEqual(self.read(self.other, "a"), b"1")
+        with self.denied():
+            self.get("a")
+
+    def test_ownership_controls_decide_who_owns_an_object(self):
+        def owner(key):
+            return self.s3.get_object_acl(Bucket=self.bucket, Key=key)["Owner"]["ID"]
+
+        def set_ownership(name):
+            self.s3.put_bucket_ownership_controls(
+                Bucket=self.bucket, OwnershipControls={"Rules": [{"ObjectOwnership": name}]})
+
+        self.set_policy(self.statement("Allow", "s3:PutObject"))
+        self.write(self.other, "private")
+        self.write(self.other, "shared", ACL="bucket-owner-full-control")
+        self.put("public", ACL="public-read")
+        self.assertEqual((self.directory / "private").stat().st_uid, 4242)
+        self.assertEqual(owner("shared"), self.other_user.name)
+        with self.denied():
+            self.get("private")
+
+        set_ownership("BucketOwnerPreferred")
+        self.write(self.other, "given", ACL="bucket-owner-full-control")
+        self.assertEqual(owner("given"), self.user.name)
+
+        set_ownership("BucketOwnerEnforced")
+        self.assertEqual(self.get("private"), b"new")
+        with self.denied():
+            self.read(self.anonymous, "public")
+        with self.assertFails(400, "AccessControlListNotSupported"):
+            self.put("a", ACL="public-read")
+        self.put("a", ACL="private")
+
+
+class Policies(AccessTestCase):
+    def test_a_policy_is_stored_as_sent(self):
+        policy = self.set_policy(self.statement("Allow", "s3:GetObject"))
+        self.assertEqual(self.second.get_bucket_policy(Bucket=self.bucket)["Policy"], policy)
+        self.s3.delete_bucket_policy(Bucket=self.bucket)
+        with self.assertFails(404, "NoSuchBucketPolicy"):
+            self.second.get_bucket_policy(Bucket=self.bucket)
+
+    def test_a_bad_policy_leaves_the_old_one(self):
+        policy = self.set_policy(self.statement("Deny", "s3:GetObject"))
+        for bad in "{", policy + "\0", policy + " " * 20480, policy.replace("Get", "Git"):
+            with self.assertFails(400, "MalformedPolicy"):
+                self.s3.put_bucket_policy(Bucket=self.bucket, Policy=bad)
+        self.assertEqual(self.s3.get_bucket_policy(Bucket=self.bucket)["Policy"], policy)
+
+    def test_a_deny_binds_the_owner_but_cannot_lock_it_out(self):
+        self.put("a", b"1", ACL="public-read")
+        self.set_policy(self.statement("Deny", "s3:*", "*"))
+        for client in self.second, self.anonymous:
+            with self.denied():
+                self.read(client, "a")
+        self.s3.delete_bucket_policy(Bucket=self.bucket)
+        self.assertEqual(self.read(self.anonymous, "a"), b"1")
+
+    def test_a_variable_gives_each_user_a_prefix(self):
+        home = f"{self.other_user.name}/"
+        self.set_policy(self.statement("Allow", "s3:*", "/${aws:username}/*"),
+                        self.statement("Allow", "s3:ListBucket", "", Condition={
+                            "StringLike": {"s3:prefix": "${aws:username}/*"}}))
+        self.write(self.other, home + "a")
+        self.other.list_objects_v2(Bucket=self.bucket, Prefix=home)
+        with self.denied():
+            self.other.list_objects_v2(Bucket=self.bucket)
+        with self.denied():
+            self.write(self.other, "a")
+        with self.denied():
+            self.write(self.anonymous, home + "a")
+
+    def test_each_key_of_a_bulk_deletion_is_checked(self):
+        for key in "keep", "tmp/a", "tmp/b":
+            self.put(key)
+        self.set_policy(self.statement("Allow", "s3:DeleteObject", "/tmp/*", self.other_user.name))
+        result = self.other.delete_objects(Bucket=self.bucket, Delete={"Objects": [
+            {"Key": "keep"}, {"Key": "tmp/a"}, {"Key": "tmp/b", "VersionId": "null"}]})
+        self.assertEqual(sorted((error["Key"], error["Code"]) for error in result["Errors"]),
+                         [("keep", "AccessDenied"), ("tmp/b", "AccessDenied")])
+        self.assertEqual(self.keys(), ["keep", "tmp/b"])
+
+    def test_a_form_is_checked_with_its_key(self):
+        def post(key):
+            body = (f'--x\r\nContent-Disposition: form-data; name="key"\r\n\r\n{key}\r\n'
+                    '--x\r\nContent-Disposition: form-data; name="file"; filename="f"\r\n\r\n'
+                    "new\r\n--x--\r\n")
+            headers = {"Content-Type": "multipart/form-data; boundary=x"}
+            return s3test.request("POST", f"/{self.bucket}", headers, body.encode()).status
+
+        self.set_policy(self.statement("Allow", "s3:PutObject", "/inbox/*"))
+        self.assertEqual((post("inbox/a"), post("a")), (204, 403))
+        self.assertEqual(self.keys(), ["inbox/a"])
+
+    def test_conditions_read_the_connection(self):
+        self.put("a", b"1")
+        for condition, status in [({"IpAddress": {"aws:SourceIp": "127.0.0.0/8"}}, 200),
+                                  ({"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}, 403),
+                                  ({"Bool": {"aws:SecureTransport": "true"}}, 403)]:
+            self.set_policy(self.statement("Allow", "s3:GetObject", Condition=condition))
+            self.assertEqual(s3test.request("GET", f"/{self.bucket}/a").status, status, condition)
+
+    def test_conditions_read_old_and_new_tags(self):
+        self.set_policy(
+            self.statement("Allow", "s3:GetObject",
+                           Condition={"StringEquals": {"s3:ExistingObjectTag/is": "open"}}),
+            self.statement("Deny", ["s3:PutObject", "s3:PutObjectTagging"],
+                           Condition={"StringEquals": {"s3:RequestObjectTag/is": "bad"}}))
+        self.put("a", b"1", Tagging="is=open")
+        with self.denied():
+            self.put("a", b"2", Tagging="is=bad")
+        with self.denied():
+            self.s3.put_object_tagging(Bucket=self.bucket, Key="a",
+                                       Tagging={"TagSet": [{"Key": "is", "Value": "bad"}]})
+        self.assertEqual(self.read(self.anonymous, "a"), b"1")
+        self.s3.delete_object_tagging(Bucket=self.bucket, Key="a")
+        with self.denied():
+            self.read(self.anonymous, "a")
+
+    def test_a_condition_on_the_acl_applies_when_an_upload_starts(self):
+        self.set_policy(self.statement("Allow", "s3:PutObject", Condition={
+            "StringEquals": {"s3:x-amz-acl": "bucket-owner-full-control"}}))
+        upload = dict(Bucket=self.bucket, Key="a")
+        with self.denied():
+            self.other.create_multipart_upload(**upload)
+        upload["UploadId"] = self.other.create_multipart_upload(
+            **upload, ACL="bucket-owner-full-control")["UploadId"]
+        etag = self.other.upload_part(**upload, PartNumber=1, Body=b"1")["ETag"]
+        self.other.list_parts(**upload)
+        self.other.complete_multipart_upload(
+            **upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+        self.assertEqual(self.get("a"), b"1")
+
+    def test_denying_acl_changes_covers_new_objects(self):
+        self.set_policy(self.statement("Deny", "s3:PutObjectAcl"))
+        self.put("a")
+        with self.denied():
+            self.put("a", ACL="public-read")
+
+    def test_the_public_access_block_refuses_and_suspends(self):
+        def block(**settings):
+            self.s3.put_public_access_block(Bucket=self.bucket,
+                                            PublicAccessBlockConfiguration=settings)
+
+        def statuses():
+            return [s3test.request("GET", f"/{self.bucket}/{key}").status
+                    for key in ("acl", "policy")]
+
+        self.put("acl", ACL="public-read")
+        self.put("policy")
+        self.set_policy(self.statement("Allow", "s3:GetObject", "/policy"))
+        status = self.s3.get_bucket_policy_status(Bucket=self.bucket)
+        self.assertTrue(status["PolicyStatus"]["IsPublic"])
+
+        block(BlockPublicAcls=True, BlockPublicPolicy=True)
+        with self.denied():
+            self.put("a", ACL="authenticated-read")
+        with self.denied():
+            self.set_policy(self.statement("Allow", "s3:GetObject"))
+        self.assertEqual(statuses(), [200, 200])
+        block(IgnorePublicAcls=True)
+        self.assertEqual(statuses(), [403, 200])
+        block(RestrictPublicBuckets=True)
+        self.assertEqual(statuses(), [200, 403])
+        self.s3.delete_public_access_block(Bucket=self.bucket)
+        self.assertEqual(statuses(), [200, 200])
+
+
+class Limits(AccessTestCase):
+    """No ACL or policy widens a user's --mode or --path."""
+
+    def setUp(self):
+        super().setUp()
+        self.put("a", b"1", ACL="public-read")
+        self.s3.put_bucket_acl(Bucket=self.bucket, ACL="public-read-write")
+        self.set_policy(self.statement("Allow", "s3:*", "*"))
+
+    def test_a_read_only_user_changes_nothing(self):
+        user = s3test.new_user("--mode", "ro")
+        self.assertEqual(self.read(s3test.client(user), "a"), b"1")
+        self.assertAllDenied(user, CHANGES)
+        with self.denied():
+            s3test.client(user).create_bucket(Bucket=s3test.unique("test"))
+
+    def test_a_user_confined_to_a_bucket_owns_it_and_reaches_no_other(self):
+        name = self.bucket[:-1]
+        user = s3test.new_user("--path", f"{s3test.BUCKETS}/{name}")
+        client = s3test.client(user)
+        client.put_object(Bucket=name, Key="a", Body=b"2")
+        client.put_bucket_acl(Bucket=name, ACL="private")
+        self.assertEqual([bucket["Name"] for bucket in client.list_buckets()["Buckets"]], [name])
+        self.assertAllDenied(user, [("GET", target) for target in READS] + CHANGES)
+        with self.denied():
+            client.copy_object(Bucket=name, Key="b", CopySource=f"{self.bucket}/a")
+        with self.denied():
+            client.create_bucket(Bucket=s3test.unique("test"))
+
+    def test_a_user_confined_to_a_prefix_reaches_no_other_key(self):
+        user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
+        client = s3test.client(user)
+        self.write(client, "home/b")
+        self.assertEqual(self.get("home/b"), b"new")
+        client.head_bucket(Bucket=self.bucket)
+        listing = client.list_objects_v2(Bucket=self.bucket, Prefix="home/")
+        self.assertEqual([entry["Key"] for entry in listing["Contents"]], ["home/b"])
+        self.assertAllDenied(user, [("GET", ""), ("GET", "?prefix=home"), ("GET", "/a"),
+                                    ("PUT", "/homework"), ("PUT", "?policy"), ("DELETE", "/a")])
+        self.assertNotIn("Contents", client.list_objects_v2(Bucket=self.bucket, Prefix="home/../"))
+        response = s3test.request("GET", f"/{self.bucket}/home/../a", user=user)
+        self.assertError(response, 400, "InvalidObjectName")
+        result = client.delete_objects(Bucket=self.bucket,
+                                       Delete={"Objects": [{"Key": "a"}, {"Key": "home/b"}]})
+        self.assertEqual([error["Key"] for error in result["Errors"]], ["a"])
+
+
+if __name__ == "__main__":
+    s3test.main()

@@ -1,0 +1,220 @@
+"""Unmodified clients, and what they and a mount see of each other's files."""
+import hashlib
+import os
+import random
+import time
+
+import boto3.s3.transfer
+
+import s3test
+from s3test import MIB, run
+
+
+def write_random(path, size):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with path.open("wb") as file:
+        for offset in range(0, size, MIB):
+            file.write(random.randbytes(min(MIB, size - offset)))
+    return path
+
+
+class ClientTestCase(s3test.TestCase):
+    def setUp(self):
+        super().setUp()
+        self.home = self.temporary_directory()
+        self.tree = self.home / "tree"
+        self.restored = self.home / "restored"
+        self.environment = dict(os.environ, HOME=str(self.home), LC_ALL="C.UTF-8",
+                                XDG_CACHE_HOME=str(self.home), XDG_CONFIG_HOME=str(self.home),
+                                AWS_ACCESS_KEY_ID=self.user.access_key,
+                                AWS_SECRET_ACCESS_KEY=self.user.secret_key,
+                                AWS_DEFAULT_REGION=s3test.REGION)
+
+    def make_tree(self):
+        """The large file takes several parts with every client's settings."""
+        sizes = {"empty": 0, "a.txt": 1, "a/b/c": 20000, "a b/+&=%20.\u00e4": 300,
+                 "large": s3test.sized(9, 100) * MIB}
+        sizes |= {f"many/{i}": i for i in range(s3test.sized(10, 1500))}
+        for name, size in sizes.items():
+            write_random(self.tree / name, size)
+
+    def change_tree(self):
+        (self.tree / "a/b/c").unlink()
+        (self.tree / "a/b").rmdir()
+        (self.tree / "a").rmdir()
+        write_random(self.tree / "a.txt", 2)
+
+    def assertHoldsTree(self, directory):
+        run("diff", "--recursive", "--exclude=.gabion-s3", self.tree, directory)
+
+    def curl(self, *arguments):
+        """Return the HTTP status."""
+        return int(run("curl", "--disable", "--silent", "--show-error", "--output",
+                       self.home / "response", "--write-out", "%{http_code}", *arguments))
+
+
+class Boto3(ClientTestCase):
+    def test_a_multipart_upload_is_the_same_file_on_the_mount(self):
+        source = write_random(self.home / "source", s3test.sized(22, 1024) * MIB)
+        config = boto3.s3.transfer.TransferConfig(
+            multipart_threshold=25600, multipart_chunksize=25600, max_concurrency=10)
+        self.s3.upload_file(str(source), self.bucket, "a/b", Config=config)
+        run("cmp", source, self.directory / "a/b")
+        self.second.download_file(self.bucket, "a/b", str(self.restored))
+        run("cmp", source, self.restored)
+
+
+class Curl(ClientTestCase):
+    def presign(self, version, operation, seconds=3600):
+        client = s3test.client(self.user, signature_version=version)
+        return client.generate_presigned_url(operation, {"Bucket": self.bucket, "Key": "a b"},
+                                             ExpiresIn=seconds)
+
+    def test_presigned_urls_upload_and_download(self):
+        for version in "s3", "s3v4":
+            with self.subTest(version):
+                source = write_random(self.home / "source", 2 * MIB)
+                self.assertEqual(self.curl("-T", source, self.presign(version, "put_object")), 200)
+                run("cmp", source, self.directory / "a b")
+                self.assertEqual(self.curl(self.presign(version, "get_object")), 200)
+                run("cmp", source, self.home / "response")
+
+    def test_expired_and_altered_urls_are_refused(self):
+        source = write_random(self.home / "source", 100)
+        urls = []
+        for version in "s3", "s3v4":
+            urls += [self.presign(version, "put_object", seconds=1),
+                     self.presign(version, "put_object").replace("/a%20b?", "/other?"),
+                     self.presign(version, "put_object").replace("Expires=", "Expires=1"),
+                     self.presign(version, "get_object")]
+        time.sleep(2.1)
+        for url in urls:
+            self.assertEqual(self.curl("-T", source, url), 403, url)
+        self.assertEqual(self.keys(), [])
+
+
+class Tools(ClientTestCase):
+    def setUp(self):
+        super().setUp()
+        self.make_tree()
+
+    def test_aws_cli_syncs_both_ways(self):
+        def sync(source, target):
+            return run("/usr/bin/aws", "--endpoint-url", s3test.ENDPOINT, "s3", "sync",
+                       "--delete", "--no-progress", source, target, env=self.environment)
+
+        sync(self.tree, f"s3://{self.bucket}")
+        self.assertHoldsTree(self.directory)
+        self.change_tree()
+        self.assertEqual(len(sync(self.tree, f"s3://{self.bucket}").splitlines()), 2)
+        sync(f"s3://{self.bucket}", self.restored)
+        self.assertHoldsTree(self.restored)
+
+    def test_rclone_syncs_by_checksum(self):
+        def rclone(*arguments):
+            return run("rclone", "--retries=1", "--low-level-retries=1", "--s3-provider=Other",
+                       "--s3-env-auth", f"--s3-endpoint={s3test.ENDPOINT}",
+                       "--s3-upload-cutoff=5M", *arguments, env=self.environment)
+
+        remote = f":s3:{self.bucket}"
+        rclone("sync", "--checksum", self.tree, remote)
+        self.assertHoldsTree(self.directory)
+        self.change_tree()
+        write_random(self.tree / "many/9", 9)
+        rclone("sync", "--checksum", self.tree, remote)
+        self.assertHoldsTree(self.directory)
+        self.assertEqual(sorted(rclone("md5sum", remote).splitlines()),
+                         sorted(rclone("md5sum", self.tree).splitlines()))
+        for directory in self.tree, self.directory:
+            write_random(directory / "from-the-mount", 0)
+        rclone("check", self.tree, remote)
+        rclone("copy", remote, self.restored)
+        self.assertHoldsTree(self.restored)
+
+    def test_s3cmd_syncs_and_publishes(self):
+        def s3cmd(*arguments):
+            host = s3test.ENDPOINT.removeprefix("http://")
+            return run("/usr/bin/s3cmd", "--config", os.devnull, "--no-ssl", f"--host={host}",
+                       f"--host-bucket={host}", "--multipart-chunk-size-mb=5", *arguments,
+                       env=self.environment)
+
+        s3cmd("sync", f"{self.tree}/", f"s3://{self.bucket}/")
+        self.assertHoldsTree(self.directory)
+        s3cmd("sync", f"s3://{self.bucket}/", f"{self.restored}/")
+        self.assertHoldsTree(self.restored)
+        s3cmd("setacl", "--acl-public", f"s3://{self.bucket}/a.txt")
+        self.assertEqual(self.curl(f"{s3test.ENDPOINT}/{self.bucket}/a.txt"), 200)
+        s3cmd("rb", "--recursive", "--force", f"s3://{self.bucket}")
+        self.assertFalse(self.directory.exists())
+
+    def test_restic_backs_up_and_restores(self):
+        def restic(*arguments):
+            run("restic", "--no-cache", "--repo", f"s3:{s3test.ENDPOINT}/{self.bucket}",
+                *arguments, env=self.environment | {"RESTIC_PASSWORD": "secret"}, cwd=self.tree)
+
+        restic("init")
+        restic("backup", ".")
+        restic("check", "--read-data")
+        restic("restore", "latest", "--target", self.restored)
+        self.assertHoldsTree(self.restored)
+
+
+class Https(ClientTestCase):
+    def test_clients_verify_the_certificate(self):
+        certificate, key = self.home / "certificate.pem", self.home / "key.pem"
+        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+            "-nodes", "-subj", "/CN=gateway", "-addext", "subjectAltName=IP:127.0.0.1",
+            "-keyout", key, "-out", certificate)
+        body = random.randbytes(3 * MIB)
+        with s3test.Gateway("--tls-certificate", certificate, "--tls-key", key) as gateway:
+            client = s3test.client(self.user, gateway.endpoint, verify=str(certificate))
+            # Over TLS, boto3 sends the checksum in the trailer of an aws-chunked body.
+            client.put_object(Bucket=self.bucket, Key="a", Body=body, ChecksumAlgorithm="CRC32")
+            url = client.generate_presigned_url("get_object", {"Bucket": self.bucket, "Key": "a"})
+            self.assertEqual(self.curl("--cacert", certificate, url), 200)
+            client.close()
+        self.assertTrue((self.home / "response").read_bytes() == body)
+        self.assertTrue((self.directory / "a").read_bytes() == body)
+
+
+class Mount(s3test.TestCase):
+    """Nothing here waits: each change must be visible as soon as it has returned."""
+
+    def etag(self, key):
+        return self.second.head_object(Bucket=self.bucket, Key=key)["ETag"]
+
+    def test_the_mount_sees_what_s3_has_acknowledged(self):
+        path = self.directory / "a/b"
+        for size in 1, 100000, 100000, 0:
+            body = random.randbytes(size)
+            self.put("a/b", body)
+            self.assertEqual((path.stat().st_size, path.read_bytes()), (size, body))
+        self.s3.delete_object(Bucket=self.bucket, Key="a/b")
+        self.assertFalse(path.exists())
+        self.assertEqual(os.listdir(self.directory), [])
+
+    def test_s3_sees_what_the_mount_has_closed(self):
+        (self.directory / "a").mkdir()
+        path = self.directory / "a/b"
+        etags = set()
+        for size in 1, 100000, 100000, 0:
+            body = random.randbytes(size)
+            path.write_bytes(body)
+            self.assertEqual((self.keys(), self.get("a/b")), (["a/b"], body))
+            etags.add(self.etag("a/b"))
+        self.assertEqual(len(etags), 4)
+        path.rename(self.directory / "c")
+        self.assertEqual(self.keys(), ["c"])
+        (self.directory / "c").unlink()
+        self.assertEqual(self.keys(), [])
+
+    def test_an_open_file_keeps_its_bytes_when_s3_replaces_it(self):
+        self.put("a", b"old")
+        with (self.directory / "a").open("rb") as file:
+            self.put("a", b"newer")
+            self.assertEqual(file.read(), b"old")
+        self.assertEqual(self.etag("a"), f'"{hashlib.md5(b"newer").hexdigest()}"')
+
+
+if __name__ == "__main__":
+    s3test.main()
