@@ -18,5 +18,6 @@ subdir('bucket')
 subdir('multipart')
 
 gateway_lib = static_library('gateway', gateway_sources,
-  dependencies: [client, expat, jansson, microhttpd, openssl])
-gateway = declare_dependency(link_with: gateway_lib, dependencies: [client, jansson])
+  dependencies: [annotation, client, expat, jansson, microhttpd, openssl])
+gateway = declare_dependency(link_with: gateway_lib,
+  dependencies: [annotation, client, jansson])
