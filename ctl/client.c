@@ -214,8 +214,8 @@ int client_set_s3(struct rpc_client *rpc,
                   const struct cluster_s3_user *user,
                   struct errmsg *msg)
 {
-    Gabion__ChangeS3User change = GABION__CHANGE_S3_USER__INIT;
-    Gabion__S3User message = GABION__S3_USER__INIT;
+    Gabion__ChangeS3User change;
+    Gabion__S3User message;
     Gabion__ChangeClientRequest request;
     struct role role = { .kind = ROLE_CLIENT, .id = client->id };
     struct cluster_s3_user previous = client->s3;
@@ -223,6 +223,8 @@ int client_set_s3(struct rpc_client *rpc,
     uint32_t number;
 
     (void)snprintf(role.name, sizeof role.name, "%s", client->name);
+    gabion__change_s3_user__init(&change);
+    gabion__s3_user__init(&message);
     change.previous_key = previous.access_key;
     if (user != NULL) {
         next = *user;
