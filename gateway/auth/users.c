@@ -16,7 +16,7 @@
 #define ROOT_INO UINT64_C(1)
 #define NOBODY   65534u
 
-/* Unknown access keys cause a query for the map at most this often. */
+/* Unknown keys and names cause a query for the map at most this often. */
 #define REFRESH_PERIOD_NS (NS_PER_S / 10)
 
 struct users {
@@ -70,6 +70,21 @@ static void sleep_ns(int64_t duration_ns)
 }
 
 /* ------------------------------------------------------------------ lookups */
+
+/* Return once a query for the map that began after this call has ended.
+ * Concurrent callers share one query. */
+static void refresh_map(struct users *users)
+{
+    int64_t called_ns = clock_mono_ns();
+
+    (void)pthread_mutex_lock(&users->refresh_lock);
+    if (users->refresh_ns <= called_ns) {
+        sleep_ns(users->refresh_ns + REFRESH_PERIOD_NS - clock_mono_ns());
+        users->refresh_ns = clock_mono_ns();
+        fs_whole_refresh_map(users->client);
+    }
+    (void)pthread_mutex_unlock(&users->refresh_lock);
+}
 
 typedef bool match_cb(const struct cluster_client_entry *client,
                       const void *wanted);
@@ -149,7 +164,13 @@ const struct user *users_find_id(struct s3_request *request, uint64_t id)
 
 const struct user *users_find_name(struct s3_request *request, const char *name)
 {
-    return find(request, has_name, name);
+    const struct user *user = find(request, has_name, name);
+
+    if (user == NULL && role_is_name(name)) {
+        refresh_map(request->users);
+        user = find(request, has_name, name);
+    }
+    return user;
 }
 
 const struct user *users_find_uid(struct s3_request *request, uint32_t uid)
@@ -158,21 +179,6 @@ const struct user *users_find_uid(struct s3_request *request, uint32_t uid)
 }
 
 /* --------------------------------------------------------------------- keys */
-
-/* Return once a query for the map that began after this call has ended.
- * Concurrent callers share one query. */
-static void refresh_map(struct users *users)
-{
-    int64_t called_ns = clock_mono_ns();
-
-    (void)pthread_mutex_lock(&users->refresh_lock);
-    if (users->refresh_ns <= called_ns) {
-        sleep_ns(users->refresh_ns + REFRESH_PERIOD_NS - clock_mono_ns());
-        users->refresh_ns = clock_mono_ns();
-        fs_whole_refresh_map(users->client);
-    }
-    (void)pthread_mutex_unlock(&users->refresh_lock);
-}
 
 /* Errors: those of fs_whole_stat(); -ENOKEY */
 static int get_master(struct users *users, struct access_key_master *ret_master)

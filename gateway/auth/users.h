@@ -42,7 +42,8 @@ MUST_CHECK int users_new(struct client *client, struct users **ret_users);
 void users_free(struct users *users);
 
 /* Find a user, or return NULL. If several users have the uid, the result is the
- * one with the lowest id. */
+ * one with the lowest id. Before users_find_name() returns NULL it queries the
+ * newest map, which takes about 100 ms. */
 const struct user *users_find_id(struct s3_request *request, uint64_t id);
 const struct user *users_find_name(struct s3_request *request,
                                    const char *name);
