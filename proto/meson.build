@@ -39,6 +39,7 @@ proto_sources = files(
   'validate_realm.c',
   'validate_repair.c',
   'validate_txn.c',
+  'validate_whole.c',
 )
 # The generated headers are included root-relative too: proto/x.pb-c.h.
 proto_lib = static_library('proto', [proto_sources, generated_headers],

@@ -19,7 +19,7 @@ bool validate_is_inode(uint64_t ino)
     return ino > 0 && ino <= INT64_MAX;
 }
 
-static bool is_owner(uint32_t id)
+bool validate_is_owner(uint32_t id)
 {
     return id != UINT32_MAX; /* chown(2): no change */
 }
@@ -88,7 +88,7 @@ int validate_range(uint64_t offset, uint64_t length, struct errmsg *msg)
                    offset, length);
 }
 
-static int validate_packed_policy(uint32_t policy, struct errmsg *msg)
+int validate_packed_policy(uint32_t policy, struct errmsg *msg)
 {
     return REQUIRE(policy_is_valid(policy), msg,
                    "unknown storage policy %#" PRIx32, policy);
@@ -311,10 +311,9 @@ int validate_layout_reply(const Gabion__GetLayoutReply *reply,
 
 /* --------------------------------------------------------------------- ops */
 
-/* An entry of a directory. */
-static int validate_entry(uint64_t parent,
-                          const ProtobufCBinaryData *name,
-                          struct errmsg *msg)
+int validate_entry(uint64_t parent,
+                   const ProtobufCBinaryData *name,
+                   struct errmsg *msg)
 {
     int rc = validate_inode(parent, msg);
 
@@ -335,8 +334,8 @@ int validate_create(const Gabion__Create *op, struct errmsg *msg)
                      "invalid file mode %#o or umask %#o", op->mode, op->umask);
     }
     if (rc == 0) {
-        rc = REQUIRE(is_owner(op->uid) && is_owner(op->gid), msg,
-                     "invalid owner: uid or gid is -1");
+        rc = REQUIRE(validate_is_owner(op->uid) && validate_is_owner(op->gid),
+                     msg, "invalid owner: uid or gid is -1");
     }
     if (rc == 0) {
         rc = REQUIRE(is_device || op->rdev == 0, msg,
@@ -349,7 +348,7 @@ int validate_create(const Gabion__Create *op, struct errmsg *msg)
                              : op->target.len == 0,
                      msg, "invalid symbolic link target");
     }
-    return rc;
+    return rc == 0 && op->presets != NULL ? validate_presets(op, msg) : rc;
 }
 
 static int validate_link(const Gabion__Link *op, struct errmsg *msg)
@@ -373,7 +372,7 @@ static int validate_rename(const Gabion__Rename *op, struct errmsg *msg)
     return rc;
 }
 
-static int validate_set_attr(const Gabion__SetAttr *op, struct errmsg *msg)
+int validate_set_attr(const Gabion__SetAttr *op, struct errmsg *msg)
 {
     int rc = validate_inode(op->ino, msg);
 
@@ -386,9 +385,10 @@ static int validate_set_attr(const Gabion__SetAttr *op, struct errmsg *msg)
                      "invalid permission bits %#o", op->mode);
     }
     if (rc == 0) {
-        rc = REQUIRE(((op->valid & SET_ATTR_UID) == 0 || is_owner(op->uid)) &&
-                         ((op->valid & SET_ATTR_GID) == 0 || is_owner(op->gid)),
-                     msg, "invalid owner: uid or gid is -1");
+        rc = REQUIRE(
+            ((op->valid & SET_ATTR_UID) == 0 || validate_is_owner(op->uid)) &&
+                ((op->valid & SET_ATTR_GID) == 0 || validate_is_owner(op->gid)),
+            msg, "invalid owner: uid or gid is -1");
     }
     if (rc == 0 && (op->valid & SET_ATTR_SIZE) != 0) {
         rc = validate_file_size(op->size, msg);
@@ -439,7 +439,7 @@ static int validate_file_set(const Gabion__FileWrite *file, struct errmsg *msg)
     return rc != 0 ? rc : validate_set_attr(file->set, msg);
 }
 
-static int validate_commit(const Gabion__CommitWrites *op, struct errmsg *msg)
+int validate_commit(const Gabion__CommitWrites *op, struct errmsg *msg)
 {
     int rc = validate_objects(op->object, op->n_object, msg);
 
@@ -608,6 +608,14 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
         return validate_reads(op->note_reads, msg);
     case GABION__OP__BODY_LOCK_FILE:
         return validate_lock(op->lock_file, msg);
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return validate_create_draft(op->create_draft, msg);
+    case GABION__OP__BODY_PUBLISH:
+        return validate_publish(op->publish, msg);
+    case GABION__OP__BODY_REMOVE:
+        return validate_remove(op->remove, msg);
+    case GABION__OP__BODY_ANNOTATE:
+        return validate_annotate(op->annotate, msg);
     default:
         return validate_txn_body(op, msg);
     }

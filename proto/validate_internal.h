@@ -54,6 +54,14 @@ MUST_CHECK int validate_object_info(const Gabion__ObjectInfo *object,
                                     struct errmsg *msg);
 MUST_CHECK int validate_attr(const Gabion__Attr *attr, struct errmsg *msg);
 MUST_CHECK int validate_create(const Gabion__Create *op, struct errmsg *msg);
+MUST_CHECK int validate_set_attr(const Gabion__SetAttr *op, struct errmsg *msg);
+MUST_CHECK int validate_commit(const Gabion__CommitWrites *op,
+                               struct errmsg *msg);
+MUST_CHECK int validate_entry(uint64_t parent,
+                              const ProtobufCBinaryData *name,
+                              struct errmsg *msg);
+MUST_CHECK int validate_packed_policy(uint32_t policy, struct errmsg *msg);
+bool validate_is_owner(uint32_t id); /* a uid or gid */
 bool validate_is_inode(uint64_t ino);
 bool validate_is_type(uint32_t mode); /* file type and permissions */
 
@@ -65,6 +73,20 @@ MUST_CHECK int validate_range(uint64_t offset,
 /* Validation of cross-shard transaction ops (validate_txn.c). */
 bool validate_is_txn(const Gabion__Op *op);
 MUST_CHECK int validate_txn_body(const Gabion__Op *op, struct errmsg *msg);
+
+/* Validation of whole-file ops and their parts (validate_whole.c). `condition`
+ * may be NULL. */
+MUST_CHECK int validate_annotation(const ProtobufCBinaryData *annotation,
+                                   struct errmsg *msg);
+MUST_CHECK int validate_condition(const Gabion__Condition *condition,
+                                  struct errmsg *msg);
+MUST_CHECK int validate_presets(const Gabion__Create *op, struct errmsg *msg);
+MUST_CHECK int validate_create_draft(const Gabion__CreateDraft *op,
+                                     struct errmsg *msg);
+MUST_CHECK int validate_publish(const Gabion__Publish *op, struct errmsg *msg);
+MUST_CHECK int validate_remove(const Gabion__Remove *op, struct errmsg *msg);
+MUST_CHECK int validate_annotate(const Gabion__Annotate *op,
+                                 struct errmsg *msg);
 
 /* Check that an otherwise valid op does not cross a realm boundary
  * (validate_realm.c). */

@@ -39,6 +39,13 @@ static bool are_own_objects(const Gabion__CommitWrites *op)
     return true;
 }
 
+static bool stays_in_realm(const Gabion__Publish *op)
+{
+    return is_same_realm(op->ino, op->parent) &&
+           (op->from_parent == 0 || is_same_realm(op->ino, op->from_parent)) &&
+           (op->content == NULL || are_own_objects(op->content));
+}
+
 int validate_realms(const Gabion__Op *op, struct errmsg *msg)
 {
     bool is_valid = true;
@@ -59,6 +66,9 @@ int validate_realms(const Gabion__Op *op, struct errmsg *msg)
         break;
     case GABION__OP__BODY_COMMIT_WRITES:
         is_valid = are_own_objects(op->commit_writes);
+        break;
+    case GABION__OP__BODY_PUBLISH:
+        is_valid = stays_in_realm(op->publish);
         break;
     default:
         break;

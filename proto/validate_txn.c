@@ -15,6 +15,9 @@ static int validate_new_inode(const Gabion__TxnInode *inode, struct errmsg *msg)
         inode->default_acl.len > XATTR_VALUE_MAX) {
         return INVALID(msg, "ACL is too large");
     }
+    if (validate_annotation(&inode->annotation, msg) != 0) {
+        return -EINVAL;
+    }
     return validate_attr(inode->attr, msg);
 }
 
@@ -31,13 +34,28 @@ static int validate_name_step(const Gabion__TxnStep *step, struct errmsg *msg)
                                             (step->new_type & 07777u) == 0),
                      msg, "invalid file type %#o", step->new_type);
     }
+    if (rc == 0) {
+        rc = validate_errno(step->mismatch, msg);
+    }
+    return rc != 0 ? rc : validate_errno(step->refuse, msg);
+}
+
+static int validate_publish_step(const Gabion__TxnStep *step,
+                                 struct errmsg *msg)
+{
+    int rc;
+
+    if (step->publish == NULL || step->publish->ino != step->ino) {
+        return INVALID(msg, "transaction step does not publish its inode");
+    }
+    rc = validate_publish(step->publish, msg);
     return rc != 0 ? rc : validate_errno(step->refuse, msg);
 }
 
 static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
 {
     int rc =
-        REQUIRE(step->kind >= TXN_STEP_NAME && step->kind <= TXN_STEP_MOVES,
+        REQUIRE(step->kind >= TXN_STEP_NAME && step->kind <= TXN_STEP_PUBLISH,
                 msg, "unknown transaction step kind %" PRIu32, step->kind);
 
     if (rc == 0) {
@@ -64,7 +82,10 @@ static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
         rc = REQUIRE(step->parent <= INT64_MAX, msg,
                      "parent inode %" PRIu64 " is out of range", step->parent);
     }
-    return rc;
+    if (rc == 0 && step->kind == TXN_STEP_PUBLISH) {
+        rc = validate_publish_step(step, msg);
+    }
+    return rc != 0 ? rc : validate_condition(step->condition, msg);
 }
 
 static int validate_steps(Gabion__TxnStep *const *steps,

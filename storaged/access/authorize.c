@@ -9,7 +9,8 @@
 #include "proto/root_only.h"
 #include "proto/session_number.h"
 
-#define NOBODY 65534u
+#define NOBODY   65534u
+#define ROOT_INO 1u
 
 /* Bits of SetAttr.valid. */
 #define VALID_MODE 1u
@@ -74,6 +75,18 @@ static int check_writer(const struct authorizer *authorizer, struct errmsg *why)
         return 0;
     }
     errmsg_set(why, "the client is read-only");
+    return -EACCES;
+}
+
+/* The root's annotation holds secrets of the whole cluster. No entry refers to
+ * the root, so it can only be reached by its number. */
+static int check_annotation(uint64_t ino, struct errmsg *why)
+{
+    if (ino != ROOT_INO) {
+        return 0;
+    }
+    errmsg_set(why, "a restricted client may not access the annotation of the "
+                    "root directory");
     return -EACCES;
 }
 
@@ -182,6 +195,43 @@ static int check_commit(const struct authorizer *authorizer,
     return rc;
 }
 
+static int check_publish(const struct authorizer *authorizer,
+                         const Gabion__Publish *publish,
+                         struct errmsg *why)
+{
+    Gabion__FileProperties *properties = publish->properties;
+
+    if (properties != NULL) {
+        properties->uid = squash(authorizer, properties->uid);
+        properties->gid = squash(authorizer, properties->gid);
+        properties->mode = squash_mode(authorizer, properties->mode);
+    }
+    return publish->content != NULL
+               ? check_commit(authorizer, publish->content, why)
+               : 0;
+}
+
+/* Squash and check what an op of find_inos() has besides its inodes. */
+static int check_details(const struct authorizer *authorizer,
+                         const Gabion__Op *op,
+                         struct errmsg *why)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_SET_ATTR:
+        squash_attr(authorizer, op->set_attr);
+        return 0;
+    case GABION__OP__BODY_PUBLISH:
+        return check_publish(authorizer, op->publish, why);
+    case GABION__OP__BODY_ANNOTATE:
+        if (op->annotate->set != NULL) {
+            squash_attr(authorizer, op->annotate->set);
+        }
+        return check_annotation(op->annotate->ino, why);
+    default:
+        return 0;
+    }
+}
+
 /* Inode numbers are finite, so a client gets one range at a time. */
 static int check_reserve(const struct authorizer *authorizer,
                          const Gabion__ReserveInodes *reserve,
@@ -265,6 +315,19 @@ static bool find_inos(const Gabion__Op *op, uint64_t ret_inos[2])
         ret_inos[0] = op->clone->source;
         ret_inos[1] = op->clone->ino;
         return true;
+    case GABION__OP__BODY_CREATE_DRAFT:
+        ret_inos[0] = ret_inos[1] = op->create_draft->ino;
+        return true;
+    case GABION__OP__BODY_PUBLISH: /* a valid one stays in one realm */
+        ret_inos[0] = op->publish->ino;
+        ret_inos[1] = op->publish->parent;
+        return true;
+    case GABION__OP__BODY_REMOVE:
+        ret_inos[0] = ret_inos[1] = op->remove->parent;
+        return true;
+    case GABION__OP__BODY_ANNOTATE:
+        ret_inos[0] = ret_inos[1] = op->annotate->ino;
+        return true;
     default:
         return false;
     }
@@ -298,10 +361,8 @@ static int check_op(const struct authorizer *authorizer,
     if (is_commit) {
         return check_commit(authorizer, op->commit_writes, why);
     }
-    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
-        squash_attr(authorizer, op->set_attr);
-    }
-    return check_inos(authorizer, inos, 2, why);
+    rc = check_inos(authorizer, inos, 2, why);
+    return rc != 0 ? rc : check_details(authorizer, op, why);
 }
 
 /* The request is validated first, so that its ops are safe to inspect. */
@@ -409,6 +470,36 @@ static int check_get_layout(const struct authorizer *authorizer,
     return rc != 0
                ? rc
                : check_inos(authorizer, request->also, request->n_also, why);
+}
+
+static int check_inspect(const struct authorizer *authorizer,
+                         const ProtobufCMessage *message,
+                         struct errmsg *why)
+{
+    const Gabion__InspectRequest *request =
+        (const Gabion__InspectRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    for (size_t i = 0; i < request->n_query && rc == 0; i++) {
+        const Gabion__InodeQuery *query = request->query[i];
+
+        rc = check_ino(authorizer, query->ino, why);
+        if (rc == 0 && query->name.len == 0) {
+            rc = check_annotation(query->ino, why);
+        }
+    }
+    return rc;
+}
+
+static int check_list_by_name(const struct authorizer *authorizer,
+                              const ProtobufCMessage *message,
+                              struct errmsg *why)
+{
+    const Gabion__ListByNameRequest *request =
+        (const Gabion__ListByNameRequest *)message;
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
 }
 
 static int check_find_lock(const struct authorizer *authorizer,
@@ -538,6 +629,8 @@ static const struct {
     { &gabion__read_dir_request__descriptor, check_read_dir },
     { &gabion__read_link_request__descriptor, check_read_link },
     { &gabion__get_xattr_request__descriptor, check_get_xattr },
+    { &gabion__inspect_request__descriptor, check_inspect },
+    { &gabion__list_by_name_request__descriptor, check_list_by_name },
     { &gabion__find_lock_request__descriptor, check_find_lock },
     { &gabion__heartbeat_request__descriptor, check_heartbeat },
     { &gabion__await_recall_request__descriptor, check_await },

@@ -40,6 +40,10 @@ static struct call_cost cost_of_submit(const Gabion__SubmitRequest *request)
         if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
             cost.ops += op->commit_writes->n_file;
             cost.bytes += count_inline(op->commit_writes);
+        } else if (op->body_case == GABION__OP__BODY_PUBLISH &&
+                   op->publish->content != NULL) {
+            cost.ops++;
+            cost.bytes += count_inline(op->publish->content);
         } else {
             cost.ops += !is_free(op);
         }
@@ -57,6 +61,7 @@ static bool is_query(const ProtobufCMessageDescriptor *type)
         { &gabion__read_dir_request__descriptor },
         { &gabion__read_link_request__descriptor },
         { &gabion__get_xattr_request__descriptor },
+        { &gabion__list_by_name_request__descriptor },
         { &gabion__find_lock_request__descriptor },
     };
 
@@ -93,6 +98,11 @@ struct call_cost call_cost_of(const ProtobufCMessage *request,
         size_t n_also = ((const Gabion__GetLayoutRequest *)request)->n_also;
 
         return (struct call_cost){ CALL_METADATA, 1 + n_also, 0 };
+    }
+    if (type == &gabion__inspect_request__descriptor) {
+        size_t n_queries = ((const Gabion__InspectRequest *)request)->n_query;
+
+        return (struct call_cost){ CALL_METADATA, n_queries, 0 };
     }
     return (struct call_cost){ CALL_METADATA, is_query(type), 0 };
 }

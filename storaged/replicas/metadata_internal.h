@@ -86,7 +86,7 @@ void metadata_replicas_close(struct metadata *metadata);
 bool metadata_replica_has(void *context, uint32_t shard);
 void metadata_replica_create(void *context, uint32_t shard, uint64_t id);
 void metadata_replica_delete(void *context, uint32_t shard);
-void metadata_replica_migrate(void *context,
+bool metadata_replica_migrate(void *context,
                               uint32_t shard,
                               uint32_t feature_level);
 uint64_t metadata_replica_recovered(void *context, uint32_t shard);

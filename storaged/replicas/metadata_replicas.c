@@ -271,7 +271,7 @@ static bool needs_migration(struct shard *shard, uint32_t feature_level)
     return is_behind;
 }
 
-void metadata_replica_migrate(void *context,
+bool metadata_replica_migrate(void *context,
                               uint32_t shard,
                               uint32_t feature_level)
 {
@@ -284,15 +284,17 @@ void metadata_replica_migrate(void *context,
 
     if (feature_level > FEATURE_LEVEL_MAX ||
         !needs_migration(replica, feature_level)) {
-        return;
+        return true;
     }
     migrate.feature_level = feature_level;
     op.body_case = GABION__OP__BODY_MIGRATE;
     op.migrate = &migrate;
-    if (shard_run(replica, &op, &error) == 0 && error == 0) {
-        log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
-                 shard, feature_level);
+    if (shard_run(replica, &op, &error) != 0 || error != 0) {
+        return false;
     }
+    log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32, shard,
+             feature_level);
+    return true;
 }
 
 uint64_t metadata_replica_recovered(void *context, uint32_t shard)

@@ -16,6 +16,7 @@
 #include "common/array.h"
 #include "common/object/policy.h"
 #include "proto/session_number.h"
+#include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 
 #define ACK_STEP 64u
@@ -124,8 +125,53 @@ static bool has_encrypted(const Gabion__CommitWrites *op)
     return has;
 }
 
+static bool has_whole_step(Gabion__TxnStep *const *steps, size_t n_steps)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < n_steps && !has; i++) {
+        const Gabion__TxnStep *step = steps[i];
+
+        has = step->kind == TXN_STEP_PUBLISH || step->mismatch != 0 ||
+              step->condition != NULL ||
+              (step->inode != NULL && step->inode->annotation.len > 0);
+    }
+    return has;
+}
+
+static bool is_whole(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE_DRAFT:
+    case GABION__OP__BODY_PUBLISH:
+    case GABION__OP__BODY_REMOVE:
+    case GABION__OP__BODY_ANNOTATE:
+        return true;
+    case GABION__OP__BODY_CREATE:
+        return op->create->presets != NULL;
+    case GABION__OP__BODY_CLONE:
+        return op->clone->source_version != 0;
+    case GABION__OP__BODY_TXN_BEGIN:
+        return has_whole_step(op->txn_begin->step, op->txn_begin->n_step) ||
+               (op->txn_begin->create != NULL &&
+                op->txn_begin->create->presets != NULL);
+    case GABION__OP__BODY_TXN_PREPARE:
+        return has_whole_step(op->txn_prepare->step, op->txn_prepare->n_step);
+    default:
+        return false;
+    }
+}
+
+uint32_t apply_feature_level(const Gabion__Op *op)
+{
+    return is_whole(op) ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
+}
+
 uint32_t apply_version(const Gabion__Op *op)
 {
+    if (is_whole(op)) {
+        return 2 + FEATURE_LEVEL_WHOLE_FILES;
+    }
     switch (op->body_case) {
     case GABION__OP__BODY_SET_ATTR:
         return policy_is_encrypted(op->set_attr->policy) ? 2 : 1;
@@ -184,6 +230,14 @@ static int dispatch(struct apply *apply)
         return apply_note_reads(apply, op->note_reads);
     case GABION__OP__BODY_LOCK_FILE:
         return apply_lock_file(apply, op->lock_file);
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return apply_create_draft(apply, op->create_draft);
+    case GABION__OP__BODY_PUBLISH:
+        return apply_publish(apply, op->publish);
+    case GABION__OP__BODY_REMOVE:
+        return apply_remove(apply, op->remove);
+    case GABION__OP__BODY_ANNOTATE:
+        return apply_annotate(apply, op->annotate);
     default:
         return -EINVAL; /* also for newer ops, so that all replicas agree */
     }
@@ -236,13 +290,27 @@ static int dispatch_own(struct apply *apply)
     }
 }
 
+static int check_level(const struct apply *apply)
+{
+    const Gabion__Op *op = apply->op;
+
+    if (apply_feature_level(op) <= meta_db_feature_level(apply->db)) {
+        return 0;
+    }
+    return op->body_case == GABION__OP__BODY_TXN_PREPARE ? -EAGAIN
+                                                         : -EOPNOTSUPP;
+}
+
 /* Run a handler and flush its changes. A logical failure goes to the result. */
 static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
 {
     struct meta_db *db = apply->db;
     int64_t before = sqlite3_total_changes64(db->writer.handle);
-    int rc = handler(apply);
+    int rc = check_level(apply);
 
+    if (rc == 0) {
+        rc = handler(apply);
+    }
     if (rc == 0) {
         apply->is_done = true;
         return meta_object_flush(db);

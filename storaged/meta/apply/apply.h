@@ -20,8 +20,14 @@
 
 /* The oldest batch version that fully supports the op. Version 2 is required
  * for encrypted data, Leap ops, and closing the sessions of confined clients. A
- * migration to feature level N has version 2 + N. */
+ * migration to feature level N, and an op that needs that level, have version
+ * 2 + N. */
 uint32_t apply_version(const Gabion__Op *op);
+
+/* The feature level to which the database must have been migrated for the op.
+ * Below it, the op fails with EOPNOTSUPP. A TxnPrepare gets EAGAIN instead,
+ * because the shard is about to follow its coordinator. */
+uint32_t apply_feature_level(const Gabion__Op *op);
 
 /* Results of one entry, in the order of its ops. */
 struct apply_results {

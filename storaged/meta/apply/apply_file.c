@@ -11,6 +11,7 @@
 #include "common/crypto/inline_cipher.h"
 #include "common/object/policy.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
 /* SetAttr.valid */
@@ -129,10 +130,9 @@ static int set_mode(struct apply *apply,
     return apply_chmod_acl(apply, inode);
 }
 
-/* Everything but the size. */
-static int set_plain(struct apply *apply,
-                     const Gabion__SetAttr *op,
-                     struct meta_inode *inode)
+int apply_set_plain(struct apply *apply,
+                    const Gabion__SetAttr *op,
+                    struct meta_inode *inode)
 {
     int rc = 0;
 
@@ -179,7 +179,7 @@ int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
         rc = set_size(apply, &inode, op->size);
     }
     if (rc == 0) {
-        rc = set_plain(apply, op, &inode);
+        rc = apply_set_plain(apply, op, &inode);
     }
     if (rc == 0 && (op->valid & VALID_POLICY) != 0) {
         rc = set_policy(apply, &inode, op->policy);
@@ -453,6 +453,41 @@ static bool has_other_code(const Gabion__CommitWrites *op,
     return has;
 }
 
+/* Queue the file for the rewriter if the write has stored its data badly. */
+static int note_rewrite(struct apply *apply,
+                        const Gabion__CommitWrites *op,
+                        const Gabion__FileWrite *file,
+                        const struct meta_inode *inode)
+{
+    int rc = 0;
+
+    if (leaves_fragments(file, inode)) {
+        rc =
+            meta_rewrite_enqueue(apply->db, inode->ino, META_REWRITE_FRAGMENTS);
+    }
+    if (rc == 0 && has_other_code(op, file, inode)) {
+        rc = meta_rewrite_enqueue(apply->db, inode->ino, META_REWRITE_CODING);
+    }
+    return rc;
+}
+
+/* Write the data and raise the versions. */
+static int write_data(struct apply *apply,
+                      const Gabion__CommitWrites *op,
+                      const Gabion__FileWrite *file,
+                      struct meta_inode *inode)
+{
+    uint64_t version = inode->data_version;
+    int rc = write_extents(apply, op, file, inode);
+
+    inode->data_version++;
+    if (rc != 0 || !file->is_copy || file->end != 0) {
+        return rc;
+    }
+    return meta_extra_keep_version(apply->db, inode->ino,
+                                   inode->data_version - version);
+}
+
 static int commit_file(struct apply *apply,
                        const Gabion__CommitWrites *op,
                        const Gabion__FileWrite *file)
@@ -464,17 +499,13 @@ static int commit_file(struct apply *apply,
         return apply_add_attr(apply, NULL);
     }
     if (rc == 0 && (file->n_extent > 0 || file->end > inode.size)) {
-        rc = write_extents(apply, op, file, &inode);
-        inode.data_version++;
+        rc = write_data(apply, op, file, &inode);
     }
-    if (rc == 0 && leaves_fragments(file, &inode)) {
-        rc = meta_rewrite_enqueue(apply->db, inode.ino, META_REWRITE_FRAGMENTS);
-    }
-    if (rc == 0 && has_other_code(op, file, &inode)) {
-        rc = meta_rewrite_enqueue(apply->db, inode.ino, META_REWRITE_CODING);
+    if (rc == 0) {
+        rc = note_rewrite(apply, op, file, &inode);
     }
     if (rc == 0 && file->set != NULL) {
-        rc = set_plain(apply, file->set, &inode);
+        rc = apply_set_plain(apply, file->set, &inode);
     }
     if (rc != 0) {
         return rc;
@@ -499,6 +530,35 @@ int apply_commit_writes(struct apply *apply, const Gabion__CommitWrites *op)
         rc = commit_file(apply, op, op->file[i]);
     }
     return rc;
+}
+
+int apply_check_content(struct apply *apply,
+                        const Gabion__CommitWrites *content)
+{
+    const Gabion__FileWrite *file = content->file[0];
+    int rc = check_objects(apply, content);
+
+    for (size_t i = 0; rc == 0 && i < file->n_extent; i++) {
+        rc = is_past(apply, content, file->extent[i]) ? -ESTALE : 0;
+    }
+    /* Otherwise a transaction's Begin would store the objects as garbage. */
+    meta_object_tally_reset(&apply->db->tally);
+    return rc;
+}
+
+int apply_write_content(struct apply *apply,
+                        const Gabion__CommitWrites *content,
+                        struct meta_inode *inode)
+{
+    int rc = check_objects(apply, content);
+
+    if (rc == 0) {
+        rc = write_extents(apply, content, content->file[0], inode);
+    }
+    if (rc == 0) {
+        rc = note_rewrite(apply, content, content->file[0], inode);
+    }
+    return rc != 0 ? rc : meta_object_flush(apply->db);
 }
 
 /* ---------------------------------------------------------------- allocate */
@@ -526,6 +586,8 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
     }
     if (rc == 0 && op->how != HOW_EXTEND) {
         rc = trim(apply, &inode, op->offset, end);
+    } else if (rc == 0 && end <= inode.size) {
+        rc = meta_extra_keep_version(apply->db, inode.ino, 1);
     }
     if (rc != 0) {
         return rc;
@@ -629,6 +691,9 @@ int apply_clone(struct apply *apply, const Gabion__Clone *op)
 
     if (rc == 0) {
         rc = apply_get_inode(apply, op->ino, &inode);
+    }
+    if (rc == 0) {
+        rc = apply_check_version(apply, &source, op->source_version);
     }
     if (rc == 0) {
         rc = check_clone(op, &source, &inode, &length);

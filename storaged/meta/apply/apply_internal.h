@@ -72,6 +72,9 @@ MUST_CHECK int apply_get_directory(struct apply *apply,
  * while some session may have it open. */
 MUST_CHECK int apply_release(struct apply *apply, struct meta_inode *inode);
 
+/* Write an existing inode with nlink 0 as a new orphan. */
+MUST_CHECK int apply_make_orphan(struct apply *apply, struct meta_inode *inode);
+
 /* ACLs that a new inode inherits from its parent. apply_inherit_acl() computes
  * them and sets the permissions in `inode->mode` and `inode->n_xattrs`.
  * apply_write_acl() stores them once the inode exists. */
@@ -120,6 +123,63 @@ bool apply_is_reserved(const struct meta_db *db, uint64_t ino);
 struct meta_inode apply_new_inode(const struct apply *apply,
                                   const Gabion__Create *op,
                                   const struct meta_inode *parent);
+
+/* Set the mode, owner and times that `op` specifies. The caller writes the
+ * inode. */
+MUST_CHECK int apply_set_plain(struct apply *apply,
+                               const Gabion__SetAttr *op,
+                               struct meta_inode *inode);
+
+/* Check the content of a new file (Publish.content). Errors: -EINVAL; -ESTALE
+ * an object is garbage or has been refused */
+MUST_CHECK int apply_check_content(struct apply *apply,
+                                   const Gabion__CommitWrites *content);
+
+/* Write the checked content of an empty file. The caller writes the inode.
+ * Nothing refers to `content` afterwards. */
+MUST_CHECK int apply_write_content(struct apply *apply,
+                                   const Gabion__CommitWrites *content,
+                                   struct meta_inode *inode);
+
+/* Whole-file helpers (apply_publish.c).
+ *
+ * An empty regular file without a name. */
+struct meta_inode apply_new_file(const struct apply *apply,
+                                 uint64_t ino,
+                                 uint32_t policy);
+
+/* Check that the inode has this content version; 0 is any. Errors: -EIDRM */
+MUST_CHECK int apply_check_version(struct apply *apply,
+                                   const struct meta_inode *inode,
+                                   uint64_t content_version);
+
+/* Check the inode's content version and annotation. Errors: -EUCLEAN */
+MUST_CHECK int apply_check_condition(struct apply *apply,
+                                     const struct meta_inode *inode,
+                                     const Gabion__Condition *condition);
+
+/* Check that the op's file, which is `inode`, can be published. Errors: those
+ * of Publish that concern the file */
+MUST_CHECK int apply_publish_check(struct apply *apply,
+                                   const Gabion__Publish *op,
+                                   const struct meta_inode *inode);
+
+/* Update the file's attributes, in memory only. */
+void apply_publish_update(const struct apply *apply,
+                          const Gabion__Publish *op,
+                          struct meta_inode *inode);
+
+/* Write the updated file with its content and annotation. */
+MUST_CHECK int apply_publish_write(struct apply *apply,
+                                   const Gabion__Publish *op,
+                                   struct meta_inode *inode);
+
+/* Handlers (apply_whole.c). */
+MUST_CHECK int apply_create_draft(struct apply *apply,
+                                  const Gabion__CreateDraft *op);
+MUST_CHECK int apply_publish(struct apply *apply, Gabion__Publish *op);
+MUST_CHECK int apply_remove(struct apply *apply, const Gabion__Remove *op);
+MUST_CHECK int apply_annotate(struct apply *apply, const Gabion__Annotate *op);
 
 /* Handlers (apply_txn.c). */
 MUST_CHECK int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op);

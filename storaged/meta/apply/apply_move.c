@@ -17,6 +17,7 @@
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
 
 /* A MoveExtents being applied. */
@@ -144,7 +145,8 @@ static int end_file(struct move *move)
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     inode.data_version++;
-    return meta_inode_put(move->db, &inode);
+    rc = meta_extra_keep_version(move->db, inode.ino, 1);
+    return rc != 0 ? rc : meta_inode_put(move->db, &inode);
 }
 
 static int move_pieces(struct move *move, const Gabion__MoveExtents *op)

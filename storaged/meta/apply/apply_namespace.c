@@ -9,6 +9,7 @@
 #include "proto/initial_attr.h"
 #include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_extra.h"
 
 #define FLAG_NOREPLACE 1u
 #define FLAG_EXCHANGE  2u
@@ -201,6 +202,10 @@ static int create_new(struct apply *apply,
     }
     if (rc == 0 && S_ISLNK(inode.mode)) {
         rc = insert_symlink(apply->db, op);
+    }
+    if (rc == 0 && op->presets != NULL && op->presets->annotation.len > 0) {
+        rc =
+            meta_extra_annotate(apply->db, inode.ino, &op->presets->annotation);
     }
     if (rc == 0) {
         rc = add_name(apply, parent, &op->name, &inode);

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/db/meta_extra.h"
+
 /* An inode that steps change: in memory until all have been gone through. */
 struct work_inode {
     struct meta_inode inode;
@@ -224,7 +226,11 @@ static int do_drop(struct work *work, const Gabion__TxnStep *step)
     if (rc != 0) {
         return rc;
     }
-    if (meta_inode_is_directory(&inode->inode) && !work->is_execution) {
+    if (step->condition != NULL && !work->is_execution) {
+        rc = apply_check_condition(work->apply, &inode->inode, step->condition);
+    }
+    if (rc == 0 && meta_inode_is_directory(&inode->inode) &&
+        !work->is_execution) {
         rc = check_empty(inode);
     }
     if (rc != 0) {
@@ -252,13 +258,78 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
     return 0;
 }
 
+/* Add the new file of a Publish. An earlier step must have named it, in the
+ * coordinator's first part, which part_check_again() covers. */
+static int add_new_file(struct work *work,
+                        const Gabion__Publish *op,
+                        struct work_inode **ret_file)
+{
+    const struct work_inode *parent = find(work, op->parent);
+
+    if (parent == NULL || work->id.part != 0 ||
+        work->id.coordinator != work->apply->db->id.shard) {
+        return -EINVAL;
+    }
+    *ret_file = &work->inodes[work->n++];
+    **ret_file =
+        (struct work_inode){ .inode = apply_new_file(work->apply, op->ino,
+                                                     parent->inode.policy) };
+    return 0;
+}
+
+static int get_file(struct work *work,
+                    const Gabion__Publish *op,
+                    struct work_inode **ret_file)
+{
+    int rc = get(work, op->ino, ret_file);
+
+    if (op->source != GABION__PUBLISH_SOURCE__PUBLISH_NEW) {
+        return rc == -ENOENT ? -EIDRM : rc;
+    }
+    if (rc == -ENOENT) {
+        return add_new_file(work, op, ret_file);
+    }
+    return rc == 0 ? -EEXIST : rc;
+}
+
+/* Unlike the other steps, this one writes its inode itself. */
+static int do_publish(struct work *work, const Gabion__TxnStep *step)
+{
+    const Gabion__Publish *op = step->publish;
+    struct work_inode *file;
+    int rc = get_file(work, op, &file);
+
+    if (rc == 0 && !work->is_execution) {
+        rc = apply_publish_check(work->apply, op, &file->inode);
+    }
+    if (rc != 0 || step->refuse != 0) {
+        return rc != 0 ? rc : -(int)step->refuse;
+    }
+    apply_publish_update(work->apply, op, &file->inode);
+    return work->is_execution
+               ? apply_publish_write(work->apply, op, &file->inode)
+               : 0;
+}
+
+/* With `mismatch`, the step was planned without reading the name or its
+ * directory, so their absence is the op's result. */
+static int do_expected_name(struct work *work, const Gabion__TxnStep *step)
+{
+    int rc = do_name(work, step);
+
+    return step->mismatch != 0 &&
+                   (rc == -EAGAIN || rc == -ENOENT || rc == -ENOTDIR)
+               ? -(int)step->mismatch
+               : rc;
+}
+
 static int do_step(struct work *work, const Gabion__TxnStep *step)
 {
     struct work_inode *inode;
 
     switch (step->kind) {
     case TXN_STEP_NAME:
-        return do_name(work, step);
+        return do_expected_name(work, step);
     case TXN_STEP_INSERT:
         return do_insert(work, step);
     case TXN_STEP_LINK:
@@ -272,6 +343,8 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
     case TXN_STEP_MOVES:
         return meta_lock_on_inode(work->apply->db, 0, &work->id) ? -EINPROGRESS
                                                                  : 0;
+    case TXN_STEP_PUBLISH:
+        return do_publish(work, step);
     default:
         return -EINVAL;
     }
@@ -321,6 +394,10 @@ static int write_inserted(struct apply *apply, const struct work_inode *work)
     };
     int rc = meta_inode_insert(apply->db, &work->inode);
 
+    if (rc == 0 && inserted->annotation.len > 0) {
+        rc = meta_extra_annotate(apply->db, work->inode.ino,
+                                 &inserted->annotation);
+    }
     return rc != 0 ? rc : apply_write_acl(apply, work->inode.ino, &acl);
 }
 
@@ -366,6 +443,23 @@ static int go_through(struct apply *apply,
     return rc;
 }
 
+Gabion__TxnPrepare part_of_op(const struct apply *apply,
+                              uint64_t number,
+                              Gabion__TxnStep **steps,
+                              size_t n_steps)
+{
+    Gabion__TxnPrepare prepare = GABION__TXN_PREPARE__INIT;
+
+    prepare.coordinator = apply->db->id.shard;
+    prepare.number = number;
+    prepare.session = apply->op->session;
+    prepare.now_ns = apply->op->now_ns;
+    prepare.held_open = apply->op->held_open;
+    prepare.n_step = n_steps;
+    prepare.step = steps;
+    return prepare;
+}
+
 int part_check(struct apply *apply,
                const Gabion__TxnPrepare *prepare,
                struct part_attrs *ret_answers)
@@ -380,6 +474,45 @@ int part_execute(struct apply *apply,
     int rc = go_through(apply, prepare, true, ret_answers);
 
     return rc == 0 || apply_is_fatal(rc) ? rc : -EBADMSG;
+}
+
+int part_check_again(struct apply *apply, const Gabion__TxnPrepare *prepare)
+{
+    struct part_attrs answers;
+
+    for (size_t i = 0; i < prepare->n_step; i++) {
+        if (prepare->step[i]->kind == TXN_STEP_PUBLISH) {
+            return part_check(apply, prepare, &answers);
+        }
+    }
+    return 0;
+}
+
+int part_add_attrs(struct apply *apply,
+                   const struct part_attrs *answers,
+                   bool with_places)
+{
+    Gabion__OpResult *result = apply->result;
+    int rc = 0;
+
+    if (with_places) {
+        result->place = calloc(TXN_RESULTS_MAX, sizeof result->place[0]);
+        if (result->place == NULL) {
+            return -ENOMEM;
+        }
+    }
+    for (uint32_t place = 1; rc == 0 && place <= TXN_RESULTS_MAX; place++) {
+        const struct meta_inode *inode = &answers->inodes[place];
+
+        if (!answers->is_set[place]) {
+            continue;
+        }
+        rc = apply_add_attr(apply, inode->ino != 0 ? inode : NULL);
+        if (rc == 0 && with_places) {
+            result->place[result->n_place++] = place;
+        }
+    }
+    return rc;
 }
 
 static int keep_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)

@@ -16,6 +16,13 @@ struct part_attrs {
     struct meta_inode inodes[TXN_RESULTS_MAX + 1]; /* ino 0: omitted */
 };
 
+/* The first part of transaction `number` of this shard, for the op being
+ * applied. It borrows `steps`. */
+Gabion__TxnPrepare part_of_op(const struct apply *apply,
+                              uint64_t number,
+                              Gabion__TxnStep **steps,
+                              size_t n_steps);
+
 /* Check that the steps can be executed, without changing anything.
  * `*ret_answers` is the resulting state of the inodes. Errors: -EINPROGRESS
  * another transaction holds a lock; -EAGAIN a name does not refer to the inode
@@ -23,6 +30,18 @@ struct part_attrs {
 MUST_CHECK int part_check(struct apply *apply,
                           const Gabion__TxnPrepare *prepare,
                           struct part_attrs *ret_answers);
+
+/* Check an intent just before the commit. Locks preserve all that part_check()
+ * has found, except that the objects of a new file may have been refused since.
+ * Errors: those of part_check() */
+MUST_CHECK int part_check_again(struct apply *apply,
+                                const Gabion__TxnPrepare *prepare);
+
+/* Add the attributes to the result, with their positions if `with_places`.
+ * Errors: -ENOMEM */
+MUST_CHECK int part_add_attrs(struct apply *apply,
+                              const struct part_attrs *answers,
+                              bool with_places);
 
 /* Take the locks of checked steps, and store the part as an intent. Errors:
  * -EINVAL a name or inode occurs twice, or there are no steps; nothing has

@@ -22,6 +22,7 @@
 
 #include "proto/session_number.h"
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_restore.h"
 
@@ -254,9 +255,10 @@ static int apply_free_inode(struct apply *apply,
     }
     *ret_done = inode->allocated == 0;
     if (rc != 0 || !*ret_done) {
-        return rc;
+        return rc != 0 ? rc : meta_extra_abandon_draft(db, inode->ino);
     }
-    if (inode->n_xattrs > 0) {
+    rc = meta_extra_delete(db, inode->ino);
+    if (rc == 0 && inode->n_xattrs > 0) {
         rc = run_with_number(db, META_XATTR_DELETE_ALL, inode->ino);
     }
     if (rc == 0 && S_ISLNK(inode->mode)) {
@@ -280,6 +282,18 @@ static bool is_closed(const struct apply *apply)
             (db->n_sessions == 1 && db->sessions[0].id == apply->op->session));
 }
 
+int apply_make_orphan(struct apply *apply, struct meta_inode *inode)
+{
+    struct meta_db *db = apply->db;
+    int rc;
+
+    inode->orphan = db->counters.next_orphan++;
+    rc = meta_db_run(db, META_ORPHAN_INSERT,
+                     (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino },
+                     2);
+    return rc != 0 ? rc : meta_inode_put(db, inode);
+}
+
 int apply_release(struct apply *apply, struct meta_inode *inode)
 {
     struct meta_db *db = apply->db;
@@ -300,14 +314,11 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
         return rc;
     }
     *inode = freed;
-    inode->orphan = db->counters.next_orphan++;
-    rc = meta_db_run(db, META_ORPHAN_INSERT,
-                     (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino },
-                     2);
-    return rc != 0 ? rc : meta_inode_put(db, inode);
+    return apply_make_orphan(apply, inode);
 }
 
-/* Inodes that are not orphans are skipped. */
+/* Inodes that are not orphans are skipped, and so is a draft that a transaction
+ * is about to publish. */
 int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
 {
     struct meta_db *db = apply->db;
@@ -323,9 +334,10 @@ int apply_reap_orphans(struct apply *apply, const Gabion__ReapOrphans *op)
     for (size_t i = 0; budget > 0 && i < op->n_ino; i++) {
         struct meta_inode inode;
         bool done;
-        int rc = meta_inode_get(db, op->ino[i], &inode);
+        int rc = apply_get_unlocked(apply, op->ino[i], &inode);
 
-        if (rc == -ENOENT || (rc == 0 && inode.orphan == 0)) {
+        if (rc == -ENOENT || rc == -EINPROGRESS ||
+            (rc == 0 && inode.orphan == 0)) {
             continue;
         }
         if (rc == 0) {

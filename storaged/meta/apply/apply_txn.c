@@ -34,42 +34,12 @@
 
 #include "storaged/meta/apply/apply_part.h"
 
-/* ----------------------------------------------------------------- results */
-
-/* Add the inodes to the result, with their places if wanted. */
-static int add_answers(struct apply *apply,
-                       const struct part_attrs *answers,
-                       bool with_places)
-{
-    Gabion__OpResult *result = apply->result;
-    int rc = 0;
-
-    if (with_places) {
-        result->place = calloc(TXN_RESULTS_MAX, sizeof result->place[0]);
-        if (result->place == NULL) {
-            return -ENOMEM;
-        }
-    }
-    for (uint32_t place = 1; rc == 0 && place <= TXN_RESULTS_MAX; place++) {
-        const struct meta_inode *inode = &answers->inodes[place];
-
-        if (!answers->is_set[place]) {
-            continue;
-        }
-        rc = apply_add_attr(apply, inode->ino != 0 ? inode : NULL);
-        if (rc == 0 && with_places) {
-            result->place[result->n_place++] = place;
-        }
-    }
-    return rc;
-}
-
 /* ------------------------------------------------------------------- begin */
 
-/* Copy an ACL, which may be NULL. */
-static int copy_acl(ProtobufCBinaryData *target,
-                    const uint8_t *bytes,
-                    size_t size)
+/* `bytes` may be NULL. */
+static int copy_bytes(ProtobufCBinaryData *target,
+                      const uint8_t *bytes,
+                      size_t size)
 {
     if (bytes == NULL || size == 0) {
         return 0;
@@ -109,10 +79,14 @@ static int work_out(struct apply *apply, const Gabion__Create *op)
     message->attr = meta_inode_attr(&inode);
     rc = message->attr != NULL ? 0 : -ENOMEM;
     if (rc == 0) {
-        rc = copy_acl(&message->access_acl, acl.access, acl.size);
+        rc = copy_bytes(&message->access_acl, acl.access, acl.size);
     }
     if (rc == 0 && acl.store_default) {
-        rc = copy_acl(&message->default_acl, acl.bytes, acl.size);
+        rc = copy_bytes(&message->default_acl, acl.bytes, acl.size);
+    }
+    if (rc == 0 && op->presets != NULL) {
+        rc = copy_bytes(&message->annotation, op->presets->annotation.data,
+                        op->presets->annotation.len);
     }
     apply_acl_close(&acl);
     return rc;
@@ -150,17 +124,10 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
 static int begin(struct apply *apply, const Gabion__TxnBegin *op)
 {
     struct part_attrs answers;
-    Gabion__TxnPrepare prepare = GABION__TXN_PREPARE__INIT;
-    int rc;
+    Gabion__TxnPrepare prepare =
+        part_of_op(apply, apply->db->counters.next_txn, op->step, op->n_step);
+    int rc = part_check(apply, &prepare, &answers);
 
-    prepare.coordinator = apply->db->id.shard;
-    prepare.number = apply->db->counters.next_txn;
-    prepare.session = apply->op->session;
-    prepare.now_ns = apply->op->now_ns;
-    prepare.held_open = apply->op->held_open;
-    prepare.n_step = op->n_step;
-    prepare.step = op->step;
-    rc = part_check(apply, &prepare, &answers);
     if (rc == 0 && op->create != NULL) {
         rc = work_out(apply, op->create);
     }
@@ -266,7 +233,7 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
             rc = raise_mark(apply->db, op->coordinator, op->low);
         }
     }
-    return rc != 0 ? rc : add_answers(apply, &answers, true);
+    return rc != 0 ? rc : part_add_attrs(apply, &answers, true);
 }
 
 /* ---------------------------------------------------------------- decision */
@@ -357,11 +324,13 @@ static int end_own_parts(struct apply *apply,
     return rc;
 }
 
-/* Whether all parts of this shard have been prepared. Errors: -EINVAL */
-static int check_prepared(struct meta_db *db,
+/* Check that all parts of this shard have been prepared and can still be
+ * executed. Errors: -EINVAL */
+static int check_prepared(struct apply *apply,
                           const Gabion__TxnBegin *parts,
                           uint64_t number)
 {
+    struct meta_db *db = apply->db;
     int rc = 0;
 
     for (uint32_t i = 0; rc == 0 && i < parts->n_shard; i++) {
@@ -371,11 +340,12 @@ static int check_prepared(struct meta_db *db,
         if (parts->shard[i] == db->id.shard) {
             rc = part_get(db, &id, &intent);
             if (rc == 0) {
+                rc = part_check_again(apply, intent);
                 gabion__txn_prepare__free_unpacked(intent, NULL);
             }
         }
     }
-    return rc == -ENOENT ? -EINVAL : rc;
+    return rc == 0 || apply_is_fatal(rc) ? rc : -EINVAL;
 }
 
 static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
@@ -418,7 +388,7 @@ static int commit(struct apply *apply,
         rc = put_state(apply->db, txn, META_TXN_COMMITTED);
     }
     if (rc == 0) {
-        rc = add_answers(apply, &answers, false);
+        rc = part_add_attrs(apply, &answers, false);
     }
     return rc != 0 ? rc
                    : apply_store_result(apply->db, txn->session, txn->sequence,
@@ -438,7 +408,7 @@ int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
     if (rc != 0) {
         return rc;
     }
-    rc = check_prepared(apply->db, parts, op->number);
+    rc = check_prepared(apply, parts, op->number);
     if (rc == 0) {
         rc = commit(apply, op, parts, txn);
     }

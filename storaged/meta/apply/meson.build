@@ -7,9 +7,12 @@ storaged_sources += files(
   'apply_move.c',
   'apply_namespace.c',
   'apply_part.c',
+  'apply_publish.c',
   'apply_refuse.c',
   'apply_repair.c',
   'apply_session.c',
   'apply_txn.c',
+  'apply_whole.c',
   'apply_xattr.c',
+  'whole_steps.c',
 )

@@ -4,6 +4,7 @@ storaged_sources += files(
   'meta_dentry.c',
   'meta_digest.c',
   'meta_extent.c',
+  'meta_extra.c',
   'meta_inode.c',
   'meta_lock.c',
   'meta_migrate.c',

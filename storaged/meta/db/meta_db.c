@@ -271,7 +271,8 @@ static int open_writer(struct meta_db *db, uint64_t cluster, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    rc = meta_sql_prepare(&db->writer, meta_statement_texts, META_STATEMENTS);
+    rc = meta_sql_prepare(&db->writer, meta_statement_texts,
+                          META_BASE_STATEMENTS);
     if (rc == 0) {
         rc = load_memory(db);
     }

@@ -10,6 +10,8 @@
  *                          with a partial index of the leased directories
  *   dentry(parent, name)   names; an index by (parent, cookie) for readdir
  *   symlink(ino), xattr(ino, name)
+ *   inode_extra(ino)       annotation, content version and draft state, from
+ *                          feature level 2: see meta_extra.h
  *   extent(ino, offset)    file data, in an object or inline; an index by
  *                          object, for the rewriter
  *   object(session, serial)   live = sum of the lengths of its extents; one
@@ -60,7 +62,9 @@
  *      never the root
  *   I9 file locks belong to open sessions; where two of one kind overlap, both
  *      are shared and have different owners; a file whose locks are leased has
- *      no locks of other sessions */
+ *      no locks of other sessions
+ *   I10 an inode_extra row belongs to an inode; content versions are positive;
+ *      a draft is a regular file and an orphan */
 #pragma once
 
 #include <pthread.h>
@@ -183,6 +187,15 @@ enum meta_statement {
     META_TOMBSTONE_TRIM,
     META_MARK_GET,
     META_MARK_PUT,
+    META_BASE_STATEMENTS,
+    /* Prepared from FEATURE_LEVEL_WHOLE_FILES on. */
+    META_EXTRA_GET = META_BASE_STATEMENTS,
+    META_EXTRA_PUT,
+    META_EXTRA_IS_ANNOTATED,
+    META_EXTRA_ANNOTATE,
+    META_EXTRA_KEEP_VERSION,
+    META_EXTRA_CHANGE_DRAFT,
+    META_EXTRA_DELETE,
     META_STATEMENTS
 };
 

@@ -16,11 +16,11 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "UPDATE meta SET value = 11 WHERE key = 'format';",
 };
 
-int meta_migrate_load_level(struct meta_db *db)
+int meta_migrate_read_level(struct meta_sql *sql, uint32_t *ret_level)
 {
     int64_t format = 0;
     int rc = meta_sql_integer(
-        &db->writer, "SELECT value FROM meta WHERE key = 'format'", &format);
+        sql, "SELECT value FROM meta WHERE key = 'format'", &format);
 
     if (rc != 0) {
         return rc;
@@ -28,8 +28,23 @@ int meta_migrate_load_level(struct meta_db *db)
     if (format < META_FORMAT_BASE || format > META_FORMAT_MAX) {
         return -EBADMSG;
     }
-    atomic_store(&db->feature_level, (unsigned)(format - META_FORMAT_BASE));
+    *ret_level = (uint32_t)(format - META_FORMAT_BASE);
     return 0;
+}
+
+int meta_migrate_load_level(struct meta_db *db)
+{
+    uint32_t level = FEATURE_LEVEL_BASE;
+    int rc = meta_migrate_read_level(&db->writer, &level);
+
+    if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
+        rc = meta_sql_prepare(&db->writer, meta_statement_texts,
+                              META_STATEMENTS);
+    }
+    if (rc == 0) {
+        atomic_store(&db->feature_level, level);
+    }
+    return rc;
 }
 
 uint32_t meta_db_feature_level(const struct meta_db *db)

@@ -27,6 +27,13 @@ MUST_CHECK int meta_migrate(struct meta_db *db, uint32_t feature_level);
 /* The feature level to which the database has been migrated. Any thread. */
 uint32_t meta_db_feature_level(const struct meta_db *db);
 
-/* Read the level from the database, after opening it or rolling back.
+/* Read the level that a connection sees. For any but the writer's, it may be
+ * below meta_db_feature_level() until the migration has been committed.
  * Errors: -EIO, -EBADMSG, -ENOMEM */
+struct meta_sql;
+MUST_CHECK int meta_migrate_read_level(struct meta_sql *sql,
+                                       uint32_t *ret_level);
+
+/* Load the level, after opening the database or rolling back, and prepare the
+ * writer's statements for it. Errors: -EIO, -EBADMSG, -ENOMEM */
 MUST_CHECK int meta_migrate_load_level(struct meta_db *db);

@@ -282,6 +282,22 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_MARK_PUT] = "INSERT INTO mark(coordinator, low) VALUES (?1, ?2)"
                       " ON CONFLICT (coordinator) DO UPDATE"
                       " SET low = excluded.low",
+    [META_EXTRA_GET] =
+        "SELECT version_offset, draft FROM inode_extra WHERE ino = ?1",
+    [META_EXTRA_PUT] =
+        "INSERT INTO inode_extra VALUES (?1, ?2, ?3, x'')"
+        " ON CONFLICT (ino) DO UPDATE SET version_offset = ?2, draft = ?3",
+    [META_EXTRA_IS_ANNOTATED] =
+        "SELECT 1 WHERE ?2 ="
+        " coalesce((SELECT annotation FROM inode_extra WHERE ino = ?1), x'')",
+    [META_EXTRA_ANNOTATE] = "INSERT INTO inode_extra VALUES (?1, 0, 0, ?2)"
+                            " ON CONFLICT (ino) DO UPDATE SET annotation = ?2",
+    [META_EXTRA_KEEP_VERSION] =
+        "INSERT INTO inode_extra VALUES (?1, ?2, 0, x'')"
+        " ON CONFLICT (ino) DO UPDATE SET version_offset = version_offset + ?2",
+    [META_EXTRA_CHANGE_DRAFT] =
+        "UPDATE inode_extra SET draft = ?3 WHERE ino = ?1 AND draft = ?2",
+    [META_EXTRA_DELETE] = "DELETE FROM inode_extra WHERE ino = ?1",
 };
 
 /* The statement that makes the root directory, where it belongs. NULL when out

@@ -10,6 +10,7 @@ storaged_sources += files(
   'meta_read_rewrite.c',
   'meta_read_shard.c',
   'meta_read_txn.c',
+  'meta_read_whole.c',
   'meta_reader.c',
   'reader_pool.c',
 )

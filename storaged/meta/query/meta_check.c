@@ -224,6 +224,22 @@ static const char *const rules[] = {
     " next_session <= (SELECT max(id) FROM session) OR next_orphan <= (SELECT"
     " max(number) FROM orphan)",
 };
+
+/* The additional rules from FEATURE_LEVEL_WHOLE_FILES on. */
+static const char *const whole_rules[] = {
+    "SELECT printf('inode %d: has an annotation or content version, but does"
+    " not exist', ino)"
+    " FROM inode_extra"
+    " WHERE ino NOT IN (SELECT ino FROM inode)",
+    "SELECT printf('inode %d: data version %d, content version %d', ino,"
+    " data_version, data_version - version_offset)"
+    " FROM inode_extra JOIN inode USING (ino)"
+    " WHERE version_offset NOT BETWEEN 0 AND data_version - 1",
+    "SELECT printf('inode %d: is a draft, but has mode %o and nlink %d', ino,"
+    " mode, nlink)"
+    " FROM inode_extra JOIN inode USING (ino)"
+    " WHERE draft <> 0 AND (nlink <> 0 OR NOT " META_IS_REGULAR("mode") ")",
+};
 /* clang-format on */
 
 /* ------------------------------------------------------------------ running */
@@ -285,9 +301,20 @@ int meta_check_rule(sqlite3 *handle,
     return rc;
 }
 
+static int run_list(struct check *check, const char *const list[], size_t n)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = meta_check_rule(check->sql.handle, list[i], check->findings);
+    }
+    return rc;
+}
+
 /* All rules see the same state. Sorting may take more than memory. */
 static int run_rules(struct check *check)
 {
+    uint32_t level = FEATURE_LEVEL_BASE;
     int rc = meta_sql_exec(&check->sql,
                            "PRAGMA temp_store=FILE; PRAGMA query_only=ON;"
                            "BEGIN");
@@ -296,8 +323,15 @@ static int run_rules(struct check *check)
         sqlite3_progress_handler(check->sql.handle, STEPS_PER_LOOK, look,
                                  check);
     }
-    for (size_t i = 0; i < sizeof rules / sizeof rules[0] && rc == 0; i++) {
-        rc = meta_check_rule(check->sql.handle, rules[i], check->findings);
+    if (rc == 0) {
+        rc = run_list(check, rules, sizeof rules / sizeof rules[0]);
+    }
+    if (rc == 0) {
+        rc = meta_migrate_read_level(&check->sql, &level);
+    }
+    if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
+        rc = run_list(check, whole_rules,
+                      sizeof whole_rules / sizeof whole_rules[0]);
     }
     return rc;
 }

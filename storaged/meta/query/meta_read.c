@@ -21,44 +21,10 @@
  * file. */
 #define ALSO_EXTENTS_MAX 4u
 
-static bool is_logical(int rc)
-{
-    return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM;
-}
-
-/* End a read: a logical failure goes to the reply's `error`; on any other the
- * reply is freed. */
-static int finish(int rc, ProtobufCMessage *reply, int32_t *error)
-{
-    if (rc != 0 && !is_logical(rc)) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-        return rc;
-    }
-    *error = -rc;
-    return 0;
-}
-
 static int set_attr(Gabion__Attr **attr, const struct meta_inode *inode)
 {
     *attr = meta_inode_attr(inode);
     return *attr != NULL ? 0 : -ENOMEM;
-}
-
-/* Copy a column's bytes into a message. */
-static int set_bytes(ProtobufCBinaryData *target, sqlite3_stmt *row, int column)
-{
-    size_t size = (size_t)sqlite3_column_bytes(row, column);
-
-    if (size == 0) {
-        return 0;
-    }
-    target->data = malloc(size);
-    if (target->data == NULL) {
-        return -ENOMEM;
-    }
-    memcpy(target->data, sqlite3_column_blob(row, column), size);
-    target->len = size;
-    return 0;
 }
 
 /* -------------------------------------------------------------- attributes */
@@ -106,24 +72,13 @@ static int lookup_entry(struct meta_reader *reader,
                         const Gabion__LookupRequest *request,
                         struct meta_inode *ret_inode)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_ENTRY, (int64_t[]){ (int64_t)request->parent }, 1);
-    struct meta_inode inode = { .ino = 0 };
-    int rc;
+    int rc =
+        meta_reader_entry(reader, request->parent, &request->name, ret_inode);
 
-    meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
-    rc = meta_sql_row(row);
-    if (rc != 0) {
+    if (rc != 0 || !meta_db_owns(reader->db, ret_inode->ino)) {
         return rc;
     }
-    inode.ino = (uint64_t)sqlite3_column_int64(row, 0);
-    inode.mode = (uint32_t)sqlite3_column_int64(row, 1);
-    (void)sqlite3_reset(row);
-    *ret_inode = inode;
-    if (!meta_db_owns(reader->db, inode.ino)) {
-        return 0;
-    }
-    rc = meta_reader_inode(reader, inode.ino, ret_inode);
+    rc = meta_reader_inode(reader, ret_inode->ino, ret_inode);
     return rc == -ENOENT ? -EBADMSG : rc;
 }
 
@@ -171,15 +126,6 @@ static int lookup_in_transaction(struct meta_reader *reader,
     return rc != 0 ? rc : set_found(&reply->attr, &inode, request->session);
 }
 
-/* Check for a lock on the inode or on a name in it; either may change its
- * attributes. */
-static int check_inode(struct meta_reader *reader, uint64_t ino)
-{
-    int rc = meta_reader_check(reader, READ_LOCK_INODE, ino, NULL);
-
-    return rc != 0 ? rc : meta_reader_check(reader, READ_LOCK_BELOW, ino, NULL);
-}
-
 static int check_lookup(struct meta_reader *reader,
                         const void *request_ptr,
                         void *reply_ptr)
@@ -193,7 +139,7 @@ static int check_lookup(struct meta_reader *reader,
                                &request->name);
     }
     return rc == 0 && reply->attr != NULL
-               ? check_inode(reader, reply->attr->ino)
+               ? meta_reader_check_inode(reader, reply->attr->ino)
                : rc;
 }
 
@@ -218,7 +164,7 @@ int meta_read_lookup(struct meta_reader *reader,
         rc = meta_reader_run(reader, lookup_in_transaction, check_lookup,
                              request, reply);
     }
-    rc = finish(rc, &reply->base, &reply->error);
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
         *ret_reply = reply;
     }
@@ -247,7 +193,7 @@ static int check_attr(struct meta_reader *reader,
     const Gabion__GetAttrRequest *request = request_ptr;
 
     (void)reply_ptr;
-    return check_inode(reader, request->ino);
+    return meta_reader_check_inode(reader, request->ino);
 }
 
 int meta_read_attr(struct meta_reader *reader,
@@ -274,7 +220,7 @@ int meta_read_attr(struct meta_reader *reader,
             rc = set_attr(&reply->attr, &inode);
         }
     }
-    rc = finish(rc, &reply->base, &reply->error);
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
         *ret_reply = reply;
     }
@@ -299,7 +245,7 @@ static int add_entry(sqlite3_stmt *row,
     entry->ino = (uint64_t)sqlite3_column_int64(row, 1);
     entry->cookie = (uint64_t)sqlite3_column_int64(row, 2);
     entry->mode = (uint32_t)sqlite3_column_int64(row, 3);
-    rc = set_bytes(&entry->name, row, 0);
+    rc = meta_reader_copy_bytes(&entry->name, row, 0);
     if (rc != 0 || !request->plus ||
         sqlite3_column_type(row, 4) == SQLITE_NULL) {
         return rc;
@@ -363,7 +309,7 @@ static int check_dir(struct meta_reader *reader,
 {
     const Gabion__ReadDirRequest *request = request_ptr;
     Gabion__ReadDirReply *reply = reply_ptr;
-    int rc = check_inode(reader, request->ino);
+    int rc = meta_reader_check_inode(reader, request->ino);
 
     for (size_t i = 0; rc == 0 && i < reply->n_entry; i++) {
         Gabion__DirEntry *entry = reply->entry[i];
@@ -371,7 +317,7 @@ static int check_dir(struct meta_reader *reader,
         if (entry->attr == NULL) {
             continue;
         }
-        rc = check_inode(reader, entry->ino);
+        rc = meta_reader_check_inode(reader, entry->ino);
         if (rc == -EINPROGRESS) {
             gabion__attr__free_unpacked(entry->attr, NULL);
             entry->attr = NULL;
@@ -395,7 +341,7 @@ int meta_read_dir(struct meta_reader *reader,
     if (request->limit > 0 && request->limit <= READ_DIR_MAX) {
         rc = meta_reader_run(reader, fill_dir, check_dir, request, reply);
     }
-    rc = finish(rc, &reply->base, &reply->error);
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
         *ret_reply = reply;
     }
@@ -419,7 +365,7 @@ static int fill_link(struct meta_reader *reader,
                                 (int64_t[]){ (int64_t)request->ino }, 1);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        rc = set_bytes(&reply->target, row, 0);
+        rc = meta_reader_copy_bytes(&reply->target, row, 0);
         (void)sqlite3_reset(row);
     }
     return rc == -ENOENT ? -EBADMSG : rc;
@@ -447,7 +393,7 @@ int meta_read_link(struct meta_reader *reader,
     }
     gabion__read_link_reply__init(reply);
     rc = meta_reader_run(reader, fill_link, check_link, request, reply);
-    rc = finish(rc, &reply->base, &reply->error);
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
         *ret_reply = reply;
     }
@@ -473,7 +419,7 @@ static int list_xattrs(struct meta_reader *reader,
     rows = meta_reader_statement(reader, READ_XATTR_NAMES,
                                  (int64_t[]){ (int64_t)inode->ino }, 1);
     while (reply->n_name < inode->n_xattrs && (rc = meta_sql_row(rows)) == 0) {
-        rc = set_bytes(&reply->name[reply->n_name++], rows, 0);
+        rc = meta_reader_copy_bytes(&reply->name[reply->n_name++], rows, 0);
         if (rc != 0) {
             break;
         }
@@ -506,7 +452,7 @@ static int fill_xattr(struct meta_reader *reader,
     meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        rc = set_bytes(&reply->value, row, 0);
+        rc = meta_reader_copy_bytes(&reply->value, row, 0);
         (void)sqlite3_reset(row);
     }
     return rc == -ENOENT ? -ENODATA : rc;
@@ -534,7 +480,7 @@ int meta_read_xattr(struct meta_reader *reader,
     }
     gabion__get_xattr_reply__init(reply);
     rc = meta_reader_run(reader, fill_xattr, check_xattr, request, reply);
-    rc = finish(rc, &reply->base, &reply->error);
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
         *ret_reply = reply;
     }
@@ -566,7 +512,7 @@ static int add_extent(sqlite3_stmt *row,
     }
     if (id.session == 0) {
         extent->stream = id.serial;
-        return set_bytes(&extent->data, row, 5);
+        return meta_reader_copy_bytes(&extent->data, row, 5);
     }
     rc = meta_object_tally_find(objects, &id, &index);
     extent->object = (uint32_t)index + 1;
@@ -659,26 +605,18 @@ static int add_extents(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int fill_layout(struct meta_reader *reader,
-                       const void *request_ptr,
-                       void *reply_ptr)
+int meta_reader_layout(struct meta_reader *reader,
+                       const Gabion__GetLayoutRequest *request,
+                       const struct meta_inode *inode,
+                       Gabion__GetLayoutReply *reply)
 {
-    const Gabion__GetLayoutRequest *request = request_ptr;
-    Gabion__GetLayoutReply *reply = reply_ptr;
     struct meta_object_tally objects = { 0 };
-    struct meta_inode inode;
-    int rc = meta_reader_inode(reader, request->ino, &inode);
+    int rc = set_attr(&reply->attr, inode);
 
-    if (rc == 0 && !S_ISREG(inode.mode)) {
-        rc = meta_inode_is_directory(&inode) ? -EISDIR : -EINVAL;
-    }
-    if (rc == 0) {
-        rc = set_attr(&reply->attr, &inode);
-    }
     if (rc != 0) {
         return rc;
     }
-    if (inode.allocated == 0 || request->offset > INT64_MAX) {
+    if (inode->allocated == 0 || request->offset > INT64_MAX) {
         reply->end = true;
         return 0;
     }
@@ -688,6 +626,21 @@ static int fill_layout(struct meta_reader *reader,
     }
     meta_object_tally_close(&objects);
     return rc;
+}
+
+static int fill_layout(struct meta_reader *reader,
+                       const void *request_ptr,
+                       void *reply_ptr)
+{
+    const Gabion__GetLayoutRequest *request = request_ptr;
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, request->ino, &inode);
+
+    if (rc == 0 && !S_ISREG(inode.mode)) {
+        rc = meta_inode_is_directory(&inode) ? -EISDIR : -EINVAL;
+    }
+    return rc != 0 ? rc
+                   : meta_reader_layout(reader, request, &inode, reply_ptr);
 }
 
 static int check_layout(struct meta_reader *reader,
@@ -714,7 +667,7 @@ static int read_layout(struct meta_reader *reader,
     if (request->limit > 0 && request->limit <= LAYOUT_MAX) {
         rc = meta_reader_run(reader, fill_layout, check_layout, request, reply);
     }
-    rc = finish(rc, &reply->base, &reply->error);
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
     if (rc == 0) {
         *ret_reply = reply;
     }

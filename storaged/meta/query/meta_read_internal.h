@@ -60,6 +60,10 @@ enum reader_statement {
     READ_TXN_STATE,
     READ_TXNS,
     READ_INTENTS,
+    READ_BASE_STATEMENTS,
+    /* Prepared by meta_reader_prepare_whole(). */
+    READ_INFO = READ_BASE_STATEMENTS,
+    READ_BY_NAME,
     READ_STATEMENTS
 };
 
@@ -68,6 +72,10 @@ struct meta_reader {
     struct meta_sql sql;
     struct meta_lease_conflict leased; /* see meta_reader_take_conflict() */
 };
+
+/* Prepare the statements of FEATURE_LEVEL_WHOLE_FILES, unless that has been
+ * done. Errors: -EOPNOTSUPP the level is lower; those of SQLite */
+MUST_CHECK int meta_reader_prepare_whole(struct meta_reader *reader);
 
 /* Return the statement with `values` bound to its first parameters. */
 sqlite3_stmt *meta_reader_statement(struct meta_reader *reader,
@@ -87,6 +95,31 @@ MUST_CHECK int meta_reader_integer(struct meta_reader *reader,
 MUST_CHECK int meta_reader_inode(struct meta_reader *reader,
                                  uint64_t ino,
                                  struct meta_inode *ret_inode);
+
+/* Read the number and type of the inode that a name refers to; the rest of
+ * `*ret_inode` is 0. Errors: -ENOENT; those of SQLite */
+MUST_CHECK int meta_reader_entry(struct meta_reader *reader,
+                                 uint64_t parent,
+                                 const ProtobufCBinaryData *name,
+                                 struct meta_inode *ret_inode);
+
+/* Fill in the layout of the requested regular file, which is `inode`. Defined
+ * in meta_read.c. */
+MUST_CHECK int meta_reader_layout(struct meta_reader *reader,
+                                  const Gabion__GetLayoutRequest *request,
+                                  const struct meta_inode *inode,
+                                  Gabion__GetLayoutReply *reply);
+
+/* Copy a column's bytes into an empty field of a message. Errors: -ENOMEM */
+MUST_CHECK int meta_reader_copy_bytes(ProtobufCBinaryData *target,
+                                      sqlite3_stmt *row,
+                                      int column);
+
+/* End a read. A failure of the database or of malloc is returned, and the
+ * reply is freed. Any other failure goes to the reply's `error`. */
+MUST_CHECK int meta_reader_finish(int rc,
+                                  ProtobufCMessage *reply,
+                                  int32_t *error);
 
 /* Callback that fills in a reply, or checks for locks that conflict with the
  * filled-in reply. It stores logical failures in the reply. */
@@ -108,6 +141,11 @@ MUST_CHECK int meta_reader_check(struct meta_reader *reader,
                                  enum reader_statement which,
                                  uint64_t ino,
                                  const ProtobufCBinaryData *name);
+
+/* Check for a lock on the inode or on a name in it; either may change its
+ * attributes. Errors: as for meta_reader_check() */
+MUST_CHECK int meta_reader_check_inode(struct meta_reader *reader,
+                                       uint64_t ino);
 
 /* Whether a session other than `session` has leased the directory. */
 bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session);

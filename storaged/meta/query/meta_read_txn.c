@@ -13,16 +13,12 @@ static int see_entry(struct meta_reader *reader,
                      const Gabion__TxnPeek *peek,
                      Gabion__TxnSeen *seen)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_ENTRY, (int64_t[]){ (int64_t)peek->ino }, 1);
-    int rc;
+    struct meta_inode entry;
+    int rc = meta_reader_entry(reader, peek->ino, &peek->name, &entry);
 
-    meta_sql_bind_bytes(row, 2, peek->name.data, peek->name.len);
-    rc = meta_sql_row(row);
     if (rc == 0) {
-        seen->entry_ino = (uint64_t)sqlite3_column_int64(row, 0);
-        seen->entry_type = (uint32_t)sqlite3_column_int64(row, 1);
-        (void)sqlite3_reset(row);
+        seen->entry_ino = entry.ino;
+        seen->entry_type = entry.mode;
     }
     return rc == -ENOENT ? 0 : rc;
 }

@@ -1,6 +1,7 @@
 /* A reader's SQLite connection and its statements. */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/sql/page_scrub.h"
@@ -127,6 +128,16 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_INTENTS] = "SELECT coordinator, number, part FROM intent"
                      " WHERE coordinator <> ?1"
                      " ORDER BY coordinator, number, part",
+    [READ_INFO] =
+        "SELECT " META_INODE_COLUMNS ", version_offset, annotation"
+        " FROM inode LEFT JOIN inode_extra USING (ino) WHERE ino = ?1",
+    /* A range scan of the primary key, which the caller ends. */
+    [READ_BY_NAME] =
+        "SELECT i.*, x.version_offset, x.annotation, d.name, d.ino, d.type"
+        " FROM dentry AS d LEFT JOIN"
+        " (SELECT " META_INODE_COLUMNS " FROM inode) AS i ON i.ino = d.ino"
+        " LEFT JOIN inode_extra AS x ON x.ino = d.ino"
+        " WHERE d.parent = ?1 AND d.name >= ?2 ORDER BY d.name",
 };
 
 int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
@@ -140,7 +151,7 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     reader->db = db;
     rc = meta_sql_open(db->path, NULL, READER_CACHE_KIB, &reader->sql, NULL);
     if (rc == 0) {
-        rc = meta_sql_prepare(&reader->sql, reader_texts, READ_STATEMENTS);
+        rc = meta_sql_prepare(&reader->sql, reader_texts, READ_BASE_STATEMENTS);
     }
     if (rc != 0) {
         meta_reader_close(reader);
@@ -148,6 +159,23 @@ int meta_reader_open(struct meta_db *db, struct meta_reader **ret_reader)
     }
     *ret_reader = reader;
     return 0;
+}
+
+int meta_reader_prepare_whole(struct meta_reader *reader)
+{
+    uint32_t level = FEATURE_LEVEL_BASE;
+    int rc;
+
+    if (reader->sql.n_statements == READ_STATEMENTS) {
+        return 0;
+    }
+    rc = meta_migrate_read_level(&reader->sql, &level);
+    if (rc == 0 && level < FEATURE_LEVEL_WHOLE_FILES) {
+        rc = -EOPNOTSUPP;
+    }
+    return rc != 0
+               ? rc
+               : meta_sql_prepare(&reader->sql, reader_texts, READ_STATEMENTS);
 }
 
 void meta_reader_close(struct meta_reader *reader)
@@ -195,6 +223,27 @@ int meta_reader_inode(struct meta_reader *reader,
 
     if (rc == 0) {
         meta_inode_from_row(row, 0, ret_inode);
+        (void)sqlite3_reset(row);
+    }
+    return rc;
+}
+
+int meta_reader_entry(struct meta_reader *reader,
+                      uint64_t parent,
+                      const ProtobufCBinaryData *name,
+                      struct meta_inode *ret_inode)
+{
+    sqlite3_stmt *row = meta_reader_statement(
+        reader, READ_ENTRY, (int64_t[]){ (int64_t)parent }, 1);
+    int rc;
+
+    meta_sql_bind_bytes(row, 2, name->data, name->len);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        *ret_inode = (struct meta_inode){
+            .ino = (uint64_t)sqlite3_column_int64(row, 0),
+            .mode = (uint32_t)sqlite3_column_int64(row, 1),
+        };
         (void)sqlite3_reset(row);
     }
     return rc;
@@ -275,4 +324,44 @@ int meta_reader_check(struct meta_reader *reader,
         return -EINPROGRESS;
     }
     return rc == -ENOENT ? 0 : rc;
+}
+
+static bool is_logical(int rc)
+{
+    return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM;
+}
+
+int meta_reader_finish(int rc, ProtobufCMessage *reply, int32_t *error)
+{
+    if (rc != 0 && !is_logical(rc)) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+        return rc;
+    }
+    *error = -rc;
+    return 0;
+}
+
+int meta_reader_copy_bytes(ProtobufCBinaryData *target,
+                           sqlite3_stmt *row,
+                           int column)
+{
+    size_t size = (size_t)sqlite3_column_bytes(row, column);
+
+    if (size == 0) {
+        return 0;
+    }
+    target->data = malloc(size);
+    if (target->data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(target->data, sqlite3_column_blob(row, column), size);
+    target->len = size;
+    return 0;
+}
+
+int meta_reader_check_inode(struct meta_reader *reader, uint64_t ino)
+{
+    int rc = meta_reader_check(reader, READ_LOCK_INODE, ino, NULL);
+
+    return rc != 0 ? rc : meta_reader_check(reader, READ_LOCK_BELOW, ino, NULL);
 }

@@ -11,6 +11,7 @@
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
+#include "storaged/meta/query/meta_read_whole.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -28,6 +29,8 @@ union reply {
     Gabion__ReadLinkReply *link;
     Gabion__GetXattrReply *xattr;
     Gabion__GetLayoutReply *layout;
+    Gabion__InspectReply *inspect;
+    Gabion__ListByNameReply *list;
     Gabion__FindLockReply *lock;
     Gabion__ListObjectsReply *objects;
     Gabion__FindExtentsReply *extents;
@@ -142,6 +145,26 @@ static int read_layout(struct meta_reader *reader,
     return meta_read_layout(reader, &request, &ret_reply->layout);
 }
 
+static int inspect(struct meta_reader *reader,
+                   const void *message,
+                   union reply *ret_reply)
+{
+    int rc = validate_inspect(message, NULL);
+
+    return rc != 0 ? rc
+                   : meta_read_inspect(reader, message, &ret_reply->inspect);
+}
+
+static int list_by_name(struct meta_reader *reader,
+                        const void *message,
+                        union reply *ret_reply)
+{
+    int rc = validate_list_by_name(message, NULL);
+
+    return rc != 0 ? rc
+                   : meta_read_list_by_name(reader, message, &ret_reply->list);
+}
+
 static int find_lock(struct meta_reader *reader,
                      const void *message,
                      union reply *ret_reply)
@@ -251,6 +274,12 @@ static const struct call calls[META_READS_METHODS] = {
     { { "/gabion.Meta/GetLayout", &gabion__get_layout_request__descriptor,
         &gabion__get_layout_reply__descriptor },
       read_layout },
+    { { "/gabion.Meta/Inspect", &gabion__inspect_request__descriptor,
+        &gabion__inspect_reply__descriptor },
+      inspect },
+    { { "/gabion.Meta/ListByName", &gabion__list_by_name_request__descriptor,
+        &gabion__list_by_name_reply__descriptor },
+      list_by_name },
     { { "/gabion.Meta/FindLock", &gabion__find_lock_request__descriptor,
         &gabion__find_lock_reply__descriptor },
       find_lock },

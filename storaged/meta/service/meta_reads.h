@@ -1,8 +1,9 @@
 /* The read-only RPCs of the metadata service: Lookup, GetAttr, ReadDir,
- * ReadLink, GetXattr, GetLayout, FindLock, ListObjects, FindExtents, FindNames,
- * and ShardStats. Reads are linearizable: the leader confirms its leadership
- * (shard_read()), then reads from the last commit, which costs microseconds.
- * ShardStats describes this replica, whether or not it is the leader. */
+ * ReadLink, GetXattr, GetLayout, Inspect, ListByName, FindLock, ListObjects,
+ * FindExtents, FindNames, and ShardStats. Reads are linearizable: the leader
+ * confirms its leadership (shard_read()), then reads from the last commit,
+ * which costs microseconds. ShardStats describes this replica, whether or not
+ * it is the leader. */
 #pragma once
 
 #include <stdint.h>
@@ -16,7 +17,7 @@
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
 
-#define META_READS_METHODS 11u
+#define META_READS_METHODS 13u
 
 /* Maximum entries in a reply, regardless of the limit in the request. */
 #define META_DIR_LIMIT    4096u

@@ -149,6 +149,8 @@ static void applied(void *context, const Gabion__Batch *batch)
         case GABION__OP__BODY_COMMIT_WRITES:
         case GABION__OP__BODY_ALLOCATE:
         case GABION__OP__BODY_CLONE:
+        case GABION__OP__BODY_PUBLISH:
+        case GABION__OP__BODY_REMOVE:
         case GABION__OP__BODY_REAP_ORPHANS:
         case GABION__OP__BODY_MOVE_EXTENTS:
             garbage_wake(service->garbage);

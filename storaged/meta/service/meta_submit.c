@@ -7,6 +7,8 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/validate.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/session_limits.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -45,7 +47,9 @@ static bool is_of_mounts(const Gabion__Op *op)
            op->body_case == GABION__OP__BODY_TAKE_LEASE ||
            op->body_case == GABION__OP__BODY_GIVE_LEASES ||
            op->body_case == GABION__OP__BODY_NOTE_READS ||
-           op->body_case == GABION__OP__BODY_LOCK_FILE;
+           op->body_case == GABION__OP__BODY_LOCK_FILE ||
+           (op->body_case >= GABION__OP__BODY_CREATE_DRAFT &&
+            op->body_case <= GABION__OP__BODY_ANNOTATE);
 }
 
 /* Check that a mount may send these ops together. `*ret_session` is their
@@ -84,30 +88,78 @@ static int check_ops(const Gabion__SubmitRequest *request,
     return 0;
 }
 
+/* Keep ops that need a higher feature level out of the log, because a replica
+ * of an older release would stop at them. Errors: -EOPNOTSUPP; -EREMCHG the
+ * database is closed */
+static int check_level(struct shard *shard,
+                       const Gabion__SubmitRequest *request)
+{
+    uint32_t needed = FEATURE_LEVEL_BASE;
+    struct meta_db *db;
+    int rc;
+
+    for (size_t i = 0; i < request->n_op; i++) {
+        uint32_t level = apply_feature_level(request->op[i]);
+
+        needed = level > needed ? level : needed;
+    }
+    if (needed == FEATURE_LEVEL_BASE) {
+        return 0;
+    }
+    db = shard_hold(shard);
+    if (db == NULL) {
+        return -EREMCHG;
+    }
+    rc = meta_db_feature_level(db) >= needed ? 0 : -EOPNOTSUPP;
+    shard_release(shard);
+    return rc;
+}
+
+static uint64_t room_for_extents(const Gabion__CommitWrites *op)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < op->n_file; i++) {
+        const Gabion__FileWrite *file = op->file[i];
+
+        bytes += EXTENT_BYTES * file->n_extent;
+        for (size_t j = 0; j < file->n_extent; j++) {
+            bytes += file->extent[j]->data.len;
+        }
+    }
+    return bytes;
+}
+
+static uint64_t room_for_publish(const Gabion__Publish *op)
+{
+    return (op->properties != NULL ? op->properties->annotation.len : 0) +
+           (op->content != NULL ? room_for_extents(op->content) : 0);
+}
+
 /* Bytes that the op adds to the database; 0 if it may free space. */
 static uint64_t room_for(const Gabion__Op *op)
 {
-    uint64_t bytes = OP_BYTES;
-
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
+        return op->create->presets != NULL
+                   ? OP_BYTES + op->create->presets->annotation.len
+                   : OP_BYTES;
     case GABION__OP__BODY_LINK:
     case GABION__OP__BODY_CLONE:
-        return bytes;
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return OP_BYTES;
     case GABION__OP__BODY_LOCK_FILE:
-        return op->lock_file->type != 0 ? bytes : 0;
+        return op->lock_file->type != 0 ? OP_BYTES : 0;
     case GABION__OP__BODY_SET_XATTR:
-        return bytes + op->set_xattr->value.len;
+        return OP_BYTES + op->set_xattr->value.len;
     case GABION__OP__BODY_COMMIT_WRITES:
-        for (size_t i = 0; i < op->commit_writes->n_file; i++) {
-            const Gabion__FileWrite *file = op->commit_writes->file[i];
-
-            bytes += EXTENT_BYTES * file->n_extent;
-            for (size_t j = 0; j < file->n_extent; j++) {
-                bytes += file->extent[j]->data.len;
-            }
-        }
-        return bytes;
+        return OP_BYTES + room_for_extents(op->commit_writes);
+    case GABION__OP__BODY_PUBLISH:
+        return OP_BYTES + room_for_publish(op->publish);
+    case GABION__OP__BODY_ANNOTATE:
+        return op->annotate->annotation.len > op->annotate->expected.len
+                   ? OP_BYTES + op->annotate->annotation.len
+                   : 0;
     default:
         return 0;
     }
@@ -366,8 +418,17 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         shard_number(submit->config.shard) == 0) {
         request->op[0]->session = 0; /* OpenSession: shard 0 chooses */
     }
-    rc = session_limits_check(submit->config.sessions, submit->config.shard,
-                              request);
+    rc = check_level(submit->config.shard, request);
+    if (rc == -EOPNOTSUPP) {
+        meta_reply_error(rpc, type, EOPNOTSUPP,
+                         "the cluster's feature level is too low for this op; "
+                         "it rises once all nodes are upgraded and running");
+        return;
+    }
+    if (rc == 0) {
+        rc = session_limits_check(submit->config.sessions, submit->config.shard,
+                                  request);
+    }
     if (rc == 0) {
         rc = take_room(submit, request);
     }

@@ -4,6 +4,8 @@
  * the reply to the client. */
 #include "storaged/meta/session/lease_rules.h"
 
+#include <sys/stat.h>
+
 /* Of an inode that its shard does not tell about there are only number and
  * type. `attr` may be NULL. */
 static void grant_attr(struct shared_leases *shared_leases,
@@ -40,6 +42,22 @@ static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
     }
 }
 
+/* The results of whole-file ops are not cached, so a lease would only delay the
+ * next change by another session. */
+static bool grants_leases(const Gabion__Op *op)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_TXN_BEGIN:
+    case GABION__OP__BODY_CREATE_DRAFT:
+    case GABION__OP__BODY_PUBLISH:
+    case GABION__OP__BODY_REMOVE:
+    case GABION__OP__BODY_ANNOTATE:
+        return false;
+    default:
+        return true;
+    }
+}
+
 static void op_is_done(void *context,
                        const Gabion__Op *op,
                        Gabion__OpResult *result)
@@ -49,7 +67,7 @@ static void op_is_done(void *context,
         shared_leases_open(context, result->ino);
     } else if (op->body_case == GABION__OP__BODY_CLOSE_SESSION) {
         shared_leases_close(context, op->session);
-    } else if (op->body_case != GABION__OP__BODY_TXN_BEGIN) {
+    } else if (grants_leases(op)) {
         for (size_t i = 0; i < result->n_attr; i++) {
             grant_attr(context, op->session, SHARED_LEASES_NOW,
                        result->attr[i]);
@@ -117,6 +135,50 @@ static uint64_t after_inode(struct shared_leases *shared_leases,
     return session;
 }
 
+static void after_query(struct shared_leases *shared_leases,
+                        uint64_t commit_seq,
+                        uint64_t session,
+                        const Gabion__InodeQuery *query,
+                        Gabion__InodeInfo *info)
+{
+    shared_leases_observe(shared_leases, session, query->ino);
+    if (info->attr == NULL) {
+        return;
+    }
+    shared_leases_observe(shared_leases, session, info->attr->ino);
+    if (!S_ISDIR(info->attr->mode)) {
+        return;
+    }
+    grant_attr(shared_leases, session, commit_seq, info->attr);
+    info->is_parent_shared =
+        query->name.len > 0 &&
+        shared_leases_grant(shared_leases, session, query->ino, commit_seq);
+}
+
+static uint64_t after_inspect(struct shared_leases *shared_leases,
+                              uint64_t commit_seq,
+                              const Gabion__InspectRequest *request,
+                              Gabion__InspectReply *reply)
+{
+    for (size_t i = 0; i < reply->n_info; i++) {
+        after_query(shared_leases, commit_seq, request->session,
+                    request->query[i], reply->info[i]);
+    }
+    return request->session;
+}
+
+static uint64_t after_list(struct shared_leases *shared_leases,
+                           const Gabion__ListByNameRequest *request,
+                           const Gabion__ListByNameReply *reply)
+{
+    shared_leases_observe(shared_leases, request->session, request->ino);
+    for (size_t i = 0; reply->error == 0 && i < reply->n_entry; i++) {
+        shared_leases_observe(shared_leases, request->session,
+                              reply->entry[i]->attr->ino);
+    }
+    return request->session;
+}
+
 uint64_t lease_rules_read(struct shared_leases *shared_leases,
                           uint64_t commit_seq,
                           const ProtobufCMessage *request,
@@ -134,6 +196,14 @@ uint64_t lease_rules_read(struct shared_leases *shared_leases,
     if (type == &gabion__read_dir_request__descriptor) {
         return after_read_dir(shared_leases, commit_seq, (const void *)request,
                               (void *)reply);
+    }
+    if (type == &gabion__inspect_request__descriptor) {
+        return after_inspect(shared_leases, commit_seq, (const void *)request,
+                             (void *)reply);
+    }
+    if (type == &gabion__list_by_name_request__descriptor) {
+        return after_list(shared_leases, (const void *)request,
+                          (const void *)reply);
     }
     if (type == &gabion__get_attr_request__descriptor) {
         return after_inode(shared_leases, commit_seq, attr->session, attr->ino,

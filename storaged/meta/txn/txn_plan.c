@@ -4,6 +4,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/apply/whole_steps.h"
+
 #define FLAG_NOREPLACE 1u
 #define FLAG_EXCHANGE  2u
 
@@ -28,6 +30,10 @@ bool txn_is_remote(const Gabion__Op *op, const struct txn_map *map)
         return shard_of(map, op->link->ino) != map->own;
     case GABION__OP__BODY_RENAME:
         return shard_of(map, op->rename->new_parent) != map->own;
+    case GABION__OP__BODY_PUBLISH:
+        return shard_of(map, op->publish->ino) != map->own ||
+               (op->publish->from_parent != 0 &&
+                shard_of(map, op->publish->from_parent) != map->own);
     default:
         return false;
     }
@@ -208,6 +214,31 @@ static enum txn_need plan_unlink(const Gabion__Unlink *op,
     (void)add_step(plan, shard_of(map, here->entry), TXN_STEP_DROP, here->entry,
                    PLACE_INODE, false);
     return TXN_IS_PLANNED;
+}
+
+/* ---------------------------------------------------------- whole-file ops */
+
+static enum txn_need plan_whole(const Gabion__Op *op,
+                                const struct txn_map *map,
+                                const struct txn_peek_result *here,
+                                struct txn_plan *plan)
+{
+    struct whole_steps whole;
+
+    if (op->body_case == GABION__OP__BODY_PUBLISH) {
+        whole_steps_of_publish(op->publish, here->entry, here->entry_type,
+                               &whole);
+    } else {
+        whole_steps_of_remove(op->remove, here->entry, here->entry_type,
+                              &whole);
+    }
+    for (size_t i = 0; i < whole.n; i++) {
+        const Gabion__TxnStep *step = &whole.steps[i];
+
+        *add_step(plan, shard_of(map, step->ino), step->kind, step->ino,
+                  step->place, false) = *step;
+    }
+    return plan->n_parts > 1 ? TXN_IS_PLANNED : TXN_IS_SINGLE;
 }
 
 /* ------------------------------------------------------------------ rename */
@@ -398,35 +429,47 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
 
 /* ------------------------------------------------------------------ all ops */
 
+/* The name that the op changes in the coordinator's shard, or NULL if the op
+ * never involves several shards. */
+static const ProtobufCBinaryData *find_name(const Gabion__Op *op,
+                                            uint64_t *ret_parent)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_CREATE:
+        *ret_parent = op->create->parent;
+        return &op->create->name;
+    case GABION__OP__BODY_LINK:
+        *ret_parent = op->link->parent;
+        return &op->link->name;
+    case GABION__OP__BODY_UNLINK:
+        *ret_parent = op->unlink->parent;
+        return &op->unlink->name;
+    case GABION__OP__BODY_RENAME:
+        *ret_parent = op->rename->parent;
+        return &op->rename->name;
+    case GABION__OP__BODY_PUBLISH:
+        *ret_parent = op->publish->parent;
+        return &op->publish->name;
+    case GABION__OP__BODY_REMOVE:
+        *ret_parent = op->remove->parent;
+        return &op->remove->name;
+    default:
+        return NULL;
+    }
+}
+
 enum txn_need txn_plan(const Gabion__Op *op,
                        const struct txn_map *map,
                        const struct txn_peeks *peeks,
                        Gabion__TxnPeek *ret_peek,
                        struct txn_plan *ret_plan)
 {
-    uint64_t parent;
-    const ProtobufCBinaryData *name;
+    uint64_t parent = 0;
+    const ProtobufCBinaryData *name = find_name(op, &parent);
     int error;
 
     memset(ret_plan, 0, sizeof *ret_plan);
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        parent = op->create->parent;
-        name = &op->create->name;
-        break;
-    case GABION__OP__BODY_LINK:
-        parent = op->link->parent;
-        name = &op->link->name;
-        break;
-    case GABION__OP__BODY_UNLINK:
-        parent = op->unlink->parent;
-        name = &op->unlink->name;
-        break;
-    case GABION__OP__BODY_RENAME:
-        parent = op->rename->parent;
-        name = &op->rename->name;
-        break;
-    default:
+    if (name == NULL) {
         return TXN_IS_SINGLE;
     }
     if (shard_of(map, parent) != map->own) {
@@ -446,7 +489,9 @@ enum txn_need txn_plan(const Gabion__Op *op,
         return plan_link(op->link, map, peeks, ret_peek, ret_plan);
     case GABION__OP__BODY_UNLINK:
         return plan_unlink(op->unlink, map, peeks, ret_plan);
-    default:
+    case GABION__OP__BODY_RENAME:
         return plan_rename(op->rename, map, peeks, ret_peek, ret_plan);
+    default:
+        return plan_whole(op, map, &peeks->here, ret_plan);
     }
 }

@@ -1,0 +1,102 @@
+#include "storaged/meta/db/meta_extra.h"
+
+#include <assert.h>
+#include <errno.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+
+static bool has_table(const struct meta_db *db)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_WHOLE_FILES;
+}
+
+/* Return the statement with `ino` bound to its first parameter. */
+static sqlite3_stmt *statement_on(struct meta_db *db,
+                                  enum meta_statement which,
+                                  uint64_t ino)
+{
+    sqlite3_stmt *statement;
+
+    assert(has_table(db));
+    statement = meta_db_statement(db, which);
+    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
+    return statement;
+}
+
+int meta_extra_get(struct meta_db *db,
+                   const struct meta_inode *inode,
+                   struct meta_extra *ret_extra)
+{
+    sqlite3_stmt *row = statement_on(db, META_EXTRA_GET, inode->ino);
+    int rc = meta_sql_row(row);
+
+    *ret_extra = (struct meta_extra){ .content_version = inode->data_version };
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    ret_extra->content_version -= (uint64_t)sqlite3_column_int64(row, 0);
+    ret_extra->draft = (enum meta_draft)sqlite3_column_int(row, 1);
+    (void)sqlite3_reset(row);
+    return 0;
+}
+
+int meta_extra_put(struct meta_db *db,
+                   const struct meta_inode *inode,
+                   const struct meta_extra *extra)
+{
+    uint64_t offset = inode->data_version - extra->content_version;
+
+    assert(has_table(db) && extra->content_version <= inode->data_version);
+    return meta_db_run(
+        db, META_EXTRA_PUT,
+        (int64_t[]){ (int64_t)inode->ino, (int64_t)offset, extra->draft }, 3);
+}
+
+int meta_extra_check_annotation(struct meta_db *db,
+                                uint64_t ino,
+                                const ProtobufCBinaryData *expected)
+{
+    sqlite3_stmt *row = statement_on(db, META_EXTRA_IS_ANNOTATED, ino);
+    int rc;
+
+    meta_sql_bind_bytes(row, 2, expected->data, expected->len);
+    rc = meta_sql_row(row);
+    (void)sqlite3_reset(row);
+    return rc == -ENOENT ? -EUCLEAN : rc;
+}
+
+int meta_extra_annotate(struct meta_db *db,
+                        uint64_t ino,
+                        const ProtobufCBinaryData *annotation)
+{
+    sqlite3_stmt *upsert = statement_on(db, META_EXTRA_ANNOTATE, ino);
+
+    meta_sql_bind_bytes(upsert, 2, annotation->data, annotation->len);
+    return meta_sql_run(upsert);
+}
+
+int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
+{
+    if (!has_table(db) || n == 0) {
+        return 0;
+    }
+    return meta_db_run(db, META_EXTRA_KEEP_VERSION,
+                       (int64_t[]){ (int64_t)ino, (int64_t)n }, 2);
+}
+
+int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
+{
+    if (!has_table(db)) {
+        return 0;
+    }
+    return meta_db_run(
+        db, META_EXTRA_CHANGE_DRAFT,
+        (int64_t[]){ (int64_t)ino, META_DRAFT_OPEN, META_DRAFT_ABANDONED }, 3);
+}
+
+int meta_extra_delete(struct meta_db *db, uint64_t ino)
+{
+    return has_table(db)
+               ? meta_sql_run(statement_on(db, META_EXTRA_DELETE, ino))
+               : 0;
+}

@@ -1,0 +1,423 @@
+#include "storaged/meta/query/meta_read_whole.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "proto/name_order.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* The columns of READ_INFO and READ_BY_NAME that follow those of the inode. */
+enum column {
+    COLUMN_VERSION_OFFSET = META_INODE_N_COLUMNS,
+    COLUMN_ANNOTATION,
+    COLUMN_NAME, /* from here on READ_BY_NAME only */
+    COLUMN_ENTRY_INO,
+    COLUMN_ENTRY_TYPE
+};
+
+/* Upper bound for the encoded size of an object extent and its object. */
+#define EXTENT_SIZE 96u
+
+/* -------------------------------------------------------------- InodeInfo */
+
+static Gabion__InodeInfo *info_new(void)
+{
+    Gabion__InodeInfo *info = malloc(sizeof *info);
+
+    if (info != NULL) {
+        gabion__inode_info__init(info);
+    }
+    return info;
+}
+
+/* Free all that the message says about the inode. The name is kept. */
+static void info_clear(Gabion__InodeInfo *info)
+{
+    ProtobufCBinaryData name = info->name;
+
+    gabion__attr__free_unpacked(info->attr, NULL);
+    gabion__get_layout_reply__free_unpacked(info->layout, NULL);
+    free(info->annotation.data);
+    gabion__inode_info__init(info);
+    info->name = name;
+}
+
+static int set_partial(Gabion__InodeInfo *info, uint64_t ino, uint32_t mode)
+{
+    const struct meta_inode inode = { .ino = ino, .mode = mode & S_IFMT };
+
+    info->attr = meta_inode_attr(&inode);
+    return info->attr != NULL ? 0 : -ENOMEM;
+}
+
+/* `inode` has been read from `row`. An `annotation_max` of 0 is no limit. */
+static int set_complete(Gabion__InodeInfo *info,
+                        const struct meta_inode *inode,
+                        sqlite3_stmt *row,
+                        uint32_t annotation_max)
+{
+    ProtobufCBinaryData *annotation = &info->annotation;
+    size_t size = (size_t)sqlite3_column_bytes(row, COLUMN_ANNOTATION);
+
+    info->attr = meta_inode_attr(inode);
+    if (info->attr == NULL) {
+        return -ENOMEM;
+    }
+    info->content_version =
+        inode->data_version -
+        (uint64_t)sqlite3_column_int64(row, COLUMN_VERSION_OFFSET);
+    if (size == 0) {
+        return 0;
+    }
+    info->is_annotation_cut = annotation_max != 0 && size > annotation_max;
+    size = info->is_annotation_cut ? annotation_max : size;
+    annotation->data = malloc(size);
+    if (annotation->data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(annotation->data, sqlite3_column_blob(row, COLUMN_ANNOTATION), size);
+    annotation->len = size;
+    return 0;
+}
+
+static bool is_complete(const Gabion__InodeInfo *info)
+{
+    return info->attr != NULL && info->attr->data_version != 0;
+}
+
+/* Check that the session may read the entries of `ino`. Errors: -ENOENT,
+ * -ENOTDIR, -EINPROGRESS */
+static int check_directory(struct meta_reader *reader,
+                           uint64_t ino,
+                           uint64_t session)
+{
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, ino, &inode);
+
+    if (rc != 0 || !meta_inode_is_directory(&inode)) {
+        return rc != 0 ? rc : -ENOTDIR;
+    }
+    return inode.nlink > 0 ? meta_reader_check_lease(reader, &inode, session)
+                           : -ENOENT;
+}
+
+/* ----------------------------------------------------------------- Inspect */
+
+static int add_layout(struct meta_reader *reader,
+                      const Gabion__InodeQuery *query,
+                      const struct meta_inode *inode,
+                      Gabion__InodeInfo *info)
+{
+    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+
+    info->layout = malloc(sizeof *info->layout);
+    if (info->layout == NULL) {
+        return -ENOMEM;
+    }
+    gabion__get_layout_reply__init(info->layout);
+    request.ino = inode->ino;
+    request.offset = query->offset;
+    request.limit = query->n_extents;
+    return meta_reader_layout(reader, &request, inode, info->layout);
+}
+
+/* Describe the inode `ino` of this shard, which the query has led to. */
+static int inspect_inode(struct meta_reader *reader,
+                         uint64_t session,
+                         const Gabion__InodeQuery *query,
+                         uint64_t ino,
+                         Gabion__InodeInfo *info)
+{
+    sqlite3_stmt *row = meta_reader_statement(reader, READ_INFO,
+                                              (int64_t[]){ (int64_t)ino }, 1);
+    struct meta_inode inode;
+    int rc = meta_sql_row(row);
+
+    if (rc != 0) {
+        return rc;
+    }
+    meta_inode_from_row(row, 0, &inode);
+    if (!meta_reader_is_leased(&inode, session)) {
+        rc = set_complete(info, &inode, row, 0);
+    } else if (query->name.len > 0) {
+        rc = set_partial(info, ino, inode.mode);
+    } else {
+        rc = meta_reader_check_lease(reader, &inode, session);
+    }
+    (void)sqlite3_reset(row);
+    return rc == 0 && query->n_extents > 0 && S_ISREG(inode.mode)
+               ? add_layout(reader, query, &inode, info)
+               : rc;
+}
+
+static int inspect_name(struct meta_reader *reader,
+                        uint64_t session,
+                        const Gabion__InodeQuery *query,
+                        Gabion__InodeInfo *info)
+{
+    struct meta_inode entry;
+    int rc = check_directory(reader, query->ino, session);
+
+    if (rc == 0) {
+        rc = meta_reader_entry(reader, query->ino, &query->name, &entry);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (!meta_db_owns(reader->db, entry.ino)) {
+        return set_partial(info, entry.ino, entry.mode);
+    }
+    rc = inspect_inode(reader, session, query, entry.ino, info);
+    return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+/* Record the outcome of a query. Returns what remains as the outcome of the
+ * request: a failure of the database, or -EINPROGRESS for a sole query, which
+ * makes the request wait. */
+static int end_query(const Gabion__InspectRequest *request,
+                     Gabion__InodeInfo *info,
+                     int rc)
+{
+    if (rc == -EINPROGRESS && request->n_query > 1) {
+        rc = -EAGAIN;
+    }
+    if (rc != -ENOENT && rc != -ENOTDIR && rc != -EAGAIN) {
+        return rc;
+    }
+    info_clear(info);
+    info->error = -rc;
+    return 0;
+}
+
+static size_t estimate_size(const Gabion__InodeInfo *info)
+{
+    size_t size = info->annotation.len;
+
+    for (size_t i = 0; info->layout != NULL && i < info->layout->n_extent;
+         i++) {
+        size += EXTENT_SIZE + info->layout->extent[i]->data.len;
+    }
+    return size;
+}
+
+static int fill_inspect(struct meta_reader *reader,
+                        const void *request_ptr,
+                        void *reply_ptr)
+{
+    const Gabion__InspectRequest *request = request_ptr;
+    Gabion__InspectReply *reply = reply_ptr;
+    size_t size = 0;
+    int rc = 0;
+
+    reply->info = calloc(request->n_query, sizeof(Gabion__InodeInfo *));
+    if (reply->info == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; rc == 0 && i < request->n_query; i++) {
+        const Gabion__InodeQuery *query = request->query[i];
+        Gabion__InodeInfo *info = info_new();
+
+        if (info == NULL) {
+            return -ENOMEM;
+        }
+        reply->info[reply->n_info++] = info;
+        if (size >= META_WHOLE_REPLY_SIZE) {
+            rc = -EAGAIN;
+        } else if (query->name.len > 0) {
+            rc = inspect_name(reader, request->session, query, info);
+        } else {
+            rc = inspect_inode(reader, request->session, query, query->ino,
+                               info);
+        }
+        rc = end_query(request, info, rc);
+        size += estimate_size(info);
+    }
+    return rc;
+}
+
+static int check_query(struct meta_reader *reader,
+                       const Gabion__InodeQuery *query,
+                       const Gabion__InodeInfo *info)
+{
+    int rc = meta_reader_check(reader, READ_LOCK_INODE, query->ino, NULL);
+
+    if (rc == 0 && query->name.len > 0) {
+        rc =
+            meta_reader_check(reader, READ_LOCK_NAME, query->ino, &query->name);
+    }
+    return rc == 0 && is_complete(info)
+               ? meta_reader_check_inode(reader, info->attr->ino)
+               : rc;
+}
+
+static int check_inspect(struct meta_reader *reader,
+                         const void *request_ptr,
+                         void *reply_ptr)
+{
+    const Gabion__InspectRequest *request = request_ptr;
+    Gabion__InspectReply *reply = reply_ptr;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < reply->n_info; i++) {
+        rc = check_query(reader, request->query[i], reply->info[i]);
+        rc = end_query(request, reply->info[i], rc);
+    }
+    return rc;
+}
+
+int meta_read_inspect(struct meta_reader *reader,
+                      const Gabion__InspectRequest *request,
+                      Gabion__InspectReply **ret_reply)
+{
+    Gabion__InspectReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__inspect_reply__init(reply);
+    rc = meta_reader_prepare_whole(reader);
+    if (rc == 0) {
+        rc = meta_reader_run(reader, fill_inspect, check_inspect, request,
+                             reply);
+    }
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------- ListByName */
+
+/* Step to the next entry. Errors: -ENOENT no further name has the prefix */
+static int next_entry(sqlite3_stmt *rows, const ProtobufCBinaryData *prefix)
+{
+    int rc = meta_sql_row(rows);
+
+    if (rc != 0 || prefix->len == 0) {
+        return rc;
+    }
+    return (size_t)sqlite3_column_bytes(rows, COLUMN_NAME) >= prefix->len &&
+                   memcmp(sqlite3_column_blob(rows, COLUMN_NAME), prefix->data,
+                          prefix->len) == 0
+               ? 0
+               : -ENOENT;
+}
+
+static int add_entry(sqlite3_stmt *row,
+                     const Gabion__ListByNameRequest *request,
+                     Gabion__ListByNameReply *reply)
+{
+    Gabion__InodeInfo *info = info_new();
+    struct meta_inode inode; /* all 0 if it is on another shard */
+    int rc;
+
+    if (info == NULL) {
+        return -ENOMEM;
+    }
+    reply->entry[reply->n_entry++] = info;
+    rc = meta_reader_copy_bytes(&info->name, row, COLUMN_NAME);
+    if (rc != 0) {
+        return rc;
+    }
+    meta_inode_from_row(row, 0, &inode);
+    if (inode.ino != 0 && !meta_reader_is_leased(&inode, request->session)) {
+        return set_complete(info, &inode, row, request->annotation_max);
+    }
+    return set_partial(info,
+                       (uint64_t)sqlite3_column_int64(row, COLUMN_ENTRY_INO),
+                       (uint32_t)sqlite3_column_int64(row, COLUMN_ENTRY_TYPE));
+}
+
+static int fill_list(struct meta_reader *reader,
+                     const void *request_ptr,
+                     void *reply_ptr)
+{
+    const Gabion__ListByNameRequest *request = request_ptr;
+    Gabion__ListByNameReply *reply = reply_ptr;
+    const ProtobufCBinaryData *start =
+        name_order_compare(&request->from, &request->prefix) > 0
+            ? &request->from
+            : &request->prefix;
+    sqlite3_stmt *rows;
+    size_t size = 0;
+    int rc = check_directory(reader, request->ino, request->session);
+
+    if (rc != 0) {
+        return rc;
+    }
+    reply->entry = calloc(request->limit, sizeof(Gabion__InodeInfo *));
+    if (reply->entry == NULL) {
+        return -ENOMEM;
+    }
+    rows = meta_reader_statement(reader, READ_BY_NAME,
+                                 (int64_t[]){ (int64_t)request->ino }, 1);
+    meta_sql_bind_bytes(rows, 2, start->data, start->len);
+    /* One extra row shows whether this is the end. */
+    while ((rc = next_entry(rows, &request->prefix)) == 0 &&
+           reply->n_entry < request->limit && size < META_WHOLE_REPLY_SIZE) {
+        rc = add_entry(rows, request, reply);
+        if (rc != 0) {
+            break;
+        }
+        size += estimate_size(reply->entry[reply->n_entry - 1]);
+    }
+    reply->end = rc == -ENOENT;
+    (void)sqlite3_reset(rows);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* An entry whose inode is about to change becomes partial. */
+static int check_entry(struct meta_reader *reader, Gabion__InodeInfo *info)
+{
+    uint64_t ino = info->attr->ino;
+    uint32_t mode = info->attr->mode;
+    int rc = meta_reader_check_inode(reader, ino);
+
+    if (rc != -EINPROGRESS) {
+        return rc;
+    }
+    info_clear(info);
+    return set_partial(info, ino, mode);
+}
+
+static int check_list(struct meta_reader *reader,
+                      const void *request_ptr,
+                      void *reply_ptr)
+{
+    const Gabion__ListByNameRequest *request = request_ptr;
+    Gabion__ListByNameReply *reply = reply_ptr;
+    int rc = meta_reader_check_inode(reader, request->ino);
+
+    for (size_t i = 0; rc == 0 && i < reply->n_entry; i++) {
+        if (is_complete(reply->entry[i])) {
+            rc = check_entry(reader, reply->entry[i]);
+        }
+    }
+    return rc;
+}
+
+int meta_read_list_by_name(struct meta_reader *reader,
+                           const Gabion__ListByNameRequest *request,
+                           Gabion__ListByNameReply **ret_reply)
+{
+    Gabion__ListByNameReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__list_by_name_reply__init(reply);
+    rc = meta_reader_prepare_whole(reader);
+    if (rc == 0) {
+        rc = meta_reader_run(reader, fill_list, check_list, request, reply);
+    }
+    rc = meta_reader_finish(rc, &reply->base, &reply->error);
+    if (rc == 0) {
+        *ret_reply = reply;
+    }
+    return rc;
+}
