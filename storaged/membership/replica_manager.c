@@ -142,10 +142,9 @@ static bool reconcile_shard(struct replica_manager *manager,
         }
         if (view.replica == wanted) {
             config->reclaimed(config->context, shard->id);
-            if (view.is_leader) {
-                config->migrate(config->context, shard->id, map->feature_level);
-            }
-            return false;
+            /* A follower polls too: it may be elected before the migration. */
+            return !config->migrate(config->context, shard->id,
+                                    map->feature_level);
         }
         if (view.replica == config->recovered(config->context, shard->id)) {
             reclaim(manager, map, shard->id, view.replica);

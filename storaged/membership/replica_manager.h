@@ -36,8 +36,8 @@ struct replica_manager_config {
     void (*destroy)(void *context, uint32_t shard);
 
     /* Migrate the shard's database to the feature level, if it is at a lower
-     * one. Called where the replica leads. A failure is retried. */
-    void (*migrate)(void *context, uint32_t shard, uint32_t feature_level);
+     * one. Returns false if it still is, as on a replica that does not lead. */
+    bool (*migrate)(void *context, uint32_t shard, uint32_t feature_level);
 
     /* `recovered` returns the id that recovery gave the replica (recover.h), or
      * 0. `reclaimed` is called once the map lists that id. */

@@ -102,20 +102,25 @@ int meta_sql_open(const char *path,
 
 int meta_sql_prepare(struct meta_sql *sql, const char *const texts[], size_t n)
 {
-    assert(sql->statements == NULL);
-    sql->statements = calloc(n, sizeof(sqlite3_stmt *));
-    if (sql->statements == NULL) {
+    sqlite3_stmt **statements;
+
+    if (n <= sql->n_statements) {
+        return 0;
+    }
+    statements = reallocarray(sql->statements, n, sizeof(sqlite3_stmt *));
+    if (statements == NULL) {
         return -ENOMEM;
     }
-    sql->n_statements = n;
-    for (size_t i = 0; i < n; i++) {
-        int code = sqlite3_prepare_v3(sql->handle, texts[i], -1,
-                                      SQLITE_PREPARE_PERSISTENT,
-                                      &sql->statements[i], NULL);
+    sql->statements = statements;
+    for (size_t i = sql->n_statements; i < n; i++) {
+        int code =
+            sqlite3_prepare_v3(sql->handle, texts[i], -1,
+                               SQLITE_PREPARE_PERSISTENT, &statements[i], NULL);
 
         if (code != SQLITE_OK) {
             return meta_sql_fail(sql->handle, code);
         }
+        sql->n_statements++;
     }
     return 0;
 }

@@ -32,7 +32,8 @@ MUST_CHECK int meta_sql_open(const char *path,
                              struct meta_sql *ret_sql,
                              struct errmsg *msg);
 
-/* Prepare the statements: `sql->statements[i]` is compiled from `texts[i]`.
+/* Prepare the first `n` statements, unless an earlier call has done so:
+ * `sql->statements[i]` is compiled from `texts[i]`.
  * Errors: those of meta_sql_open(); -EBADMSG also for an unexpected schema. */
 MUST_CHECK int meta_sql_prepare(struct meta_sql *sql,
                                 const char *const texts[],

@@ -31,6 +31,7 @@ struct world {
     uint64_t sequence;  /* of session 1 */
     uint64_t next_ino;  /* of the reserved ones */
     uint64_t serial;    /* of the last object */
+    uint64_t draft;     /* the last one that an op was to create */
     uint64_t n_done;    /* ops that succeeded */
 };
 
@@ -66,6 +67,9 @@ static const char *const wrongs[] = {
     " WHERE x.ino = inode.ino)",
     "extent WHERE ino NOT IN (SELECT ino FROM inode)",
     "xattr WHERE ino NOT IN (SELECT ino FROM inode)",
+    "inode_extra WHERE ino NOT IN (SELECT ino FROM inode)",
+    "inode_extra JOIN inode USING (ino) WHERE version_offset >= data_version"
+    " OR (draft <> 0 AND nlink <> 0)",
     "dentry WHERE ino NOT IN (SELECT ino FROM inode)",
     "dentry WHERE parent NOT IN"
     " (SELECT ino FROM inode WHERE mode / 4096 = 4 AND nlink > 0)",
@@ -129,6 +133,22 @@ static void aim_commit(struct world *world, Gabion__CommitWrites *commit)
     }
 }
 
+static void aim_publish(struct world *world, Gabion__Publish *publish)
+{
+    if (publish->from_name.len == 0) {
+        publish->from_parent = 0;
+    }
+    if (publish->source == GABION__PUBLISH_SOURCE__PUBLISH_NEW) {
+        publish->ino = fuzz_one_in(8) ? publish->ino : world->next_ino++;
+    } else if (publish->source == GABION__PUBLISH_SOURCE__PUBLISH_DRAFT) {
+        publish->ino = fuzz_one_in(8) ? publish->ino : world->draft;
+    }
+    if (publish->content != NULL && publish->content->n_file > 0) {
+        aim_commit(world, publish->content);
+        publish->content->file[0]->ino = publish->ino;
+    }
+}
+
 /* Let most inode numbers of the body be those of few inodes, so that ops
  * meet. */
 static void aim(struct world *world, Gabion__Op *op)
@@ -153,6 +173,12 @@ static void aim(struct world *world, Gabion__Op *op)
     }
     if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
         aim_commit(world, op->commit_writes);
+    }
+    if (op->body_case == GABION__OP__BODY_CREATE_DRAFT && !fuzz_one_in(8)) {
+        op->create_draft->ino = world->draft = world->next_ino++;
+    }
+    if (op->body_case == GABION__OP__BODY_PUBLISH) {
+        aim_publish(world, op->publish);
     }
 }
 
@@ -291,6 +317,18 @@ static bool begin(struct world *world)
     return apply(world, &list, 1) && populate(world);
 }
 
+static bool migrate(struct world *world)
+{
+    Gabion__Migrate body = GABION__MIGRATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *list = &op;
+
+    body.feature_level = FEATURE_LEVEL_MAX;
+    op.body_case = GABION__OP__BODY_MIGRATE;
+    op.migrate = &body;
+    return apply(world, &list, 1);
+}
+
 /* Every other batch is `input`, if there is one, aimed anew each time. */
 static bool run_shard(const struct fuzz_input *input)
 {
@@ -307,6 +345,10 @@ static bool run_shard(const struct fuzz_input *input)
     }
     is_ok = begin(&world);
     for (size_t i = 0; i < N_BATCHES && is_ok; i++) {
+        if (i == N_BATCHES / 10 && !migrate(&world)) {
+            is_ok = false;
+            break;
+        }
         is_ok =
             input != NULL && i % 2 == 1
                 ? run_batch(&world, input->data, input->size, input->is_sound)

@@ -59,8 +59,9 @@ static bool check(const char *text, int wanted)
         "\ncluster = 0123456789abcdef\nnode = 3\nincarnation = ";
     struct superblock *superblock = NULL;
     struct errmsg msg = { "" };
-    bool is_ours = (strncmp(text, "format = 2", 10) == 0 ||
-                    strncmp(text, "format = 3", 10) == 0) &&
+    bool is_ours = strncmp(text, "format = ", 9) == 0 &&
+                   (unsigned)(text[9] - '0') >= SUPERBLOCK_FORMAT_BASE &&
+                   (unsigned)(text[9] - '0') <= SUPERBLOCK_FORMAT_MAX &&
                    strncmp(text + 10, start, strlen(start)) == 0;
     int rc;
 

@@ -121,6 +121,18 @@ static struct verdict judge_find_names(void *message, struct errmsg *msg)
                              wire_is_find_names(message) };
 }
 
+static struct verdict judge_listing(void *message, struct errmsg *msg)
+{
+    Gabion__ListByNameRequest request = GABION__LIST_BY_NAME_REQUEST__INIT;
+    uint8_t prefix = 'n';
+
+    request.prefix = (ProtobufCBinaryData){ 1, &prefix };
+    request.limit = WIRE_LIST_LIMIT;
+    return (
+        struct verdict){ validate_list_by_name_reply(&request, message, msg),
+                         wire_is_listing(message, WIRE_LIST_LIMIT) };
+}
+
 /* The map that comes out must be one itself. */
 static struct verdict judge_map(void *message, struct errmsg *msg)
 {
@@ -172,6 +184,8 @@ static const struct subject subjects[] = {
       judge_find_extents },
     { &gabion__find_names_request__descriptor, wire_sample_find_names,
       judge_find_names },
+    { &gabion__list_by_name_reply__descriptor, wire_sample_listing,
+      judge_listing },
 };
 
 /* ------------------------------------------------------------------- rounds */

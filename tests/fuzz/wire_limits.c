@@ -303,6 +303,52 @@ static bool is_set_map(const Gabion__SetMap *op)
     return is_right;
 }
 
+static bool is_annotation(const ProtobufCBinaryData *annotation)
+{
+    return annotation->len <= 512 * KIB;
+}
+
+/* An absence has no inode number, and an inode has one. */
+static bool is_condition(const Gabion__Condition *condition)
+{
+    return condition == NULL ||
+           ((unsigned)condition->kind <= 2 &&
+            ((unsigned)condition->kind == 2 ? is_ino(condition->ino)
+                                            : condition->ino == 0) &&
+            is_annotation(&condition->annotation));
+}
+
+static bool is_properties(const Gabion__FileProperties *properties)
+{
+    return properties->mode <= 07777 && properties->uid != UINT32_MAX &&
+           properties->gid != UINT32_MAX &&
+           is_annotation(&properties->annotation);
+}
+
+static bool is_publish(const Gabion__Publish *op)
+{
+    unsigned source = (unsigned)op->source;
+
+    return is_ino(op->parent) && wire_is_name(&op->name) && is_ino(op->ino) &&
+           is_condition(op->condition) && source <= 2 &&
+           (op->properties != NULL ? is_properties(op->properties)
+                                   : source == 2) &&
+           (op->from_parent == 0 || (source == 2 && is_ino(op->from_parent) &&
+                                     wire_is_name(&op->from_name))) &&
+           (op->content == NULL ||
+            (source == 0 && op->content->n_file == 1 &&
+             op->content->file[0]->ino == op->ino && is_commit(op->content)));
+}
+
+static bool is_annotate(const Gabion__Annotate *op)
+{
+    return is_ino(op->ino) && is_annotation(&op->expected) &&
+           is_annotation(&op->annotation) &&
+           (op->set == NULL ||
+            (is_set_attr(op->set) && op->set->ino == op->ino &&
+             (op->set->valid & (8 | 64)) == 0));
+}
+
 static bool is_body(const Gabion__Op *op)
 {
     switch (op->body_case) {
@@ -378,6 +424,16 @@ static bool is_body(const Gabion__Op *op)
         return is_move(op->move_extents);
     case GABION__OP__BODY_SETTLE_FILES:
         return are_noted(op->settle_files);
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return is_ino(op->create_draft->ino) &&
+               is_policy(op->create_draft->policy);
+    case GABION__OP__BODY_PUBLISH:
+        return is_publish(op->publish);
+    case GABION__OP__BODY_REMOVE:
+        return is_ino(op->remove->parent) && wire_is_name(&op->remove->name) &&
+               is_condition(op->remove->condition);
+    case GABION__OP__BODY_ANNOTATE:
+        return is_annotate(op->annotate);
     default:
         return false;
     }
@@ -424,6 +480,14 @@ static bool is_in_realm(const Gabion__Op *op)
                                                 op->commit_writes->file[i]);
         }
         return is_right;
+    case GABION__OP__BODY_PUBLISH:
+        return ino_realm(op->publish->ino) == ino_realm(op->publish->parent) &&
+               (op->publish->from_parent == 0 ||
+                ino_realm(op->publish->ino) ==
+                    ino_realm(op->publish->from_parent)) &&
+               (op->publish->content == NULL ||
+                are_in_realm(op->publish->content,
+                             op->publish->content->file[0]));
     default:
         return true;
     }
@@ -632,4 +696,33 @@ bool wire_is_find_names(const Gabion__FindNamesRequest *request)
     }
     return in(request->n_ino, 1, 1024) && request->parent <= INT64_MAX &&
            request->name.len <= 255;
+}
+
+static bool is_before(const ProtobufCBinaryData *a,
+                      const ProtobufCBinaryData *b)
+{
+    size_t i = 0;
+
+    while (i < a->len && i < b->len && a->data[i] == b->data[i]) {
+        i++;
+    }
+    return i < b->len && (i == a->len || a->data[i] < b->data[i]);
+}
+
+bool wire_is_listing(const Gabion__ListByNameReply *reply, size_t limit)
+{
+    if (reply->error != 0) {
+        return in((uint64_t)(int64_t)reply->error, 1, 4095);
+    }
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        const Gabion__InodeInfo *info = reply->entry[i];
+
+        if (!wire_is_name(&info->name) || info->name.data[0] != 'n' ||
+            info->attr == NULL || !is_ino(info->attr->ino) ||
+            !is_annotation(&info->annotation) ||
+            (i > 0 && !is_before(&reply->entry[i - 1]->name, &info->name))) {
+            return false;
+        }
+    }
+    return in(reply->n_entry, !reply->end, limit);
 }

@@ -22,3 +22,6 @@ bool wire_is_crossings(const Gabion__ListCrossingsReply *reply, uint64_t after);
 bool wire_is_find_extents(const Gabion__FindExtentsRequest *request);
 bool wire_is_find_names(const Gabion__FindNamesRequest *request);
 bool wire_is_map(const Gabion__ClusterMap *map);
+
+/* A reply to a request for `limit` names with the prefix "n". */
+bool wire_is_listing(const Gabion__ListByNameReply *reply, size_t limit);

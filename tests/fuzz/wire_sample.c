@@ -121,6 +121,10 @@ size_t wire_sample_layout(uint8_t *ret_data)
 /* The parts of an op's body. */
 struct body {
     Gabion__FileWrite file, *files[1];
+    Gabion__CommitWrites content;
+    Gabion__Condition condition;
+    Gabion__FileProperties properties;
+    Gabion__DirectoryPresets presets;
     struct layout layout;
     uint64_t inos[N_LIST_MAX];
     ProtobufCBinaryData ids[N_LIST_MAX];
@@ -140,6 +144,10 @@ struct body {
         Gabion__ReserveInodes reserve;
         Gabion__ReapOrphans reap;
         Gabion__ForgetObjects forget;
+        Gabion__CreateDraft draft;
+        Gabion__Publish publish;
+        Gabion__Remove remove;
+        Gabion__Annotate annotate;
     } as;
 };
 
@@ -159,7 +167,7 @@ static void fill_create(Gabion__Create *create)
     create->exclusive = fuzz_one_in(2);
 }
 
-static void fill_commit(struct body *body)
+static void fill_commit(struct body *body, Gabion__CommitWrites *commit)
 {
     fill_layout(&body->layout);
     gabion__file_write__init(&body->file);
@@ -168,10 +176,78 @@ static void fill_commit(struct body *body)
     body->file.n_extent = body->layout.n_extents;
     body->file.end = fuzz_draw() >> 1;
     body->files[0] = &body->file;
-    body->as.commit.object = body->layout.objects;
-    body->as.commit.n_object = body->layout.n_objects;
-    body->as.commit.file = body->files;
-    body->as.commit.n_file = 1;
+    commit->object = body->layout.objects;
+    commit->n_object = body->layout.n_objects;
+    commit->file = body->files;
+    commit->n_file = 1;
+}
+
+/* There are few, so that comparisons succeed. */
+static ProtobufCBinaryData annotation(void)
+{
+    return some_bytes(fuzz_below(2) * 5000);
+}
+
+static Gabion__Condition *fill_condition(Gabion__Condition *condition)
+{
+    gabion__condition__init(condition);
+    condition->kind = (Gabion__ConditionKind)fuzz_below(3);
+    if (condition->kind == GABION__CONDITION_KIND__CONDITION_INODE) {
+        condition->ino = 1 + fuzz_below(12);
+        condition->content_version = fuzz_below(3);
+        condition->checks_annotation = fuzz_one_in(2);
+        condition->annotation = annotation();
+    }
+    return fuzz_one_in(3) ? NULL : condition;
+}
+
+static void fill_publish(struct body *body, Gabion__Publish *publish)
+{
+    publish->parent = ino();
+    publish->name = name();
+    publish->condition = fill_condition(&body->condition);
+    publish->source = (Gabion__PublishSource)fuzz_below(3);
+    publish->ino = ino();
+    gabion__file_properties__init(&body->properties);
+    body->properties.mode = (uint32_t)fuzz_below(010000);
+    body->properties.annotation = annotation();
+    publish->properties = &body->properties;
+    if (fuzz_one_in(3)) {
+        return;
+    }
+    if (publish->source == GABION__PUBLISH_SOURCE__PUBLISH_NEW) {
+        gabion__commit_writes__init(&body->content);
+        fill_commit(body, &body->content);
+        body->file.ino = publish->ino;
+        publish->content = &body->content;
+    } else if (publish->source == GABION__PUBLISH_SOURCE__PUBLISH_LINKED) {
+        publish->from_parent = ino();
+        publish->from_name = name();
+        publish->content_version = fuzz_below(3);
+    }
+}
+
+static void fill_whole(struct body *body, Gabion__Op__BodyCase which)
+{
+    switch (which) {
+    case GABION__OP__BODY_CREATE_DRAFT:
+        body->as.draft.ino = ino();
+        break;
+    case GABION__OP__BODY_PUBLISH:
+        fill_publish(body, &body->as.publish);
+        break;
+    case GABION__OP__BODY_REMOVE:
+        body->as.remove.parent = ino();
+        body->as.remove.name = name();
+        body->as.remove.directory = fuzz_one_in(2);
+        body->as.remove.condition = fill_condition(&body->condition);
+        break;
+    default:
+        body->as.annotate.ino = ino();
+        body->as.annotate.expected = annotation();
+        body->as.annotate.annotation = annotation();
+        break;
+    }
 }
 
 static void fill_lists(struct body *body, bool is_reap)
@@ -227,13 +303,24 @@ static void fill_body(struct body *body, Gabion__Op__BodyCase which)
     switch (which) {
     case GABION__OP__BODY_CREATE:
         fill_create(&body->as.create);
+        if (body->as.create.mode == 0040755 && fuzz_one_in(2)) {
+            gabion__directory_presets__init(&body->presets);
+            body->presets.annotation = annotation();
+            body->as.create.presets = &body->presets;
+        }
         break;
     case GABION__OP__BODY_SET_ATTR:
         body->as.set_attr.ino = ino();
         body->as.set_attr.valid = (uint32_t)fuzz_below(64);
         break;
     case GABION__OP__BODY_COMMIT_WRITES:
-        fill_commit(body);
+        fill_commit(body, &body->as.commit);
+        break;
+    case GABION__OP__BODY_CREATE_DRAFT:
+    case GABION__OP__BODY_PUBLISH:
+    case GABION__OP__BODY_REMOVE:
+    case GABION__OP__BODY_ANNOTATE:
+        fill_whole(body, which);
         break;
     case GABION__OP__BODY_ALLOCATE:
         body->as.allocate.ino = ino();
@@ -264,7 +351,9 @@ static void fill_body(struct body *body, Gabion__Op__BodyCase which)
 static void fill_op(Gabion__Op *op, struct body *body)
 {
     const ProtobufCFieldDescriptor *field;
-    uint32_t which = GABION__OP__BODY_CREATE + (uint32_t)fuzz_below(15);
+    uint32_t which =
+        fuzz_one_in(3) ? GABION__OP__BODY_CREATE_DRAFT + (uint32_t)fuzz_below(4)
+                       : GABION__OP__BODY_CREATE + (uint32_t)fuzz_below(15);
 
     field =
         protobuf_c_message_descriptor_get_field(&gabion__op__descriptor, which);
@@ -500,4 +589,27 @@ size_t wire_sample_find_names(uint8_t *ret_data)
     request.parent = fuzz_one_in(2) ? 0 : ino();
     request.name = (ProtobufCBinaryData){ fuzz_below(sizeof name), name };
     return protobuf_c_message_pack(&request.base, ret_data);
+}
+
+size_t wire_sample_listing(uint8_t *ret_data)
+{
+    static uint8_t text[] = "nnnn";
+    Gabion__ListByNameReply reply;
+    Gabion__InodeInfo info[WIRE_LIST_LIMIT], *entries[WIRE_LIST_LIMIT];
+    Gabion__Attr attr = GABION__ATTR__INIT;
+
+    gabion__list_by_name_reply__init(&reply);
+    attr.ino = ino();
+    attr.mode = 0100644;
+    for (size_t i = 0; i < WIRE_LIST_LIMIT; i++) {
+        gabion__inode_info__init(&info[i]);
+        info[i].name = (ProtobufCBinaryData){ i + 1, text };
+        info[i].attr = &attr;
+        info[i].annotation = annotation();
+        entries[i] = &info[i];
+    }
+    reply.entry = entries;
+    reply.n_entry = fuzz_below(WIRE_LIST_LIMIT + 1);
+    reply.end = reply.n_entry == 0 || fuzz_one_in(2);
+    return protobuf_c_message_pack(&reply.base, ret_data);
 }

@@ -32,6 +32,10 @@ size_t wire_sample_crossings(uint8_t *ret_data);
 size_t wire_sample_find_extents(uint8_t *ret_data);
 size_t wire_sample_find_names(uint8_t *ret_data);
 
+/* A ListByNameReply for the prefix "n" and WIRE_LIST_LIMIT entries. */
+#define WIRE_LIST_LIMIT 3u
+size_t wire_sample_listing(uint8_t *ret_data);
+
 /* Most bytes of a sample. */
 #define WIRE_SAMPLE_MAX (512u << 10)
 

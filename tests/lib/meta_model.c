@@ -255,6 +255,33 @@ static void drop(struct model_inode *inode, int64_t now_ns)
     inode->attr.ctime_ns = now_ns;
 }
 
+void model_set_entry(struct model *model,
+                     const Gabion__Op *op,
+                     struct model_inode *directory,
+                     const ProtobufCBinaryData *name,
+                     uint64_t ino)
+{
+    struct model_entry *entry = model_entry(directory, name);
+
+    if (entry != NULL) {
+        leave(directory, entry);
+    }
+    if (ino != 0) {
+        enter(directory, name, ino);
+    }
+    recount(model, directory, op->now_ns);
+}
+
+void model_drop_link(struct model *model,
+                     const Gabion__Op *op,
+                     struct model_inode *inode,
+                     struct model_result *result)
+{
+    drop(inode, op->now_ns);
+    model_answer(result, inode);
+    flush_deferred(model, op, inode);
+}
+
 /* ---------------------------------------------------------------- names */
 
 static void create(struct model *model,
@@ -316,6 +343,12 @@ static void create(struct model *model,
     if ((parent->attr.mode & S_ISGID) != 0) {
         inode->attr.gid = parent->attr.gid;
         inode->attr.mode |= S_ISDIR(body->mode) ? (uint32_t)S_ISGID : 0;
+    }
+    if (body->presets != NULL) {
+        model_set_annotation(inode, &body->presets->annotation);
+        if (body->presets->sets_policy) {
+            inode->attr.policy = body->presets->policy;
+        }
     }
     inode->lease = body->lease && S_ISDIR(body->mode) ? op->session : 0;
     enter(parent, &body->name, body->ino);
@@ -385,12 +418,9 @@ static void make_unlink(struct model *model,
         (void)model_refuse(result, ENOTEMPTY);
         return;
     }
-    leave(parent, entry);
-    recount(model, parent, op->now_ns);
-    drop(inode, op->now_ns);
-    model_answer(result, inode);
+    model_set_entry(model, op, parent, &body->name, 0);
+    model_drop_link(model, op, inode, result);
     model_answer(result, parent);
-    flush_deferred(model, op, inode);
 }
 
 bool model_is_within(struct model *model,
@@ -585,22 +615,28 @@ static void remove_xattr(struct model *model,
 
 /* ---------------------------------------------------------------- the shard */
 
+void model_forget_orphan(struct model *model, struct model_inode *inode)
+{
+    size_t at = 0;
+
+    while (model->orphans[at] != inode->attr.ino) {
+        at++;
+    }
+    model->n_orphans--;
+    memmove(&model->orphans[at], &model->orphans[at + 1],
+            (model->n_orphans - at) * sizeof model->orphans[0]);
+    inode->orphan = false;
+}
+
 static void reap(struct model *model, const Gabion__ReapOrphans *body)
 {
     for (size_t i = 0; model->n_shards == 1 && i < body->n_ino; i++) {
         struct model_inode *inode = model_inode(model, body->ino[i]);
-        size_t at = 0;
 
-        if (inode == NULL || !inode->orphan) {
-            continue;
+        if (inode != NULL && inode->orphan) {
+            model_forget_orphan(model, inode);
+            wipe(inode);
         }
-        while (model->orphans[at] != body->ino[i]) {
-            at++;
-        }
-        model->n_orphans--;
-        memmove(&model->orphans[at], &model->orphans[at + 1],
-                (model->n_orphans - at) * sizeof model->orphans[0]);
-        wipe(inode);
     }
 }
 
@@ -699,6 +735,8 @@ static void apply_own(struct model *model,
         model->shards[model->shard].next_object++;
     } else if (op->body_case == GABION__OP__BODY_MOVE_EXTENTS) {
         model_move(model, op->move_extents);
+    } else if (op->body_case == GABION__OP__BODY_MIGRATE) {
+        model->shards[model->shard].is_migrated = true;
     } else if (op->body_case != GABION__OP__BODY_MARK_OBJECTS) {
         (void)model_refuse(result, ESTALE);
     }
@@ -723,6 +761,10 @@ void model_apply(struct model *model,
         [GABION__OP__BODY_TAKE_LEASE] = model_take_lease,
         [GABION__OP__BODY_GIVE_LEASES] = model_give_leases,
         [GABION__OP__BODY_NOTE_READS] = model_note_reads,
+        [GABION__OP__BODY_CREATE_DRAFT] = model_whole,
+        [GABION__OP__BODY_PUBLISH] = model_whole,
+        [GABION__OP__BODY_REMOVE] = model_whole,
+        [GABION__OP__BODY_ANNOTATE] = model_whole,
     };
     struct model_shard *shard = &model->shards[model->shard];
     size_t session = find_session(shard, op->session);

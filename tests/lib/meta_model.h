@@ -42,6 +42,9 @@ struct model_xattr {
 struct model_inode {
     Gabion__Attr attr; /* attr.ino 0: no such inode */
     bool orphan;
+    bool is_draft;
+    uint64_t version_offset; /* data_version minus the content version */
+    char annotation[8];
     uint64_t lease;  /* session that has it, or 0 */
     uint64_t locker; /* session that has leased its locks, or 0 */
     char target[16];
@@ -65,6 +68,7 @@ struct model_shard {
     uint64_t next_session;
     uint64_t layout; /* that objects are brought to */
     uint64_t next_object;
+    bool is_migrated; /* to FEATURE_LEVEL_WHOLE_FILES */
     size_t n_sessions;
     uint64_t sessions[MODEL_SESSIONS_MAX];
     size_t n_gone;
@@ -116,7 +120,14 @@ void model_apply(struct model *model,
  * none: it must succeed. A POSIX call may fail with any of them, and over
  * several shards it does. */
 uint64_t model_errors(struct model *model, const Gabion__Op *op);
-#define MODEL_ERROR(error) (UINT64_C(1) << (error))
+#define MODEL_ERROR(error) (UINT64_C(1) << (error) % 64)
+
+/* The error that a whole-file op must return, or 0. */
+int model_whole_error(struct model *model, const Gabion__Op *op);
+
+uint64_t model_content_version(const struct model_inode *inode);
+bool model_has_annotation(const struct model_inode *inode,
+                          const ProtobufCBinaryData *annotation);
 
 /* The inode, or NULL. */
 struct model_inode *model_inode(struct model *model, uint64_t ino);

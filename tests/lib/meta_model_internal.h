@@ -40,3 +40,26 @@ struct model_inode *model_target(struct model *model,
                                  const Gabion__Op *op,
                                  uint64_t ino,
                                  struct model_result *result);
+
+/* Make the name refer to `ino`, or remove it if that is 0. */
+void model_set_entry(struct model *model,
+                     const Gabion__Op *op,
+                     struct model_inode *directory,
+                     const ProtobufCBinaryData *name,
+                     uint64_t ino);
+
+/* The inode has lost a name. Add it to the result; it may be freed. */
+void model_drop_link(struct model *model,
+                     const Gabion__Op *op,
+                     struct model_inode *inode,
+                     struct model_result *result);
+
+/* Take an orphan off the list of orphans. */
+void model_forget_orphan(struct model *model, struct model_inode *inode);
+
+/* CreateDraft, Publish, Remove and Annotate (meta_model_whole.c). */
+void model_whole(struct model *model,
+                 const Gabion__Op *op,
+                 struct model_result *result);
+void model_set_annotation(struct model_inode *inode,
+                          const ProtobufCBinaryData *annotation);

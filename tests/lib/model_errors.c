@@ -141,6 +141,18 @@ static uint64_t set_attr_errors(struct model *model, const Gabion__SetAttr *op)
     return errors;
 }
 
+/* A shard may have freed a nameless file that the model still has. */
+static uint64_t whole_errors(struct model *model, const Gabion__Op *op)
+{
+    int error = model_whole_error(model, op);
+    const struct model_inode *file = op->body_case == GABION__OP__BODY_PUBLISH
+                                         ? model_inode(model, op->publish->ino)
+                                         : NULL;
+
+    return (error != 0 ? MODEL_ERROR(error) : 0) |
+           (file != NULL && file->attr.nlink == 0 ? MODEL_ERROR(EIDRM) : 0);
+}
+
 uint64_t model_errors(struct model *model, const Gabion__Op *op)
 {
     switch (op->body_case) {
@@ -154,6 +166,11 @@ uint64_t model_errors(struct model *model, const Gabion__Op *op)
         return rename_errors(model, op->rename);
     case GABION__OP__BODY_SET_ATTR:
         return set_attr_errors(model, op->set_attr);
+    case GABION__OP__BODY_CREATE_DRAFT:
+    case GABION__OP__BODY_PUBLISH:
+    case GABION__OP__BODY_REMOVE:
+    case GABION__OP__BODY_ANNOTATE:
+        return whole_errors(model, op);
     default:
         return 0;
     }

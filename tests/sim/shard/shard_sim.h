@@ -63,6 +63,9 @@ struct sim_options {
     unsigned coordinator_plants; /* TXN_PLANT_* */
     const char *folder; /* borrowed: for databases; is empty afterwards */
     bool is_verbose;    /* tell what happens */
+    /* The shards migrate, each at its own time, and clients then also send
+     * whole-file ops. */
+    bool has_whole_ops;
 };
 
 struct sim_result {
@@ -75,6 +78,7 @@ struct sim_result {
     uint64_t n_reads;   /* answered */
     uint64_t n_txns;    /* committed */
     uint64_t n_aborts;
+    uint64_t n_published; /* successful Publish ops */
     uint64_t n_leaders;
     uint64_t n_overlaps; /* of them, elected while another still led */
     uint64_t n_crashes;

@@ -70,11 +70,14 @@ static uint64_t hash_tables(struct meta_db *db)
         "SELECT * FROM lock ORDER BY ino, name",
         "SELECT * FROM tombstone ORDER BY coordinator, number, part",
         "SELECT * FROM mark ORDER BY coordinator",
+        "SELECT * FROM inode_extra ORDER BY ino", /* last: needs a migration */
     };
+    size_t n = sizeof queries / sizeof queries[0] -
+               (meta_db_feature_level(db) < FEATURE_LEVEL_WHOLE_FILES);
     uint64_t hash = 0xcbf29ce484222325u;
 
     mix(&hash, &db->counters, sizeof db->counters);
-    for (size_t i = 0; i < sizeof queries / sizeof queries[0]; i++) {
+    for (size_t i = 0; i < n; i++) {
         sqlite3_stmt *rows = NULL;
 
         if (sqlite3_prepare_v2(db->writer.handle, queries[i], -1, &rows,

@@ -557,11 +557,40 @@ static void expire(struct sim_replica *leader)
     }
 }
 
+/* Have some of the shards migrate. Returns whether all have done so. */
+static bool migrate(struct sim_world *world)
+{
+    bool is_done = true;
+
+    for (uint32_t i = 0; i < world->options.n_shards; i++) {
+        struct sim_replica *leader = sim_find_leader(world, i);
+        struct sim_draft draft;
+
+        if (sim_check_model(world)->shards[i].is_migrated) {
+            continue;
+        }
+        is_done = false;
+        if (leader != NULL && sim_one_in(world, 2)) {
+            sim_draft_init(world, &draft, 0, 0);
+            gabion__migrate__init(&draft.body.migrate);
+            draft.body.migrate.feature_level = FEATURE_LEVEL_WHOLE_FILES;
+            draft.op.body_case = GABION__OP__BODY_MIGRATE;
+            draft.op.migrate = &draft.body.migrate;
+            submit_own(leader, &draft);
+        }
+    }
+    return is_done;
+}
+
 void sim_client_reap(struct sim_world *world)
 {
     struct sim_replica *leader = sim_find_leader(
         world, (uint32_t)sim_below(world, world->options.n_shards));
 
+    if (world->options.has_whole_ops && !migrate(world)) {
+        sim_push(world, 200, &(struct sim_event){ .kind = EV_REAP });
+        return;
+    }
     if (world->is_calm) {
         return;
     }

@@ -136,6 +136,8 @@ static void run_model(struct sim_checker *checker,
 {
     model_apply(checker->model, op, ret_result);
     sim_note_changes(checker, op, ret_result);
+    sim_world->result->n_published +=
+        op->body_case == GABION__OP__BODY_PUBLISH && ret_result->error == 0;
 }
 
 static void open_session(struct sim_checker *checker,
@@ -168,6 +170,8 @@ static bool is_change(const Gabion__Op *op)
 {
     return (op->body_case >= GABION__OP__BODY_CREATE &&
             op->body_case <= GABION__OP__BODY_SET_ATTR) ||
+           (op->body_case >= GABION__OP__BODY_CREATE_DRAFT &&
+            op->body_case <= GABION__OP__BODY_ANNOTATE) ||
            op->body_case == GABION__OP__BODY_TXN_BEGIN;
 }
 
@@ -219,7 +223,7 @@ static bool is_told(const struct sim_checker *checker,
     const Gabion__Attr *attr = real->attr[i];
 
     if (attr->ino == 0) {
-        return i == 1 || i == 2;
+        return i > 0 && S_ISDIR(expected->mode) && expected->nlink > 0;
     }
     if (real->existed && i == 0 && attr->nlink == 0) {
         return attr->ino == expected->ino &&
@@ -281,8 +285,7 @@ static void settle(struct sim_world *world,
     sent->is_over = true;
     if (real->error == 0) {
         happen(world, sent, real);
-    } else if (real->error >= 64 ||
-               (sent->errors & MODEL_ERROR(real->error)) == 0) {
+    } else if ((sent->errors & MODEL_ERROR(real->error)) == 0) {
         sim_violate(world,
                     "op %" PRIu64 " of session %" PRIu64
                     " (%d) at shard %u fails with %d, which was never right",
@@ -444,7 +447,8 @@ static void judge_own(struct sim_world *world,
                       const Gabion__OpResult *real,
                       struct model_result *ret_result)
 {
-    if (world->options.n_shards == 1) {
+    if (world->options.n_shards == 1 ||
+        op->body_case == GABION__OP__BODY_MIGRATE) {
         run_model(world->checker, op, ret_result);
         return;
     }

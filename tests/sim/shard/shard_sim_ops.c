@@ -41,10 +41,9 @@ uint64_t sim_random_ino(struct sim_world *world, uint32_t type)
     return chosen;
 }
 
-/* A name in a directory, most often one that is there. */
-static ProtobufCBinaryData random_entry(struct sim_world *world,
-                                        uint64_t *ret_parent,
-                                        char name[8])
+ProtobufCBinaryData sim_random_entry(struct sim_world *world,
+                                     uint64_t *ret_parent,
+                                     char name[8])
 {
     const struct model_inode *directory;
 
@@ -126,6 +125,9 @@ static bool make_create(struct sim_client *client, struct sim_draft *draft)
     body->exclusive = sim_one_in(world, 2);
     draft->op.body_case = GABION__OP__BODY_CREATE;
     draft->op.create = body;
+    if (world->options.has_whole_ops && makes_directory) {
+        sim_draft_presets(world, draft);
+    }
     return true;
 }
 
@@ -146,7 +148,7 @@ static void make_unlink(struct sim_world *world, struct sim_draft *draft)
     Gabion__Unlink *body = &draft->body.unlink;
 
     gabion__unlink__init(body);
-    body->name = random_entry(world, &body->parent, draft->names[0]);
+    body->name = sim_random_entry(world, &body->parent, draft->names[0]);
     body->directory =
         is_directory(world, body->parent, &body->name) != sim_one_in(world, 10);
     draft->op.body_case = GABION__OP__BODY_UNLINK;
@@ -158,10 +160,10 @@ static void make_rename(struct sim_world *world, struct sim_draft *draft)
     Gabion__Rename *body = &draft->body.rename;
 
     gabion__rename__init(body);
-    body->name = random_entry(world, &body->parent, draft->names[0]);
+    body->name = sim_random_entry(world, &body->parent, draft->names[0]);
     if (sim_one_in(world, 2)) {
         body->new_name =
-            random_entry(world, &body->new_parent, draft->names[1]);
+            sim_random_entry(world, &body->new_parent, draft->names[1]);
         body->flags = (uint32_t)sim_below(world, 3);
     } else {
         body->new_parent = sim_one_in(world, 3)
@@ -196,6 +198,10 @@ void sim_draft_change(struct sim_client *client, struct sim_draft *draft)
 {
     struct sim_world *world = client->world;
 
+    if (world->options.has_whole_ops && !sim_one_in(world, 3) &&
+        sim_draft_whole(client, draft)) {
+        return;
+    }
     switch (sim_below(world, world->options.n_shards > 1 ? 18 : 10)) {
     case 0:
         make_link(world, draft);
@@ -235,6 +241,14 @@ uint32_t sim_shard_for(struct sim_world *world, const Gabion__Op *op)
         return sim_shard_of(world, op->unlink->parent);
     case GABION__OP__BODY_RENAME:
         return sim_shard_of(world, op->rename->parent);
+    case GABION__OP__BODY_CREATE_DRAFT:
+        return sim_shard_of(world, op->create_draft->ino);
+    case GABION__OP__BODY_PUBLISH:
+        return sim_shard_of(world, op->publish->parent);
+    case GABION__OP__BODY_REMOVE:
+        return sim_shard_of(world, op->remove->parent);
+    case GABION__OP__BODY_ANNOTATE:
+        return sim_shard_of(world, op->annotate->ino);
     default:
         return sim_shard_of(world, op->set_attr->ino);
     }

@@ -2,6 +2,7 @@
  * has. */
 #pragma once
 
+#include "tests/lib/meta_ops.h"
 #include "tests/sim/shard/shard_sim_world.h"
 
 /* An op being made. */
@@ -18,7 +19,16 @@ struct sim_draft {
         Gabion__CloseSession close;
         Gabion__ReserveInodes reserve;
         Gabion__ReapOrphans reap;
+        Gabion__Migrate migrate;
+        Gabion__CreateDraft create_draft;
+        Gabion__Publish publish;
+        Gabion__Remove remove;
+        Gabion__Annotate annotate;
     } body;
+    Gabion__Condition condition;
+    Gabion__FileProperties properties;
+    Gabion__DirectoryPresets presets;
+    struct op_box content; /* of a Publish */
     char names[2][8];
     char host[32];
 };
@@ -41,3 +51,16 @@ uint32_t sim_shard_of(struct sim_world *world, uint64_t ino);
 /* An inode, most often of that type; as things are now, or were. */
 uint64_t sim_random_ino(struct sim_world *world, uint32_t type);
 ProtobufCBinaryData sim_random_name(struct sim_world *world, char name[8]);
+
+/* A name in a directory, usually one that exists. */
+ProtobufCBinaryData sim_random_entry(struct sim_world *world,
+                                     uint64_t *ret_parent,
+                                     char name[8]);
+
+/* shard_sim_whole.c */
+
+/* Make a whole-file op. Returns false if its shard has not migrated yet. */
+bool sim_draft_whole(struct sim_client *client, struct sim_draft *draft);
+
+/* Add presets to a Create of a directory, if its shard has migrated. */
+void sim_draft_presets(struct sim_world *world, struct sim_draft *draft);

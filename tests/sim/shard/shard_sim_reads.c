@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_whole.h"
 #include "tests/sim/shard/shard_sim_witness.h"
 
 /* ------------------------------------------------------------------- versions
@@ -72,6 +73,16 @@ void sim_note_changes(struct sim_checker *checker,
     case GABION__OP__BODY_RENAME:
         note_name(checker, op->rename->parent, &op->rename->name);
         note_name(checker, op->rename->new_parent, &op->rename->new_name);
+        break;
+    case GABION__OP__BODY_PUBLISH:
+        note_name(checker, op->publish->parent, &op->publish->name);
+        if (op->publish->from_parent != 0) {
+            note_name(checker, op->publish->from_parent,
+                      &op->publish->from_name);
+        }
+        break;
+    case GABION__OP__BODY_REMOVE:
+        note_name(checker, op->remove->parent, &op->remove->name);
         break;
     case GABION__OP__BODY_REAP_ORPHANS:
         for (size_t i = 0; i < op->reap_orphans->n_ino; i++) {
@@ -244,6 +255,38 @@ static void read_inode(struct sim_node *node, uint64_t ino)
     shard_reader_release(shard, reader);
 }
 
+/* Compare the annotation and content version of an inode that has a name. */
+static void inspect_inode(struct sim_node *node,
+                          const struct model_inode *inode)
+{
+    struct sim_world *world = node->world;
+    uint32_t number = model_shard_of(world->checker->model, inode->attr.ino);
+    struct shard *shard = node->replicas[number].shard;
+    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeQuery *queries = &query;
+    struct meta_reader *reader;
+    Gabion__InspectReply *reply;
+
+    query.ino = inode->attr.ino;
+    request.query = &queries;
+    request.n_query = 1;
+    if (shard_reader_take(shard, &reader) != 0 ||
+        meta_read_inspect(reader, &request, &reply) != 0) {
+        abort();
+    }
+    if (reply->error != 0 ||
+        reply->info[0]->content_version != model_content_version(inode) ||
+        !model_has_annotation(inode, &reply->info[0]->annotation)) {
+        sim_violate(world,
+                    "inode %" PRIx64
+                    " has the wrong annotation or content version",
+                    query.ino);
+    }
+    gabion__inspect_reply__free_unpacked(reply, NULL);
+    shard_reader_release(shard, reader);
+}
+
 static int64_t count(struct sim_node *node, const char *sql)
 {
     int64_t sum = 0;
@@ -285,6 +328,10 @@ void sim_check_tree(struct sim_node *node)
                         inode->attr.ino);
         }
         read_inode(node, inode->attr.ino);
+        if (inode->attr.nlink > 0 &&
+            model->shards[model_shard_of(model, inode->attr.ino)].is_migrated) {
+            inspect_inode(node, inode);
+        }
     }
     if (count(node, is_one ? "SELECT count(*) FROM inode"
                            : "SELECT count(*) FROM inode WHERE nlink > 0") !=

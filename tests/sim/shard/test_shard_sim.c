@@ -69,6 +69,7 @@ static void add(struct sim_result *sum, const struct sim_result *result)
     sum->n_reads += result->n_reads;
     sum->n_txns += result->n_txns;
     sum->n_aborts += result->n_aborts;
+    sum->n_published += result->n_published;
     sum->n_leaders += result->n_leaders;
     sum->n_overlaps += result->n_overlaps;
     sum->n_crashes += result->n_crashes;
@@ -83,11 +84,11 @@ static void print(const struct sim_result *sum, uint64_t n)
            " answers, %" PRIu64 " reads, %" PRIu64 " transactions (%" PRIu64
            " aborted), %" PRIu64 " leaders (%" PRIu64
            " beside another), %" PRIu64 " crashes, %" PRIu64
-           " snapshots, %" PRIu64 " installs\n",
+           " snapshots, %" PRIu64 " installs, %" PRIu64 " files published\n",
            n, sum->n_events, sum->n_entries, sum->n_ops, sum->n_repeats,
            sum->n_answers, sum->n_reads, sum->n_txns, sum->n_aborts,
            sum->n_leaders, sum->n_overlaps, sum->n_crashes, sum->n_snapshots,
-           sum->n_installs);
+           sum->n_installs, sum->n_published);
 }
 
 START_TEST(seed_replays_exactly)
@@ -104,6 +105,7 @@ START_TEST(seed_replays_exactly)
 }
 END_TEST
 
+/* Once without whole-file ops, and once with them. */
 START_TEST(no_seed_violates_anything)
 {
     uint64_t n = number_from("SHARD_SIM_SEEDS", 12);
@@ -117,6 +119,7 @@ START_TEST(no_seed_violates_anything)
         struct sim_options options = options_of(first + done);
         struct sim_result result;
 
+        options.has_whole_ops = _i == 1;
         sim_run(&options, &result);
         add(&sum, &result);
         done++;
@@ -131,6 +134,7 @@ START_TEST(no_seed_violates_anything)
     print(&sum, done);
     ck_assert_uint_gt(sum.n_answers, 0);
     ck_assert_uint_gt(sum.n_reads, 0);
+    ck_assert_int_eq(sum.n_published > 0, _i == 1);
 }
 END_TEST
 
@@ -196,7 +200,7 @@ int main(void)
     TCase *seeds = add_case(suite, "seeds");
 
     tcase_add_test(seeds, seed_replays_exactly);
-    tcase_add_test(seeds, no_seed_violates_anything);
+    tcase_add_loop_test(seeds, no_seed_violates_anything, 0, 2);
     tcase_add_loop_test(add_case(suite, "plants"), planted_bug_is_caught, 0,
                         sizeof plants / sizeof plants[0]);
     return run_suite(suite);

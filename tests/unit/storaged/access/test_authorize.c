@@ -385,6 +385,113 @@ START_TEST(without_a_directory_there_is_nothing_or_all)
 }
 END_TEST
 
+/* A whole-file op on `ino`, and the parts that the tests change. */
+static struct {
+    Gabion__CreateDraft draft;
+    Gabion__Publish publish;
+    Gabion__FileProperties properties;
+    Gabion__Remove remove;
+    Gabion__Annotate annotate;
+    Gabion__SetAttr set;
+} whole;
+
+static void init_whole(Gabion__Op__BodyCase which, uint64_t ino)
+{
+    void *const bodies[] = { &whole.draft, &whole.publish, &whole.remove,
+                             &whole.annotate };
+
+    valid_op_init(&f, GABION__OP__BODY_COMMIT_WRITES);
+    move_to(ino_realm(ino));
+    gabion__create_draft__init(&whole.draft);
+    gabion__publish__init(&whole.publish);
+    gabion__file_properties__init(&whole.properties);
+    gabion__remove__init(&whole.remove);
+    gabion__annotate__init(&whole.annotate);
+    gabion__set_attr__init(&whole.set);
+    whole.draft.ino = whole.annotate.ino = whole.set.ino = ino;
+    whole.publish.parent = whole.remove.parent = ino;
+    whole.publish.name = whole.remove.name = text("x");
+    whole.publish.ino = f.file.ino;
+    whole.publish.properties = &whole.properties;
+    whole.publish.content = f.op.commit_writes;
+    whole.annotate.set = &whole.set;
+    f.op.body_case = which;
+    f.op.create = bodies[which - GABION__OP__BODY_CREATE_DRAFT];
+}
+
+START_TEST(whole_files_are_changed_only_below_and_by_writers)
+{
+    for (uint32_t realm = REST; realm < REALMS; realm++) {
+        init_whole((Gabion__Op__BodyCase)_i, ino_of(realm));
+        ck_assert_int_eq(submit("/a") == 0, realm == A || realm == B);
+    }
+    confines.is_read_only = true;
+    init_whole((Gabion__Op__BodyCase)_i, ino_of(A));
+    ck_assert_int_eq(submit("read-only"), -EACCES);
+}
+END_TEST
+
+START_TEST(nothing_of_others_is_published)
+{
+    init_whole(GABION__OP__BODY_PUBLISH, ino_of(A));
+    f.object[0].id = object_of(A, session_number_from(77, CLIENT + 1));
+    ck_assert_int_eq(submit("another client"), -EACCES);
+    init_whole(GABION__OP__BODY_PUBLISH, ino_of(A));
+    whole.publish.content = NULL;
+    whole.publish.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
+    whole.publish.from_name = text("y");
+    whole.publish.from_parent = ino_of(A);
+    ck_assert_int_eq(submit(""), 0);
+    whole.publish.from_parent = ino_of(C);
+    ck_assert_int_eq(submit("realm"), -EACCES);
+}
+END_TEST
+
+START_TEST(owners_of_whole_files_are_squashed)
+{
+    confines.squash = GABION__SQUASH__SQUASH_ROOT;
+    init_whole(GABION__OP__BODY_PUBLISH, ino_of(A));
+    whole.properties.mode = 04755;
+    ck_assert_int_eq(submit(""), 0);
+    ck_assert_uint_eq(whole.properties.uid, 65534);
+    ck_assert_uint_eq(whole.properties.gid, 65534);
+    ck_assert_uint_eq(whole.properties.mode, 0755);
+    init_whole(GABION__OP__BODY_ANNOTATE, ino_of(A));
+    whole.set.valid = 2;
+    ck_assert_int_eq(submit(""), 0);
+    ck_assert_uint_eq(whole.set.uid, 65534);
+}
+END_TEST
+
+START_TEST(whole_files_are_read_only_below_and_never_the_root)
+{
+    static char everything[] = "";
+    Gabion__ListByNameRequest list = GABION__LIST_BY_NAME_REQUEST__INIT;
+    Gabion__InspectRequest inspect = GABION__INSPECT_REQUEST__INIT;
+    Gabion__InodeQuery own = GABION__INODE_QUERY__INIT;
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeQuery *queries[] = { &own, &query };
+
+    own.ino = ino_of(A);
+    inspect.query = queries;
+    inspect.n_query = 2;
+    for (uint32_t realm = REST; realm < REALMS; realm++) {
+        bool is_below = realm == A || realm == B;
+
+        list.ino = query.ino = ino_of(realm);
+        ck_assert_int_eq(check(&list.base, "/a") == 0, is_below);
+        ck_assert_int_eq(check(&inspect.base, "/a") == 0, is_below);
+    }
+    confines.path = everything;
+    query.ino = 1;
+    ck_assert_int_eq(check(&inspect.base, "annotation"), -EACCES);
+    query.name = text("x");
+    ck_assert_int_eq(check(&inspect.base, ""), 0);
+    init_whole(GABION__OP__BODY_ANNOTATE, 1);
+    ck_assert_int_eq(submit("annotation"), -EACCES);
+}
+END_TEST
+
 START_TEST(nobody_makes_a_realm_for_itself)
 {
     valid_op_init(&f, GABION__OP__BODY_CREATE);
@@ -463,6 +570,12 @@ int main(void)
                         sizeof nodes / sizeof *nodes);
     tcase_add_test(tc, squashed_clients_give_programs_no_capabilities);
     tcase_add_test(tc, without_a_directory_there_is_nothing_or_all);
+    tcase_add_loop_test(tc, whole_files_are_changed_only_below_and_by_writers,
+                        GABION__OP__BODY_CREATE_DRAFT,
+                        GABION__OP__BODY_ANNOTATE + 1);
+    tcase_add_test(tc, nothing_of_others_is_published);
+    tcase_add_test(tc, owners_of_whole_files_are_squashed);
+    tcase_add_test(tc, whole_files_are_read_only_below_and_never_the_root);
     tcase_add_test(tc, nobody_makes_a_realm_for_itself);
     tcase_add_test(tc, what_is_no_mounts_business_is_refused);
     tcase_add_test(tc, session_numbers_grow_and_name_their_client);

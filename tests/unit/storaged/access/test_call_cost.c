@@ -4,6 +4,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/access/call_cost.h"
+#include "tests/lib/meta_ops.h"
 #include "tests/run_suite.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -65,6 +66,29 @@ START_TEST(ops_of_one_message_count_each)
 }
 END_TEST
 
+START_TEST(whole_file_calls_count_their_queries_and_bytes)
+{
+    Gabion__InspectRequest inspect = GABION__INSPECT_REQUEST__INIT;
+    Gabion__ListByNameRequest list = GABION__LIST_BY_NAME_REQUEST__INIT;
+    Gabion__SubmitRequest submit = GABION__SUBMIT_REQUEST__INIT;
+    Gabion__Publish publish = GABION__PUBLISH__INIT;
+    const struct object_id id = { 1, 1 };
+    struct op_box box;
+
+    inspect.n_query = 5;
+    expect(&inspect.base, 0, (struct call_cost){ CALL_METADATA, 5, 0 });
+    expect(&list.base, 0, (struct call_cost){ CALL_METADATA, 1, 0 });
+    op_commit(&box, 1, 1, 2, &id);
+    box.extent.data.len = 3000;
+    publish.content = &box.body.commit;
+    box.op.body_case = GABION__OP__BODY_PUBLISH;
+    box.op.publish = &publish;
+    submit.op = &box.pointer;
+    submit.n_op = 1;
+    expect(&submit.base, 0, (struct call_cost){ CALL_METADATA, 1, 3000 });
+}
+END_TEST
+
 START_TEST(sessions_are_kept_for_nothing)
 {
     Gabion__HeartbeatRequest beat = GABION__HEARTBEAT_REQUEST__INIT;
@@ -84,6 +108,7 @@ int main(void)
 
     tcase_add_test(tcase, a_block_stands_for_its_stripe);
     tcase_add_test(tcase, ops_of_one_message_count_each);
+    tcase_add_test(tcase, whole_file_calls_count_their_queries_and_bytes);
     tcase_add_test(tcase, sessions_are_kept_for_nothing);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -87,7 +87,7 @@ static void check_victim_votes(void)
 static const char *const damages[] = {
     "rm superblock",
     "truncate -s 20 superblock",
-    "sed -i 's/^format = 2/format = 6/; s/^format = 3/format = 7/' superblock",
+    "sed -i 's/^format = [0-9]/format = 9/' superblock",
     "rm formation",
     OVERWRITE("formation", 7, "\\005"),
     OVERWRITE("map", 0, "x"),

@@ -13,6 +13,25 @@
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
+/* The fixture's other nodes do not support any feature level. */
+START_TEST(whole_file_ops_stay_out_of_the_log_below_their_level)
+{
+    Gabion__CreateDraft draft = GABION__CREATE_DRAFT__INIT;
+    struct mount mount = mount_open();
+    Gabion__SubmitReply *reply;
+    struct op_box box;
+
+    op_init(&box, mount.session, ++mount.sequence);
+    draft.ino = mount.next_ino;
+    box.op.body_case = GABION__OP__BODY_CREATE_DRAFT;
+    box.op.create_draft = &draft;
+    reply = fixture_submit(&box.pointer, 1);
+    ck_assert_int_eq(reply->error, EOPNOTSUPP);
+    ck_assert_ptr_nonnull(strstr(reply->detail, "feature level"));
+    free_reply(reply);
+}
+END_TEST
+
 START_TEST(names_and_attributes_can_be_written_and_read)
 {
     Gabion__LookupRequest lookup = GABION__LOOKUP_REQUEST__INIT;
@@ -231,6 +250,10 @@ static const struct {
       &gabion__get_xattr_reply__descriptor },
     { "/gabion.Meta/GetLayout", &gabion__get_layout_request__descriptor,
       &gabion__get_layout_reply__descriptor },
+    { "/gabion.Meta/Inspect", &gabion__inspect_request__descriptor,
+      &gabion__inspect_reply__descriptor },
+    { "/gabion.Meta/ListByName", &gabion__list_by_name_request__descriptor,
+      &gabion__list_by_name_reply__descriptor },
     { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
       &gabion__shard_stats_reply__descriptor },
     { "/gabion.Meta/AwaitRecall", &gabion__await_recall_request__descriptor,
@@ -605,6 +628,7 @@ int main(void)
                         N_METHODS);
     tcase_add_loop_test(
         tcase, requests_for_a_shard_that_is_not_here_are_refused, 0, N_METHODS);
+    tcase_add_test(tcase, whole_file_ops_stay_out_of_the_log_below_their_level);
     tcase_add_test(tcase, names_and_attributes_can_be_written_and_read);
     tcase_add_test(tcase, symlinks_and_xattrs_can_be_written_and_read);
     tcase_add_test(tcase, committed_extents_are_in_the_layout);
