@@ -26,8 +26,10 @@
  * per this many bytes of cache_size: four times its maximum inline size. */
 #define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
 
-/* Cached listings may use this fraction of cache_size, in addition to it. */
+/* Cached listings and paths may use these fractions of cache_size, in addition
+ * to it. */
 #define LISTINGS_PART 4
+#define PATHS_PART    16
 
 /* session_config.is_open */
 static bool is_open(void *context, uint64_t ino)
@@ -315,6 +317,10 @@ static int make_tables(struct client *client)
         rc = layout_cache_new(client->inodes, client->listings,
                               &client->layouts);
     }
+    if (rc == 0) {
+        rc = path_cache_new(client->inodes, cache_size / PATHS_PART,
+                            &client->paths);
+    }
     return rc;
 }
 
@@ -591,6 +597,7 @@ int fs_disconnect(struct client *client)
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
     name_hints_free(client->hints);
+    path_cache_free(client->paths);
     layout_cache_free(client->layouts);
     dir_cache_free(client->listings);
     free(client);

@@ -1,5 +1,6 @@
 /* The components of a client: cluster connection, session, caches and file
- * layer. Only the implementation of client/fs.h sees them. */
+ * layer. Only the implementations of client/fs.h and client/fs_whole.h see
+ * them. */
 #pragma once
 
 #include <stdbool.h>
@@ -24,6 +25,7 @@
 #include "client/inode/inode.h"
 #include "client/inode/lease_renewer.h"
 #include "client/inode/name_hints.h"
+#include "client/inode/path_cache.h"
 #include "client/lease/leases.h"
 #include "client/lock/file_locks.h"
 #include "client/meta/meta_client.h"
@@ -49,6 +51,7 @@ struct client {
     struct name_hints *hints;
     struct dir_cache *listings;
     struct layout_cache *layouts;
+    struct path_cache *paths;
     struct lease_renewer *renewer;
     struct statfs_cache *statfs;
     struct mount_keys *keys;

@@ -23,6 +23,7 @@ subdir('file')
 subdir('inode')
 subdir('lease')
 subdir('lock')
+subdir('whole')
 
 client_lib = static_library('client', client_sources, dependencies: proto)
 client = declare_dependency(link_with: client_lib, dependencies: proto)

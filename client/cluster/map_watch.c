@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "proto/cluster_client.h"
 #include "proto/map_follow.h"
 
 #include "client/cluster/mount_identity.h"
@@ -19,7 +20,11 @@
 #define CONFIRM_MS        5000
 #define CONFIRM_PERIOD_MS 10000
 
+/* How long map_watch_refresh() waits for each node. */
+#define REFRESH_MS 300
+
 struct map_watch {
+    struct rpc_client *rpc; /* borrowed */
     map_watch_follow apply;
     void *context; /* borrowed, for apply */
     struct worker worker;
@@ -27,13 +32,14 @@ struct map_watch {
     /* Used by the worker only. */
     struct mount_identity own;
     struct map_follow follow;
-    struct cluster_map *map; /* counted: the newest */
+    struct cluster_map *map; /* counted: the last one applied */
     uint64_t refused;        /* version that could not be applied */
 
-    pthread_mutex_t lock;   /* guards all below */
-    uint64_t n_requests;    /* map requests begun */
-    uint64_t last_replied;  /* the latest of them that got a reply */
-    int64_t confirm_ms;     /* when map_watch_sync() may wait again */
+    pthread_mutex_t lock;       /* guards all below */
+    struct cluster_map *newest; /* counted */
+    uint64_t n_requests;        /* map requests begun */
+    uint64_t last_replied;      /* the latest of them that got a reply */
+    int64_t confirm_ms;         /* when map_watch_sync() may wait again */
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
 };
 
@@ -42,6 +48,16 @@ static bool is_stopping(void *context)
     const struct map_watch *watch = context;
 
     return worker_is_stopping(&watch->worker);
+}
+
+static void keep_if_newest(struct map_watch *watch, struct cluster_map *map)
+{
+    (void)pthread_mutex_lock(&watch->lock);
+    if (map->version > watch->newest->version) {
+        cluster_map_unref(watch->newest);
+        watch->newest = cluster_map_ref(map);
+    }
+    (void)pthread_mutex_unlock(&watch->lock);
 }
 
 /* Apply the newer map, taking over its reference. A failure is logged once per
@@ -83,6 +99,7 @@ static int64_t poll_map(void *context)
     (void)pthread_mutex_unlock(&watch->lock);
     rc = map_follow_step(&watch->follow, watch->map, &newer, &delay_ms);
     if (rc == 0) {
+        keep_if_newest(watch, newer);
         delay_ms = apply_map(watch, newer, delay_ms);
     }
     if (rc == 0 || rc == -EAGAIN) {
@@ -111,6 +128,39 @@ void map_watch_sync(struct map_watch *watch)
     (void)pthread_mutex_unlock(&watch->lock);
 }
 
+struct cluster_map *map_watch_newest(struct map_watch *watch)
+{
+    struct cluster_map *map;
+
+    (void)pthread_mutex_lock(&watch->lock);
+    map = cluster_map_ref(watch->newest);
+    (void)pthread_mutex_unlock(&watch->lock);
+    return map;
+}
+
+void map_watch_refresh(struct map_watch *watch)
+{
+    struct cluster_map *known = map_watch_newest(watch);
+    const struct cluster_shard *shard = &known->shards[0];
+
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        const char *seed = cluster_map_node(known, shard->replicas[i])->address;
+        const struct cluster_query query = {
+            .seeds = &seed,
+            .n_seeds = 1,
+            .cluster = known->id,
+            .deadline_ms = clock_mono_ms() + REFRESH_MS,
+        };
+        struct cluster_map *map;
+
+        if (cluster_client_get_map(watch->rpc, &query, &map, NULL) == 0) {
+            keep_if_newest(watch, map);
+            cluster_map_unref(map);
+        }
+    }
+    cluster_map_unref(known);
+}
+
 int map_watch_new(struct rpc_client *rpc,
                   struct cluster_map *map,
                   const char *identity,
@@ -126,10 +176,12 @@ int map_watch_new(struct rpc_client *rpc,
     }
     (void)pthread_mutex_init(&watch->lock, NULL);
     clock_cond_init(&watch->replied);
+    watch->rpc = rpc;
     watch->apply = follow;
     watch->context = context;
     mount_identity_init(&watch->own, identity, rpc, is_stopping, watch);
     watch->map = cluster_map_ref(map);
+    watch->newest = cluster_map_ref(map);
     watch->follow.rpc = rpc;
     watch->follow.should_abort = is_stopping;
     watch->follow.context = watch;
@@ -154,6 +206,7 @@ void map_watch_free(struct map_watch *watch)
     worker_stop(&watch->worker);
     mount_identity_close(&watch->own);
     cluster_map_unref(watch->map);
+    cluster_map_unref(watch->newest);
     (void)pthread_cond_destroy(&watch->replied);
     (void)pthread_mutex_destroy(&watch->lock);
     free(watch);

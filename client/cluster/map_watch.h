@@ -30,5 +30,13 @@ MUST_CHECK int map_watch_new(struct rpc_client *rpc,
  * Returns immediately within ten seconds of a previous call. Thread-safe. */
 void map_watch_sync(struct map_watch *watch);
 
+/* The newest map seen so far, with a reference for the caller. Thread-safe. */
+struct cluster_map *map_watch_newest(struct map_watch *watch);
+
+/* Request the map from each replica of the shard that stores it, and keep the
+ * newest for map_watch_newest(). Nodes that do not reply are skipped.
+ * Thread-safe. */
+void map_watch_refresh(struct map_watch *watch);
+
 /* Ends the thread within a fraction of a second. NULL is allowed. */
 void map_watch_free(struct map_watch *watch);

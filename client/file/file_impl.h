@@ -1,4 +1,4 @@
-/* Private to the file*.c modules.
+/* Private to the modules of this folder.
  *
  * A byte of a file is looked up, newest first, in `active` (recently written),
  * `flushing` (being committed) and `layout` (committed). A flush moves `active`
@@ -24,6 +24,7 @@
 #include "common/thread/worker.h"
 
 #include "client/data/extent_map.h"
+#include "client/data/fetch.h"
 #include "client/data/pending.h"
 #include "client/data/read_cache.h"
 #include "client/data/readahead.h"
@@ -124,6 +125,7 @@ struct file_store {
     uint64_t ahead_max;          /* bytes of read-ahead per stream */
     bool is_failing;             /* atomic: the last commit attempt failed */
     size_t n_left;               /* atomic: files with is_closed_dirty set */
+    uint64_t short_bytes;        /* atomic: buffers held by short objects */
     struct worker writeback;
     struct log_limit flush_limit; /* for writeback failures */
     struct log_limit sync_limit;  /* for background sync failures */
@@ -238,6 +240,15 @@ void file_find_locked(const struct file *file,
                       uint64_t offset,
                       uint64_t end,
                       struct file_piece *ret_piece);
+
+/* file_read.c ---------------------------------------------------------------
+ */
+
+/* fetch_pieces(), retried for as long as objio_must_retry() requires.
+ * Errors: also -EINTR */
+MUST_CHECK int file_store_fetch(struct file_store *store,
+                                const struct fetch_piece *pieces,
+                                size_t n);
 
 /* file_flush.c --------------------------------------------------------------
  */

@@ -7,7 +7,6 @@
 
 #include "common/array.h"
 
-#include "client/data/fetch.h"
 #include "client/file/file_impl.h"
 
 /* Shorter runs of an object bypass the cache even in a sequential read, because
@@ -291,21 +290,17 @@ static int prepare(struct read *read, size_t length)
     return rc;
 }
 
-static int fetch(struct read *read)
+int file_store_fetch(struct file_store *store,
+                     const struct fetch_piece *pieces,
+                     size_t n)
 {
-    struct file_store *store = read->file->store;
     struct fetch_env env = { .objio = store->config.objio,
                              .pool = store->pool,
                              .cache = store->cache };
     bool (*is_interrupted)(void) = store->config.is_interrupted;
 
-    for (size_t i = 0; i < read->n_ahead; i++) {
-        read_cache_prefetch(store->cache, &read->ahead[i],
-                            read->ahead_offsets[i]);
-    }
-    read->n_ahead = 0;
     for (;;) {
-        int rc = fetch_pieces(&env, read->pieces, read->n_pieces);
+        int rc = fetch_pieces(&env, pieces, n);
 
         if (!objio_must_retry(env.objio, rc)) {
             return rc;
@@ -314,6 +309,18 @@ static int fetch(struct read *read)
             return -EINTR;
         }
     }
+}
+
+static int fetch(struct read *read)
+{
+    struct file_store *store = read->file->store;
+
+    for (size_t i = 0; i < read->n_ahead; i++) {
+        read_cache_prefetch(store->cache, &read->ahead[i],
+                            read->ahead_offsets[i]);
+    }
+    read->n_ahead = 0;
+    return file_store_fetch(store, read->pieces, read->n_pieces);
 }
 
 /* Whether the layout has changed. An unreadable object may have been replaced

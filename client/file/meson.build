@@ -11,4 +11,6 @@ client_sources += files(
   'file_store.c',
   'file_write.c',
   'flush_batch.c',
+  'layout_read.c',
+  'short_object.c',
 )

@@ -177,24 +177,17 @@ static int ask_layout(const struct file_meta_rpc *meta,
     return rc;
 }
 
-static int get_layout(struct file_meta *base,
-                      uint64_t ino,
-                      uint64_t offset,
-                      struct layout *ret_layout)
+int file_meta_take_layout(const struct file_meta_rpc *meta,
+                          uint64_t ino,
+                          Gabion__GetLayoutReply *reply,
+                          struct layout *ret_layout)
 {
-    struct file_meta_rpc *meta = of(base);
     struct layout_memory *memory = calloc(1, sizeof *memory);
-    Gabion__GetLayoutReply *reply;
     int rc;
 
     if (memory == NULL) {
+        gabion__get_layout_reply__free_unpacked(reply, NULL);
         return -ENOMEM;
-    }
-    reply = offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
-    rc = reply == NULL ? ask_layout(meta, ino, offset, &reply) : 0;
-    if (rc != 0) {
-        free(memory);
-        return rc;
     }
     memory->reply = reply;
     memory->extents = calloc(reply->n_extent + 1, sizeof *memory->extents);
@@ -216,6 +209,19 @@ static int get_layout(struct file_meta *base,
     ret_layout->memory = memory;
     ret_layout->release = release_layout;
     return 0;
+}
+
+static int get_layout(struct file_meta *base,
+                      uint64_t ino,
+                      uint64_t offset,
+                      struct layout *ret_layout)
+{
+    struct file_meta_rpc *meta = of(base);
+    Gabion__GetLayoutReply *reply =
+        offset == 0 ? layout_cache_take(meta->ahead, ino) : NULL;
+    int rc = reply == NULL ? ask_layout(meta, ino, offset, &reply) : 0;
+
+    return rc != 0 ? rc : file_meta_take_layout(meta, ino, reply, ret_layout);
 }
 
 /* ------------------------------------------------------------------ commits */
@@ -426,6 +432,39 @@ static int encrypt_inline(struct key_ring *keys,
     return rc;
 }
 
+/* The caller frees `commit`, also after an error. */
+static int encode_commit(const struct file_meta_rpc *meta,
+                         const struct file_commit *what,
+                         struct commit *commit)
+{
+    size_t n = what->n_writes;
+    int rc = commit_alloc(commit, what->n_objects, n,
+                          count_extents(what->writes, n));
+
+    if (rc != 0) {
+        return rc;
+    }
+    fill_objects(commit, what->objects, what->n_objects);
+    fill_files(commit, what->writes, n);
+    return encrypt_inline(meta->keys, commit, what->writes, n);
+}
+
+int file_meta_encode_commit(const struct file_meta_rpc *meta,
+                            const struct file_commit *what,
+                            int (*use)(void *context,
+                                       Gabion__CommitWrites *message),
+                            void *context)
+{
+    struct commit commit = { .body = GABION__COMMIT_WRITES__INIT };
+    int rc = encode_commit(meta, what, &commit);
+
+    if (rc == 0) {
+        rc = use(context, &commit.body);
+    }
+    commit_free(&commit);
+    return rc;
+}
+
 /* Submit the op of a commit, and hand out a ticket if it ends in doubt. */
 static int submit_with_ticket(struct file_meta_rpc *meta,
                               const struct file_commit *what,
@@ -490,19 +529,11 @@ static int commit(struct file_meta *base,
                   const struct file_commit *what,
                   struct file_attr *ret_attrs)
 {
-    struct file_meta_rpc *meta = of(base);
     struct commit commit = { .body = GABION__COMMIT_WRITES__INIT };
-    size_t n = what->n_writes;
-    int rc = commit_alloc(&commit, what->n_objects, n,
-                          count_extents(what->writes, n));
+    int rc = encode_commit(of(base), what, &commit);
 
-    if (rc == 0 && n > 0) {
-        fill_objects(&commit, what->objects, what->n_objects);
-        fill_files(&commit, what->writes, n);
-        rc = encrypt_inline(meta->keys, &commit, what->writes, n);
-    }
-    if (rc == 0 && n > 0) {
-        rc = submit_commit(meta, &commit, what, ret_attrs);
+    if (rc == 0 && what->n_writes > 0) {
+        rc = submit_commit(of(base), &commit, what, ret_attrs);
     }
     commit_free(&commit);
     return rc;

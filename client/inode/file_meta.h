@@ -27,3 +27,19 @@ void file_meta_rpc_init(struct file_meta_rpc *meta,
                         struct inode_table *inodes,
                         struct layout_cache *ahead,
                         struct key_ring *keys);
+
+/* Convert a validated reply to a layout, decrypting its inline data. Takes over
+ * the reply, even after an error. Errors: -ENOKEY, -ENOMEM */
+MUST_CHECK int file_meta_take_layout(const struct file_meta_rpc *meta,
+                                     uint64_t ino,
+                                     Gabion__GetLayoutReply *reply,
+                                     struct layout *ret_layout);
+
+/* Encode a commit, encrypting its inline data as needed, and return the result
+ * of `use`. The message is valid during that call only.
+ * Errors: -ENOKEY, -EIO, -ENOMEM */
+MUST_CHECK int file_meta_encode_commit(
+    const struct file_meta_rpc *meta,
+    const struct file_commit *what,
+    int (*use)(void *context, Gabion__CommitWrites *message),
+    void *context);

@@ -13,6 +13,7 @@ client_sources += files(
   'inode_xattr.c',
   'layout_cache.c',
   'name_hints.c',
+  'path_cache.c',
   'atime_writer.c',
   'lease_renewer.c',
 )

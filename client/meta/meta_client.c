@@ -462,6 +462,65 @@ int meta_client_get_layout(struct meta_client *client,
     return 0;
 }
 
+int meta_client_inspect(struct meta_client *client,
+                        Gabion__InodeQuery **queries,
+                        size_t n,
+                        Gabion__InspectReply **ret_reply)
+{
+    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    struct meta_call call = { .method = "/gabion.Meta/Inspect",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__inspect_reply__descriptor };
+    ProtobufCMessage *message;
+    Gabion__InspectReply *reply;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, queries[0]->ino);
+    request.query = queries;
+    request.n_query = n;
+    rc = read_shard(client, queries[0]->ino, &call, &request.session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (Gabion__InspectReply *)message;
+    if (validate_inspect_reply(&request, reply, NULL) != 0) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int meta_client_list_by_name(struct meta_client *client,
+                             const Gabion__ListByNameRequest *query,
+                             Gabion__ListByNameReply **ret_reply)
+{
+    Gabion__ListByNameRequest request = *query;
+    struct meta_call call = { .method = "/gabion.Meta/ListByName",
+                              .request = &request.base,
+                              .reply_type =
+                                  &gabion__list_by_name_reply__descriptor };
+    ProtobufCMessage *message;
+    Gabion__ListByNameReply *reply;
+    int rc;
+
+    request.cluster = client->cluster;
+    request.shard = meta_client_shard(client, request.ino);
+    rc = read_shard(client, request.ino, &call, &request.session, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (Gabion__ListByNameReply *)message;
+    if (validate_list_by_name_reply(&request, reply, NULL) != 0) {
+        protobuf_c_message_free_unpacked(message, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
 int meta_client_await_recall(struct meta_client *client,
                              uint32_t shard,
                              uint64_t session,

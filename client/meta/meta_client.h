@@ -122,6 +122,19 @@ MUST_CHECK int meta_client_get_layout(struct meta_client *client,
                                       const Gabion__GetLayoutRequest *query,
                                       Gabion__GetLayoutReply **ret_reply);
 
+/* Run `n` queries, 1..INSPECT_QUERIES_MAX, whose inodes are all in one shard.
+ * The caller must check each result for an error. */
+MUST_CHECK int meta_client_inspect(struct meta_client *client,
+                                   Gabion__InodeQuery **queries,
+                                   size_t n,
+                                   Gabion__InspectReply **ret_reply);
+
+/* List a directory by name. The caller fills in `query`, except `cluster`,
+ * `shard` and `session`. */
+MUST_CHECK int meta_client_list_by_name(struct meta_client *client,
+                                        const Gabion__ListByNameRequest *query,
+                                        Gabion__ListByNameReply **ret_reply);
+
 /* Find a lock that conflicts with `lock` and belongs to an owner other than
  * this session's `lock->owner`. The reply has no lock if there is no
  * conflict. */

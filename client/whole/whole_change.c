@@ -1,0 +1,319 @@
+/* Removing names, creating directories, and changing annotations.
+ *
+ * A shard does not recall a client's leases for that client's own ops. A change
+ * of a cached directory is therefore bracketed by inode_change_begin() and
+ * inode_change_end(), which invalidate it (client/inode/path_cache.h). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/ino.h"
+#include "proto/wire.h"
+
+#include "client/inode/dir_slot.h"
+#include "client/whole/whole_impl.h"
+
+_Static_assert(FS_SET_MODE == FILE_SET_MODE && FS_SET_UID == FILE_SET_UID &&
+                   FS_SET_GID == FILE_SET_GID,
+               "the bits of SetAttr.valid");
+
+Gabion__Condition whole_encode_condition(struct fs_condition condition)
+{
+    Gabion__Condition encoded = GABION__CONDITION__INIT;
+
+    if (condition.kind == FS_IF_ABSENT) {
+        encoded.kind = GABION__CONDITION_KIND__CONDITION_ABSENT;
+    } else if (condition.kind == FS_IF_CONTENT) {
+        encoded.kind = GABION__CONDITION_KIND__CONDITION_INODE;
+        encoded.ino = condition.ino;
+        encoded.content_version = condition.content_version;
+    }
+    return encoded;
+}
+
+ProtobufCBinaryData whole_encode_annotation(struct fs_annotation annotation)
+{
+    return wire_bytes(annotation.data, annotation.size);
+}
+
+/* Submit an op, with a condition, that changes the inode `changed`. */
+static int submit_change(struct client *client,
+                         uint64_t ino,
+                         Gabion__Op *op,
+                         uint64_t changed)
+{
+    struct inode_change change;
+    int rc;
+
+    inode_change_begin(client->inodes, changed, &change);
+    rc = change.inode != NULL
+             ? whole_submit(client, ino, op, WHOLE_REPEAT_FAILS)
+             : -ENOMEM;
+    inode_change_end(&change, NULL);
+    return rc;
+}
+
+/* ---------------------------------------------------------------- removing */
+
+/* Errors: those of fs_check_name() */
+static int encode_removal(struct fs_name name,
+                          Gabion__Remove *ret_body,
+                          Gabion__Op *op)
+{
+    gabion__remove__init(ret_body);
+    ret_body->parent = name.parent;
+    ret_body->name = wire_text(name.name);
+    op->body_case = GABION__OP__BODY_REMOVE;
+    op->remove = ret_body;
+    op->held_open = true; /* a reader may need the file */
+    return fs_check_name(name.name);
+}
+
+int fs_whole_remove(struct client *client,
+                    struct fs_name name,
+                    struct fs_condition condition)
+{
+    Gabion__Condition encoded = whole_encode_condition(condition);
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Remove body;
+    int rc = encode_removal(name, &body, &op);
+
+    if (rc != 0) {
+        return rc;
+    }
+    body.condition = &encoded;
+    return whole_submit(client, name.parent, &op,
+                        condition.kind == FS_IF_ANY ? WHOLE_REPEAT_APPLIES
+                                                    : WHOLE_REPEAT_FAILS);
+}
+
+/* One message of Remove ops. */
+struct removals {
+    struct whole_batch batch;
+    Gabion__Remove bodies[WHOLE_BATCH_MAX];
+};
+
+/* Remove the first of the names; `batch.n_ops` is then their number. */
+static int remove_some(struct client *client,
+                       uint64_t parent,
+                       const char *const *names,
+                       size_t n_names,
+                       struct removals *removals)
+{
+    struct whole_batch *batch = &removals->batch;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < n_names && i < WHOLE_BATCH_MAX; i++) {
+        rc = encode_removal((struct fs_name){ parent, names[i] },
+                            &removals->bodies[i], whole_batch_add(batch));
+    }
+    if (rc == 0) {
+        rc = whole_batch_submit(client, parent, batch);
+    }
+    for (size_t i = 0; rc == 0 && i < batch->n_ops; i++) {
+        int error = whole_batch_result(batch, i)->error;
+
+        rc = error == ENOENT ? 0 : -error;
+    }
+    return rc;
+}
+
+int fs_whole_remove_all(struct client *client,
+                        uint64_t parent,
+                        const char *const *names,
+                        size_t n_names)
+{
+    struct removals *removals = calloc(1, sizeof *removals);
+    int rc = removals != NULL ? 0 : -ENOMEM;
+
+    for (size_t done = 0; rc == 0 && done < n_names;) {
+        rc =
+            remove_some(client, parent, names + done, n_names - done, removals);
+        done += removals->batch.n_ops;
+        whole_batch_clear(&removals->batch);
+    }
+    free(removals);
+    return rc;
+}
+
+/* ------------------------------------------------------------- directories */
+
+/* `annotation` is NULL if it does not matter. */
+static int remove_directory(struct client *client,
+                            struct fs_name name,
+                            uint64_t ino,
+                            const struct fs_annotation *annotation)
+{
+    Gabion__Condition condition = whole_encode_condition(
+        (struct fs_condition){ .kind = FS_IF_CONTENT, .ino = ino });
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Remove body;
+    int rc = encode_removal(name, &body, &op);
+
+    if (annotation != NULL) {
+        condition.checks_annotation = true;
+        condition.annotation = whole_encode_annotation(*annotation);
+    }
+    op.held_open = false;
+    body.directory = true;
+    body.condition = &condition;
+    return rc != 0 ? rc : submit_change(client, name.parent, &op, ino);
+}
+
+/* The op always specifies the inode, so that the cache is invalidated for the
+ * directory that is in fact removed. */
+int fs_whole_rmdir(struct client *client,
+                   struct fs_name name,
+                   const struct fs_info *expected)
+{
+    int rc;
+
+    if (expected != NULL) {
+        return remove_directory(client, name, expected->ino,
+                                &expected->annotation);
+    }
+    do {
+        struct fs_info found;
+
+        rc = fs_whole_lookup(client, name, &found);
+        if (rc == 0) {
+            rc = remove_directory(client, name, found.ino, NULL);
+        }
+        fs_info_clear(&found);
+    } while (rc == FS_CONDITION_FAILED);
+    return rc;
+}
+
+/* The directory's depth in the filesystem; above DIR_SLOT_DEPTH_MAX if it is
+ * greater than that, or unknown. */
+static unsigned depth_of(struct client *client, uint64_t ino)
+{
+    Gabion__Attr attr = { .parent = ino };
+    unsigned depth = client->root_depth;
+
+    for (; attr.parent != client->root && depth <= DIR_SLOT_DEPTH_MAX;
+         depth++) {
+        if (whole_directory_attr(client, attr.parent, &attr) != 0) {
+            return DIR_SLOT_DEPTH_MAX + 1;
+        }
+    }
+    return depth;
+}
+
+/* The slot that a mount would choose. */
+static unsigned default_slot(struct client *client, struct fs_name name)
+{
+    const struct dir_slot_tree tree = {
+        .inodes = client->inodes,
+        .top = name.parent,
+        .top_depth = depth_of(client, name.parent),
+        .n_shards = meta_client_n_shards(client->meta),
+    };
+
+    return dir_slot(&tree, name.parent, name.name);
+}
+
+/* A slot of the shard, preferably the parent's. Errors: -EINVAL */
+static int find_slot(const struct client *client,
+                     uint64_t parent,
+                     uint32_t shard,
+                     unsigned *ret_slot)
+{
+    for (unsigned i = 0; i < METADATA_SLOTS; i++) {
+        *ret_slot = (ino_slot(parent) + i) % METADATA_SLOTS;
+        if (meta_client_slot_shard(client->meta, *ret_slot) == shard) {
+            return 0;
+        }
+    }
+    return -EINVAL;
+}
+
+static int new_directory_ino(struct client *client,
+                             struct fs_name name,
+                             const struct fs_placement *placement,
+                             uint64_t *ret_ino)
+{
+    unsigned slot = placement == NULL ? default_slot(client, name) : 0;
+    int rc = placement != NULL
+                 ? find_slot(client, name.parent, placement->shard, &slot)
+                 : 0;
+
+    return rc != 0 ? rc : whole_new_ino(client, name.parent, slot, ret_ino);
+}
+
+static int create_directory(struct client *client,
+                            struct fs_name name,
+                            uint64_t ino,
+                            const struct fs_properties *properties,
+                            const struct fs_placement *placement,
+                            struct fs_info *ret_info)
+{
+    Gabion__DirectoryPresets presets = GABION__DIRECTORY_PRESETS__INIT;
+    Gabion__Create body = GABION__CREATE__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    presets.annotation = whole_encode_annotation(properties->annotation);
+    presets.sets_policy = placement != NULL;
+    presets.policy = placement != NULL ? placement->policy : 0;
+    body.parent = name.parent;
+    body.name = wire_text(name.name);
+    body.ino = ino;
+    body.mode = S_IFDIR | (properties->mode & ALLPERMS);
+    body.uid = properties->uid;
+    body.gid = properties->gid;
+    body.exclusive = true;
+    body.presets = &presets;
+    op.body_case = GABION__OP__BODY_CREATE;
+    op.create = &body;
+    return whole_submit_creation(client, name.parent, &op, ino, ret_info);
+}
+
+int fs_whole_mkdir(struct client *client,
+                   struct fs_name name,
+                   const struct fs_properties *properties,
+                   const struct fs_placement *placement,
+                   struct fs_info *ret_info)
+{
+    uint64_t ino;
+    int rc = properties->annotation.size > FS_ANNOTATION_MAX
+                 ? -E2BIG
+                 : fs_check_name(name.name);
+
+    if (ret_info != NULL) {
+        memset(ret_info, 0, sizeof *ret_info);
+    }
+    if (rc == 0) {
+        rc = new_directory_ino(client, name, placement, &ino);
+    }
+    return rc != 0 ? rc
+                   : create_directory(client, name, ino, properties, placement,
+                                      ret_info);
+}
+
+/* ------------------------------------------------------------- annotations */
+
+int fs_whole_annotate(struct client *client,
+                      uint64_t ino,
+                      const struct fs_annotate *change)
+{
+    const struct fs_properties *properties = &change->properties;
+    Gabion__Annotate body = GABION__ANNOTATE__INIT;
+    Gabion__SetAttr set = GABION__SET_ATTR__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    if (properties->annotation.size > FS_ANNOTATION_MAX ||
+        change->expected.size > FS_ANNOTATION_MAX) {
+        return -E2BIG;
+    }
+    set.ino = ino;
+    set.valid = change->valid & (FS_SET_MODE | FS_SET_UID | FS_SET_GID);
+    set.mode = properties->mode & ALLPERMS;
+    set.uid = properties->uid;
+    set.gid = properties->gid;
+    body.ino = ino;
+    body.expected = whole_encode_annotation(change->expected);
+    body.annotation = whole_encode_annotation(properties->annotation);
+    body.set = set.valid != 0 ? &set : NULL;
+    op.body_case = GABION__OP__BODY_ANNOTATE;
+    op.annotate = &body;
+    return submit_change(client, ino, &op, ino);
+}

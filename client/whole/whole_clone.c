@@ -1,0 +1,199 @@
+/* Appending ranges of other files to a draft. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/whole/whole_impl.h"
+
+#define COPY_SIZE ((size_t)256 << 10)
+
+/* One message of Clone ops, for consecutive ranges. */
+struct clones {
+    struct whole_batch batch;
+    Gabion__Clone bodies[WHOLE_BATCH_MAX];
+    size_t indexes[WHOLE_BATCH_MAX]; /* of their ranges */
+};
+
+static int copy_from(struct fs_draft *draft,
+                     struct fs_reader *reader,
+                     const struct fs_range *range)
+{
+    const struct fs_info *source = fs_reader_info(reader);
+    uint8_t *bytes;
+    int rc = 0;
+
+    if (source->content_version != range->content_version) {
+        return -ESTALE;
+    }
+    if (range->offset > source->size ||
+        range->length > source->size - range->offset) {
+        return -EINVAL;
+    }
+    bytes = malloc(COPY_SIZE);
+    if (bytes == NULL) {
+        return -ENOMEM;
+    }
+    fs_reader_set_end(reader, range->offset + range->length);
+    for (uint64_t done = 0; rc == 0 && done < range->length;
+         done += COPY_SIZE) {
+        size_t size = MIN(range->length - done, COPY_SIZE);
+
+        rc = fs_reader_read(reader, range->offset + done, bytes, size);
+        if (rc == 0) {
+            rc = fs_draft_write(draft, bytes, size);
+        }
+    }
+    free(bytes);
+    return rc;
+}
+
+static int copy_range(struct fs_draft *draft, const struct fs_range *range)
+{
+    struct fs_reader *reader;
+    int rc = whole_reader_open(draft->client, range->ino, &reader);
+
+    if (rc != 0) {
+        return fs_stale_if_missing(rc);
+    }
+    rc = copy_from(draft, reader, range);
+    fs_reader_close(reader);
+    return rc;
+}
+
+/* Whether the source is in the draft's shard and realm. The shard compares the
+ * policies. */
+static bool may_share(const struct fs_draft *draft,
+                      const struct fs_range *range)
+{
+    const struct file_meta *meta = &draft->client->file_meta.base;
+
+    return meta->pool(meta, range->ino) == meta->pool(meta, draft->directory);
+}
+
+/* Add ops for the ranges from `first` on, up to one that cannot be shared. */
+static void add_clones(const struct fs_draft *draft,
+                       const struct fs_range *ranges,
+                       size_t first,
+                       size_t n_ranges,
+                       struct clones *clones)
+{
+    struct whole_batch *batch = &clones->batch;
+    uint64_t offset = draft->size;
+
+    for (size_t i = first; i < n_ranges && batch->n_ops < WHOLE_BATCH_MAX &&
+                           may_share(draft, &ranges[i]);
+         i++) {
+        Gabion__Clone *body = &clones->bodies[batch->n_ops];
+        Gabion__Op *op;
+
+        if (ranges[i].length == 0) {
+            continue;
+        }
+        gabion__clone__init(body);
+        body->source = ranges[i].ino;
+        body->source_version = ranges[i].content_version;
+        body->source_offset = ranges[i].offset;
+        body->ino = inode_number(draft->inode);
+        body->offset = offset;
+        body->length = ranges[i].length;
+        offset += ranges[i].length;
+        clones->indexes[batch->n_ops] = i;
+        op = whole_batch_add(batch);
+        op->body_case = GABION__OP__BODY_CLONE;
+        op->clone = body;
+    }
+}
+
+/* Account for the result of a Clone op, and copy what it has not shared: all of
+ * a file with another policy, or the rest of one with too many extents. */
+static int finish_clone(struct fs_draft *draft,
+                        struct fs_range range,
+                        const Gabion__OpResult *result)
+{
+    if (result->error == EIDRM || result->error == ENOENT) {
+        return -ESTALE;
+    }
+    if (result->error != 0 && result->error != EOPNOTSUPP) {
+        return result->error == ESTALE ? -EIO : -result->error;
+    }
+    if (result->length > range.length) {
+        return -EPROTO;
+    }
+    if (result->n_attr > 0) {
+        struct file_attr attr = fs_data_attr(result->attr[0]);
+
+        file_revalidate(draft->file, &attr);
+    }
+    draft->size += result->length;
+    range.offset += result->length;
+    range.length -= result->length;
+    return range.length > 0 ? copy_range(draft, &range) : 0;
+}
+
+/* Share the ranges from `*next` on with one RPC, and advance `*next`. */
+static int share_ranges(struct fs_draft *draft,
+                        const struct fs_range *ranges,
+                        size_t n_ranges,
+                        size_t *next)
+{
+    struct client *client = draft->client;
+    uint64_t session = session_number(client->session);
+    struct clones *clones = calloc(1, sizeof *clones);
+    int rc = clones != NULL ? whole_draft_stage(draft) : -ENOMEM;
+
+    if (rc == 0) {
+        rc = file_flush(draft->file);
+    }
+    if (rc != 0) {
+        free(clones);
+        return rc;
+    }
+    add_clones(draft, ranges, *next, n_ranges, clones);
+    rc = whole_batch_submit(client, draft->directory, &clones->batch);
+    if (rc == -EIO && !session_is_current(client->session, session)) {
+        rc = 0; /* repeating the ops does no harm */
+    }
+    for (size_t i = 0; rc == 0 && i < clones->batch.n_ops; i++) {
+        rc = finish_clone(draft, ranges[clones->indexes[i]],
+                          whole_batch_result(&clones->batch, i));
+        *next = clones->indexes[i] + 1;
+    }
+    whole_batch_clear(&clones->batch);
+    free(clones);
+    return rc;
+}
+
+static int check_ranges(const struct fs_draft *draft,
+                        const struct fs_range *ranges,
+                        size_t n_ranges)
+{
+    uint64_t size = 0;
+
+    for (size_t i = 0; i < n_ranges; i++) {
+        if (__builtin_add_overflow(size, ranges[i].length, &size)) {
+            return -EFBIG;
+        }
+    }
+    return whole_draft_check(draft, size);
+}
+
+int fs_draft_append(struct fs_draft *draft,
+                    const struct fs_range *ranges,
+                    size_t n_ranges)
+{
+    int rc = check_ranges(draft, ranges, n_ranges);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t next = 0; rc == 0 && next < n_ranges;) {
+        if (ranges[next].length == 0) {
+            next++;
+        } else if (may_share(draft, &ranges[next])) {
+            rc = share_ranges(draft, ranges, n_ranges, &next);
+        } else {
+            rc = copy_range(draft, &ranges[next++]);
+        }
+    }
+    draft->error = rc;
+    return rc;
+}

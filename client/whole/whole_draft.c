@@ -1,0 +1,137 @@
+/* Writing a draft: in memory at first, then through the file layer. That layer
+ * bounds the memory of all writers, and commits their data long before nodes
+ * would delete it as orphaned. */
+#include <stdlib.h>
+
+#include "proto/ino.h"
+
+#include "client/whole/whole_impl.h"
+
+int fs_draft_new(struct client *client,
+                 uint64_t directory,
+                 struct fs_draft **ret_draft)
+{
+    struct fs_draft *draft;
+    Gabion__Attr attr;
+    int rc = whole_directory_attr(client, directory, &attr);
+
+    if (rc != 0) {
+        return rc;
+    }
+    draft = calloc(1, sizeof *draft);
+    if (draft == NULL) {
+        return -ENOMEM;
+    }
+    draft->client = client;
+    draft->directory = directory;
+    draft->memory.store = client->files;
+    draft->memory.policy = attr.policy;
+    *ret_draft = draft;
+    return 0;
+}
+
+void fs_draft_free(struct fs_draft *draft)
+{
+    if (draft == NULL) {
+        return;
+    }
+    if (draft->inode != NULL) {
+        /* A published file has no pending data. */
+        file_store_discard(draft->client->files, inode_number(draft->inode));
+        inode_close(draft->inode);
+    }
+    short_object_clear(&draft->memory);
+    free(draft);
+}
+
+int whole_draft_check(const struct fs_draft *draft, uint64_t size)
+{
+    if (draft->error != 0) {
+        return draft->error;
+    }
+    if (draft->is_complete) {
+        return -EINVAL;
+    }
+    return size > INT64_MAX - draft->size ? -EFBIG : 0;
+}
+
+/* The inode is held before it exists, so that no heartbeat releases it. */
+static int open_inode(struct fs_draft *draft)
+{
+    struct client *client = draft->client;
+    struct inode *inode;
+    uint64_t ino;
+    int rc = whole_new_ino(client, draft->directory, ino_slot(draft->directory),
+                           &ino);
+
+    if (rc == 0) {
+        rc = inode_get(client->inodes, ino, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = inode_open(inode, true, &draft->file);
+    draft->inode = rc == 0 ? inode : NULL;
+    inode_put(inode);
+    return rc;
+}
+
+static int create_inode(const struct fs_draft *draft)
+{
+    static const struct file_attr empty = { .data_version = 1 };
+    Gabion__CreateDraft body = GABION__CREATE_DRAFT__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.ino = inode_number(draft->inode);
+    body.policy = draft->memory.policy;
+    op.body_case = GABION__OP__BODY_CREATE_DRAFT;
+    op.create_draft = &body;
+    file_created(draft->file, &empty);
+    file_set_policy(draft->file, body.policy);
+    return whole_submit(draft->client, body.ino, &op, WHOLE_REPEAT_RECOGNIZED);
+}
+
+int whole_draft_stage(struct fs_draft *draft)
+{
+    struct short_object *memory = &draft->memory;
+    int rc;
+
+    if (draft->inode != NULL) {
+        return 0;
+    }
+    rc = open_inode(draft);
+    if (rc == 0) {
+        rc = create_inode(draft);
+    }
+    if (rc == 0 && memory->size > 0) {
+        rc = file_write(draft->file, 0, memory->size, memory->buf->data, false);
+    }
+    short_object_clear(memory);
+    return rc;
+}
+
+static int append_bytes(struct fs_draft *draft, const void *data, size_t size)
+{
+    int rc = draft->inode == NULL
+                 ? short_object_append(&draft->memory, data, size)
+                 : -ENOBUFS;
+
+    if (rc != -ENOBUFS) {
+        return rc;
+    }
+    rc = whole_draft_stage(draft);
+    return rc != 0 ? rc
+                   : file_write(draft->file, draft->size, size, data, false);
+}
+
+int fs_draft_write(struct fs_draft *draft, const void *data, size_t size)
+{
+    int rc = whole_draft_check(draft, size);
+
+    if (rc != 0 || size == 0) {
+        return rc;
+    }
+    draft->error = append_bytes(draft, data, size);
+    draft->size += size;
+    return draft->error;
+}

@@ -1,0 +1,125 @@
+/* What the files that implement client/fs_whole.h share. Not for front ends. */
+#pragma once
+
+#include "client/file/short_object.h"
+#include "client/fs_impl.h"
+#include "client/fs_whole.h"
+
+_Static_assert(FS_ANNOTATION_MAX == ANNOTATION_SIZE_MAX, "the shard's limit");
+
+/* A draft begins in memory. When it outgrows that, or shares extents, it is
+ * *staged*: it gets an inode without a name, which is written like any file.
+ * The shard frees that inode unless the client holds it open or publishes it.
+ */
+struct fs_draft {
+    struct client *client; /* borrowed */
+    uint64_t directory;    /* determines the shard and the realm */
+    uint64_t size;
+    struct short_object memory; /* all data, until the draft is staged */
+    struct object_info stored;  /* a copy of `memory`; size 0: there is none */
+    struct inode *inode;        /* held, once the draft is staged */
+    struct file *file;          /* borrowed from `inode` */
+    bool is_complete;           /* publishing has been attempted */
+    int error; /* not 0: the result of all further calls, except freeing */
+};
+
+/* ---------------------------------------------------------- whole_lookup.c */
+
+/* Run one query, and follow a name to the shard of its inode. The result is
+ * `(*ret_reply)->info[0]`; the caller frees the reply. */
+MUST_CHECK int whole_inspect(struct client *client,
+                             const Gabion__InodeQuery *query,
+                             Gabion__InspectReply **ret_reply);
+
+/* Get a directory's attributes, from the cache if possible. */
+MUST_CHECK int whole_directory_attr(struct client *client,
+                                    uint64_t ino,
+                                    Gabion__Attr *ret_attr);
+
+/* Whether a shard knew only the number and type of the inode. */
+bool whole_is_partial(const Gabion__InodeInfo *info);
+
+/* Convert an inode's description. The result borrows the annotation. */
+struct fs_info whole_info(const struct client *client,
+                          const Gabion__InodeInfo *from);
+
+/* ---------------------------------------------------------- whole_submit.c */
+
+/* Keep the shard from freeing the inode when it loses its last name. Errors:
+ * -ENOMEM */
+MUST_CHECK int whole_hold(struct client *client,
+                          uint64_t ino,
+                          struct inode **ret_inode);
+void whole_release(struct inode *inode); /* NULL is allowed */
+
+/* Allocate an inode number in the slot, and in the realm of `directory`. */
+MUST_CHECK int whole_new_ino(struct client *client,
+                             uint64_t directory,
+                             unsigned slot,
+                             uint64_t *ret_ino);
+
+/* What happens if an op that has been applied is submitted again. */
+enum whole_repeat {
+    WHOLE_REPEAT_APPLIES,    /* it may be applied again */
+    WHOLE_REPEAT_FAILS,      /* it fails, with no particular error */
+    WHOLE_REPEAT_RECOGNIZED, /* it fails with EEXIST */
+};
+
+/* Submit an op to the shard of `ino`, exactly once even if the session expires
+ * meanwhile. Errors: those of session_submit(); -EIO the outcome is unknown */
+MUST_CHECK int whole_submit(struct client *client,
+                            uint64_t ino,
+                            Gabion__Op *op,
+                            enum whole_repeat repeat);
+
+/* As whole_submit(), for an op that creates the inode `created`. `ret_info`,
+ * unless NULL, receives its attributes on success. */
+MUST_CHECK int whole_submit_creation(struct client *client,
+                                     uint64_t ino,
+                                     Gabion__Op *op,
+                                     uint64_t created,
+                                     struct fs_info *ret_info);
+
+#define WHOLE_BATCH_MAX 255u
+
+/* Ops that are sent in one message, and succeed or fail independently. */
+struct whole_batch {
+    size_t n_ops; /* added; after submission, those that were sent */
+    Gabion__Op ops[1 + WHOLE_BATCH_MAX]; /* private */
+    struct session_result result;        /* private */
+};
+
+/* Add an op, of which the caller sets the body. The batch starts zeroed. */
+Gabion__Op *whole_batch_add(struct whole_batch *batch);
+
+/* Send as many of the ops as the session has room for, to the shard of `ino`.
+ * Errors: those of session_submit() for the message as a whole */
+MUST_CHECK int whole_batch_submit(struct client *client,
+                                  uint64_t ino,
+                                  struct whole_batch *batch);
+
+/* The result of an op that was sent. Borrowed until the batch is cleared. */
+const Gabion__OpResult *whole_batch_result(const struct whole_batch *batch,
+                                           size_t index);
+void whole_batch_clear(struct whole_batch *batch);
+
+/* ---------------------------------------------------------- whole_change.c */
+
+Gabion__Condition whole_encode_condition(struct fs_condition condition);
+ProtobufCBinaryData whole_encode_annotation(struct fs_annotation annotation);
+
+/* ---------------------------------------------------------- whole_reader.c */
+
+/* fs_reader_open() by number, also for an inode without a name. */
+MUST_CHECK int whole_reader_open(struct client *client,
+                                 uint64_t ino,
+                                 struct fs_reader **ret_reader);
+
+/* ----------------------------------------------------------- whole_draft.c */
+
+/* Check that `size` more bytes may be appended. Errors: the draft's; -EFBIG;
+ * -EINVAL it is complete */
+MUST_CHECK int whole_draft_check(const struct fs_draft *draft, uint64_t size);
+
+/* Stage the draft, unless it is staged. */
+MUST_CHECK int whole_draft_stage(struct fs_draft *draft);

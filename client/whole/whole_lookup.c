@@ -1,0 +1,293 @@
+/* Lookups by number, name and path, through the cache of directories. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/feature.h"
+#include "proto/wire.h"
+
+#include "client/whole/whole_impl.h"
+
+/* Maximum number of attempts of a lookup whose inode is removed before its own
+ * shard is queried. */
+#define LOOKUPS_MAX 10u
+
+/* Shards migrate shortly after the cluster's feature level has risen. */
+#define MIGRATION_MS       10000
+#define MIGRATION_PAUSE_MS 50
+
+struct cluster_map *fs_whole_map(struct client *client)
+{
+    return map_watch_newest(client->watch);
+}
+
+void fs_whole_refresh_map(struct client *client)
+{
+    map_watch_refresh(client->watch);
+}
+
+/* ------------------------------------------------------------ descriptions */
+
+bool whole_is_partial(const Gabion__InodeInfo *info)
+{
+    return info->attr->data_version == 0;
+}
+
+struct fs_info whole_info(const struct client *client,
+                          const Gabion__InodeInfo *from)
+{
+    const Gabion__Attr *attr = from->attr;
+
+    return (struct fs_info){
+        .ino = attr->ino,
+        .content_version = from->content_version,
+        .size = attr->size,
+        .mtime_ns = attr->mtime_ns,
+        .ctime_ns = attr->ctime_ns,
+        .mode = attr->mode,
+        .uid = attr->uid,
+        .gid = attr->gid,
+        .n_links = attr->nlink,
+        .shard = meta_client_shard(client->meta, attr->ino),
+        .policy = attr->policy,
+        .annotation = { from->annotation.data, from->annotation.len },
+    };
+}
+
+void fs_info_clear(struct fs_info *info)
+{
+    free(wire_bytes(info->annotation.data, info->annotation.size).data);
+    memset(info, 0, sizeof *info);
+}
+
+struct copy {
+    const struct client *client;
+    struct fs_info *to;
+};
+
+static int copy_info(void *context, const Gabion__InodeInfo *from)
+{
+    const struct copy *copy = context;
+    uint8_t *annotation = NULL;
+
+    if (from->annotation.len > 0) {
+        annotation = malloc(from->annotation.len);
+        if (annotation == NULL) {
+            return -ENOMEM;
+        }
+        memcpy(annotation, from->annotation.data, from->annotation.len);
+    }
+    *copy->to = whole_info(copy->client, from);
+    copy->to->annotation.data = annotation;
+    return 0;
+}
+
+static int copy_attr(void *context, const Gabion__InodeInfo *from)
+{
+    Gabion__Attr *to = context;
+
+    *to = *from->attr;
+    to->base.n_unknown_fields = 0;
+    return 0;
+}
+
+/* ----------------------------------------------------------------- queries */
+
+static void cache_directory(struct client *client,
+                            const Gabion__InodeQuery *query,
+                            const Gabion__InodeInfo *info,
+                            inode_stamp stamp)
+{
+    char name[NAME_LENGTH_MAX + 1] = "";
+
+    if (query->name.len > 0 && info->is_parent_shared) {
+        memcpy(name, query->name.data, query->name.len);
+        path_cache_put_name(client->paths, query->ino, name, info->attr->ino,
+                            stamp);
+    }
+    if (info->attr->is_shared && !whole_is_partial(info) &&
+        info->attr->nlink > 0) {
+        path_cache_put_directory(client->paths, info, stamp);
+    }
+}
+
+/* Whether a shard that lacks the whole-file calls is about to get them. */
+static bool is_migration_due(struct client *client)
+{
+    struct cluster_map *map = fs_whole_map(client);
+    bool is_due = map->feature_level >= FEATURE_LEVEL_WHOLE_FILES;
+
+    cluster_map_unref(map);
+    return is_due;
+}
+
+/* A query precedes any other use of a shard, so only queries wait for its
+ * migration. */
+static int send_query(struct client *client,
+                      Gabion__InodeQuery *query,
+                      Gabion__InspectReply **ret_reply)
+{
+    const struct timespec pause = { .tv_nsec = MIGRATION_PAUSE_MS * 1000000L };
+    int64_t deadline_ms = clock_mono_ms() + MIGRATION_MS;
+    int rc;
+
+    while ((rc = meta_client_inspect(client->meta, &query, 1, ret_reply)) ==
+               -EOPNOTSUPP &&
+           is_migration_due(client) && clock_mono_ms() < deadline_ms) {
+        (void)nanosleep(&pause, NULL);
+    }
+    return rc;
+}
+
+/* One query, whose result may be partial. */
+static int inspect_once(struct client *client,
+                        Gabion__InodeQuery query,
+                        Gabion__InspectReply **ret_reply)
+{
+    inode_stamp stamp = inode_table_now(client->inodes);
+    Gabion__InspectReply *reply;
+    int rc = send_query(client, &query, &reply);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = -reply->info[0]->error;
+    if (rc != 0) {
+        gabion__inspect_reply__free_unpacked(reply, NULL);
+        return rc;
+    }
+    if (S_ISDIR(reply->info[0]->attr->mode)) {
+        cache_directory(client, &query, reply->info[0], stamp);
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int whole_inspect(struct client *client,
+                  const Gabion__InodeQuery *query,
+                  Gabion__InspectReply **ret_reply)
+{
+    for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
+        Gabion__InodeQuery by_number = *query;
+        int rc = inspect_once(client, *query, ret_reply);
+
+        if (rc != 0 || !whole_is_partial((*ret_reply)->info[0])) {
+            return rc;
+        }
+        by_number.ino = (*ret_reply)->info[0]->attr->ino;
+        by_number.name.len = 0;
+        gabion__inspect_reply__free_unpacked(*ret_reply, NULL);
+        rc = inspect_once(client, by_number, ret_reply);
+        if (rc != -ENOENT) {
+            return rc;
+        }
+    }
+    return -EIO;
+}
+
+/* Call `use` with the inode `ino` or, unless `name` is NULL, with the inode of
+ * that name in the directory `ino`. */
+static int use_inode(struct client *client,
+                     uint64_t ino,
+                     const char *name,
+                     int (*use)(void *context, const Gabion__InodeInfo *info),
+                     void *context)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    uint64_t cached =
+        name != NULL ? path_cache_get_name(client->paths, ino, name) : ino;
+    Gabion__InspectReply *reply;
+    int rc = path_cache_get_directory(client->paths, cached, use, context);
+
+    if (rc != -ENODATA) {
+        return rc;
+    }
+    query.ino = cached != 0 ? cached : ino;
+    query.name = wire_text(cached != 0 || name == NULL ? "" : name);
+    rc = whole_inspect(client, &query, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+
+    /* A file that has just been replaced is still a valid result for a name. */
+    rc = reply->info[0]->attr->nlink > 0 ||
+                 (name != NULL && !S_ISDIR(reply->info[0]->attr->mode))
+             ? use(context, reply->info[0])
+             : -ENOENT;
+    gabion__inspect_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int whole_directory_attr(struct client *client,
+                         uint64_t ino,
+                         Gabion__Attr *ret_attr)
+{
+    int rc = use_inode(client, ino, NULL, copy_attr, ret_attr);
+
+    return rc == 0 && !S_ISDIR(ret_attr->mode) ? -ENOTDIR : rc;
+}
+
+int fs_whole_stat(struct client *client, uint64_t ino, struct fs_info *ret_info)
+{
+    struct copy copy = { client, ret_info };
+
+    memset(ret_info, 0, sizeof *ret_info);
+    return use_inode(client, ino, NULL, copy_info, &copy);
+}
+
+int fs_whole_lookup(struct client *client,
+                    struct fs_name name,
+                    struct fs_info *ret_info)
+{
+    struct copy copy = { client, ret_info };
+    int rc = fs_check_name(name.name);
+
+    memset(ret_info, 0, sizeof *ret_info);
+    return rc != 0
+               ? rc
+               : use_inode(client, name.parent, name.name, copy_info, &copy);
+}
+
+/* ------------------------------------------------------------------- paths */
+
+/* Replace `*ino` with its subdirectory `name`. */
+static int descend(struct client *client, uint64_t *ino, const char *name)
+{
+    Gabion__Attr attr = { .ino = path_cache_get_name(client->paths, *ino, name),
+                          .mode = S_IFDIR };
+    int rc =
+        attr.ino != 0 ? 0 : use_inode(client, *ino, name, copy_attr, &attr);
+
+    if (rc != 0 || !S_ISDIR(attr.mode)) {
+        return rc != 0 ? rc : -ENOTDIR;
+    }
+    *ino = attr.ino;
+    return 0;
+}
+
+int fs_whole_walk(struct client *client,
+                  uint64_t start,
+                  const char *path,
+                  size_t length,
+                  uint64_t *ret_ino)
+{
+    int rc = 0;
+
+    *ret_ino = start;
+    for (size_t done = 0; rc == 0 && length > 0 && done <= length;) {
+        const char *slash = memchr(path + done, '/', length - done);
+        size_t size = (slash != NULL ? (size_t)(slash - path) : length) - done;
+        char name[NAME_LENGTH_MAX + 1] = "";
+
+        if (size > NAME_LENGTH_MAX) {
+            return -ENAMETOOLONG;
+        }
+        memcpy(name, path + done, size);
+        rc = strlen(name) == size ? fs_check_name(name) : -EINVAL;
+        if (rc == 0) {
+            rc = descend(client, ret_ino, name);
+        }
+        done += size + 1;
+    }
+    return rc;
+}

@@ -1,0 +1,295 @@
+/* Giving a name to a complete file: a draft, or a file that has a name. */
+#include "common/object/policy.h"
+#include "proto/ino.h"
+#include "proto/wire.h"
+
+#include "client/whole/whole_impl.h"
+
+/* A Publish op and its parts. It points into itself. */
+struct publication {
+    struct client *client; /* borrowed */
+    Gabion__Op op;
+    Gabion__Publish body;
+    Gabion__Condition condition;
+    Gabion__FileProperties properties;
+};
+
+/* `properties` may be NULL. The caller sets the source. */
+static int publication_init(struct publication *publication,
+                            struct client *client,
+                            struct fs_name name,
+                            struct fs_condition condition,
+                            const struct fs_properties *properties)
+{
+    Gabion__FileProperties *encoded = &publication->properties;
+
+    *publication = (struct publication){
+        .client = client,
+        .op = GABION__OP__INIT,
+        .body = GABION__PUBLISH__INIT,
+        .condition = whole_encode_condition(condition),
+        .properties = GABION__FILE_PROPERTIES__INIT,
+    };
+    publication->op.body_case = GABION__OP__BODY_PUBLISH;
+    publication->op.publish = &publication->body;
+    publication->op.held_open = true; /* a reader may need the replaced file */
+    publication->body.parent = name.parent;
+    publication->body.name = wire_text(name.name);
+    publication->body.condition = &publication->condition;
+    if (properties != NULL) {
+        encoded->mode = properties->mode & ALLPERMS;
+        encoded->uid = properties->uid;
+        encoded->gid = properties->gid;
+        encoded->annotation = whole_encode_annotation(properties->annotation);
+        publication->body.properties = encoded;
+    }
+    return encoded->annotation.len > FS_ANNOTATION_MAX
+               ? -E2BIG
+               : fs_check_name(name.name);
+}
+
+/* -------------------------------------------------------- drafts in memory */
+
+static int submit_new(void *context, Gabion__CommitWrites *content)
+{
+    struct publication *publication = context;
+    Gabion__Publish *body = &publication->body;
+    int rc;
+
+    body->content = content;
+    rc = whole_submit_creation(publication->client, body->parent,
+                               &publication->op, body->ino, NULL);
+    body->content = NULL;
+    return rc;
+}
+
+/* Submit the op with the draft's data: inline, or as its stored object. */
+static int submit_with_content(const struct fs_draft *draft,
+                               struct publication *publication)
+{
+    bool is_inline = draft->size <= FILE_INLINE_MAX;
+    const struct extent extent = {
+        .length = draft->size,
+        .data = is_inline ? draft->memory.buf->data : NULL,
+    };
+    const struct file_write write = {
+        .ino = publication->body.ino,
+        .extents = &extent,
+        .n_extents = 1,
+        .end = draft->size,
+        .is_encrypted = policy_is_encrypted(draft->memory.policy),
+    };
+    const struct file_commit commit = { .objects = &draft->stored,
+                                        .n_objects = is_inline ? 0 : 1,
+                                        .writes = &write,
+                                        .n_writes = 1 };
+
+    return file_meta_encode_commit(&draft->client->file_meta, &commit,
+                                   submit_new, publication);
+}
+
+/* Store the data for the file `ino`, unless an earlier attempt to publish has
+ * done so in the same shard. */
+static int store_object(struct fs_draft *draft, uint64_t ino)
+{
+    uint32_t shard = meta_client_shard(draft->client->meta, ino);
+    int rc = 0;
+
+    if (draft->stored.size == 0 ||
+        object_id_shard(&draft->stored.id) != shard) {
+        rc = short_object_store(&draft->memory, ino, &draft->stored);
+    }
+    if (rc != 0) {
+        draft->stored.size = 0;
+    }
+    return rc;
+}
+
+/* The data is still in memory, so it is stored again if a node fails before the
+ * sync, or if the shard refuses the object for its age or its session. */
+static int publish_object(struct fs_draft *draft,
+                          struct publication *publication)
+{
+    uint64_t ino = publication->body.ino;
+    int rc = store_object(draft, ino);
+
+    if (rc == 0) {
+        rc = submit_with_content(draft, publication);
+        if (rc != -ESTALE && rc != -EINVAL) {
+            return rc;
+        }
+        draft->stored.size = 0;
+    } else if (rc != -EIO) {
+        return rc;
+    }
+    rc = store_object(draft, ino);
+    return rc != 0 ? rc : submit_with_content(draft, publication);
+}
+
+static int publish_new(struct fs_draft *draft, struct publication *publication)
+{
+    Gabion__Publish *body = &publication->body;
+    int rc = whole_new_ino(draft->client, body->parent, ino_slot(body->parent),
+                           &body->ino);
+
+    body->source = GABION__PUBLISH_SOURCE__PUBLISH_NEW;
+    if (rc != 0) {
+        return rc;
+    }
+    if (draft->size == 0) {
+        return submit_new(publication, NULL);
+    }
+    return draft->size <= FILE_INLINE_MAX
+               ? submit_with_content(draft, publication)
+               : publish_object(draft, publication);
+}
+
+/* ----------------------------------------------------------- staged drafts */
+
+static int publish_staged(struct fs_draft *draft,
+                          struct publication *publication)
+{
+    Gabion__Publish *body = &publication->body;
+    int rc = file_sync_to_replace(draft->file);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? -EIO : rc;
+    }
+    file_compact(draft->file, true);
+    body->source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
+    body->ino = inode_number(draft->inode);
+    rc = whole_submit(draft->client, body->parent, &publication->op,
+                      WHOLE_REPEAT_RECOGNIZED);
+
+    /* An earlier call may have been applied although it found no directory. */
+    return rc == -EEXIST ? 0 : rc;
+}
+
+static struct fs_info describe(const struct fs_draft *draft,
+                               const struct publication *publication)
+{
+    uint64_t ino = publication->body.ino;
+
+    return (struct fs_info){
+        .ino = ino,
+        .content_version = FS_CONTENT_PUBLISHED,
+        .size = draft->size,
+        .mtime_ns = publication->op.now_ns,
+        .ctime_ns = publication->op.now_ns,
+        .mode = S_IFREG | publication->properties.mode,
+        .uid = publication->properties.uid,
+        .gid = publication->properties.gid,
+        .n_links = 1,
+        .shard = meta_client_shard(draft->client->meta, ino),
+        .policy = draft->memory.policy,
+    };
+}
+
+static int publish_draft(struct fs_draft *draft,
+                         struct publication *publication)
+{
+    int rc = draft->inode != NULL ? publish_staged(draft, publication)
+                                  : publish_new(draft, publication);
+
+    draft->is_complete = true;
+
+    /* The shard has freed the data, because the client was cut off. */
+    rc = rc == -EIDRM || rc == -ESTALE ? -EIO : rc;
+    if (rc != -ENOENT && rc != -ENOTDIR && rc != -EISDIR &&
+        rc != FS_CONDITION_FAILED) {
+        draft->error = rc != 0 ? rc : -EINVAL;
+    }
+    return rc;
+}
+
+int fs_draft_publish(struct fs_draft *draft,
+                     struct fs_name name,
+                     struct fs_condition condition,
+                     const struct fs_properties *properties,
+                     struct fs_info *ret_info)
+{
+    struct publication publication;
+    int rc = publication_init(&publication, draft->client, name, condition,
+                              properties);
+
+    if (rc == 0 && ino_realm(name.parent) != ino_realm(draft->directory)) {
+        rc = -EXDEV;
+    }
+    if (rc == 0) {
+        rc = draft->error != 0 ? draft->error
+                               : publish_draft(draft, &publication);
+    }
+    if (ret_info != NULL) {
+        *ret_info =
+            rc == 0 ? describe(draft, &publication) : (struct fs_info){ 0 };
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------- files with names */
+
+/* Errors: also -EEXIST the name refers to the source */
+static int publish_linked(struct publication *publication,
+                          const struct fs_info *source)
+{
+    Gabion__Publish *body = &publication->body;
+    bool is_guarded = body->from_parent != 0 || body->condition->ino != 0;
+    int rc;
+
+    if (ino_realm(source->ino) != ino_realm(body->parent)) {
+        return -EXDEV;
+    }
+    body->source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
+    body->ino = source->ino;
+    body->content_version = source->content_version;
+    rc = whole_submit(publication->client, body->parent, &publication->op,
+                      is_guarded ? WHOLE_REPEAT_FAILS : WHOLE_REPEAT_APPLIES);
+    return rc == -EIDRM ? -ESTALE : rc;
+}
+
+static bool holds_for(struct fs_condition condition, const struct fs_info *info)
+{
+    return condition.kind == FS_IF_ANY ||
+           (condition.kind == FS_IF_CONTENT && condition.ino == info->ino &&
+            condition.content_version == info->content_version);
+}
+
+int fs_whole_link(struct client *client,
+                  const struct fs_info *source,
+                  struct fs_name name,
+                  struct fs_condition condition)
+{
+    struct publication publication;
+    int rc = publication_init(&publication, client, name, condition, NULL);
+
+    if (rc == 0) {
+        rc = publish_linked(&publication, source);
+    }
+    if (rc == -EEXIST) {
+        return holds_for(condition, source) ? 0 : FS_CONDITION_FAILED;
+    }
+    return rc;
+}
+
+int fs_whole_move(struct client *client,
+                  const struct fs_info *source,
+                  struct fs_name from,
+                  struct fs_name name,
+                  struct fs_condition condition,
+                  const struct fs_properties *properties)
+{
+    struct publication publication;
+    int rc =
+        publication_init(&publication, client, name, condition, properties);
+
+    if (rc == 0) {
+        rc = fs_check_name(from.name);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    publication.body.from_parent = from.parent;
+    publication.body.from_name = wire_text(from.name);
+    rc = publish_linked(&publication, source);
+    return rc == -EEXIST ? -ESTALE : rc;
+}

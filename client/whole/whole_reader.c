@@ -1,0 +1,248 @@
+/* Reading one version of a file.
+ *
+ * A reader keeps one page of the layout, and accepts another page only if the
+ * file still has the same content version. It holds the inode, so the objects
+ * of a replaced file stay. They are deleted only if a mount overwrites their
+ * bytes or the shard moves them, and a fresh page shows which has happened. */
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "proto/wire.h"
+
+#include "client/file/layout_read.h"
+#include "client/whole/whole_impl.h"
+
+/* Extents in the first page, which a read of a later range does not use, and in
+ * the other pages. */
+#define FIRST_PAGE 256u
+#define LATER_PAGE 2048u
+
+/* Data may be moved repeatedly while it is being read. */
+#define ATTEMPTS_MAX 8u
+
+struct fs_reader {
+    struct client *client;       /* borrowed */
+    Gabion__InspectReply *reply; /* owned: of the open, without its layout */
+    struct fs_info info;         /* borrows the annotation of `reply` */
+    struct inode *inode;         /* held, unless all data is in the page */
+    uint64_t page_start;         /* the page describes the file from here on */
+    struct layout_cursor cursor;
+};
+
+static void drop_page(struct fs_reader *reader)
+{
+    struct layout *layout = &reader->cursor.layout;
+
+    if (layout->release != NULL) {
+        layout->release(layout);
+    }
+}
+
+/* Take the layout out of the result of a query for `offset`. */
+static int take_page(struct fs_reader *reader,
+                     Gabion__InodeInfo *info,
+                     uint64_t offset)
+{
+    Gabion__GetLayoutReply *page = info->layout;
+    int rc;
+
+    if (page == NULL) {
+        return -EPROTO; /* no longer a regular file */
+    }
+    info->layout = NULL;
+    drop_page(reader);
+    reader->page_start = offset;
+    reader->cursor.is_current = false;
+    rc = file_meta_take_layout(&reader->client->file_meta, reader->info.ino,
+                               page, &reader->cursor.layout);
+    return rc == 0 && layout_page_end(&reader->cursor.layout) <= offset
+               ? -EPROTO
+               : rc;
+}
+
+static int fetch_page(struct fs_reader *reader, uint64_t offset)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InspectReply *reply;
+    int rc;
+
+    query.ino = reader->info.ino;
+    query.offset = offset;
+    query.n_extents = LATER_PAGE;
+    rc = whole_inspect(reader->client, &query, &reply);
+    if (rc != 0) {
+        return fs_stale_if_missing(rc);
+    }
+    rc = reply->info[0]->content_version == reader->info.content_version
+             ? take_page(reader, reply->info[0], offset)
+             : -ESTALE;
+    gabion__inspect_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+/* ----------------------------------------------------------------- opening */
+
+static bool needs_cluster(const struct fs_reader *reader)
+{
+    const struct layout *layout = &reader->cursor.layout;
+
+    return S_ISREG(reader->info.mode) &&
+           (!layout->end || layout->n_objects > 0);
+}
+
+static int open_once(struct client *client,
+                     const Gabion__InodeQuery *query,
+                     struct fs_reader **ret_reader)
+{
+    struct fs_reader *reader = calloc(1, sizeof *reader);
+    Gabion__InspectReply *reply;
+    int rc = reader != NULL ? whole_inspect(client, query, &reply) : -ENOMEM;
+
+    if (rc != 0) {
+        free(reader);
+        return rc;
+    }
+    reader->client = client;
+    reader->reply = reply;
+    reader->info = whole_info(client, reply->info[0]);
+    reader->cursor.end = reader->info.size;
+    if (S_ISREG(reader->info.mode)) {
+        rc = take_page(reader, reply->info[0], 0);
+    }
+    if (rc == 0 && needs_cluster(reader)) {
+        rc = whole_hold(client, reader->info.ino, &reader->inode);
+    }
+    if (rc != 0) {
+        fs_reader_close(reader);
+        return rc;
+    }
+    *ret_reader = reader;
+    return 0;
+}
+
+/* The file may have lost its name between the reply and the hold, and a
+ * heartbeat may have released it. The query is then repeated under the hold. */
+static int open_reader(struct client *client,
+                       uint64_t ino,
+                       const char *name,
+                       struct fs_reader **ret_reader)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    struct fs_reader *reader;
+    int rc;
+
+    query.ino = ino;
+    query.name = wire_text(name);
+    query.n_extents = FIRST_PAGE;
+    rc = open_once(client, &query, &reader);
+    if (rc != 0) {
+        return rc;
+    }
+    if (reader->inode == NULL || inode_may_open_orphan(reader->inode)) {
+        *ret_reader = reader;
+        return 0;
+    }
+    rc = open_once(client, &query, ret_reader);
+    fs_reader_close(reader);
+    return rc;
+}
+
+int fs_reader_open(struct client *client,
+                   struct fs_name name,
+                   struct fs_reader **ret_reader)
+{
+    int rc = fs_check_name(name.name);
+
+    return rc != 0 ? rc
+                   : open_reader(client, name.parent, name.name, ret_reader);
+}
+
+int whole_reader_open(struct client *client,
+                      uint64_t ino,
+                      struct fs_reader **ret_reader)
+{
+    return open_reader(client, ino, "", ret_reader);
+}
+
+void fs_reader_close(struct fs_reader *reader)
+{
+    if (reader == NULL) {
+        return;
+    }
+    whole_release(reader->inode);
+    drop_page(reader);
+    gabion__inspect_reply__free_unpacked(reader->reply, NULL);
+    free(reader);
+}
+
+const struct fs_info *fs_reader_info(const struct fs_reader *reader)
+{
+    return &reader->info;
+}
+
+void fs_reader_set_end(struct fs_reader *reader, uint64_t end)
+{
+    reader->cursor.end = MIN(end, reader->info.size);
+}
+
+/* ----------------------------------------------------------------- reading */
+
+/* An object was unreadable. Returns 0 if the read should be repeated. */
+static int recover(struct fs_reader *reader, uint64_t offset)
+{
+    struct layout_cursor *cursor = &reader->cursor;
+    uint64_t data_version = cursor->layout.attr.data_version;
+    bool was_current = cursor->is_current;
+    int rc = fetch_page(reader, offset);
+
+    if (rc != 0) {
+        return rc;
+    }
+    cursor->is_current = cursor->layout.attr.data_version == data_version;
+    return was_current && cursor->is_current ? -EIO : 0;
+}
+
+/* Read the start of a range, as far as one page describes it. `*size` is the
+ * size of the range, and on return that of the part. */
+static int read_part(struct fs_reader *reader,
+                     uint64_t offset,
+                     uint8_t *data,
+                     size_t *size)
+{
+    struct layout_cursor *cursor = &reader->cursor;
+    int rc = 0;
+
+    if (offset < reader->page_start ||
+        offset >= layout_page_end(&cursor->layout)) {
+        rc = fetch_page(reader, offset);
+    }
+    for (unsigned i = 0; rc == 0 && i < ATTEMPTS_MAX; i++) {
+        *size = MIN(*size, layout_page_end(&cursor->layout) - offset);
+        rc = layout_read(reader->client->files, cursor, offset, *size, data);
+        if (rc != -EIO) {
+            return rc;
+        }
+        rc = recover(reader, offset);
+    }
+    return rc != 0 ? rc : -EIO;
+}
+
+int fs_reader_read(struct fs_reader *reader,
+                   uint64_t offset,
+                   void *data,
+                   size_t size)
+{
+    int rc = 0;
+
+    if (!S_ISREG(reader->info.mode) || offset > reader->info.size ||
+        size > reader->info.size - offset) {
+        return -EINVAL;
+    }
+    for (size_t done = 0; rc == 0 && done < size;) {
+        size_t n = size - done;
+
+        rc = read_part(reader, offset + done, (uint8_t *)data + done, &n);
+        done += n;
+    }
+    return rc;
+}
