@@ -21,3 +21,5 @@ gateway_lib = static_library('gateway', gateway_sources,
   dependencies: [annotation, client, expat, jansson, microhttpd, openssl])
 gateway = declare_dependency(link_with: gateway_lib,
   dependencies: [annotation, client, jansson])
+gateway_program = executable('gabion-s3', 'main.c', dependencies: gateway,
+  c_args: version_arg, install: true)

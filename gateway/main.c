@@ -1,0 +1,226 @@
+/* gabion-s3: serves a Gabion filesystem over the S3 protocol. The main thread
+ * connects to the cluster, checks that it stays reachable and handles signals.
+ */
+#include <errno.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/resource.h>
+
+#include "common/buf.h"
+#include "common/clock.h"
+#include "common/clock_pause.h"
+#include "common/log.h"
+
+#include "gateway/backend.h"
+#include "gateway/options.h"
+#include "gateway/service.h"
+
+/* Exit statuses, as listed in --help. */
+enum {
+    EXIT_STOPPED = 0,
+    EXIT_CONFIG = 1,
+    EXIT_START = 2,
+};
+
+#define CONNECT_RETRY_MS 500
+#define PROBE_PERIOD_MS  (SERVICE_HEALTH_MS / 5)
+#define DRAIN_POLL_MS    20
+
+/* Atomic. Makes the calls to the cluster of all threads fail. */
+static bool is_aborting;
+
+/* Set on the main thread while a signal to stop may interrupt its calls. */
+static _Thread_local bool obeys_signals;
+
+static bool is_stop_pending(void)
+{
+    sigset_t pending;
+
+    (void)sigpending(&pending);
+    return sigismember(&pending, SIGTERM) == 1 ||
+           sigismember(&pending, SIGINT) == 1;
+}
+
+/* See fs_connect(). */
+static bool is_interrupted(void)
+{
+    return obeys_signals ? is_stop_pending()
+                         : __atomic_load_n(&is_aborting, __ATOMIC_RELAXED);
+}
+
+static sigset_t handled_signals(void)
+{
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGTERM);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGHUP);
+    return set;
+}
+
+/* Call this before any thread is created, so that all inherit the mask. */
+static void block_signals(void)
+{
+    const struct sigaction ignore = { .sa_handler = SIG_IGN };
+    const sigset_t set = handled_signals();
+
+    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    (void)sigaction(SIGPIPE, &ignore, NULL);
+}
+
+/* Sleep for up to `ms`. Returns false if a signal requests a stop. */
+static bool sleep_unless_stopped(struct service *service, int64_t ms)
+{
+    const struct timespec period = { ms / 1000, ms % 1000 * 1000000 };
+    const sigset_t set = handled_signals();
+    int signo = sigtimedwait(&set, NULL, &period);
+
+    if (signo == SIGHUP) {
+        service_reopen_log(service);
+    }
+    return signo != SIGTERM && signo != SIGINT;
+}
+
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
+/* Whether the error may only mean that the nodes are not up or have no quorum,
+ * or that a signal is pending. */
+static bool is_transient(int rc)
+{
+    return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
+           is_stop_pending();
+}
+
+/* Returns 0 without a backend if a signal requests a stop first. */
+static int wait_for_cluster(const struct gateway_options *options,
+                            struct service *service,
+                            struct backend **ret_backend,
+                            struct errmsg *msg)
+{
+    struct errmsg logged = { "" };
+
+    do {
+        int rc = backend_new(options, is_interrupted, ret_backend, msg);
+
+        if (rc == 0 || !is_transient(rc)) {
+            return rc;
+        }
+        if (strcmp(msg->text, logged.text) != 0 && !is_stop_pending()) {
+            logged = *msg;
+            log_warn("waiting for the cluster error=\"%s\"", msg->text);
+        }
+    } while (sleep_unless_stopped(service, CONNECT_RETRY_MS));
+    return 0;
+}
+
+static void monitor_until_stopped(struct service *service,
+                                  const struct backend *backend)
+{
+    bool was_reachable = true;
+
+    while (sleep_unless_stopped(service, PROBE_PERIOD_MS)) {
+        int rc = backend_probe(backend);
+
+        if (rc == 0) {
+            service_confirm_health(service);
+        }
+        if (rc == 0 && !was_reachable) {
+            log_info("the cluster is reachable again");
+        } else if (rc != 0 && was_reachable && !is_stop_pending()) {
+            log_error("the cluster is unreachable error=\"%s\"", err_text(rc));
+        }
+        was_reachable = rc == 0;
+    }
+}
+
+/* Let the requests in progress finish, unless that takes too long or a second
+ * signal arrives. */
+static void drain(struct service *service, int64_t timeout_ms)
+{
+    int64_t until_ms = clock_mono_ms() + timeout_ms;
+
+    service_drain(service);
+    log_info("stopping");
+    while (!service_is_drained(service)) {
+        if (clock_mono_ms() >= until_ms ||
+            !sleep_unless_stopped(service, DRAIN_POLL_MS)) {
+            log_warn("aborting the requests in progress");
+            return;
+        }
+    }
+}
+
+static int serve(const struct gateway_options *options, struct errmsg *msg)
+{
+    struct service *service = NULL;
+    struct backend *backend = NULL;
+    int rc = service_new(options, &service, msg);
+
+    obeys_signals = true;
+    if (rc == 0) {
+        rc = wait_for_cluster(options, service, &backend, msg);
+    }
+    if (backend != NULL) {
+        service_attach(service, backend);
+        log_info("ready buckets=%s", options->buckets);
+        monitor_until_stopped(service, backend);
+        drain(service, options->shutdown_timeout_ms);
+    }
+    __atomic_store_n(&is_aborting, true, __ATOMIC_RELAXED);
+    service_free(service);
+    backend_free(backend);
+    return rc;
+}
+
+static int fail(int status, const struct errmsg *msg)
+{
+    (void)fprintf(stderr, "gabion-s3: %s\n", msg->text);
+    return status;
+}
+
+static int run(const struct gateway_options *options)
+{
+    struct errmsg msg = { "cannot start a thread" };
+
+    if (options->wants_help) {
+        (void)fputs(gateway_usage(), stdout);
+        return EXIT_STOPPED;
+    }
+    if (options->wants_version) {
+        (void)puts("gabion-s3 " GABION_VERSION);
+        return EXIT_STOPPED;
+    }
+    log_set_level(options->log_level);
+    block_signals();
+    raise_descriptor_limit();
+    if (clock_skip_pauses() != 0 || serve(options, &msg) != 0) {
+        return fail(EXIT_START, &msg);
+    }
+    log_info("stopped");
+    return EXIT_STOPPED;
+}
+
+int main(int argc, char **argv)
+{
+    struct gateway_options options;
+    struct errmsg msg = { "" };
+    int status;
+
+    buf_tune_malloc();
+    status = gateway_options_parse(&options, argc, argv, &msg) == 0
+                 ? run(&options)
+                 : fail(EXIT_CONFIG, &msg);
+    gateway_options_clear(&options);
+    return status;
+}
