@@ -1,11 +1,11 @@
 /* The tags of a bucket, and the state of its versioning. */
 #include <string.h>
 
+#include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/handlers.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/reply.h"
-#include "gateway/store/bucket.h"
 
 static enum s3_error set_tags(struct s3_request *request,
                               struct bucket *bucket,
@@ -37,7 +37,7 @@ enum s3_error handle_put_bucket_tagging(struct s3_request *request)
         error = tags_parse_xml(request, root, TAGS_PER_BUCKET_MAX, &tags);
     }
     if (error == S3_OK) {
-        error = bucket_update(request, set_tags, &tags);
+        error = access_update_bucket(request, set_tags, &tags);
     }
     return error == S3_OK ? s3_reply_empty(request, 204) : error;
 }
@@ -45,7 +45,7 @@ enum s3_error handle_put_bucket_tagging(struct s3_request *request)
 enum s3_error handle_delete_bucket_tagging(struct s3_request *request)
 {
     struct tags none = { 0 };
-    enum s3_error error = bucket_update(request, set_tags, &none);
+    enum s3_error error = access_update_bucket(request, set_tags, &none);
 
     return error == S3_OK ? s3_reply_empty(request, 204) : error;
 }
@@ -114,7 +114,7 @@ enum s3_error handle_put_bucket_versioning(struct s3_request *request)
         error = parse_versioning(request, root, &state);
     }
     if (error == S3_OK) {
-        error = bucket_update(request, set_versioning, &state);
+        error = access_update_bucket(request, set_versioning, &state);
     }
     return error == S3_OK ? s3_reply_empty(request, 200) : error;
 }

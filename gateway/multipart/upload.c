@@ -111,8 +111,9 @@ static struct fs_annotation encode_record(const struct s3_request *request,
                                           const struct put *put)
 {
     Gabion__S3__Annotation annotation = *annotation_new(request->arena);
-    Gabion__S3__Upload record = GABION__S3__UPLOAD__INIT;
+    Gabion__S3__Upload record;
 
+    gabion__s3__upload__init(&record);
     record.key = arena_strdup(request->arena, put->key);
     record.object = put->record;
     record.initiator = request->user != NULL ? request->user->id : 0;
