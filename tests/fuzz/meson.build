@@ -15,6 +15,8 @@ fuzz_targets = {
   'records': ['records_world.c'],
   'rpc_message': [],
   's3_access': [],
+  's3_body': ['../lib/auth_fixture.c'],
+  's3_signature': ['../lib/auth_fixture.c'],
   'secrets': [],
   'state': ['wire_mutate.c', 'wire_sample.c'],
   'superblock': [],
@@ -25,8 +27,13 @@ fuzz_targets = {
 fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '15'
 
 foreach t, more : fuzz_targets
+  link_args = []
+  if '../lib/auth_fixture.c' in more
+    link_args += '-Wl,--wrap=http_read,--wrap=users_find_key,--wrap=users_pace'
+  endif
   # Arguments: seed, seconds.
   test('fuzz_' + t, executable('fuzz_' + t, ['fuzz_' + t + '.c', more],
-                               link_with: fuzz_shared, dependencies: everything),
+                               link_with: fuzz_shared, dependencies: everything,
+                               link_args: link_args),
     args: ['1', fuzz_seconds], suite: 'fuzz', timeout: 180)
 endforeach

@@ -8,6 +8,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/ino.h"
 #include "storaged/membership/client_change.h"
@@ -225,6 +226,55 @@ START_TEST(a_client_keeps_the_limits_that_are_not_changed)
     ck_assert_int_eq(limit_client(7, 0, UINT64_MAX), 0);
     ck_assert_uint_eq(limits->ops, 0);
     ck_assert_uint_eq(limits->bytes, 20 << 20);
+}
+END_TEST
+
+/* Replace the access key of the client whose name is its one-digit id. A `key`
+ * of NULL revokes it. */
+static int set_access_key(uint64_t id, char *previous, char *key)
+{
+    Gabion__ChangeClientRequest request;
+    Gabion__ChangeS3User change;
+    Gabion__S3User user;
+    char name[] = { (char)('0' + id), '\0' };
+
+    gabion__change_client_request__init(&request);
+    gabion__change_s3_user__init(&change);
+    gabion__s3_user__init(&user);
+    user.access_key = key;
+    change.previous_key = previous;
+    change.user = key != NULL ? &user : NULL;
+    request.name = name;
+    request.id = id;
+    request.s3 = &change;
+    return client_change_apply(map, &request, &client_number, NULL);
+}
+
+START_TEST(an_access_key_changes_by_compare_and_swap)
+{
+    char first[] = "GABAAAAAAAAAAAAAAAAA";
+    char second[] = "GABBBBBBBBBBBBBBBBBB";
+    char none[] = "";
+
+    make_map("000", "");
+    ck_assert_int_eq(change_client("1", 1), 0);
+    ck_assert_int_eq(change_client("2", 2), 0);
+    map->feature_level = FEATURE_LEVEL_INTEGRITY;
+    ck_assert_int_eq(set_access_key(1, none, first), -EOPNOTSUPP);
+    map->feature_level = FEATURE_LEVEL_WHOLE_FILES;
+    ck_assert_int_eq(set_access_key(3, none, first), -ENOENT);
+    ck_assert_int_eq(set_access_key(1, none, first + 1), -EINVAL);
+    ck_assert_int_eq(set_access_key(1, none, first), 0);
+    ck_assert_int_eq(set_access_key(1, none, first), -EALREADY);
+    ck_assert_int_eq(set_access_key(1, none, second), -EBUSY);
+    ck_assert_int_eq(set_access_key(2, none, first), -EINVAL);
+    ck_assert_int_eq(set_access_key(1, first, second), 0);
+    ck_assert_str_eq(map->client[0]->s3->access_key, second);
+    ck_assert_int_eq(set_access_key(1, second, NULL), 0);
+    ck_assert_ptr_null(map->client[0]->s3);
+    ck_assert_int_eq(set_access_key(2, none, first), 0);
+    ck_assert_int_eq(change_client("2", 0), 0);
+    ck_assert_ptr_null(map->client[1]->s3);
 }
 END_TEST
 
@@ -650,6 +700,7 @@ int main(void)
                    a_client_gets_a_realm_of_its_own_or_one_that_is_there);
     tcase_add_test(tcase, clients_do_not_become_too_many);
     tcase_add_test(tcase, a_client_keeps_the_limits_that_are_not_changed);
+    tcase_add_test(tcase, an_access_key_changes_by_compare_and_swap);
     tcase_add_loop_test(tcase, a_limit_leaves_a_mount_alive, 0, 3);
     tcase_add_test(tcase, another_address_is_the_same_replicas);
     tcase_add_test(tcase, a_new_node_gets_an_id_that_no_node_had);
