@@ -8,7 +8,7 @@ Source0:        %{name}-%{version}.tar.xz
 
 BuildRequires:  gcc, meson >= 1.0, python3, protobuf-c-compiler, systemd-rpm-macros
 BuildRequires:  pkgconfig(fuse3) >= 3.14, pkgconfig(grpc), pkgconfig(inih), pkgconfig(libisal)
-BuildRequires:  pkgconfig(jansson)
+BuildRequires:  pkgconfig(expat), pkgconfig(jansson)
 BuildRequires:  pkgconfig(libmicrohttpd), pkgconfig(libprotobuf-c), pkgconfig(raft) >= 0.22
 BuildRequires:  pkgconfig(sqlite3) >= 3.40, pkgconfig(libsystemd), pkgconfig(openssl) >= 3.0
 BuildRequires:  gf-complete-devel, jerasure-devel
@@ -40,6 +40,15 @@ Requires:       %{name}-common = %{version}-%{release}
 The daemon of a storage node, as a service of systemd. None is started before it
 is configured.
 
+%package s3
+Summary:        S3 gateway of the Gabion filesystem
+Requires(pre):  shadow-utils
+Requires:       %{name}-common = %{version}-%{release}
+
+%description s3
+The gateway that serves the same files over the S3 protocol, as a service of
+systemd. It is not started before it is configured.
+
 %prep
 %autosetup
 
@@ -61,6 +70,17 @@ getent passwd gabion >/dev/null ||
 
 %postun server
 %systemd_postun_with_restart 'gabion-storaged@*.service'
+
+%pre s3
+getent passwd gabion-s3 >/dev/null ||
+    useradd --system --user-group --home-dir / --shell /sbin/nologin \
+        --comment 'Gabion S3 gateway' gabion-s3
+
+%preun s3
+%systemd_preun gabion-s3.service
+
+%postun s3
+%systemd_postun_with_restart gabion-s3.service
 
 %files common
 %license LICENSE
@@ -95,3 +115,10 @@ getent passwd gabion >/dev/null ||
 %{_docdir}/gabion/examples/cluster.conf
 %{_docdir}/gabion/examples/storaged-1.conf
 %{_mandir}/man8/gabion-storaged.8*
+
+%files s3
+%{_bindir}/gabion-s3
+%{_unitdir}/gabion-s3.service
+%{_sysusersdir}/gabion-s3.conf
+%{_docdir}/gabion/examples/s3.conf
+%{_mandir}/man8/gabion-s3.8*

@@ -5,14 +5,17 @@ if systemd_dir == ''
   systemd_dir = get_option('prefix') / 'lib/systemd/system'
 endif
 paths = configuration_data({'bindir': get_option('prefix') / get_option('bindir')})
-configure_file(input: 'systemd/gabion-storaged@.service', output: 'gabion-storaged@.service',
-  configuration: paths, install: true, install_dir: systemd_dir)
-install_data('systemd/gabion.sysusers', rename: 'gabion.conf',
+foreach unit : ['gabion-storaged@.service', 'gabion-s3.service']
+  configure_file(input: 'systemd' / unit, output: unit,
+    configuration: paths, install: true, install_dir: systemd_dir)
+endforeach
+install_data('systemd/gabion.sysusers', 'systemd/gabion-s3.sysusers',
+  rename: ['gabion.conf', 'gabion-s3.conf'],
   install_dir: get_option('prefix') / 'lib/sysusers.d')
 install_data('systemd/gabion.tmpfiles', rename: 'gabion.conf',
   install_dir: get_option('prefix') / 'lib/tmpfiles.d')
 install_data('examples/cluster.conf', 'examples/storaged-1.conf', 'examples/client.conf',
-  'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
+  'examples/s3.conf', 'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
   install_dir: get_option('datadir') / 'doc/gabion/examples')
 
 # The manual, laid out as in the source tree so that its links work.
@@ -21,13 +24,14 @@ install_subdir(meson.project_source_root() / 'docs', install_dir: get_option('da
 
 # Pages that repeat what the programs say of themselves.
 if meson.can_run_host_binaries()
-  foreach page : ['gabion.1', 'gabion-storaged.8', 'mount.gabion.8']
+  foreach page : ['gabion.1', 'gabion-storaged.8', 'gabion-s3.8', 'mount.gabion.8']
     custom_target(page, input: 'man' / page + '.in', output: page,
       command: [python, files('man/make-page'), '@INPUT@', '@OUTPUT@', meson.project_version(),
                 'gabion=' + ctl_program.full_path(), 'gabion-storaged=' + storaged_program.full_path(),
-                'gabion-fusefs=' + fusefs_program.full_path()],
+                'gabion-fusefs=' + fusefs_program.full_path(),
+                'gabion-s3=' + gateway_program.full_path()],
       env: {'ASAN_OPTIONS': 'detect_leaks=0'},
-      depends: [ctl_program, storaged_program, fusefs_program], install: true,
+      depends: [ctl_program, storaged_program, fusefs_program, gateway_program], install: true,
       install_dir: get_option('mandir') / 'man' + page.split('.')[-1])
   endforeach
 endif

@@ -17,7 +17,7 @@ fail() {
 install_over_usr "$1" "$work/root"
 
 echo "man pages"
-for program in gabion gabion-storaged gabion-fusefs mount.gabion mount.fuse.gabion umount.fuse.gabion; do
+for program in gabion gabion-storaged gabion-fusefs gabion-s3 mount.gabion mount.fuse.gabion umount.fuse.gabion; do
     [ -x "$(command -v $program)" ] || fail "$program is not installed"
     [ $program = mount.gabion ] || [ -e "$(echo /usr/share/man/man[18]/$program.[18])" ] || fail "no page for $program"
 done
@@ -43,6 +43,12 @@ options=$(sed -n 's/^ *{ "\([a-z_]*\)", FORM_\(FLAG\|VALUE\|EITHER\), .*/\1/p' "
 for option in $options; do
     case $option in soft | async | *atime | remount | rw) continue ;; esac
     gabion-fusefs --help | grep -Eq "(^  |, | )$option\b" || fail "gabion-fusefs --help does not tell of '$option'"
+done
+
+options=$(sed -n 's/^ *{ "s3", "\([a-z_]*\)", .*/\1/p' "$top/gateway/options.c")
+[ -n "$options" ] || fail "no options in gateway/options.c"
+for option in ${options//_/-}; do
+    gabion-s3 --help | grep -q -- "^  --$option " || fail "gabion-s3 --help does not list --$option"
 done
 
 echo "completion"
@@ -75,12 +81,16 @@ if ! command -v systemd-analyze >/dev/null; then
     exit 0
 fi
 doc=/usr/share/doc/gabion/examples
-systemd-analyze verify --man=no "/usr/lib/systemd/system/gabion-storaged@1.service" \
+systemd-analyze verify --man=no "/usr/lib/systemd/system/gabion-storaged@1.service" /usr/lib/systemd/system/gabion-s3.service \
     $doc/mnt-gabion.mount $doc/mnt-gabion.automount >"$work/said" 2>&1 || fail "$(cat "$work/said")"
 ! grep -i gabion "$work/said" || fail "systemd-analyze verify complains"
-systemd-analyze security --offline=yes --threshold=15 \
-    "/usr/lib/systemd/system/gabion-storaged@.service" >"$work/said" || fail "$(cat "$work/said")"
-tail -1 "$work/said"
+for unit in gabion-storaged@ gabion-s3; do
+    systemd-analyze security --offline=yes --threshold=15 \
+        "/usr/lib/systemd/system/$unit.service" >"$work/said" || fail "$(cat "$work/said")"
+    tail -1 "$work/said"
+done
 mkdir "$work/etc"
 systemd-sysusers --root="$work" --inline "$(cat /usr/lib/sysusers.d/gabion.conf)" >/dev/null 2>&1 || fail "sysusers"
 grep -q ^gabion: "$work/etc/passwd" || fail "no user gabion"
+systemd-sysusers --root="$work" --inline "$(cat /usr/lib/sysusers.d/gabion-s3.conf)" >/dev/null 2>&1 || fail "sysusers"
+grep -q ^gabion-s3: "$work/etc/passwd" || fail "no user gabion-s3"

@@ -40,7 +40,7 @@ echo "a bare Debian"
 commands "echo 'deb " >"$work/backports"
 mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=cleanup/apt \
     --aptopt='Acquire::Check-Valid-Until "false"' --aptopt='APT::Get::Assume-Yes "true"' \
-    --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server}_*.deb) /srv" \
+    --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server,s3}_*.deb) /srv" \
     --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
     --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only /srv/gabion-*.deb"' \
     bookworm "$root" >"$work/said" 2>&1 || {
@@ -83,6 +83,20 @@ done
 inside sh -euc 'cd /srv; . ./ann; test -e /mnt/gabion/home/ann/file' >"$work/said" 2>&1 ||
     fail "a client with its own directory"
 
+echo "the S3 gateway"
+{
+    commands "export GABION_IDENTITY" | head -n 1
+    commands "gabion identity admin/s3"
+    commands "apt install ./gabion-common_*.deb ./gabion-s3"
+} >"$root/srv/s3"
+inside sh -euc 'cd /srv; . ./s3' >"$work/said" 2>&1 || fail "starting a gateway"
+end=$((SECONDS + 60))
+until inside bash -c 'exec 3<>/dev/tcp/127.0.0.1/9000 && printf "GET /-/health HTTP/1.0\r\n\r\n" >&3 &&
+    grep -qx ok <&3' >"$work/said" 2>&1; do
+    [ $SECONDS -lt $end ] || fail "the gateway is not healthy"
+    sleep 0.5
+done
+
 echo "units and pages"
 inside sh -c 'systemd-analyze verify --man=no gabion-storaged@1.service /usr/share/doc/gabion-client/examples/mnt-gabion.*mount' \
     >"$work/said" 2>&1 || fail "systemd-analyze verify complains"
@@ -105,6 +119,8 @@ inside umount /mnt/gabion
 inside sh -c 'apt-get install --reinstall -qq /srv/gabion-server_*.deb' >"$work/said" 2>&1 || fail "installing anew"
 inside systemctl is-active --quiet gabion-storaged@{1..6} || fail "nodes do not run after an upgrade"
 [ -d "$root/var/lib/gabion/sessions" ] || fail "the mount has left no mark"
+purge gabion-s3
+! inside systemctl is-active --quiet gabion-s3 || fail "the gateway runs without its package"
 purge gabion-client
 [ ! -e "$root/var/lib/gabion/sessions" ] || fail "something is left of the client"
 purge gabion-server
