@@ -9,6 +9,7 @@ fuzz_targets = {
   'arguments': [],
   'config': [],
   'join': [],
+  'manifest': [],
   'mount': [],
   'raft': ['wire_mutate.c'],
   'raft_log': [],

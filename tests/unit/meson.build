@@ -208,8 +208,6 @@ unit_tests = {
     'lib/meta_model_whole.c', 'lib/model_errors.c'],
 }
 
-subdir('gateway')
-
 # What thread_sim.c replaces.
 thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_trylock',
               'pthread_mutex_unlock', 'pthread_cond_wait', 'pthread_cond_timedwait',
@@ -240,6 +238,8 @@ wrapped = {
 }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
+
+subdir('gateway')
 
 # What several tests share is compiled once.
 shared_objects = {}

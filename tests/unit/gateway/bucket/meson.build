@@ -1,1 +1,8 @@
-unit_tests += {}
+unit_tests += {
+  'gateway/bucket/test_bucket_name.c': [],
+  'gateway/bucket/test_key_page.c': [],
+}
+wrapped += {
+  'key_page': ['fs_whole_list', 'fs_listing_clear', 'fs_whole_lookup', 'fs_whole_stat',
+               'fs_info_clear'],
+}

@@ -1,1 +1,4 @@
-unit_tests += {}
+unit_tests += {
+  'gateway/multipart/test_manifest.c': [],
+  'gateway/multipart/test_upload_name.c': [],
+}

@@ -1,0 +1,1 @@
+<CompleteMultipartUpload xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Part><ChecksumCRC32>AAAAAA==</ChecksumCRC32><ETag>&#34;01000000000000000000000000000000&#34;</ETag><PartNumber>1</PartNumber></Part><Part><ETag>"03000000000000000000000000000000"</ETag><PartNumber>3</PartNumber></Part></CompleteMultipartUpload>
