@@ -33,7 +33,6 @@ proto_sources = files(
   'renewal.c',
   'shard_plan.c',
   'validate.c',
-  'validate_crossings.c',
   'validate_find.c',
   'validate_map.c',
   'validate_realm.c',

@@ -141,16 +141,23 @@ static uint64_t set_attr_errors(struct model *model, const Gabion__SetAttr *op)
     return errors;
 }
 
-/* A shard may have freed a nameless file that the model still has. */
+/* A shard may have freed a nameless inode that the model still has. */
 static uint64_t whole_errors(struct model *model, const Gabion__Op *op)
 {
     int error = model_whole_error(model, op);
-    const struct model_inode *file = op->body_case == GABION__OP__BODY_PUBLISH
-                                         ? model_inode(model, op->publish->ino)
-                                         : NULL;
+    uint64_t errors = error != 0 ? MODEL_ERROR(error) : 0;
+    const struct model_inode *file;
 
-    return (error != 0 ? MODEL_ERROR(error) : 0) |
-           (file != NULL && file->attr.nlink == 0 ? MODEL_ERROR(EIDRM) : 0);
+    switch (op->body_case) {
+    case GABION__OP__BODY_PUBLISH:
+        file = model_inode(model, op->publish->ino);
+        return errors | directory_errors(model, op->publish->parent) |
+               (file != NULL && file->attr.nlink == 0 ? MODEL_ERROR(EIDRM) : 0);
+    case GABION__OP__BODY_REMOVE:
+        return errors | directory_errors(model, op->remove->parent);
+    default:
+        return errors;
+    }
 }
 
 uint64_t model_errors(struct model *model, const Gabion__Op *op)
