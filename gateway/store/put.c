@@ -113,10 +113,6 @@ enum s3_error put_write(struct s3_request *request,
         return write_folder(request, &put->record->folder_body, data, size);
     }
     rc = fs_draft_write(put->draft, data, size);
-    if (rc == -ENOENT) {
-        /* The directory in which the draft began is gone. */
-        return S3_OPERATION_ABORTED;
-    }
     return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
 }
 
@@ -188,9 +184,8 @@ static int attempt_file(struct change *change, void *context)
     if (rc == 0) {
         rc = change_make_name(change, put->uid, put->gid, &name);
     }
-    put->record->version = 0;
     if (rc == 0 && has_history) {
-        rc = versioning_begin_put(change, &put->record->version);
+        rc = versioning_begin_put(change, put->record);
     }
     if (rc == 0) {
         rc = publish(change, commit, name, condition);

@@ -186,9 +186,22 @@ static bool is_current(const struct change *change,
            entry->object.info.ino == change->current->info.ino;
 }
 
-/* Dispose of the null versions that the latest one has replaced. While
- * versioning is enabled only a mount creates null versions, and that must not
- * destroy older data. */
+/* Whether the latest version, a null version, was written by a gateway while
+ * versioning was suspended. Otherwise a mount has put it there. */
+static bool replaces_null(struct change *change)
+{
+    Gabion__S3__Annotation *annotation;
+
+    if (change->current == NULL) {
+        return true; /* a delete marker */
+    }
+    return annotation_decode(&change->arena, change->current->info.annotation,
+                             &annotation) == 0 &&
+           annotation->object != NULL && annotation->object->replaces_null;
+}
+
+/* Dispose of the null versions below the latest one. A write on a mount must
+ * not destroy older data, so in that case they are kept under a version id. */
 static int drop_old_nulls(struct change *change)
 {
     struct history_cursor *history = open_history(change);
@@ -198,9 +211,9 @@ static int drop_old_nulls(struct change *change)
     while (rc == 0 && entry != NULL) {
         if (entry->object.version == 0 && !is_current(change, entry) &&
             history_is_hidden(entry, change->current)) {
-            rc = is_enabled(change) && !entry->object.is_delete_marker
-                     ? assign_version(change, entry)
-                     : remove_entry(change, entry->position);
+            rc = entry->object.is_delete_marker || replaces_null(change)
+                     ? remove_entry(change, entry->position)
+                     : assign_version(change, entry);
         }
         if (rc == 0) {
             rc = history_next(history, &entry);
@@ -275,7 +288,7 @@ static int archive(struct change *change,
     return rc;
 }
 
-int versioning_begin_put(struct change *change, uint64_t *ret_version)
+int versioning_begin_put(struct change *change, Gabion__S3__Object *record)
 {
     const struct history_entry *newest;
     uint64_t next = 0;
@@ -286,7 +299,8 @@ int versioning_begin_put(struct change *change, uint64_t *ret_version)
     if (rc == 0 && keeps_current) {
         rc = archive(change, newest, &next);
     }
-    *ret_version = is_enabled(change) ? next : 0;
+    record->version = is_enabled(change) ? next : 0;
+    record->replaces_null = !is_enabled(change);
     return rc;
 }
 

@@ -24,10 +24,10 @@
 #include "gateway/store/change.h"
 #include "gateway/store/delete.h"
 
-/* Prepare to replace the current file, and choose the version of its successor.
- */
+/* Prepare to replace the current file, and set the version in the record of its
+ * successor. */
 MUST_CHECK int versioning_begin_put(struct change *change,
-                                    uint64_t *ret_version);
+                                    Gabion__S3__Object *record);
 
 /* Clean up after the current file has been replaced. A failure is ignored: what
  * remains is hidden, and is removed later. */
