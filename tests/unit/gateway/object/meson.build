@@ -1,1 +1,3 @@
-unit_tests += {}
+unit_tests += {
+  'gateway/object/test_range.c': [],
+}

@@ -1,1 +1,4 @@
-unit_tests += {}
+unit_tests += {
+  'gateway/store/test_store.c': ['unit/gateway/store/fake_whole.c'],
+  'gateway/store/test_store_formats.c': [],
+}

@@ -1,0 +1,562 @@
+/* The store under races and kills, step by step, on a fake filesystem. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <check.h>
+
+#include "common/mix64.h"
+#include "tests/run_suite.h"
+#include "tests/unit/gateway/store/fake_whole.h"
+
+#include "gateway/http/text.h"
+#include "gateway/store/delete.h"
+#include "gateway/store/history.h"
+#include "gateway/store/put.h"
+
+#define COUNT(array) (sizeof(array) / sizeof *(array))
+
+#define ENABLED   GABION__S3__BUCKET__VERSIONING__ENABLED
+#define SUSPENDED GABION__S3__BUCKET__VERSIONING__SUSPENDED
+
+#define VERSIONS_MAX 128u
+
+static struct arena arena;
+static struct http_request http = { .arena = &arena };
+static struct s3_request request;
+
+static void setup(void)
+{
+    fake_whole_reset();
+    request = (struct s3_request){
+        .http = &http,
+        .arena = &arena,
+        .keep_alive_ms = INT64_MAX, /* there is no client */
+    };
+    ck_assert_int_eq(store_new(NULL, "/", &request.store, NULL), 0);
+    ck_assert_int_eq(bucket_create(&request, "b", annotation_new_bucket(&arena),
+                                   (struct fs_properties){ 0 }),
+                     S3_OK);
+    ck_assert_int_eq(bucket_load(&request, "b", &request.bucket), S3_OK);
+    fake_whole.n_changes = 0;
+}
+
+static void teardown(void)
+{
+    arena_close(&arena);
+    store_free(request.store);
+}
+
+static void before_change(unsigned n, void (*hook)(void))
+{
+    fake_whole.hook = hook;
+    fake_whole.hook_at = fake_whole.n_changes + n;
+}
+
+static size_t n_directories(void)
+{
+    return fake_whole_count(S_IFDIR) - 1; /* without the bucket */
+}
+
+static enum s3_error edit_versioning(struct s3_request *unused,
+                                     struct bucket *bucket,
+                                     void *versioning)
+{
+    (void)unused;
+    bucket->settings->versioning =
+        *(Gabion__S3__Bucket__Versioning *)versioning;
+    return S3_OK;
+}
+
+static void set_versioning(Gabion__S3__Bucket__Versioning versioning)
+{
+    ck_assert_int_eq(bucket_update(&request, edit_versioning, &versioning),
+                     S3_OK);
+    ck_assert_int_eq(bucket_load(&request, "b", &request.bucket), S3_OK);
+}
+
+/* A write is identified by its serial number, which is its body and owner. */
+static enum s3_error put_if(const char *key,
+                            uint64_t serial,
+                            struct condition condition)
+{
+    struct put put = { .key = key,
+                       .condition = condition,
+                       .record = annotation_new_object(&arena) };
+    struct object object;
+    enum s3_error error = put_begin(&request, &put);
+
+    put.record->acl->owner = serial;
+    if (error == S3_OK) {
+        error = put_write(&request, &put, &serial, sizeof(serial));
+    }
+    return error != S3_OK ? error : put_commit(&request, &put, &object);
+}
+
+static enum s3_error put(const char *key, uint64_t serial)
+{
+    return put_if(key, serial, (struct condition){ 0 });
+}
+
+static enum s3_error delete_version(const char *key,
+                                    const char *version_id,
+                                    uint64_t serial)
+{
+    struct deletion deletion = { .name = { request.bucket, key, version_id },
+                                 .owner = serial };
+
+    delete_objects(&request, &deletion, 1);
+    return deletion.error;
+}
+
+static enum s3_error delete_key(const char *key)
+{
+    return delete_version(key, NULL, 0);
+}
+
+/* The serial number in the body, or 0 if there is no such object. */
+static uint64_t get(const char *key, const char *version_id)
+{
+    struct object_name name = { request.bucket, key, version_id };
+    struct object object;
+    uint64_t serial = 0;
+
+    if (object_open(&request, name, &object) == S3_OK) {
+        ck_assert_int_eq(object_read(&object, 0, &serial, sizeof(serial)), 0);
+    }
+    return serial;
+}
+
+/* Replace a file at the top of the bucket as a mount would. */
+static void write_on_mount(const char *key, uint64_t serial)
+{
+    struct fs_name name = { request.bucket->info.ino, key };
+    struct fs_draft *draft;
+
+    ck_assert_int_eq(fs_draft_new(NULL, name.parent, &draft), 0);
+    ck_assert_int_eq(fs_draft_write(draft, &serial, sizeof(serial)), 0);
+    ck_assert_int_eq(fs_draft_publish(draft, name, (struct fs_condition){ 0 },
+                                      &(struct fs_properties){ 0 }, NULL),
+                     0);
+    fs_draft_free(draft);
+}
+
+static void kill_gateway(void)
+{
+    fake_whole.is_killed = true;
+}
+
+/* ------------------------------------------------------ without versioning */
+
+START_TEST(small_requests_cost_one_operation)
+{
+    ck_assert_int_eq(put("k", 1), S3_OK);
+    ck_assert_uint_eq(fake_whole.n_changes, 1);
+    ck_assert_uint_eq(get("k", NULL), 1);
+    ck_assert_int_eq(delete_key("k"), S3_OK);
+    ck_assert_uint_eq(fake_whole.n_changes, 2);
+    ck_assert_uint_eq(fake_whole.n_reads, 1);
+}
+END_TEST
+
+static void put_sibling(void)
+{
+    ck_assert_int_eq(put("a/b/sibling", 2), S3_OK);
+}
+
+static void put_folder(void)
+{
+    ck_assert_int_eq(put("a/b/", 2), S3_OK);
+}
+
+static void put_and_delete_sibling(void)
+{
+    put_sibling();
+    ck_assert_int_eq(delete_key("a/b/sibling"), S3_OK);
+}
+
+START_TEST(pruning_never_removes_a_concurrent_put)
+{
+    const char *key = _i % 2 == 0 ? "a/b/sibling" : "a/b/";
+
+    ck_assert_int_eq(put("a/b/k", 1), S3_OK);
+    before_change(1 + _i / 2, _i % 2 == 0 ? put_sibling : put_folder);
+    ck_assert_int_eq(delete_key("a/b/k"), S3_OK);
+    ck_assert_uint_eq(get(key, NULL), 2);
+    ck_assert_int_eq(delete_key(key), S3_OK);
+    ck_assert_uint_eq(n_directories(), 0);
+}
+END_TEST
+
+START_TEST(a_put_survives_the_pruning_of_its_directories)
+{
+    const char *key = _i % 2 == 0 ? "a/b/k" : "a/b/";
+
+    before_change(1 + _i / 2, put_and_delete_sibling);
+    ck_assert_int_eq(put(key, 1), S3_OK);
+    ck_assert_uint_eq(get(key, NULL), 1);
+}
+END_TEST
+
+static void put_rival(void)
+{
+    ck_assert_int_eq(put("a/k", 2), S3_OK);
+}
+
+START_TEST(a_condition_is_tested_when_the_put_commits)
+{
+    before_change(1 + _i, put_rival);
+    ck_assert_int_eq(
+        put_if("a/k", 1, (struct condition){ .if_none_match = "*" }),
+        S3_PRECONDITION_FAILED);
+    ck_assert_uint_eq(get("a/k", NULL), 2);
+}
+END_TEST
+
+START_TEST(a_condition_is_tested_when_the_deletion_commits)
+{
+    struct deletion deletion = { .name = { request.bucket, "a/k", NULL } };
+    struct object object;
+
+    ck_assert_int_eq(put("a/k", 1), S3_OK);
+    ck_assert_int_eq(object_stat(&request, deletion.name, &object), S3_OK);
+    deletion.condition.if_match = object.etag;
+    before_change(1, put_rival);
+    delete_objects(&request, &deletion, 1);
+    ck_assert_int_eq(deletion.error, S3_PRECONDITION_FAILED);
+    ck_assert_uint_eq(get("a/k", NULL), 2);
+}
+END_TEST
+
+START_TEST(directories_of_a_killed_put_do_not_block_their_name)
+{
+    before_change(3, kill_gateway);
+    ck_assert_int_ne(put("a/b/k", 1), S3_OK);
+    fake_whole.is_killed = false;
+    ck_assert_uint_eq(n_directories(), 2);
+    ck_assert_int_eq(put("a", 2), S3_OK);
+    ck_assert_uint_eq(n_directories(), 0);
+    ck_assert_int_eq(put("a/b", 3), S3_KEY_CONFLICT);
+}
+END_TEST
+
+START_TEST(keys_in_one_directory_are_deleted_together)
+{
+    static const char *const keys[] = { "a/1", "a/2", "a/3", "b/1", "b/2" };
+    struct deletion deletions[COUNT(keys)] = { 0 };
+
+    for (size_t i = 0; i < COUNT(keys); i++) {
+        ck_assert_int_eq(put(keys[i], 1), S3_OK);
+        deletions[i].name =
+            (struct object_name){ request.bucket, keys[i], NULL };
+    }
+    deletions[4].error = S3_ACCESS_DENIED;
+    fake_whole.n_changes = 0;
+    delete_objects(&request, deletions, COUNT(keys));
+    ck_assert_uint_eq(fake_whole.n_changes, 3); /* a/1..3, a/ and b/1 */
+    ck_assert_uint_eq(fake_whole_count(S_IFREG), 1);
+    ck_assert_uint_eq(get("b/2", NULL), 1);
+}
+END_TEST
+
+/* --------------------------------------------------------- with versioning */
+
+/* The versions of a key, newest first. */
+struct versions {
+    struct object objects[VERSIONS_MAX];
+    size_t n;
+};
+
+/* List the versions as ListObjectVersions does. */
+static void list_versions(const char *key, struct versions *ret_versions)
+{
+    struct history_cursor *history =
+        history_open_key(&arena, request.store, request.bucket, key);
+    struct object_name name = { request.bucket, key, NULL };
+    const struct history_entry *entry;
+    struct object *current = ret_versions->objects;
+
+    ret_versions->n = object_stat(&request, name, current) == S3_OK;
+    current = ret_versions->n > 0 ? current : NULL;
+    while (history_next(history, &entry) == 0 && entry != NULL) {
+        if (!history_is_hidden(entry, current)) {
+            ret_versions->objects[ret_versions->n++] = entry->object;
+        }
+    }
+}
+
+static const char *format_versions(const struct versions *versions)
+{
+    struct text text = { .arena = &arena };
+
+    for (size_t i = 0; i < versions->n; i++) {
+        const struct object *object = &versions->objects[i];
+
+        text_printf(&text, "%u%s%s ", (unsigned)object->owner,
+                    object->is_delete_marker ? "-marker" : "",
+                    object->version == 0 ? "-null" : "");
+    }
+    return text_get(&text);
+}
+
+static void model_remove(struct versions *model, size_t index)
+{
+    memmove(&model->objects[index], &model->objects[index + 1],
+            (--model->n - index) * sizeof(struct object));
+}
+
+static void model_add(struct versions *model, uint64_t serial, bool is_marker)
+{
+    bool is_null = request.bucket->settings->versioning != ENABLED;
+
+    for (size_t i = 0; is_null && i < model->n; i++) {
+        if (model->objects[i].version == 0) {
+            model_remove(model, i);
+        }
+    }
+    memmove(&model->objects[1], &model->objects[0],
+            model->n++ * sizeof(struct object));
+    model->objects[0] = (struct object){ .owner = serial,
+                                         .version = !is_null,
+                                         .is_delete_marker = is_marker };
+}
+
+/* Make a random change of the key, and the same change of `model`. */
+static enum s3_error change_randomly(const char *key,
+                                     uint64_t serial,
+                                     uint64_t choice,
+                                     struct versions *model)
+{
+    size_t index =
+        choice / 8 % 2 == 0 || model->n == 0 ? 0 : choice / 16 % model->n;
+    const char *version_id;
+
+    if (choice % 8 < 3 || model->n == 0) {
+        model_add(model, serial, false);
+        return put(key, serial);
+    }
+    if (choice % 8 < 5) {
+        model_add(model, serial, true);
+        return delete_version(key, NULL, serial);
+    }
+    version_id = arena_strdup(&arena, model->objects[index].version_id);
+    model_remove(model, index);
+    return delete_version(key, version_id, 0);
+}
+
+static void check_reads(const char *key, const struct versions *versions)
+{
+    const struct object *latest = versions->objects;
+
+    ck_assert_uint_eq(
+        get(key, NULL),
+        versions->n == 0 || latest->is_delete_marker ? 0 : latest->owner);
+    for (size_t i = 0; i < versions->n; i++) {
+        const struct object *object = &versions->objects[i];
+
+        ck_assert_uint_eq(get(key, object->version_id),
+                          object->is_delete_marker ? 0 : object->owner);
+    }
+}
+
+static char *repeat(const char *text, size_t n)
+{
+    struct text result = { .arena = &arena };
+
+    for (size_t i = 0; i < n; i++) {
+        text_add(&result, text);
+    }
+    return result.data;
+}
+
+START_TEST(a_change_that_is_killed_at_any_step_is_all_or_nothing)
+{
+    static struct versions seen;
+    static struct versions model;
+    const char *key = _i % 3 == 0   ? "k"
+                      : _i % 3 == 1 ? "a/b/k"
+                                    : repeat(".", 250);
+    uint64_t random = _i;
+
+    /* A copy cannot be recognized as the current file after a kill. */
+    fake_whole.refuses_links = _i % 10 == 9;
+    ck_assert_int_eq(put(key, 1), S3_OK);
+    list_versions(key, &seen);
+    for (uint64_t serial = 2; serial < VERSIONS_MAX; serial++) {
+        const char *before = format_versions(&seen);
+        enum s3_error error;
+
+        random = mix64(random + serial);
+        if (serial == 2 || random % 5 == 0) {
+            set_versioning(random / 5 % 2 == 0 ? ENABLED : SUSPENDED);
+        }
+        model = seen;
+        before_change(fake_whole.refuses_links ? 0 : (random >> 8) % 8,
+                      kill_gateway);
+        error = change_randomly(key, serial, random >> 16, &model);
+        ck_assert(error == S3_OK || fake_whole.is_killed);
+        fake_whole.is_killed = false;
+        fake_whole.hook_at = 0;
+        list_versions(key, &seen);
+        if (error == S3_OK || strcmp(format_versions(&seen), before) != 0) {
+            ck_assert_str_eq(format_versions(&seen), format_versions(&model));
+        }
+        check_reads(key, &seen);
+    }
+    for (size_t i = 0; i < seen.n; i++) {
+        ck_assert_int_eq(delete_version(key, seen.objects[i].version_id, 0),
+                         S3_OK);
+    }
+    ck_assert_uint_eq(fake_whole_count(S_IFREG), 0);
+}
+END_TEST
+
+static void write_nine_on_mount(void)
+{
+    write_on_mount("k", 9);
+}
+
+START_TEST(a_file_that_a_mount_writes_meanwhile_is_kept_as_a_version)
+{
+    static struct versions seen;
+
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put("k", 1), S3_OK);
+    ck_assert_int_eq(put("k", 2), S3_OK);
+    before_change(2, write_nine_on_mount);
+    ck_assert_int_eq(_i == 0 ? put("k", 3) : delete_version("k", NULL, 3),
+                     S3_OK);
+    list_versions("k", &seen);
+    ck_assert_str_eq(format_versions(&seen),
+                     _i == 0 ? "3 0-null 2 1 " : "3-marker 0-null 2 1 ");
+    ck_assert_uint_eq(get("k", "null"), 9);
+}
+END_TEST
+
+START_TEST(a_mount_does_not_destroy_the_old_null_version)
+{
+    static struct versions seen;
+
+    ck_assert_int_eq(put("k", 1), S3_OK);
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put("k", 2), S3_OK);
+    write_on_mount("k", 9);
+    ck_assert_int_eq(put("k", 3), S3_OK);
+    list_versions("k", &seen);
+    ck_assert_str_eq(format_versions(&seen), "3 0-null 1 ");
+    ck_assert_uint_eq(get("k", seen.objects[2].version_id), 1);
+}
+END_TEST
+
+static int compare_keys(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+/* The cursor must yield the two delete markers of each key, newest first. */
+static void check_cursor(struct history_cursor *history,
+                         const char *const *keys,
+                         size_t n_keys)
+{
+    const struct history_entry *entry;
+
+    for (size_t i = 0; i < 2 * n_keys; i++) {
+        ck_assert_int_eq(history_next(history, &entry), 0);
+        ck_assert_ptr_nonnull(entry);
+        ck_assert_str_eq(entry->key, keys[i / 2]);
+        ck_assert_uint_eq(entry->object.owner, 2 - i % 2);
+    }
+    ck_assert_int_eq(history_next(history, &entry), 0);
+    ck_assert_ptr_null(entry);
+}
+
+START_TEST(the_history_is_read_in_key_order_from_anywhere)
+{
+    static const char *const ends[] = { "",  "\x01", " ", "!", "-",
+                                        ".", "/a",   "0", "é" };
+    const char *starts[] = { "a", repeat("a", 199), repeat("a", 200),
+                             arena_printf(&arena, "%sa", repeat("a./", 339)) };
+    const char *keys[COUNT(starts) * COUNT(ends)];
+
+    set_versioning(ENABLED);
+    for (size_t i = 0; i < COUNT(keys); i++) {
+        keys[i] = arena_printf(&arena, "%s%s", starts[i / COUNT(ends)],
+                               ends[i % COUNT(ends)]);
+        ck_assert_int_eq(delete_version(keys[i], NULL, 1), S3_OK);
+        ck_assert_int_eq(delete_version(keys[i], NULL, 2), S3_OK);
+    }
+    qsort(keys, COUNT(keys), sizeof(*keys), compare_keys);
+    for (size_t i = 0; i < COUNT(keys); i++) {
+        struct history_cursor *history =
+            history_open(&arena, request.store, request.bucket, "");
+        size_t end = i;
+
+        history_seek(history, keys[i]);
+        check_cursor(history, keys + i, COUNT(keys) - i);
+        while (end < COUNT(keys) &&
+               strncmp(keys[end], keys[i], strlen(keys[i])) == 0) {
+            end++;
+        }
+        check_cursor(
+            history_open(&arena, request.store, request.bucket, keys[i]),
+            keys + i, end - i);
+    }
+}
+END_TEST
+
+START_TEST(a_listing_resumes_after_its_last_version_was_deleted)
+{
+    struct history_cursor *history =
+        history_open(&arena, request.store, request.bucket, "");
+    static struct versions before;
+    static struct versions after;
+    bool is_current_after;
+
+    ck_assert_int_eq(put("k", 1), S3_OK);
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put("k", 2), S3_OK);
+    ck_assert_int_eq(put("k", 3), S3_OK);
+    list_versions("k", &before);
+    for (size_t i = 0; i < 2; i++) {
+        const char *last = before.objects[i].version_id;
+
+        ck_assert_int_eq(history_seek_after(history, "k", last, before.objects,
+                                            &is_current_after),
+                         0);
+        ck_assert(!is_current_after);
+        ck_assert_int_eq(delete_version("k", last, 0), S3_OK);
+        list_versions("k", &after);
+        ck_assert_int_eq(history_seek_after(history, "k", last, after.objects,
+                                            &is_current_after),
+                         0);
+        ck_assert(is_current_after);
+    }
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("store");
+    TCase *tcase = tcase_create("store");
+
+    tcase_set_timeout(tcase, 120);
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_add_test(tcase, small_requests_cost_one_operation);
+    tcase_add_loop_test(tcase, pruning_never_removes_a_concurrent_put, 0, 6);
+    tcase_add_loop_test(tcase, a_put_survives_the_pruning_of_its_directories, 0,
+                        6);
+    tcase_add_loop_test(tcase, a_condition_is_tested_when_the_put_commits, 0,
+                        2);
+    tcase_add_test(tcase, a_condition_is_tested_when_the_deletion_commits);
+    tcase_add_test(tcase, directories_of_a_killed_put_do_not_block_their_name);
+    tcase_add_test(tcase, keys_in_one_directory_are_deleted_together);
+    tcase_add_loop_test(
+        tcase, a_change_that_is_killed_at_any_step_is_all_or_nothing, 0, 30);
+    tcase_add_loop_test(
+        tcase, a_file_that_a_mount_writes_meanwhile_is_kept_as_a_version, 0, 2);
+    tcase_add_test(tcase, a_mount_does_not_destroy_the_old_null_version);
+    tcase_add_test(tcase, the_history_is_read_in_key_order_from_anywhere);
+    tcase_add_test(tcase, a_listing_resumes_after_its_last_version_was_deleted);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
