@@ -8,6 +8,7 @@
 
 #include "common/checksum.h"
 #include "storaged/sql/page_file.h"
+#include "storaged/sql/vfs_shim.h"
 #include "storaged/sql/wal_vfs.h"
 
 /* In the first page, SQLite reads less than this only to get at the header. */
@@ -18,8 +19,7 @@
 
 /* A main file or a log, as one connection has it open. */
 struct handle {
-    sqlite3_file base;      /* what SQLite sees */
-    sqlite3_file *disk;     /* of the underlying VFS; stored behind this */
+    struct vfs_shim shim;
     struct page_file *file; /* counted by the main file's handle */
     enum page_vfs_kind kind;
     struct page_shm_user user; /* only of the main file */
@@ -35,11 +35,6 @@ static sqlite3_vfs *below[PAGE_VFS_KINDS]; /* borrowed */
 static struct handle *handle_of(sqlite3_file *base)
 {
     return (struct handle *)base;
-}
-
-static sqlite3_file *disk_of(sqlite3_file *base)
-{
-    return handle_of(base)->disk;
 }
 
 static int code_of(int rc)
@@ -62,48 +57,13 @@ static int code_of(int rc)
 
 /* -------------------------------------------------------------- forwarding */
 
-static int pass_file_size(sqlite3_file *base, sqlite3_int64 *ret_size)
-{
-    return disk_of(base)->pMethods->xFileSize(disk_of(base), ret_size);
-}
-
-static int pass_lock(sqlite3_file *base, int level)
-{
-    return disk_of(base)->pMethods->xLock(disk_of(base), level);
-}
-
-static int pass_unlock(sqlite3_file *base, int level)
-{
-    return disk_of(base)->pMethods->xUnlock(disk_of(base), level);
-}
-
-static int pass_check_reserved_lock(sqlite3_file *base, int *ret_is_held)
-{
-    return disk_of(base)->pMethods->xCheckReservedLock(disk_of(base),
-                                                       ret_is_held);
-}
-
-static int pass_file_control(sqlite3_file *base, int op, void *argument)
-{
-    return disk_of(base)->pMethods->xFileControl(disk_of(base), op, argument);
-}
-
-static int pass_sector_size(sqlite3_file *base)
-{
-    return disk_of(base)->pMethods->xSectorSize(disk_of(base));
-}
-
-static int pass_characteristics(sqlite3_file *base)
-{
-    return disk_of(base)->pMethods->xDeviceCharacteristics(disk_of(base));
-}
-
 /* The files of a damaged database are neither read nor changed any more. */
 static int pass_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
 {
     return atomic_load(&handle_of(base)->file->is_damaged)
                ? SQLITE_CORRUPT
-               : disk_of(base)->pMethods->xRead(disk_of(base), to, n, offset);
+               : vfs_shim_disk(base)->pMethods->xRead(vfs_shim_disk(base), to,
+                                                      n, offset);
 }
 
 static int pass_write(sqlite3_file *base,
@@ -113,22 +73,23 @@ static int pass_write(sqlite3_file *base,
 {
     return atomic_load(&handle_of(base)->file->is_damaged)
                ? SQLITE_CORRUPT
-               : disk_of(base)->pMethods->xWrite(disk_of(base), bytes, n,
-                                                 offset);
+               : vfs_shim_disk(base)->pMethods->xWrite(vfs_shim_disk(base),
+                                                       bytes, n, offset);
 }
 
 static int pass_truncate(sqlite3_file *base, sqlite3_int64 size)
 {
     return atomic_load(&handle_of(base)->file->is_damaged)
                ? SQLITE_CORRUPT
-               : disk_of(base)->pMethods->xTruncate(disk_of(base), size);
+               : vfs_shim_disk(base)->pMethods->xTruncate(vfs_shim_disk(base),
+                                                          size);
 }
 
 /* ----------------------------------------------------------- the main file */
 
 static int main_close(sqlite3_file *base)
 {
-    int code = disk_of(base)->pMethods->xClose(disk_of(base));
+    int code = vfs_shim_disk(base)->pMethods->xClose(vfs_shim_disk(base));
 
     page_shm_unmap(&handle_of(base)->file->shm, &handle_of(base)->user);
     page_file_close(handle_of(base)->file);
@@ -228,7 +189,7 @@ static int main_write(sqlite3_file *base,
 
 static int main_sync(sqlite3_file *base, int flags)
 {
-    int code = disk_of(base)->pMethods->xSync(disk_of(base), flags);
+    int code = vfs_shim_disk(base)->pMethods->xSync(vfs_shim_disk(base), flags);
 
     if (code == SQLITE_OK) {
         page_file_seal_pages(handle_of(base)->file);
@@ -268,7 +229,7 @@ static int main_file_control(sqlite3_file *base, int op, void *argument)
             page_file_seal_wal(handle->file, &wal);
         }
     }
-    return pass_file_control(base, op, argument);
+    return vfs_shim_file_control(base, op, argument);
 }
 
 static int main_shm_map(sqlite3_file *base,
@@ -313,13 +274,13 @@ static const sqlite3_io_methods main_methods = {
     .xWrite = main_write,
     .xTruncate = pass_truncate,
     .xSync = main_sync,
-    .xFileSize = pass_file_size,
-    .xLock = pass_lock,
-    .xUnlock = pass_unlock,
-    .xCheckReservedLock = pass_check_reserved_lock,
+    .xFileSize = vfs_shim_file_size,
+    .xLock = vfs_shim_lock,
+    .xUnlock = vfs_shim_unlock,
+    .xCheckReservedLock = vfs_shim_check_reserved_lock,
     .xFileControl = main_file_control,
-    .xSectorSize = pass_sector_size,
-    .xDeviceCharacteristics = pass_characteristics,
+    .xSectorSize = vfs_shim_sector_size,
+    .xDeviceCharacteristics = vfs_shim_characteristics,
     .xShmMap = main_shm_map,
     .xShmLock = main_shm_lock,
     .xShmBarrier = main_shm_barrier,
@@ -345,7 +306,7 @@ static bool is_frame_page(int n, sqlite3_int64 offset)
 
 static int log_close(sqlite3_file *base)
 {
-    return disk_of(base)->pMethods->xClose(disk_of(base));
+    return vfs_shim_disk(base)->pMethods->xClose(vfs_shim_disk(base));
 }
 
 static int log_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
@@ -413,7 +374,7 @@ static int log_sync(sqlite3_file *base, int flags)
 {
     const struct handle *handle = handle_of(base);
     struct page_wal wal = page_file_get_wal(handle->file);
-    int code = handle->disk->pMethods->xSync(handle->disk, flags);
+    int code = handle->shim.disk->pMethods->xSync(handle->shim.disk, flags);
 
     if (code != SQLITE_OK) {
         page_file_end_transaction(handle->file, false);
@@ -430,13 +391,13 @@ static const sqlite3_io_methods log_methods = {
     .xWrite = log_write,
     .xTruncate = log_truncate,
     .xSync = log_sync,
-    .xFileSize = pass_file_size,
-    .xLock = pass_lock,
-    .xUnlock = pass_unlock,
-    .xCheckReservedLock = pass_check_reserved_lock,
-    .xFileControl = pass_file_control,
-    .xSectorSize = pass_sector_size,
-    .xDeviceCharacteristics = pass_characteristics,
+    .xFileSize = vfs_shim_file_size,
+    .xLock = vfs_shim_lock,
+    .xUnlock = vfs_shim_unlock,
+    .xCheckReservedLock = vfs_shim_check_reserved_lock,
+    .xFileControl = vfs_shim_file_control,
+    .xSectorSize = vfs_shim_sector_size,
+    .xDeviceCharacteristics = vfs_shim_characteristics,
 };
 
 /* --------------------------------------------------------------------- VFS */
@@ -456,7 +417,7 @@ static int open_file(sqlite3_vfs *vfs,
     if (path == NULL || (!is_log && (flags & SQLITE_OPEN_MAIN_DB) == 0)) {
         return below[kind]->xOpen(below[kind], path, base, flags, ret_flags);
     }
-    *handle = (struct handle){ .disk = disk, .kind = kind };
+    *handle = (struct handle){ .shim.disk = disk, .kind = kind };
     disk->pMethods = NULL;
     code = below[kind]->xOpen(below[kind], path, disk, flags, ret_flags);
     if (code == SQLITE_OK && is_log) {
@@ -574,7 +535,7 @@ int page_vfs_format(sqlite3 *handle)
     if (base == NULL) {
         return SQLITE_MISUSE;
     }
-    code = pass_file_size(base, &size);
+    code = vfs_shim_file_size(base, &size);
     if (code != SQLITE_OK || size > 0) {
         return code;
     }

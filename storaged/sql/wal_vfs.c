@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <sqlite3.h>
+#include "storaged/sql/vfs_shim.h"
 
 #define NAME         "gabion-wal"
 #define DURABLE_NAME "gabion-wal-durable"
@@ -23,9 +23,8 @@
 
 /* An open log. `bytes` is the content of the file from `start` on. */
 struct wal_file {
-    sqlite3_file file;  /* what SQLite sees */
-    sqlite3_file *disk; /* of the underlying VFS; stored after this */
-    uint8_t *bytes;     /* owned; room for COLLECT_MAX and one page */
+    struct vfs_shim shim;
+    uint8_t *bytes; /* owned; room for COLLECT_MAX and one page */
     sqlite3_int64 start;
     size_t size;
     size_t n_written;      /* leading bytes that are already on disk */
@@ -81,8 +80,8 @@ static int write_collected(struct wal_file *wal)
         return SQLITE_OK;
     }
     memset(wal->bytes + wal->size, 0, pad);
-    code = wal->disk->pMethods->xWrite(wal->disk, wal->bytes,
-                                       (int)(wal->size + pad), wal->start);
+    code = wal->shim.disk->pMethods->xWrite(wal->shim.disk, wal->bytes,
+                                            (int)(wal->size + pad), wal->start);
     if (code != SQLITE_OK) {
         wal->size = wal->n_written = 0;
         return code;
@@ -138,7 +137,7 @@ static int wal_sync(sqlite3_file *file, int flags)
     int code = write_collected(wal);
 
     if (code == SQLITE_OK && (wal->is_starting_over || wal->is_durable)) {
-        code = wal->disk->pMethods->xSync(wal->disk, flags);
+        code = wal->shim.disk->pMethods->xSync(wal->shim.disk, flags);
     }
     return code;
 }
@@ -151,7 +150,7 @@ static int wal_close(sqlite3_file *file)
 
     /* Bytes that are still buffered belong to no commit. */
     free(wal->bytes);
-    return wal->disk->pMethods->xClose(wal->disk);
+    return wal->shim.disk->pMethods->xClose(wal->shim.disk);
 }
 
 static int wal_read(sqlite3_file *file, void *to, int n, sqlite3_int64 offset)
@@ -161,7 +160,7 @@ static int wal_read(sqlite3_file *file, void *to, int n, sqlite3_int64 offset)
 
     return code != SQLITE_OK
                ? code
-               : wal->disk->pMethods->xRead(wal->disk, to, n, offset);
+               : wal->shim.disk->pMethods->xRead(wal->shim.disk, to, n, offset);
 }
 
 static int wal_truncate(sqlite3_file *file, sqlite3_int64 size)
@@ -170,8 +169,9 @@ static int wal_truncate(sqlite3_file *file, sqlite3_int64 size)
     int code = write_collected(wal);
 
     wal->size = wal->n_written = 0;
-    return code != SQLITE_OK ? code
-                             : wal->disk->pMethods->xTruncate(wal->disk, size);
+    return code != SQLITE_OK
+               ? code
+               : wal->shim.disk->pMethods->xTruncate(wal->shim.disk, size);
 }
 
 static int wal_file_size(sqlite3_file *file, sqlite3_int64 *ret_size)
@@ -181,51 +181,7 @@ static int wal_file_size(sqlite3_file *file, sqlite3_int64 *ret_size)
 
     return code != SQLITE_OK
                ? code
-               : wal->disk->pMethods->xFileSize(wal->disk, ret_size);
-}
-
-/* -------------------------------------------------------------- forwarding */
-
-static int wal_lock(sqlite3_file *file, int level)
-{
-    sqlite3_file *disk = wal_file(file)->disk;
-
-    return disk->pMethods->xLock(disk, level);
-}
-
-static int wal_unlock(sqlite3_file *file, int level)
-{
-    sqlite3_file *disk = wal_file(file)->disk;
-
-    return disk->pMethods->xUnlock(disk, level);
-}
-
-static int wal_check_reserved_lock(sqlite3_file *file, int *ret_is_held)
-{
-    sqlite3_file *disk = wal_file(file)->disk;
-
-    return disk->pMethods->xCheckReservedLock(disk, ret_is_held);
-}
-
-static int wal_file_control(sqlite3_file *file, int op, void *arg)
-{
-    sqlite3_file *disk = wal_file(file)->disk;
-
-    return disk->pMethods->xFileControl(disk, op, arg);
-}
-
-static int wal_sector_size(sqlite3_file *file)
-{
-    sqlite3_file *disk = wal_file(file)->disk;
-
-    return disk->pMethods->xSectorSize(disk);
-}
-
-static int wal_device_characteristics(sqlite3_file *file)
-{
-    sqlite3_file *disk = wal_file(file)->disk;
-
-    return disk->pMethods->xDeviceCharacteristics(disk);
+               : wal->shim.disk->pMethods->xFileSize(wal->shim.disk, ret_size);
 }
 
 static const sqlite3_io_methods wal_methods = {
@@ -236,12 +192,12 @@ static const sqlite3_io_methods wal_methods = {
     .xTruncate = wal_truncate,
     .xSync = wal_sync,
     .xFileSize = wal_file_size,
-    .xLock = wal_lock,
-    .xUnlock = wal_unlock,
-    .xCheckReservedLock = wal_check_reserved_lock,
-    .xFileControl = wal_file_control,
-    .xSectorSize = wal_sector_size,
-    .xDeviceCharacteristics = wal_device_characteristics,
+    .xLock = vfs_shim_lock,
+    .xUnlock = vfs_shim_unlock,
+    .xCheckReservedLock = vfs_shim_check_reserved_lock,
+    .xFileControl = vfs_shim_file_control,
+    .xSectorSize = vfs_shim_sector_size,
+    .xDeviceCharacteristics = vfs_shim_characteristics,
 };
 
 /* -------------------------------------------------------------------- VFS */
@@ -267,7 +223,7 @@ static int sync_and_forget(const char *path)
  * only makes syncs slower. */
 static void lengthen(const struct wal_file *wal)
 {
-    sqlite3_file *disk = wal->disk;
+    sqlite3_file *disk = wal->shim.disk;
     sqlite3_int64 size = 0;
     int code = disk->pMethods->xFileSize(disk, &size);
 
@@ -284,7 +240,7 @@ static int open_disk(struct wal_file *wal,
                      int flags,
                      int *ret_flags)
 {
-    sqlite3_file *disk = wal->disk;
+    sqlite3_file *disk = wal->shim.disk;
     int code = wal->is_durable ? sync_and_forget(path) : SQLITE_OK;
 
     if (code != SQLITE_OK) {
@@ -316,7 +272,7 @@ static int open_file(sqlite3_vfs *vfs,
     if ((flags & SQLITE_OPEN_WAL) == 0) {
         return wal_vfs.base->xOpen(wal_vfs.base, path, file, flags, ret_flags);
     }
-    *wal = (struct wal_file){ .disk = (sqlite3_file *)(wal + 1),
+    *wal = (struct wal_file){ .shim.disk = (sqlite3_file *)(wal + 1),
                               .is_durable = vfs == &wal_vfs.durable };
     wal->bytes = malloc(COLLECT_MAX + FILE_PAGE);
     if (wal->bytes == NULL) {
@@ -327,7 +283,7 @@ static int open_file(sqlite3_vfs *vfs,
         free(wal->bytes);
         return code;
     }
-    wal->file.pMethods = &wal_methods;
+    file->pMethods = &wal_methods;
     return SQLITE_OK;
 }
 
