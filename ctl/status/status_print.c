@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/object/policy.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/status.h"
@@ -97,6 +98,7 @@ static void print_summary(const struct cluster_status *status, FILE *file)
     const struct cluster_map *map = status->map;
     size_t n_up = 0;
     size_t n_healthy = 0;
+    char policy[POLICY_TEXT_SIZE];
 
     for (size_t i = 0; i < map->n_nodes; i++) {
         n_up += status->nodes[i].up;
@@ -104,10 +106,10 @@ static void print_summary(const struct cluster_status *status, FILE *file)
     for (size_t i = 0; i < status->n_shards; i++) {
         n_healthy += status->shards[i].health == HEALTH_GOOD;
     }
+    policy_print(map->policy.k, map->policy.m, policy);
     (void)fprintf(file,
-                  "\ncluster: %016" PRIx64 ", policy %" PRIu32 "+%" PRIu32
-                  ", %zu of %zu nodes up\n",
-                  map->id, map->policy.k, map->policy.m, n_up, map->n_nodes);
+                  "\ncluster: %016" PRIx64 ", policy %s, %zu of %zu nodes up\n",
+                  map->id, policy, n_up, map->n_nodes);
     (void)fprintf(file, "metadata: %zu of %zu shards healthy\n", n_healthy,
                   status->n_shards);
     status_print_repair(status, file);
