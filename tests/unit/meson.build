@@ -6,6 +6,9 @@ unit_tests = {
   'client/test_fs_attr.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_io.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_lock.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/whole/test_whole_data.c': ['lib/whole_clients.c', 'lib/node_world.c'],
+  'client/whole/test_whole_faults.c': ['lib/whole_clients.c', 'lib/node_world.c'],
+  'client/whole/test_whole_names.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'client/cluster/test_map_watch.c': ['lib/meta_fake.c'],
   'client/data/test_extent_map.c': [],
   'client/data/test_read_cache.c': [],
@@ -235,6 +238,9 @@ wrapped = {
                 'txn_plan', 'txn_run'],
   'tree_copy': ['fchownat'],
   'wal_reset': ['sqlite3_wal_checkpoint_v2'],
+  'whole_data': ['objio_read'],
+  'whole_faults': ['meta_client_heartbeat', 'meta_client_submit'],
+  'whole_names': ['meta_client_inspect'],
 }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }

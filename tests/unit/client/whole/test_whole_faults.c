@@ -1,0 +1,253 @@
+/* client/fs_whole.h: lost replies, expired sessions and failed nodes. */
+#include <string.h>
+
+#include "common/clock.h"
+#include "tests/lib/whole_clients.h"
+#include "tests/run_suite.h"
+
+#include "client/whole/whole_impl.h"
+
+static const size_t sizes[] = { INLINE_SIZE, SHORT_SIZE, STAGED_SIZE };
+
+#define N_SIZES 3
+
+enum fault {
+    REPLY_LOST,     /* the request is sent twice */
+    EXPIRED_AFTER,  /* the reply is lost, and then the session */
+    EXPIRED_BEFORE, /* the request is lost, and then the session */
+    N_FAULTS,
+};
+
+/* The fault that the calling thread's next message with such an op meets. */
+static _Thread_local struct {
+    Gabion__Op__BodyCase body; /* 0: none */
+    enum fault fault;
+    void (*meanwhile)(void); /* runs after the first attempt; may be NULL */
+} planned;
+
+int __real_meta_client_submit(struct meta_client *client,
+                              struct meta_submission *submission,
+                              Gabion__SubmitReply **ret_reply);
+__typeof__(__real_meta_client_submit) __wrap_meta_client_submit;
+
+void __real_meta_client_heartbeat(struct meta_client *client,
+                                  struct meta_heartbeat *beats,
+                                  size_t n,
+                                  int64_t deadline_ms);
+__typeof__(__real_meta_client_heartbeat) __wrap_meta_client_heartbeat;
+
+/* Sessions are closed here rather than left to expire, so they get no grace
+ * period. Instead, no heartbeat allows the shards to free an orphan. */
+void __wrap_meta_client_heartbeat(struct meta_client *client,
+                                  struct meta_heartbeat *beats,
+                                  size_t n,
+                                  int64_t deadline_ms)
+{
+    for (size_t i = 0; i < n; i++) {
+        beats[i].request.orphans_seen = 0;
+        beats[i].request.n_held = 0;
+    }
+    __real_meta_client_heartbeat(client, beats, n, deadline_ms);
+}
+
+/* Expire the session of `one` at all shards. */
+static void expire_session(void)
+{
+    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *first = &op;
+
+    op.session = session_number(one->session);
+    op.sequence = INT64_MAX;
+    op.now_ns = clock_real_ns();
+    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+    op.close_session = &body;
+    for (uint32_t shard = 0; shard < 2; shard++) {
+        struct meta_submission submission = { shard, &first, 1, 0, 0 };
+        Gabion__SubmitReply *reply = NULL;
+        int rc = __real_meta_client_submit(one->meta, &submission, &reply);
+
+        ck_assert(rc == 0 || rc == -ESTALE);
+        gabion__submit_reply__free_unpacked(reply, NULL);
+    }
+}
+
+int __wrap_meta_client_submit(struct meta_client *client,
+                              struct meta_submission *submission,
+                              Gabion__SubmitReply **ret_reply)
+{
+    int rc;
+
+    if (submission->ops[submission->n_ops - 1]->body_case != planned.body) {
+        return __real_meta_client_submit(client, submission, ret_reply);
+    }
+    planned.body = 0;
+    if (planned.fault != EXPIRED_BEFORE) {
+        OK(__real_meta_client_submit(client, submission, ret_reply));
+        gabion__submit_reply__free_unpacked(*ret_reply, NULL);
+        *ret_reply = NULL;
+    }
+    if (planned.meanwhile != NULL) {
+        planned.meanwhile();
+    }
+    if (planned.fault != REPLY_LOST) {
+        expire_session();
+    }
+    rc = __real_meta_client_submit(client, submission, ret_reply);
+    submission->attempts++;
+    return rc;
+}
+
+static void plan(Gabion__Op__BodyCase body, int fault, void (*meanwhile)(void))
+{
+    planned.body = body;
+    planned.fault = (enum fault)fault;
+    planned.meanwhile = meanwhile;
+}
+
+static void expect_fault_has_happened(void)
+{
+    ck_assert_int_eq(planned.body, 0);
+}
+
+/* Replace "f" with pattern 9, through the other client. */
+static void replace_file(void)
+{
+    struct fs_draft *draft = make_draft(two, dir, 9, 10);
+
+    OK(publish(draft, at("f"), ANY, NULL));
+    fs_draft_free(draft);
+}
+
+START_TEST(a_conditional_publish_succeeds_despite_the_fault)
+{
+    size_t size = sizes[_i % N_SIZES];
+    struct fs_draft *draft = make_draft(one, dir, 1, size);
+
+    plan(GABION__OP__BODY_PUBLISH, _i / N_SIZES, NULL);
+    OK(publish(draft, at("f"), ABSENT, NULL));
+    expect_fault_has_happened();
+    fs_draft_free(draft);
+    expect_file(at("f"), 1, size);
+}
+END_TEST
+
+START_TEST(a_publish_is_not_applied_twice)
+{
+    struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i % N_SIZES]);
+
+    plan(GABION__OP__BODY_PUBLISH, _i / N_SIZES, replace_file);
+    OK(publish(draft, at("f"), ANY, NULL));
+    expect_fault_has_happened();
+    fs_draft_free(draft);
+    expect_file(at("f"), 9, 10);
+}
+END_TEST
+
+START_TEST(a_lost_publish_still_has_its_condition)
+{
+    struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
+
+    plan(GABION__OP__BODY_PUBLISH, EXPIRED_BEFORE, replace_file);
+    FAILS(publish(draft, at("f"), ABSENT, NULL), EUCLEAN);
+    fs_draft_free(draft);
+    expect_file(at("f"), 9, 10);
+}
+END_TEST
+
+START_TEST(a_removal_is_not_applied_twice)
+{
+    (void)put(at("f"), 1, 10);
+    plan(GABION__OP__BODY_REMOVE, _i, replace_file);
+    ck_assert_int_eq(fs_whole_remove(one, at("f"), ANY),
+                     _i == REPLY_LOST ? 0 : -EIO);
+    expect_file(at("f"), 9, 10);
+}
+END_TEST
+
+START_TEST(an_applied_removal_does_not_fail_its_condition)
+{
+    struct fs_info info = put(at("f"), 1, 10);
+
+    plan(GABION__OP__BODY_REMOVE, _i, NULL);
+    ck_assert_int_eq(fs_whole_remove(one, at("f"), unchanged(&info)),
+                     _i == EXPIRED_AFTER ? -EIO : 0);
+    expect_fault_has_happened();
+    FAILS(fs_whole_lookup(two, at("f"), &info), ENOENT);
+}
+END_TEST
+
+START_TEST(other_changes_succeed_despite_the_fault)
+{
+    struct fs_info source = put(at("source"), 1, SHORT_SIZE);
+    struct fs_range range = { source.ino, source.content_version, 0,
+                              SHORT_SIZE };
+    struct fs_name name = { 0, "f" };
+    struct fs_draft *draft;
+
+    plan(GABION__OP__BODY_CREATE, _i, NULL);
+    name.parent = make_dir("d", 1);
+    expect_fault_has_happened();
+
+    plan(GABION__OP__BODY_PUBLISH, _i, NULL);
+    OK(fs_whole_move(one, &source, at("source"), name, ABSENT, NULL));
+    expect_fault_has_happened();
+
+    plan(GABION__OP__BODY_CREATE_DRAFT, _i, NULL);
+    OK(fs_draft_new(one, dir, &draft));
+    OK(whole_draft_stage(draft));
+    expect_fault_has_happened();
+
+    plan(GABION__OP__BODY_CLONE, _i, NULL);
+    OK(fs_draft_append(draft, &range, 1));
+    expect_fault_has_happened();
+    OK(publish(draft, at("copy"), ABSENT, NULL));
+    fs_draft_free(draft);
+    expect_file(at("copy"), 1, SHORT_SIZE);
+}
+END_TEST
+
+/* Each node leads a shard or stores a block that the transfers need. */
+START_TEST(transfers_continue_when_a_node_stops)
+{
+    struct fs_draft *drafts[N_SIZES];
+    struct fs_reader *reader;
+
+    (void)put(at("old"), 7, STAGED_SIZE);
+    reader = open_reader(two, at("old"));
+    for (unsigned i = 0; i < N_SIZES; i++) {
+        drafts[i] = make_draft(one, dir, i, sizes[i]);
+    }
+    node_world_stop(&world, (uint32_t)_i);
+    ck_assert(has_pattern(reader, 0, STAGED_SIZE, 7, 0));
+    fs_reader_close(reader);
+    for (unsigned i = 0; i < N_SIZES; i++) {
+        OK(publish(drafts[i], at("f"), ANY, NULL));
+        fs_draft_free(drafts[i]);
+        expect_file(at("f"), i, sizes[i]);
+    }
+    node_world_start(&world, (uint32_t)_i);
+    node_world_settle(&world);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("whole_faults");
+    TCase *calls = add_whole_case(suite);
+
+    tcase_add_loop_test(calls, a_conditional_publish_succeeds_despite_the_fault,
+                        0, N_FAULTS * N_SIZES);
+    tcase_add_loop_test(calls, a_publish_is_not_applied_twice, 0,
+                        EXPIRED_BEFORE * N_SIZES);
+    tcase_add_loop_test(calls, a_lost_publish_still_has_its_condition, 0,
+                        N_SIZES);
+    tcase_add_loop_test(calls, a_removal_is_not_applied_twice, 0, N_FAULTS);
+    tcase_add_loop_test(calls, an_applied_removal_does_not_fail_its_condition,
+                        0, N_FAULTS);
+    tcase_add_loop_test(calls, other_changes_succeed_despite_the_fault, 0,
+                        N_FAULTS);
+    tcase_add_loop_test(calls, transfers_continue_when_a_node_stops, 1,
+                        1 + (int)test_sized(1, 3));
+    return run_suite(suite);
+}

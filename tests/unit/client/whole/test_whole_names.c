@@ -1,0 +1,462 @@
+/* client/fs_whole.h: lookups, listings, changes of names, and mutexes. */
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/whole_clients.h"
+#include "tests/run_suite.h"
+
+#include "client/meta/meta_client.h"
+
+static _Thread_local unsigned n_queries;
+
+int __real_meta_client_inspect(struct meta_client *client,
+                               Gabion__InodeQuery **queries,
+                               size_t n,
+                               Gabion__InspectReply **ret_reply);
+__typeof__(__real_meta_client_inspect) __wrap_meta_client_inspect;
+
+int __wrap_meta_client_inspect(struct meta_client *client,
+                               Gabion__InodeQuery **queries,
+                               size_t n,
+                               Gabion__InspectReply **ret_reply)
+{
+    n_queries++;
+    return __real_meta_client_inspect(client, queries, n, ret_reply);
+}
+
+static int walk(const char *path, uint64_t *ret_ino)
+{
+    return fs_whole_walk(one, dir, path, strlen(path), ret_ino);
+}
+
+/* The inode of a name, or 0 if it does not exist. */
+static uint64_t find(struct client *client, struct fs_name name)
+{
+    struct fs_info info;
+    int rc = fs_whole_lookup(client, name, &info);
+    uint64_t ino = info.ino;
+
+    ck_assert(rc == 0 || rc == -ENOENT);
+    fs_info_clear(&info);
+    return ino;
+}
+
+static int annotate(struct client *client,
+                    uint64_t ino,
+                    const char *expected,
+                    const char *text)
+{
+    const struct fs_annotate change = { .expected = noted(expected).annotation,
+                                        .properties = noted(text) };
+
+    return fs_whole_annotate(client, ino, &change);
+}
+
+static void expect_note_of(struct client *client,
+                           uint64_t ino,
+                           const char *text)
+{
+    struct fs_info info;
+
+    OK(fs_whole_stat(client, ino, &info));
+    expect_note(&info, text);
+    fs_info_clear(&info);
+}
+
+/* Wait until `one` has the subdirectory in its cache. A shard need not grant a
+ * lease with each reply. */
+static void cache_subdirectory(const char *name)
+{
+    int64_t since_ms = 0;
+
+    for (;;) {
+        n_queries = 0;
+        ck_assert_uint_ne(find(one, at(name)), 0);
+        if (n_queries == 0) {
+            return;
+        }
+        keep_waiting(&since_ms);
+    }
+}
+
+/* ----------------------------------------------------------------- lookups */
+
+START_TEST(a_walk_stops_at_the_last_directory)
+{
+    const struct fs_properties properties = noted("");
+    uint64_t outer = make_dir("outer", 1);
+    struct fs_entry link;
+    struct fs_info inner;
+    uint64_t ino;
+
+    OK(fs_whole_mkdir(one, (struct fs_name){ outer, "inner" }, &properties,
+                      NULL, &inner));
+    (void)put((struct fs_name){ outer, "file" }, 1, 1);
+    OK(fs_symlink(&mounted, outer, "link", "inner", &link));
+    OK(walk("", &ino));
+    ck_assert_uint_eq(ino, dir);
+    OK(walk("outer/inner", &ino));
+    ck_assert_uint_eq(ino, inner.ino);
+    FAILS(walk("outer/missing/more", &ino), ENOENT);
+    ck_assert_uint_eq(ino, outer);
+    FAILS(walk("outer/file/more", &ino), ENOTDIR);
+    FAILS(walk("outer/link", &ino), ENOTDIR);
+    ck_assert_uint_eq(ino, outer);
+}
+END_TEST
+
+START_TEST(invalid_names_and_annotations_are_refused)
+{
+    static const char *const paths[] = { "/", "d/", "d//d", "d/..", "./d" };
+    static uint8_t huge[FS_ANNOTATION_MAX + 1];
+    struct fs_properties properties = noted("");
+    char too_long[NAME_MAX + 2] = "";
+    struct fs_reader *reader;
+    uint64_t ino;
+
+    (void)make_dir("d", 0);
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        FAILS(walk(paths[i], &ino), EINVAL);
+        FAILS(fs_reader_open(one, at(paths[i]), &reader), EINVAL);
+        FAILS(fs_whole_remove(one, at(paths[i]), ANY), EINVAL);
+    }
+    FAILS(fs_whole_walk(one, dir, "d\0e", 3, &ino), EINVAL);
+    memset(too_long, 'x', NAME_MAX + 1);
+    FAILS(walk(too_long, &ino), ENAMETOOLONG);
+    FAILS(fs_whole_mkdir(one, at("e"), &properties,
+                         &(struct fs_placement){ .shard = 2 }, NULL),
+          EINVAL);
+    properties.annotation = (struct fs_annotation){ huge, sizeof huge };
+    FAILS(fs_whole_mkdir(one, at("e"), &properties, NULL, NULL), E2BIG);
+    properties.annotation.size--;
+    OK(fs_whole_mkdir(one, at("e"), &properties, NULL, NULL));
+    FAILS(fs_whole_mkdir(two, at("e"), &properties, NULL, NULL), EEXIST);
+}
+END_TEST
+
+START_TEST(publishing_does_not_evict_the_directory)
+{
+    struct fs_name name = { make_dir("d", 0), "f" };
+    int64_t since_ms = 0;
+
+    do {
+        keep_waiting(&since_ms);
+        cache_subdirectory("d");
+        (void)put(name, 1, INLINE_SIZE);
+        ck_assert_uint_eq(find(one, at("d")), name.parent);
+        fs_reader_close(open_reader(one, name));
+    } while (n_queries != 1);
+}
+END_TEST
+
+/* `_i` is the shard of the subdirectory. */
+START_TEST(a_cached_directory_shows_all_changes_at_once)
+{
+    uint64_t ino = make_dir("d", (uint32_t)_i);
+    struct fs_info info;
+
+    cache_subdirectory("d");
+    OK(annotate(two, ino, "", "by two"));
+    expect_note_of(one, ino, "by two");
+    cache_subdirectory("d");
+    OK(annotate(one, ino, "by two", "by one"));
+    expect_note_of(one, ino, "by one");
+    cache_subdirectory("d");
+    OK(fs_rename(&mounted, dir, "d", dir, "e", 0));
+    ck_assert_uint_eq(find(one, at("d")), 0);
+    cache_subdirectory("e");
+    OK(fs_whole_rmdir(one, at("e"), NULL));
+    FAILS(fs_whole_stat(one, ino, &info), ENOENT);
+    FAILS(walk("e", &ino), ENOENT);
+    (void)make_dir("e", (uint32_t)_i);
+    cache_subdirectory("e");
+    OK(fs_whole_rmdir(two, at("e"), NULL));
+    FAILS(walk("e", &ino), ENOENT);
+}
+END_TEST
+
+START_TEST(directories_near_the_root_are_spread)
+{
+    const struct fs_properties properties = noted("");
+    bool is_used[2] = { false, false };
+
+    for (unsigned i = 0; i < 64 && !(is_used[0] && is_used[1]); i++) {
+        const char name[] = { (char)('0' + i), '\0' };
+        struct fs_info info;
+
+        OK(fs_whole_mkdir(one, at(name), &properties, NULL, &info));
+        ck_assert_uint_eq(info.mode, S_IFDIR | 0750);
+        is_used[info.shard] = true;
+    }
+    ck_assert(is_used[0] && is_used[1]);
+}
+END_TEST
+
+START_TEST(the_map_follows_the_cluster)
+{
+    struct cluster_map *newest = node_world_get_map(&world);
+    struct cluster_map *known;
+    int64_t since_ms = 0;
+
+    fs_whole_refresh_map(one);
+    while ((known = fs_whole_map(one))->version < newest->version) {
+        cluster_map_unref(known);
+        keep_waiting(&since_ms);
+    }
+    ck_assert_uint_ge(known->feature_level, 2);
+    cluster_map_unref(known);
+    cluster_map_unref(newest);
+}
+END_TEST
+
+/* ---------------------------------------------------------------- listings */
+
+/* Assert the names of a page, each followed by a space, and then "$" at the end
+ * of the listing. */
+static void expect_page(struct fs_list_query query, const char *expected)
+{
+    struct fs_listing listing;
+    char names[64] = "";
+    char *end = names;
+
+    query.directory = dir;
+    OK(fs_whole_list(two, &query, &listing));
+    for (size_t i = 0; i < listing.n_entries; i++) {
+        end = stpcpy(stpcpy(end, listing.entries[i].name), " ");
+    }
+    (void)stpcpy(end, listing.is_end ? "$" : "");
+    ck_assert_str_eq(names, expected);
+    fs_listing_clear(&listing);
+}
+
+START_TEST(a_listing_is_in_byte_order)
+{
+    static const char *const names[] = { "b", "\xc3\xa4", "ab", "a", "B" };
+    char too_long[1000] = "";
+    struct fs_listing listing;
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        (void)put(at(names[i]), 1, 0);
+    }
+    memset(too_long, 'a', sizeof too_long - 1);
+    expect_page((struct fs_list_query){ .limit = 9 }, "B a ab b \xc3\xa4 $");
+    expect_page((struct fs_list_query){ .from = "a", .limit = 2 }, "a ab ");
+    expect_page((struct fs_list_query){ .prefix = "a", .limit = 2 }, "a ab $");
+    expect_page((struct fs_list_query){ .from = too_long, .limit = 1 }, "ab ");
+    expect_page((struct fs_list_query){ .prefix = too_long, .limit = 1 }, "$");
+    FAILS(fs_whole_list(two, &(struct fs_list_query){ .directory = dir },
+                        &listing),
+          EINVAL);
+}
+END_TEST
+
+START_TEST(a_listing_describes_files_of_all_shards)
+{
+    const struct fs_properties properties = noted("annotation");
+    const struct fs_list_query query = { dir, NULL, "f", 100, 4 };
+    uint64_t other = make_dir("other", 1);
+    struct fs_listing listing;
+
+    for (unsigned i = 0; i < 70; i++) {
+        struct fs_name from = { i % 35 == 0 ? dir : other, "new" };
+        struct fs_info info = put(from, i, i);
+        char name[8];
+
+        (void)snprintf(name, sizeof name, "f%02u", i);
+        OK(fs_whole_move(one, &info, from, at(name), ABSENT, &properties));
+    }
+    n_queries = 0;
+    OK(fs_whole_list(two, &query, &listing));
+    ck_assert_uint_eq(listing.n_entries, 70);
+    ck_assert_uint_lt(n_queries, 10);
+    for (unsigned i = 0; i < 70; i++) {
+        const struct fs_list_entry *entry = &listing.entries[i];
+
+        ck_assert_uint_eq(entry->info.size, i);
+        ck_assert_uint_eq(entry->info.shard, i % 35 != 0);
+        ck_assert_uint_eq(entry->info.content_version, FS_CONTENT_PUBLISHED);
+        expect_note(&entry->info, "anno");
+        ck_assert(entry->is_annotation_cut);
+    }
+    fs_listing_clear(&listing);
+}
+END_TEST
+
+/* ----------------------------------------------------------------- changes */
+
+START_TEST(removal_obeys_its_condition)
+{
+    struct fs_info old = put(at("f"), 1, 10);
+    struct fs_info current = put(at("f"), 2, 10);
+
+    (void)make_dir("d", 1);
+    FAILS(fs_whole_remove(two, at("f"), unchanged(&old)), EUCLEAN);
+    OK(fs_whole_remove(two, at("f"), unchanged(&current)));
+    FAILS(fs_whole_remove(two, at("f"), unchanged(&current)), EUCLEAN);
+    FAILS(fs_whole_remove(two, at("f"), ANY), ENOENT);
+    FAILS(fs_whole_remove(two, at("d"), ANY), EISDIR);
+}
+END_TEST
+
+START_TEST(many_names_are_removed_together)
+{
+    static char names[600][8];
+    const char *list[600];
+
+    for (unsigned i = 0; i < 600; i++) {
+        (void)snprintf(names[i], sizeof names[i], "%u", i);
+        list[i] = names[i];
+        if (i % 51 == 50 || i == 255 || i == 599) {
+            (void)put(at(names[i]), i, 1);
+        }
+    }
+    (void)make_dir("d", 0);
+    OK(fs_whole_remove_all(two, dir, list, 600));
+    expect_page((struct fs_list_query){ .limit = 9 }, "d $");
+    list[1] = "d";
+    FAILS(fs_whole_remove_all(two, dir, list, 2), EISDIR);
+}
+END_TEST
+
+/* `_i` is the shard of the source. */
+START_TEST(links_and_moves_obey_their_conditions)
+{
+    struct fs_name from = { make_dir("d", (uint32_t)_i), "source" };
+    struct fs_info source = put(from, 1, 10);
+    struct fs_info target = put(at("f"), 2, 10);
+
+    FAILS(fs_whole_link(two, &source, at("f"), ABSENT), EUCLEAN);
+    OK(fs_whole_link(two, &source, at("f"), unchanged(&target)));
+    expect_file(at("f"), 1, 10);
+    OK(fs_whole_link(two, &source, at("f"), ANY));
+    FAILS(fs_whole_link(two, &source, at("f"), ABSENT), EUCLEAN);
+
+    FAILS(fs_whole_move(two, &source, from, at("g"), unchanged(&target), NULL),
+          EUCLEAN);
+    OK(fs_whole_move(two, &source, from, at("g"), ABSENT, NULL));
+    ck_assert_uint_eq(find(one, from), 0);
+    ck_assert_uint_eq(find(one, at("g")), source.ino);
+    FAILS(fs_whole_move(two, &source, from, at("g"), ANY, NULL), ESTALE);
+
+    mount_write(source.ino, 3, 0, 1);
+    FAILS(fs_whole_link(two, &source, at("h"), ANY), ESTALE);
+}
+END_TEST
+
+START_TEST(rmdir_checks_the_annotation)
+{
+    uint64_t ino = make_dir("d", (uint32_t)_i);
+    struct fs_info seen;
+
+    OK(fs_whole_stat(one, ino, &seen));
+    OK(annotate(two, ino, "", "keep"));
+    FAILS(fs_whole_rmdir(one, at("d"), &seen), EUCLEAN);
+    OK(annotate(two, ino, "keep", ""));
+    (void)put((struct fs_name){ ino, "f" }, 1, 1);
+    FAILS(fs_whole_rmdir(one, at("d"), &seen), ENOTEMPTY);
+    OK(fs_whole_remove(two, (struct fs_name){ ino, "f" }, ANY));
+    OK(fs_whole_rmdir(one, at("d"), &seen));
+    FAILS(fs_whole_rmdir(one, at("d"), NULL), ENOENT);
+}
+END_TEST
+
+START_TEST(an_annotation_is_swapped_with_the_mode)
+{
+    struct fs_annotate change = { .properties = noted("new"),
+                                  .valid = FS_SET_MODE | FS_SET_GID };
+    struct fs_info info = put(at("f"), 1, 10);
+
+    change.properties.mode = 0604;
+    change.properties.uid = 1;
+    change.properties.gid = 2;
+    FAILS(annotate(two, info.ino, "other", "new"), EUCLEAN);
+    OK(fs_whole_annotate(two, info.ino, &change));
+    FAILS(fs_whole_annotate(two, info.ino, &change), EUCLEAN);
+    OK(fs_whole_lookup(one, at("f"), &info));
+    expect_note(&info, "new");
+    ck_assert_uint_eq(info.mode, S_IFREG | 0604);
+    ck_assert_uint_eq(info.uid, 1000);
+    ck_assert_uint_eq(info.gid, 2);
+    ck_assert_uint_eq(info.content_version, FS_CONTENT_PUBLISHED);
+    fs_info_clear(&info);
+}
+END_TEST
+
+/* ----------------------------------------------------------------- mutexes */
+
+#define N_THREADS 6u
+#define N_ROUNDS  3u
+
+/* Append a byte to the annotation of `dir`, which fails in a race. Returns NULL
+ * after a failure. */
+static void *extend_annotation(void *context)
+{
+    static const uint8_t bytes[N_THREADS * N_ROUNDS];
+    struct client *client = context;
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < N_ROUNDS; i++) {
+        struct fs_annotate change = { .valid = 0 };
+        struct fs_mutex *mutex = NULL;
+        struct fs_info info = { .ino = 0 };
+
+        rc = fs_whole_lock(client, dir, UINT64_MAX, &mutex);
+        rc = rc != 0 ? rc : fs_whole_stat(client, dir, &info);
+        change.expected = info.annotation;
+        change.properties.annotation =
+            (struct fs_annotation){ bytes, info.annotation.size + 1 };
+        rc = rc != 0 ? rc : fs_whole_annotate(client, dir, &change);
+        fs_info_clear(&info);
+        fs_whole_unlock(mutex);
+    }
+    return rc == 0 ? context : NULL;
+}
+
+START_TEST(a_mutex_excludes_threads_and_clients)
+{
+    pthread_t threads[N_THREADS];
+    struct fs_mutex *other_slot;
+    struct fs_info info;
+
+    OK(fs_whole_lock(one, dir, 0, &other_slot));
+    for (unsigned i = 0; i < N_THREADS; i++) {
+        OK(pthread_create(&threads[i], NULL, extend_annotation,
+                          i % 2 == 0 ? one : two));
+    }
+    for (unsigned i = 0; i < N_THREADS; i++) {
+        void *result;
+
+        OK(pthread_join(threads[i], &result));
+        ck_assert_ptr_nonnull(result);
+    }
+    fs_whole_unlock(other_slot);
+    OK(fs_whole_stat(one, dir, &info));
+    ck_assert_uint_eq(info.annotation.size, (size_t)N_THREADS * N_ROUNDS);
+    fs_info_clear(&info);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("whole_names");
+    TCase *calls = add_whole_case(suite);
+
+    tcase_add_test(calls, a_walk_stops_at_the_last_directory);
+    tcase_add_test(calls, invalid_names_and_annotations_are_refused);
+    tcase_add_test(calls, publishing_does_not_evict_the_directory);
+    tcase_add_loop_test(calls, a_cached_directory_shows_all_changes_at_once, 0,
+                        2);
+    tcase_add_test(calls, directories_near_the_root_are_spread);
+    tcase_add_test(calls, the_map_follows_the_cluster);
+    tcase_add_test(calls, a_listing_is_in_byte_order);
+    tcase_add_test(calls, a_listing_describes_files_of_all_shards);
+    tcase_add_test(calls, removal_obeys_its_condition);
+    tcase_add_test(calls, many_names_are_removed_together);
+    tcase_add_loop_test(calls, links_and_moves_obey_their_conditions, 0, 2);
+    tcase_add_loop_test(calls, rmdir_checks_the_annotation, 0, 2);
+    tcase_add_test(calls, an_annotation_is_swapped_with_the_mode);
+    tcase_add_test(calls, a_mutex_excludes_threads_and_clients);
+    return run_suite(suite);
+}
