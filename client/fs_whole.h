@@ -20,15 +20,13 @@
  *   -ENOTDIR       An inode that must be a directory is something else.
  *   -ENAMETOOLONG  A name has more than 255 bytes.
  *   -EINVAL        A name is empty, "." or "..", or contains a slash.
- *   -EUCLEAN       A condition does not hold (FS_CONDITION_FAILED). Nothing was
- *                  changed.
+ *   -EUCLEAN       A condition does not hold (FS_CONDITION_FAILED).
  *   -E2BIG         An annotation exceeds FS_ANNOTATION_MAX.
- *   -ETIMEDOUT, -EHOSTUNREACH, -EINTR, -EIO
- *                  The cluster failed or the call was interrupted. A change may
- *                  or may not have been applied; after any other error it was
- *                  not.
- *   -ENOSPC, -EROFS, -EACCES, -ENOKEY, -EPROTO, -ENOMEM
- *   -EOPNOTSUPP    The cluster's feature level is too low. */
+ *   -EOPNOTSUPP    The cluster's feature level is too low.
+ * After these errors, and those listed with each function, a change has not
+ * been applied. After the following ones its outcome is unknown: -ETIMEDOUT,
+ * -EHOSTUNREACH, -EINTR, -EIO, -ENOSPC, -EROFS, -EACCES, -ENOKEY, -EPROTO,
+ * -ENOMEM */
 #pragma once
 
 #include <errno.h>

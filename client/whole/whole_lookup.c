@@ -40,7 +40,7 @@ struct fs_info whole_info(const struct client *client,
 
     return (struct fs_info){
         .ino = attr->ino,
-        .content_version = from->content_version,
+        .content_version = S_ISDIR(attr->mode) ? 0 : from->content_version,
         .size = attr->size,
         .mtime_ns = attr->mtime_ns,
         .ctime_ns = attr->ctime_ns,

@@ -158,11 +158,8 @@ static int publish_staged(struct fs_draft *draft,
     file_compact(draft->file, true);
     body->source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
     body->ino = inode_number(draft->inode);
-    rc = whole_submit(draft->client, body->parent, &publication->op,
-                      WHOLE_REPEAT_RECOGNIZED);
-
-    /* An earlier call may have been applied although it found no directory. */
-    return rc == -EEXIST ? 0 : rc;
+    return whole_submit(draft->client, body->parent, &publication->op,
+                        WHOLE_REPEAT_RECOGNIZED);
 }
 
 static struct fs_info describe(const struct fs_draft *draft,

@@ -79,7 +79,9 @@ int whole_submit(struct client *client,
     if (rc == 0 || rc == -EEXIST) {
         return 0;
     }
-    return repeat == WHOLE_REPEAT_RECOGNIZED ? rc : -EIO;
+
+    /* A missing directory is reported before the op is recognized. */
+    return repeat == WHOLE_REPEAT_RECOGNIZED && rc != -ENOENT ? rc : -EIO;
 }
 
 /* --------------------------------------------------------------- creations */

@@ -155,6 +155,28 @@ START_TEST(a_lost_publish_still_has_its_condition)
 }
 END_TEST
 
+static void remove_subdirectory(void)
+{
+    struct fs_info info;
+
+    OK(fs_whole_lookup(two, at("d"), &info));
+    OK(fs_whole_remove(two, (struct fs_name){ info.ino, "f" }, ANY));
+    OK(fs_whole_rmdir(two, at("d"), &info));
+    fs_info_clear(&info);
+}
+
+START_TEST(an_applied_publish_does_not_report_a_missing_directory)
+{
+    struct fs_name name = { make_dir("d", 0), "f" };
+    struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
+
+    plan(GABION__OP__BODY_PUBLISH, EXPIRED_AFTER, remove_subdirectory);
+    ck_assert_int_eq(publish(draft, name, ABSENT, NULL),
+                     sizes[_i] == STAGED_SIZE ? -EIO : 0);
+    fs_draft_free(draft);
+}
+END_TEST
+
 START_TEST(a_removal_is_not_applied_twice)
 {
     (void)put(at("f"), 1, 10);
@@ -242,6 +264,9 @@ int main(void)
                         EXPIRED_BEFORE * N_SIZES);
     tcase_add_loop_test(calls, a_lost_publish_still_has_its_condition, 0,
                         N_SIZES);
+    tcase_add_loop_test(calls,
+                        an_applied_publish_does_not_report_a_missing_directory,
+                        0, N_SIZES);
     tcase_add_loop_test(calls, a_removal_is_not_applied_twice, 0, N_FAULTS);
     tcase_add_loop_test(calls, an_applied_removal_does_not_fail_its_condition,
                         0, N_FAULTS);
