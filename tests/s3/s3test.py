@@ -236,4 +236,6 @@ class TestCase(unittest.TestCase):
         self.assertEqual((response.status, error_code(response)), (status, code), response.body)
 
 
-main = unittest.main
+def main():
+    """Run the tests of a file. boto3 keeps connections open, which is not worth a warning."""
+    unittest.main(warnings="ignore")

@@ -51,7 +51,8 @@ class AccessTestCase(s3test.TestCase):
         for method, target in requests:
             with self.subTest(method=method, target=target):
                 headers = {"x-amz-object-attributes": "ETag", "x-amz-acl": "public-read"}
-                response = s3test.request(method, f"/{self.bucket}{target}", headers, user=user)
+                body = b"<Tagging><TagSet/></Tagging>" if target.endswith("tagging") else b""
+                response = s3test.request(method, f"/{self.bucket}{target}", headers, body, user)
                 self.assertError(response, 403, "AccessDenied")
 
 
