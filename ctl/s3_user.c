@@ -88,14 +88,18 @@ static int read_master(const struct s3_user_command *command,
     Gabion__InspectReply *reply;
     int rc = inspect(command, ROOT_INO, &reply, msg);
 
+    if (rc == -EACCES) {
+        errmsg_set(msg,
+                   "permission denied: this command needs an administrator's "
+                   "identity: give --identity, or set GABION_IDENTITY");
+    }
     if (rc != 0) {
         return rc;
     }
     if (reply->info[0]->annotation.len == sizeof *ret_master) {
         memcpy(ret_master, reply->info[0]->annotation.data, sizeof *ret_master);
     } else {
-        errmsg_set(msg, "cannot read the master secret of the S3 users: this "
-                        "command needs an administrator's identity");
+        errmsg_set(msg, "the cluster has no master secret for S3 users");
         rc = -ENOKEY;
     }
     protobuf_c_message_free_unpacked(&reply->base, NULL);
