@@ -313,6 +313,11 @@ static enum s3_error end(struct s3_request *request)
     if (error == S3_OK) {
         error = verify_digests(request);
     }
+    if (error != S3_OK) {
+        /* If Content-Length was too small, the rest of the body would be taken
+         * for the start of the client's retry. */
+        http_set_header(request->http, "Connection", "close");
+    }
     payload->is_done = error == S3_OK;
     return error;
 }

@@ -30,7 +30,8 @@ fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '15'
 foreach t, more : fuzz_targets
   link_args = []
   if '../lib/auth_fixture.c' in more
-    link_args += '-Wl,--wrap=http_read,--wrap=users_find_key,--wrap=users_pace'
+    link_args += ['-Wl,--wrap=http_read,--wrap=http_set_header',
+                  '-Wl,--wrap=users_find_key,--wrap=users_pace']
   endif
   # Arguments: seed, seconds.
   test('fuzz_' + t, executable('fuzz_' + t, ['fuzz_' + t + '.c', more],

@@ -27,6 +27,9 @@ int __wrap_http_read(struct http_request *request,
                      size_t size_max,
                      const void **ret_data,
                      size_t *ret_size);
+void __wrap_http_set_header(struct http_request *request,
+                            const char *name,
+                            const char *value);
 enum s3_error __wrap_users_find_key(struct s3_request *request,
                                     const char *access_key,
                                     const struct user **ret_user,
@@ -49,6 +52,15 @@ int __wrap_http_read(struct http_request *request,
     exchange->body += *ret_size;
     exchange->n_left -= *ret_size;
     return 0;
+}
+
+void __wrap_http_set_header(struct http_request *request,
+                            const char *name,
+                            const char *value)
+{
+    (void)request;
+    (void)name;
+    (void)value;
 }
 
 enum s3_error __wrap_users_find_key(struct s3_request *request,

@@ -3,7 +3,7 @@
  *
  * The only user has the key pair of the examples in the S3 documentation, and
  * the domain is s3.amazonaws.com. Link with --wrap for http_read,
- * users_find_key and users_pace. */
+ * http_set_header, users_find_key and users_pace. */
 #pragma once
 
 #include <stdbool.h>

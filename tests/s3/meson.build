@@ -1,3 +1,6 @@
 # One test for all files, so that they share a cluster.
 test('s3', files('run.sh'), args: [meson.project_build_root()],
   suite: 's3', priority: 120, timeout: 1200)
+
+test('s3_dev_cluster', files('dev_cluster.sh'), args: [meson.project_build_root()],
+  suite: 's3', timeout: 600)

@@ -219,7 +219,7 @@ thread_sim = ['pthread_create', 'pthread_join', 'pthread_mutex_lock', 'pthread_m
 
 # Functions of the product that a test looks in on.
 wrapped = {
-  'auth': ['http_read', 'users_find_key', 'users_pace'],
+  'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
   'disk_monitor': ['fdatasync'],
   'fd_io': ['pwrite64', 'pread64'],
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',

@@ -162,6 +162,8 @@ static const struct {
     { v4_put, "Welcome", "welcome", S3_X_AMZ_CONTENT_SHA256_MISMATCH },
     { v4_put, "x-amz-content-sha256:", "other:", S3_INVALID_REQUEST },
     { v4_presigned, "=86400", "=86401", S3_SIGNATURE_DOES_NOT_MATCH },
+    { v4_presigned, "=86400", "=0", S3_ACCESS_DENIED },
+    { v4_presigned, "=86400", "=-7", S3_ACCESS_DENIED },
     { v4_presigned, "=86400", "=604801", S3_ACCESS_DENIED },
     { v4_presigned, "&X-Amz-Expires=86400", "", S3_AUTHORIZATION_QUERY_PARAMETERS },
     { v4_presigned, "Host", "x-amz-acl: private\nHost", S3_ACCESS_DENIED },
