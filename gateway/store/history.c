@@ -32,7 +32,7 @@ struct history_cursor {
     struct history_entry ahead; /* read to see what a delete marker covers */
     bool has_ahead;
     bool key_has_null; /* an entry for `entry.key` was the null version */
-    uint64_t null_covered_ino; /* the `covered_ino` of that entry */
+    uint64_t null_covered_id; /* the `covered_id` of that entry */
 };
 
 /* Copy the first name of `code`, or nothing unless `code` continues the names
@@ -221,10 +221,10 @@ static void note_null(struct history_cursor *cursor,
 {
     if (cursor->key_has_null) {
         entry->is_second_null = true;
-        entry->first_null_covered_ino = cursor->null_covered_ino;
+        entry->first_null_covered_id = cursor->null_covered_id;
     } else {
         cursor->key_has_null = true;
-        cursor->null_covered_ino = entry->covered_ino;
+        cursor->null_covered_id = entry->covered_id;
     }
 }
 
@@ -246,7 +246,7 @@ int history_next(struct history_cursor *cursor,
     if (entry->object.is_delete_marker) {
         rc = read_ahead(cursor);
         if (cursor->has_ahead && strcmp(entry->key, cursor->ahead.key) == 0) {
-            entry->covered_ino = cursor->ahead.object.info.ino;
+            entry->covered_id = cursor->ahead.object.file_id;
         }
     }
     if (entry->object.version == 0) {
@@ -361,10 +361,10 @@ bool history_is_hidden(const struct history_entry *entry,
         return entry->is_second_null;
     }
     if (entry->object.version == current->version ||
-        entry->covered_ino == current->info.ino) {
+        entry->covered_id == current->file_id) {
         return true;
     }
     /* A delete marker that is hidden itself does not replace a null version. */
     return entry->is_second_null &&
-           entry->first_null_covered_ino != current->info.ino;
+           entry->first_null_covered_id != current->file_id;
 }

@@ -25,10 +25,11 @@ struct history_entry {
     char key[S3_KEY_SIZE_MAX + 1];
     uint64_t position;    /* higher for the newer entries of a key */
     struct object object; /* as from object_describe() */
-    /* For a delete marker: the inode of the key's next older entry, or 0. */
-    uint64_t covered_ino;
-    bool is_second_null; /* a newer entry is the null version, too */
-    uint64_t first_null_covered_ino; /* the `covered_ino` of that entry */
+    /* For a delete marker: the `file_id` of the key's next older entry, or 0.
+     */
+    uint64_t covered_id;
+    bool is_second_null;            /* a newer entry is the null version, too */
+    uint64_t first_null_covered_id; /* the `covered_id` of that entry */
 };
 
 /* Reads entries in the order of their keys, and newest first within a key. It

@@ -20,6 +20,7 @@ struct object {
     char etag[OBJECT_ETAG_SIZE]; /* with its quotes */
     uint64_t version;            /* 0: the null version */
     char version_id[OBJECT_VERSION_ID_SIZE];
+    uint64_t file_id; /* tells null versions apart: normally the inode */
     bool is_delete_marker;
     uint64_t owner;              /* as in its Acl */
     struct s3_checksum checksum; /* of the present bytes, if known */

@@ -112,10 +112,11 @@ static int read_annotation(struct change *change,
 }
 
 static int copy_file(struct change *change,
-                     const struct fs_info *file,
+                     const struct object *object,
                      struct fs_name name,
                      struct fs_condition condition)
 {
+    const struct fs_info *file = &object->info;
     struct fs_range bytes = { file->ino, file->content_version, 0, file->size };
     struct fs_properties properties = {
         .mode = file->mode & ACCESSPERMS,
@@ -132,6 +133,7 @@ static int copy_file(struct change *change,
     if (file->content_version != FS_CONTENT_PUBLISHED) {
         annotation->object->content = NULL;
     }
+    annotation->object->original_ino = object->file_id;
     properties.annotation = annotation_encode(&change->arena, annotation);
     return publish(change->store->client, &bytes, name, condition, &properties);
 }
@@ -139,13 +141,14 @@ static int copy_file(struct change *change,
 /* Give a file another name. A directory to which a client is confined is a
  * realm that no hard link may enter or leave, so there the file is copied. */
 static int link_file(struct change *change,
-                     const struct fs_info *file,
+                     const struct object *object,
                      struct fs_name name,
                      struct fs_condition condition)
 {
-    int rc = fs_whole_link(change->store->client, file, name, condition);
+    int rc =
+        fs_whole_link(change->store->client, &object->info, name, condition);
 
-    return rc == -EXDEV ? copy_file(change, file, name, condition) : rc;
+    return rc == -EXDEV ? copy_file(change, object, name, condition) : rc;
 }
 
 /* Make a version of the history the current file. Its entry stays, so that a
@@ -157,7 +160,8 @@ static int restore(struct change *change, const struct history_entry *entry)
     int rc = change_make_name(change, file->uid, file->gid, &name);
 
     return rc != 0 ? rc
-                   : link_file(change, file, name, change_unchanged(change));
+                   : link_file(change, &entry->object, name,
+                               change_unchanged(change));
 }
 
 /* ---------------------------------------------------------------- clean-up */
@@ -183,7 +187,7 @@ static bool is_current(const struct change *change,
                        const struct history_entry *entry)
 {
     return change->current != NULL &&
-           entry->object.info.ino == change->current->info.ino;
+           entry->object.file_id == change->current->file_id;
 }
 
 /* Whether the latest version, a null version, was written by a gateway while
@@ -232,7 +236,7 @@ static int clean_up(struct change *change,
     int rc = history_next(open_history(change), &newest);
 
     if (rc == 0 && newest != NULL && latest != NULL &&
-        newest->covered_ino == latest->info.ino) {
+        newest->covered_id == latest->file_id) {
         rc = remove_entry(change, newest->position);
         if (rc == 0) {
             rc = history_next(open_history(change), &newest);
@@ -261,6 +265,18 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
+static uint64_t position_of_current(const struct change *change,
+                                    const struct history_entry *newest)
+{
+    if (change->current->version != 0) {
+        return change->current->version;
+    }
+    if (newest == NULL) {
+        return 1;
+    }
+    return is_current(change, newest) ? newest->position : newest->position + 1;
+}
+
 /* Link the current file, if any, into the history. `*ret_next` is a position
  * above all others. It follows the clock so that a deleted version's id is not
  * used again. */
@@ -269,23 +285,22 @@ static int archive(struct change *change,
                    uint64_t *ret_next)
 {
     const struct object *current = change->current;
-    uint64_t highest = newest != NULL ? newest->position : 0;
-    int rc = 0;
+    uint64_t position =
+        current != NULL ? position_of_current(change, newest) : 0;
+    uint64_t highest = max_u64(position, newest != NULL ? newest->position : 0);
+    struct place place;
+    int rc;
 
-    if (current != NULL && (newest == NULL || !is_current(change, newest))) {
-        uint64_t position =
-            current->version != 0 ? current->version : highest + 1;
-        struct place place;
-
-        rc = make_place(change, position, &place);
-        if (rc == 0) {
-            rc = link_file(change, &current->info, place.name,
-                           (struct fs_condition){ .kind = FS_IF_ANY });
-        }
-        highest = max_u64(highest, position);
-    }
     *ret_next = max_u64(highest + 1, (uint64_t)clock_real_ns());
-    return rc;
+    if (current == NULL ||
+        (newest != NULL && newest->object.info.ino == current->info.ino)) {
+        return 0;
+    }
+    /* This replaces an earlier copy, which may be out of date. */
+    rc = make_place(change, position, &place);
+    return rc != 0 ? rc
+                   : link_file(change, current, place.name,
+                               (struct fs_condition){ .kind = FS_IF_ANY });
 }
 
 int versioning_begin_put(struct change *change, Gabion__S3__Object *record)

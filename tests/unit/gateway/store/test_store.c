@@ -378,8 +378,7 @@ START_TEST(a_change_that_is_killed_at_any_step_is_all_or_nothing)
                                     : repeat(".", 250);
     uint64_t random = _i;
 
-    /* A copy cannot be recognized as the current file after a kill. */
-    fake_whole.refuses_links = _i % 10 == 9;
+    fake_whole.refuses_links = _i % 2 == 1;
     ck_assert_int_eq(put(key, 1), S3_OK);
     list_versions(key, &seen);
     for (uint64_t serial = 2; serial < VERSIONS_MAX; serial++) {
@@ -391,8 +390,7 @@ START_TEST(a_change_that_is_killed_at_any_step_is_all_or_nothing)
             set_versioning(random / 5 % 2 == 0 ? ENABLED : SUSPENDED);
         }
         model = seen;
-        before_change(fake_whole.refuses_links ? 0 : (random >> 8) % 8,
-                      kill_gateway);
+        before_change((random >> 8) % 8, kill_gateway);
         error = change_randomly(key, serial, random >> 16, &model);
         ck_assert(error == S3_OK || fake_whole.is_killed);
         fake_whole.is_killed = false;
@@ -445,6 +443,21 @@ START_TEST(a_mount_does_not_destroy_the_old_null_version)
     list_versions("k", &seen);
     ck_assert_str_eq(format_versions(&seen), "3 0-null 1 ");
     ck_assert_uint_eq(get("k", seen.objects[2].version_id), 1);
+}
+END_TEST
+
+START_TEST(a_restored_null_version_can_be_deleted)
+{
+    static struct versions seen;
+
+    fake_whole.refuses_links = _i == 1;
+    ck_assert_int_eq(put("k", 1), S3_OK);
+    set_versioning(ENABLED);
+    ck_assert_int_eq(put("k", 2), S3_OK);
+    list_versions("k", &seen);
+    ck_assert_int_eq(delete_version("k", seen.objects[0].version_id, 0), S3_OK);
+    ck_assert_int_eq(delete_version("k", "null", 0), S3_OK);
+    ck_assert_uint_eq(fake_whole_count(S_IFREG), 0);
 }
 END_TEST
 
@@ -555,6 +568,7 @@ int main(void)
     tcase_add_loop_test(
         tcase, a_file_that_a_mount_writes_meanwhile_is_kept_as_a_version, 0, 2);
     tcase_add_test(tcase, a_mount_does_not_destroy_the_old_null_version);
+    tcase_add_loop_test(tcase, a_restored_null_version_can_be_deleted, 0, 2);
     tcase_add_test(tcase, the_history_is_read_in_key_order_from_anywhere);
     tcase_add_test(tcase, a_listing_resumes_after_its_last_version_was_deleted);
     suite_add_tcase(suite, tcase);
