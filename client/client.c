@@ -31,10 +31,6 @@
 #define LISTINGS_PART 4
 #define PATHS_PART    16
 
-/* A read in progress holds a chunk and the replies for it. One such read is
- * allowed per this many bytes of cache_size. */
-#define CACHE_PER_READ ((uint64_t)8 << 20)
-
 /* session_config.is_open */
 static bool is_open(void *context, uint64_t ino)
 {
@@ -470,8 +466,6 @@ int fs_connect(const struct client_config *config,
     }
     client->config = *config;
     client->is_interrupted = is_interrupted;
-    (void)sem_init(&client->read_turns, 0,
-                   (unsigned)(config->cache_size / CACHE_PER_READ));
     rc = make_tables(client);
     if (rc == 0) {
         rc = connect_all(client, msg);
@@ -606,7 +600,6 @@ int fs_disconnect(struct client *client)
     path_cache_free(client->paths);
     layout_cache_free(client->layouts);
     dir_cache_free(client->listings);
-    (void)sem_destroy(&client->read_turns);
     free(client);
     return 0;
 }

@@ -3,7 +3,6 @@
  * them. */
 #pragma once
 
-#include <semaphore.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -69,6 +68,5 @@ struct client {
     uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
                          second; 0: unlimited */
     uint64_t n_lost;  /* atomic: number of sessions that have expired */
-    sem_t read_turns; /* limits concurrent reads of client/fs_whole.h */
     struct log_limit io_errors; /* for failed reads and writes */
 };

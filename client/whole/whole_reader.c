@@ -187,27 +187,6 @@ void fs_reader_set_end(struct fs_reader *reader, uint64_t end)
 
 /* ----------------------------------------------------------------- reading */
 
-/* Reads from nodes take turns, so that their memory does not grow with the
- * number of readers. */
-static int read_in_turn(struct fs_reader *reader,
-                        uint64_t offset,
-                        uint8_t *data,
-                        size_t size)
-{
-    struct client *client = reader->client;
-    bool needs_turn = reader->cursor.layout.n_objects > 0;
-    int rc;
-
-    while (needs_turn && sem_wait(&client->read_turns) != 0) {
-        /* Interrupted by a signal. */
-    }
-    rc = layout_read(client->files, &reader->cursor, offset, size, data);
-    if (needs_turn) {
-        (void)sem_post(&client->read_turns);
-    }
-    return rc;
-}
-
 /* An object was unreadable. Returns 0 if the read should be repeated. */
 static int recover(struct fs_reader *reader, uint64_t offset)
 {
@@ -239,7 +218,7 @@ static int read_part(struct fs_reader *reader,
     }
     for (unsigned i = 0; rc == 0 && i < ATTEMPTS_MAX; i++) {
         *size = MIN(*size, layout_page_end(&cursor->layout) - offset);
-        rc = read_in_turn(reader, offset, data, *size);
+        rc = layout_read(reader->client->files, cursor, offset, *size, data);
         if (rc != -EIO) {
             return rc;
         }
