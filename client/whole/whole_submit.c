@@ -6,14 +6,9 @@
  * if that cannot apply it a second time. */
 #include <assert.h>
 
-#include "common/clock.h"
 #include "proto/ino.h"
 
 #include "client/whole/whole_impl.h"
-
-/* After a session has expired, a shard keeps all orphans for at least this many
- * session timeouts (SESSIONS_GRACE_ALL_PERIODS, with a margin). */
-#define GRACE_PERIODS 2
 
 int whole_hold(struct client *client, uint64_t ino, struct inode **ret_inode)
 {
@@ -84,64 +79,27 @@ int whole_submit(struct client *client,
     return repeat == WHOLE_REPEAT_RECOGNIZED && rc != -ENOENT ? rc : -EIO;
 }
 
-/* --------------------------------------------------------------- creations */
-
-struct creation {
-    struct client *client; /* borrowed */
-    uint64_t ino;          /* selects the shard */
-    Gabion__Op *op;        /* borrowed */
-    Gabion__Attr attr;     /* of the new inode; only `ino` until it is known */
-    /* No shard frees the new inode before this time (clock_boot_ms()), even if
-     * it loses its name and the session expires. */
-    int64_t held_until_ms;
-};
-
-/* Errors: -ENOENT the inode does not exist, with or without a name */
-static int find_created(struct creation *creation)
-{
-    return meta_client_get_attr(creation->client->meta, creation->attr.ino,
-                                &creation->attr);
-}
-
-static int submit_creation(struct creation *creation)
+/* `*attr` has the number of the new inode, and receives its attributes if they
+ * are known. An op in doubt has been applied if its inode exists. Otherwise the
+ * inode may have been removed and freed since, so the op is not repeated. */
+static int submit_creation(struct client *client,
+                           uint64_t ino,
+                           Gabion__Op *op,
+                           Gabion__Attr *attr)
 {
     struct session_result result;
-    int rc = session_submit(creation->client->session, creation->ino,
-                            creation->op, &result);
-    const Gabion__Attr *attr = session_result_attr(&result, creation->attr.ino);
+    int rc = session_submit(client->session, ino, op, &result);
+    const Gabion__Attr *created = session_result_attr(&result, attr->ino);
 
-    if (attr != NULL) {
-        creation->attr = *attr;
+    if (created != NULL) {
+        *attr = *created;
     }
     session_result_clear(&result);
+    if (is_in_doubt(client, op, rc) &&
+        meta_client_get_attr(client->meta, attr->ino, attr) == 0) {
+        return 0;
+    }
     return rc;
-}
-
-/* An op in doubt has been applied if its inode exists. The converse is true
- * only as long as the inode cannot have been freed. */
-static int resolve_creation(struct creation *creation)
-{
-    int rc = find_created(creation);
-
-    if (rc != -ENOENT || clock_boot_ms() >= creation->held_until_ms) {
-        return rc == 0 ? 0 : -EIO;
-    }
-    rc = submit_creation(creation);
-
-    /* A transaction for the first attempt may have completed meanwhile. */
-    return rc != 0 && find_created(creation) == 0 ? 0 : rc;
-}
-
-static int describe_created(struct creation *creation, struct fs_info *ret_info)
-{
-    const Gabion__InodeInfo info = { .attr = &creation->attr };
-
-    /* A result omits the attributes of a directory in another shard. */
-    if (whole_is_partial(&info) && find_created(creation) != 0) {
-        return -EIO;
-    }
-    *ret_info = whole_info(creation->client, &info);
-    return 0;
 }
 
 int whole_submit_creation(struct client *client,
@@ -150,27 +108,22 @@ int whole_submit_creation(struct client *client,
                           uint64_t created,
                           struct fs_info *ret_info)
 {
-    int64_t alive_until_ms = session_alive_until(client->session);
-    struct creation creation = {
-        .client = client,
-        .ino = ino,
-        .op = op,
-        .attr.ino = created,
-        .held_until_ms =
-            alive_until_ms + GRACE_PERIODS * (alive_until_ms - clock_boot_ms()),
-    };
+    Gabion__Attr attr = { .ino = created };
+    const Gabion__InodeInfo info = { .attr = &attr };
     struct inode *inode;
     int rc = whole_hold(client, created, &inode);
 
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        rc = submit_creation(client, ino, op, &attr);
     }
-    rc = submit_creation(&creation);
-    if (is_in_doubt(client, op, rc)) {
-        rc = resolve_creation(&creation);
+
+    /* A result omits the attributes of a directory in another shard. */
+    if (rc == 0 && ret_info != NULL && whole_is_partial(&info) &&
+        meta_client_get_attr(client->meta, created, &attr) != 0) {
+        rc = -EIO;
     }
     if (rc == 0 && ret_info != NULL) {
-        rc = describe_created(&creation, ret_info);
+        *ret_info = whole_info(client, &info);
     }
     whole_release(inode);
     return rc;

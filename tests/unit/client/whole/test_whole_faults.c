@@ -119,7 +119,7 @@ static void replace_file(void)
     fs_draft_free(draft);
 }
 
-START_TEST(a_conditional_publish_succeeds_despite_the_fault)
+START_TEST(an_applied_conditional_publish_succeeds)
 {
     size_t size = sizes[_i % N_SIZES];
     struct fs_draft *draft = make_draft(one, dir, 1, size);
@@ -144,14 +144,45 @@ START_TEST(a_publish_is_not_applied_twice)
 }
 END_TEST
 
-START_TEST(a_lost_publish_still_has_its_condition)
+/* A new file that does not exist may have been published and freed. */
+START_TEST(only_a_staged_draft_is_published_in_the_next_session)
 {
     struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
+    struct fs_info info;
+
+    plan(GABION__OP__BODY_PUBLISH, EXPIRED_BEFORE, NULL);
+    if (sizes[_i] == STAGED_SIZE) {
+        OK(publish(draft, at("f"), ABSENT, NULL));
+        expect_file(at("f"), 1, STAGED_SIZE);
+    } else {
+        FAILS(publish(draft, at("f"), ABSENT, NULL), EIO);
+        FAILS(publish(draft, at("f"), ABSENT, NULL), EIO);
+        FAILS(fs_whole_lookup(two, at("f"), &info), ENOENT);
+    }
+    fs_draft_free(draft);
+}
+END_TEST
+
+START_TEST(a_lost_publish_still_has_its_condition)
+{
+    struct fs_draft *draft = make_draft(one, dir, 1, STAGED_SIZE);
 
     plan(GABION__OP__BODY_PUBLISH, EXPIRED_BEFORE, replace_file);
     FAILS(publish(draft, at("f"), ABSENT, NULL), EUCLEAN);
     fs_draft_free(draft);
     expect_file(at("f"), 9, 10);
+}
+END_TEST
+
+/* The first attempt reaches a shard that has dropped the session. */
+START_TEST(a_draft_outlives_its_session)
+{
+    struct fs_draft *draft = make_draft(one, dir, 1, sizes[_i]);
+
+    expire_session();
+    OK(publish(draft, at("f"), ABSENT, NULL));
+    fs_draft_free(draft);
+    expect_file(at("f"), 1, sizes[_i]);
 }
 END_TEST
 
@@ -207,7 +238,8 @@ START_TEST(other_changes_succeed_despite_the_fault)
     struct fs_name name = { 0, "f" };
     struct fs_draft *draft;
 
-    plan(GABION__OP__BODY_CREATE, _i, NULL);
+    plan(GABION__OP__BODY_CREATE, _i == REPLY_LOST ? REPLY_LOST : EXPIRED_AFTER,
+         NULL);
     name.parent = make_dir("d", 1);
     expect_fault_has_happened();
 
@@ -258,12 +290,15 @@ int main(void)
     Suite *suite = suite_create("whole_faults");
     TCase *calls = add_whole_case(suite);
 
-    tcase_add_loop_test(calls, a_conditional_publish_succeeds_despite_the_fault,
-                        0, N_FAULTS * N_SIZES);
+    tcase_add_loop_test(calls, an_applied_conditional_publish_succeeds, 0,
+                        EXPIRED_BEFORE * N_SIZES);
     tcase_add_loop_test(calls, a_publish_is_not_applied_twice, 0,
                         EXPIRED_BEFORE * N_SIZES);
-    tcase_add_loop_test(calls, a_lost_publish_still_has_its_condition, 0,
+    tcase_add_loop_test(calls,
+                        only_a_staged_draft_is_published_in_the_next_session, 0,
                         N_SIZES);
+    tcase_add_test(calls, a_lost_publish_still_has_its_condition);
+    tcase_add_loop_test(calls, a_draft_outlives_its_session, 0, N_SIZES);
     tcase_add_loop_test(calls,
                         an_applied_publish_does_not_report_a_missing_directory,
                         0, N_SIZES);
