@@ -15,6 +15,16 @@
  * used, and is not evicted. */
 #define EVICTION_IDLE_MS_MIN 1000
 
+#define EVICTION_RETRY_MS 100
+
+/* An accepted socket never arrives if libmicrohttpd runs out of memory. */
+#define ARRIVAL_MS_MAX 1000
+
+static bool is_draining(const struct connection_set *set)
+{
+    return __atomic_load_n(&set->is_draining, __ATOMIC_RELAXED);
+}
+
 static int64_t waiting_since(const struct connection *connection)
 {
     return __atomic_load_n(&connection->waiting_since_ms, __ATOMIC_RELAXED);
@@ -33,15 +43,12 @@ static void evict_locked(struct connection *connection)
     (void)shutdown(connection->fd, SHUT_RD);
 }
 
-static void make_room_locked(struct connection_set *set)
+static void evict_oldest_locked(struct connection_set *set)
 {
     int64_t oldest_ms = clock_mono_ms() - EVICTION_IDLE_MS_MIN;
     struct connection *oldest = NULL;
     struct connection *connection;
 
-    if (set->n < set->n_max) {
-        return;
-    }
     LIST_FOREACH (connection, &set->all, link) {
         if (is_idle(connection) && !connection->is_evicted &&
             waiting_since(connection) < oldest_ms) {
@@ -59,20 +66,18 @@ static int64_t sweep(void *context)
 {
     struct connection_set *set = context;
     int64_t expired_ms = clock_mono_ms() - set->idle_ms;
-    bool is_draining = connection_set_is_draining(set);
     struct connection *connection;
 
     pthread_mutex_lock(&set->lock);
     LIST_FOREACH (connection, &set->all, link) {
         if (waiting_since(connection) < expired_ms) {
             (void)shutdown(connection->fd, SHUT_RDWR);
-        } else if (is_draining && is_idle(connection)) {
+        } else if (is_draining(set) && is_idle(connection)) {
             evict_locked(connection);
         }
     }
-    make_room_locked(set);
     pthread_mutex_unlock(&set->lock);
-    return is_draining ? SWEEP_DRAINING_MS : SWEEP_MS;
+    return is_draining(set) ? SWEEP_DRAINING_MS : SWEEP_MS;
 }
 
 int connection_set_init(struct connection_set *set,
@@ -81,6 +86,7 @@ int connection_set_init(struct connection_set *set,
 {
     *set = (struct connection_set){ .idle_ms = idle_ms, .n_max = n_max };
     pthread_mutex_init(&set->lock, NULL);
+    clock_cond_init(&set->changed);
     LIST_INIT(&set->all);
     return worker_start(&set->sweeper, "http-timeouts", sweep, set, 0);
 }
@@ -89,6 +95,7 @@ void connection_set_close(struct connection_set *set)
 {
     assert(set->n == 0);
     worker_stop(&set->sweeper);
+    pthread_cond_destroy(&set->changed);
     pthread_mutex_destroy(&set->lock);
 }
 
@@ -102,15 +109,43 @@ unsigned connection_set_count(struct connection_set *set)
     return n;
 }
 
+bool connection_set_wait_for_room(struct connection_set *set)
+{
+    pthread_mutex_lock(&set->lock);
+    while (set->n >= set->n_max && !is_draining(set)) {
+        __atomic_store_n(&set->is_crowded, true, __ATOMIC_RELAXED);
+        evict_oldest_locked(set);
+        (void)clock_cond_wait(&set->changed, &set->lock,
+                              clock_mono_ms() + EVICTION_RETRY_MS);
+    }
+    __atomic_store_n(&set->is_crowded, false, __ATOMIC_RELAXED);
+    set->has_arrival = false;
+    pthread_mutex_unlock(&set->lock);
+    return !is_draining(set);
+}
+
+void connection_set_wait_for_arrival(struct connection_set *set)
+{
+    int64_t until_ms = clock_mono_ms() + ARRIVAL_MS_MAX;
+    bool is_in_time = true;
+
+    pthread_mutex_lock(&set->lock);
+    while (!set->has_arrival && is_in_time) {
+        is_in_time = clock_cond_wait(&set->changed, &set->lock, until_ms);
+    }
+    pthread_mutex_unlock(&set->lock);
+}
+
 void connection_set_drain(struct connection_set *set)
 {
     __atomic_store_n(&set->is_draining, true, __ATOMIC_RELAXED);
     worker_wake(&set->sweeper);
 }
 
-bool connection_set_is_draining(const struct connection_set *set)
+bool connection_set_is_shedding(const struct connection_set *set)
 {
-    return __atomic_load_n(&set->is_draining, __ATOMIC_RELAXED);
+    return is_draining(set) ||
+           __atomic_load_n(&set->is_crowded, __ATOMIC_RELAXED);
 }
 
 int connection_new(struct connection_set *set,
@@ -129,7 +164,8 @@ int connection_new(struct connection_set *set,
     pthread_mutex_lock(&set->lock);
     LIST_INSERT_HEAD(&set->all, connection, link);
     set->n++;
-    make_room_locked(set);
+    set->has_arrival = true;
+    pthread_cond_signal(&set->changed);
     pthread_mutex_unlock(&set->lock);
     *ret_connection = connection;
     return 0;
@@ -143,6 +179,7 @@ void connection_free(struct connection *connection)
     pthread_mutex_lock(&connection->set->lock);
     LIST_REMOVE(connection, link);
     connection->set->n--;
+    pthread_cond_signal(&connection->set->changed);
     pthread_mutex_unlock(&connection->set->lock);
     coroutine_free(connection->coroutine);
     free(connection);

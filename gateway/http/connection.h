@@ -26,9 +26,13 @@ struct connection_set {
     unsigned n_max;
     struct worker sweeper;
     pthread_mutex_t lock;
+    pthread_cond_t changed;      /* a connection was added or removed */
     LIST_HEAD(, connection) all; /* guarded by lock; owned */
     unsigned n;                  /* guarded by lock */
-    bool is_draining;            /* atomic */
+    bool has_arrival; /* guarded by lock: one was added since the wait for room
+                       */
+    bool is_crowded;  /* atomic: a client is waiting for room */
+    bool is_draining; /* atomic */
 };
 
 struct connection {
@@ -50,12 +54,21 @@ void connection_set_close(struct connection_set *set);
 
 unsigned connection_set_count(struct connection_set *set);
 
+/* Wait until the set has room for a connection. Meanwhile, close the one that
+ * has been idle longest, or else those whose requests end. Returns false if the
+ * set is draining. Only one thread may call this and the next function. */
+bool connection_set_wait_for_room(struct connection_set *set);
+
+/* Wait briefly for connection_new() to take that room. */
+void connection_set_wait_for_arrival(struct connection_set *set);
+
 /* From now on, close each connection as soon as it is idle. */
 void connection_set_drain(struct connection_set *set);
-bool connection_set_is_draining(const struct connection_set *set);
 
-/* Add an idle connection. If that fills the set, close the connection that has
- * been idle longest, to leave room for the next client. Errors: -ENOMEM */
+/* Whether a connection should be closed after its current response. */
+bool connection_set_is_shedding(const struct connection_set *set);
+
+/* Add an idle connection. Errors: -ENOMEM */
 MUST_CHECK int connection_new(struct connection_set *set,
                               int fd,
                               struct connection **ret_connection);
@@ -63,7 +76,7 @@ MUST_CHECK int connection_new(struct connection_set *set,
 /* Call this before the socket is closed. NULL is allowed. */
 void connection_free(struct connection *connection);
 
-/* Record that a request has begun. Its headers keep the current deadline. */
+/* Record that the headers of a request have arrived. */
 void connection_begin_request(struct connection *connection);
 
 /* Record that the request is over, and start waiting for the next one. */

@@ -295,7 +295,7 @@ static bool queue_response(struct exchange *exchange)
     if (response == NULL) {
         return false;
     }
-    if (connection_set_is_draining(exchange->connection->set)) {
+    if (connection_set_is_shedding(exchange->connection->set)) {
         http_set_header(&exchange->request, "Connection", "close");
     }
     for (const struct response_header *header = exchange->headers;
@@ -362,6 +362,7 @@ static bool should_abandon_input(const struct http_request *request)
 static bool start_handler(struct exchange *exchange, const char *method)
 {
     read_head(exchange, method);
+    connection_begin_request(exchange->connection);
     connection_set_busy(exchange->connection);
     coroutine_start(exchange->connection->coroutine, run_handler, exchange);
     connection_set_waiting(exchange->connection);
@@ -408,7 +409,6 @@ struct exchange *exchange_new(const struct http_server_config *config,
     exchange->request.peer = info->client_addr;
     exchange->request.is_tls = config->tls_key != NULL;
     head_set_target(&exchange->request, target);
-    connection_begin_request(connection);
     return exchange;
 }
 

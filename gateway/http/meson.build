@@ -4,6 +4,7 @@ gateway_sources += files(
   'coroutine.c',
   'exchange.c',
   'head.c',
+  'listener.c',
   'server.c',
   'text.c',
 )

@@ -2,18 +2,16 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <microhttpd.h>
-#include <netinet/in.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/log.h"
-#include "common/rpc_address.h"
 
 #include "gateway/http/connection.h"
 #include "gateway/http/exchange.h"
+#include "gateway/http/listener.h"
 
 /* The buffer of a connection, half of which receives input. The library clears
  * it after every request, so a larger one would slow small requests. */
@@ -29,8 +27,7 @@ struct http_server {
     struct http_server_config config;
     struct connection_set connections;
     struct MHD_Daemon *daemon; /* owned */
-    int listener; /* owned; -1 while the daemon owns it, or there is none */
-    int port;
+    struct listener listener;
 };
 
 /* An MHD_NotifyConnectionCallback. */
@@ -118,46 +115,15 @@ static void on_log(void *context, const char *format, va_list args)
     log_debug("libmicrohttpd: %.*s", (int)strcspn(format, "\n"), format);
 }
 
-static int bind_listener(int fd, const struct sockaddr_storage *address)
+/* A listener_accept_cb. The library closes the socket if it fails. */
+static void on_accept(void *context,
+                      int fd,
+                      const struct sockaddr *peer,
+                      socklen_t peer_size)
 {
-    const int on = 1;
-    socklen_t size = address->ss_family == AF_INET6
-                         ? sizeof(struct sockaddr_in6)
-                         : sizeof(struct sockaddr_in);
+    const struct http_server *server = context;
 
-    if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
-        bind(fd, (const struct sockaddr *)address, size) != 0 ||
-        listen(fd, SOMAXCONN) != 0) {
-        return -errno;
-    }
-    return 0;
-}
-
-static int open_listener(struct http_server *server, struct errmsg *msg)
-{
-    union {
-        struct sockaddr_storage storage;
-        struct sockaddr any;
-        struct sockaddr_in v4;
-        struct sockaddr_in6 v6;
-    } address;
-    socklen_t size = sizeof address;
-    int rc = rpc_address_resolve(server->config.address, &address.storage, msg);
-
-    if (rc != 0) {
-        return rc;
-    }
-    server->listener = socket(address.any.sa_family,
-                              SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (server->listener < 0 ||
-        bind_listener(server->listener, &address.storage) != 0 ||
-        getsockname(server->listener, &address.any, &size) != 0) {
-        return rpc_address_diagnose(server->config.address, msg);
-    }
-    server->port =
-        ntohs(address.any.sa_family == AF_INET6 ? address.v6.sin6_port
-                                                : address.v4.sin_port);
-    return 0;
+    (void)MHD_add_connection(server->daemon, fd, peer, peer_size);
 }
 
 static int start_daemon(struct http_server *server, struct errmsg *msg)
@@ -166,7 +132,8 @@ static int start_daemon(struct http_server *server, struct errmsg *msg)
     bool has_tls = config->tls_key != NULL;
     unsigned flags = MHD_USE_THREAD_PER_CONNECTION |
                      MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC |
-                     MHD_USE_ERROR_LOG | (has_tls ? MHD_USE_TLS : 0);
+                     MHD_USE_NO_LISTEN_SOCKET | MHD_USE_ERROR_LOG |
+                     (has_tls ? MHD_USE_TLS : 0);
 
     /* Without TLS, the list of options ends before the key. */
     server->daemon = MHD_start_daemon(
@@ -176,8 +143,7 @@ static int start_daemon(struct http_server *server, struct errmsg *msg)
         MHD_OPTION_NOTIFY_CONNECTION, on_connection, server,
         MHD_OPTION_URI_LOG_CALLBACK, on_request_line, server,
         MHD_OPTION_NOTIFY_COMPLETED, on_request_end, NULL,
-        MHD_OPTION_LISTEN_SOCKET, server->listener,
-        MHD_OPTION_CONNECTION_LIMIT, config->connections_max,
+        MHD_OPTION_CONNECTION_LIMIT, UINT_MAX, /* the listener applies it */
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)BUFFER_SIZE,
         MHD_OPTION_THREAD_STACK_SIZE, (size_t)THREAD_STACK_SIZE,
         has_tls ? MHD_OPTION_HTTPS_MEM_KEY : MHD_OPTION_END, config->tls_key,
@@ -185,7 +151,6 @@ static int start_daemon(struct http_server *server, struct errmsg *msg)
         MHD_OPTION_HTTPS_PRIORITIES, TLS_PRIORITIES,
         /* clang-format on */
         MHD_OPTION_END);
-    server->listener = -1;
     if (server->daemon != NULL) {
         return 0;
     }
@@ -208,16 +173,18 @@ int http_server_new(const struct http_server_config *config,
         return -ENOMEM;
     }
     server->config = *config;
-    server->listener = -1;
+    server->listener = (struct listener){ .connections = &server->connections,
+                                          .on_accept = on_accept,
+                                          .context = server };
     rc = connection_set_init(&server->connections, config->connections_max,
                              config->idle_ms);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         goto fail;
     }
-    rc = open_listener(server, msg);
+    rc = start_daemon(server, msg);
     if (rc == 0) {
-        rc = start_daemon(server, msg);
+        rc = listener_start(&server->listener, config->address, msg);
     }
     if (rc != 0) {
         goto fail;
@@ -234,11 +201,9 @@ void http_server_free(struct http_server *server)
     if (server == NULL) {
         return;
     }
+    http_server_drain(server);
     if (server->daemon != NULL) {
         MHD_stop_daemon(server->daemon);
-    }
-    if (server->listener >= 0) {
-        (void)close(server->listener);
     }
     connection_set_close(&server->connections);
     free(server);
@@ -246,15 +211,13 @@ void http_server_free(struct http_server *server)
 
 void http_server_drain(struct http_server *server)
 {
-    /* The library may use the descriptor until it stops, so it stays open. */
-    server->listener = MHD_quiesce_daemon(server->daemon);
-    (void)shutdown(server->listener, SHUT_RDWR);
     connection_set_drain(&server->connections);
+    listener_stop(&server->listener);
 }
 
 int http_server_port(const struct http_server *server)
 {
-    return server->port;
+    return server->listener.port;
 }
 
 unsigned http_server_count_connections(struct http_server *server)

@@ -18,7 +18,7 @@ struct http_server_config {
     const char *address;         /* "host:port"; port 0 picks a free one */
     const char *tls_certificate; /* a chain in PEM format; NULL: no TLS */
     const char *tls_key;         /* in PEM format; NULL: no TLS */
-    unsigned connections_max;    /* further connections are closed at once */
+    unsigned connections_max;    /* further clients wait to be accepted */
     int64_t idle_ms;             /* see gateway/http/connection.h */
 
     /* Serve a request, and respond to it even if it has a flaw. Runs on many
@@ -37,9 +37,10 @@ MUST_CHECK int http_server_new(const struct http_server_config *config,
 void http_server_free(struct http_server *server);
 
 /* Refuse new connections, and close each open one after its current request.
- * Does not wait. Call it at most once. */
+ * Does not wait for the requests. */
 void http_server_drain(struct http_server *server);
 
+/* The port, until the server is drained. */
 int http_server_port(const struct http_server *server);
 
 /* The number of open connections. Thread-safe. */

@@ -201,15 +201,14 @@ static void wait_for_resets(int n)
     }
 }
 
-#define ECHO_HEAD "PUT /echo HTTP/1.1\r\nContent-Length: 5\r\n"
-#define EXPECT    "Expect: 100-continue\r\n\r\n"
+#define ECHO_HEAD    "PUT /echo HTTP/1.1\r\nContent-Length: 5\r\n"
+#define CHUNKED_HEAD "PUT /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
+#define EXPECT       "Expect: 100-continue\r\n\r\n"
 
 START_TEST(one_connection_carries_bodies_of_every_kind)
 {
     int fd = open_with(
-        ECHO_HEAD "\r\nfirst"
-                  "PUT /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
-                  "4\r\nseco\r\n2\r\nnd\r\n0\r\n\r\n"
+        ECHO_HEAD "\r\nfirst" CHUNKED_HEAD "4\r\nseco\r\n2\r\nnd\r\n0\r\n\r\n"
                   "PUT /refuse HTTP/1.1\r\nContent-Length: 5\r\n\r\nthird"
                   "PUT /midway HTTP/1.1\r\nContent-Length: 6\r\n\r\nfourth"
                   "GET /refuse HTTP/1.1\r\n\r\n" ECHO_HEAD "\r\nsixth");
@@ -282,9 +281,15 @@ START_TEST(headers_are_limited)
 }
 END_TEST
 
+static const char *const incomplete_requests[] = {
+    ECHO_HEAD "\r\nhel",
+    CHUNKED_HEAD "3\r\nhel\r\n",
+    CHUNKED_HEAD "3\r\nhel\r\nzz\r\n0\r\n\r\n",
+};
+
 START_TEST(a_truncated_body_is_an_error_for_the_handler)
 {
-    int fd = open_with(ECHO_HEAD "\r\nhel");
+    int fd = open_with(incomplete_requests[_i]);
 
     ck_assert_int_eq(shutdown(fd, SHUT_WR), 0);
     wait_for_resets(1);
@@ -362,14 +367,33 @@ END_TEST
 
 START_TEST(an_idle_connection_makes_room)
 {
-    int active;
+    int active, stalled;
 
     start(2, LONG_MS);
     active = open_with(ECHO_HEAD EXPECT);
     (void)expect(active, "100", "\r\n\r\n");
-    ck_assert_str_eq(get(open_with(""), NULL), "");
+    stalled = open_with(ECHO_HEAD);
+    (void)expect(open_with(ECHO_HEAD "\r\nthird"), "200", "third");
+    ck_assert_str_eq(get(stalled, NULL), "");
     put(active, "hello");
     (void)expect(active, "200", "hello");
+}
+END_TEST
+
+START_TEST(clients_beyond_the_limit_wait_for_their_turn)
+{
+    int clients[8];
+
+    start(3, LONG_MS);
+    for (size_t i = 0; i < COUNT(clients); i++) {
+        clients[i] = open_with(ECHO_HEAD EXPECT);
+    }
+    for (size_t i = 0; i < COUNT(clients); i++) {
+        (void)expect(clients[i], "100", "\r\n\r\n");
+        ck_assert_uint_le(http_server_count_connections(server), 3);
+        put(clients[i], "hello");
+        (void)expect(clients[i], "200", "hello");
+    }
 }
 END_TEST
 
@@ -415,7 +439,8 @@ int main(void)
     tcase_add_loop_test(tcase, an_ambiguous_request_ends_its_connection, 0,
                         COUNT(flawed_headers));
     tcase_add_test(tcase, headers_are_limited);
-    tcase_add_test(tcase, a_truncated_body_is_an_error_for_the_handler);
+    tcase_add_loop_test(tcase, a_truncated_body_is_an_error_for_the_handler, 0,
+                        COUNT(incomplete_requests));
     tcase_add_test(tcase, a_stream_arrives_whole);
     tcase_add_test(tcase, a_failed_stream_never_looks_complete);
     tcase_add_test(tcase, a_slow_reply_may_end_in_an_error);
@@ -423,6 +448,7 @@ int main(void)
     tcase_add_test(tcase, slow_headers_do_not_extend_the_deadline);
     tcase_add_test(tcase, a_busy_handler_is_not_idle);
     tcase_add_test(tcase, an_idle_connection_makes_room);
+    tcase_add_test(tcase, clients_beyond_the_limit_wait_for_their_turn);
     tcase_add_test(tcase, draining_lets_a_request_finish);
     tcase_add_test(tcase, stopping_ends_paused_handlers);
     suite_add_tcase(suite, tcase);
