@@ -128,6 +128,11 @@ void s3_reply_error(struct s3_request *request, enum s3_error error)
         (void)s3_reply_empty(request, info->status);
         return;
     }
+    /* The declared length may have been wrong, too. The rest of the body would
+     * then be taken for the next request. */
+    if (error == S3_BAD_DIGEST || error == S3_X_AMZ_CONTENT_SHA256_MISMATCH) {
+        http_set_header(request->http, "Connection", "close");
+    }
     remove_content_headers(request->http, error);
     xml_begin_plain(&xml, request->arena, "Error");
     xml_add(&xml, "Code", info->code);
