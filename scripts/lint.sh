@@ -39,7 +39,7 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     --suppress=missingIncludeSystem --suppress=unknownMacro --suppress='*:*.pb-c.h' \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
     --include="/usr/include/$(gcc -print-multiarch)/sys/queue.h" \
-    -D_GNU_SOURCE -I. -I$dir common proto client fusefs storaged ctl
+    -D_GNU_SOURCE -I. -I$dir common proto client fusefs gateway storaged ctl
 
 echo "lint: clang-tidy"
 # Nearly all of the time goes to the analyser. With a third of its usual budget for a function it
