@@ -3,7 +3,7 @@
  * A fixed amount is set aside for code, gRPC and cached directories. The rest
  * has three parts, each with its own limit:
  *
- *   file data    The client library's cache. Uploads and downloads wait for it.
+ *   file data    The client library's cache. Uploads wait for it.
  *   connections  The server accepts only as many as fit.
  *   documents    Listings and XML bodies, which a request holds whole. Such a
  *                request first reserves an estimate of its needs, and waits if

@@ -12,6 +12,11 @@
 /* The read-ahead distance starts here, and grows with the bytes read. */
 #define AHEAD_MIN ((uint64_t)2 << 20)
 
+/* One cursor may use the cache per this many bytes of cache_size. More would
+ * evict each other's chunks, and load more at once than the cache can hold. The
+ * other cursors read only the bytes that they are asked for. */
+#define CACHE_PER_CURSOR ((uint64_t)8 << 20)
+
 /* A part of a range that is within one extent and one chunk of the cache. */
 struct span {
     uint64_t length;
@@ -63,7 +68,8 @@ static bool is_worth_caching(const struct layout_cursor *cursor,
     uint64_t to = MIN(extent_end(extent), cursor->end);
     uint64_t chunk = read_cache_chunk_size(object);
 
-    return to > from && to - from >= MIN(chunk, object->size) / 2;
+    return cursor->may_cache && to > from &&
+           to - from >= MIN(chunk, object->size) / 2;
 }
 
 /* The first span of the range from `offset` to `end`. */
@@ -117,6 +123,27 @@ static void read_ahead(struct file_store *store, struct layout_cursor *cursor)
     }
 }
 
+static void try_to_join_cache(struct file_store *store,
+                              struct layout_cursor *cursor)
+{
+    uint64_t n = __atomic_load_n(&store->n_cursors, __ATOMIC_RELAXED);
+
+    while (!cursor->may_cache &&
+           n < store->config.cache_size / CACHE_PER_CURSOR) {
+        cursor->may_cache =
+            __atomic_compare_exchange_n(&store->n_cursors, &n, n + 1, false,
+                                        __ATOMIC_RELAXED, __ATOMIC_RELAXED);
+    }
+}
+
+void layout_cursor_close(struct file_store *store, struct layout_cursor *cursor)
+{
+    if (cursor->may_cache) {
+        cursor->may_cache = false;
+        (void)__atomic_fetch_sub(&store->n_cursors, 1, __ATOMIC_RELAXED);
+    }
+}
+
 int layout_read(struct file_store *store,
                 struct layout_cursor *cursor,
                 uint64_t offset,
@@ -127,6 +154,7 @@ int layout_read(struct file_store *store,
     size_t n_pieces = 0;
     int rc = 0;
 
+    try_to_join_cache(store, cursor);
     if (offset != cursor->next) {
         cursor->start = offset;
         cursor->ahead = offset;

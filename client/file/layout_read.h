@@ -18,7 +18,12 @@ struct layout_cursor {
     uint64_t start; /* private: where the current run of reads began */
     uint64_t next;  /* private: where the last read ended */
     uint64_t ahead; /* private: read-ahead has been started up to here */
+    bool may_cache; /* private: it is one of the few that use the cache */
 };
+
+/* Call this when the cursor will read no more. It leaves `layout` alone. */
+void layout_cursor_close(struct file_store *store,
+                         struct layout_cursor *cursor);
 
 /* The offset up to which the page describes the file. */
 uint64_t layout_page_end(const struct layout *layout);

@@ -170,6 +170,7 @@ void fs_reader_close(struct fs_reader *reader)
         return;
     }
     whole_release(reader->inode);
+    layout_cursor_close(reader->client->files, &reader->cursor);
     drop_page(reader);
     gabion__inspect_reply__free_unpacked(reader->reply, NULL);
     free(reader);

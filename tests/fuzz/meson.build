@@ -19,10 +19,12 @@ fuzz_targets = {
   's3_body': ['../lib/auth_fixture.c'],
   's3_object': [],
   's3_signature': ['../lib/auth_fixture.c'],
+  's3_request': [],
   'secrets': [],
   'state': ['wire_mutate.c', 'wire_sample.c'],
   'superblock': [],
   'wire': ['wire_limits.c', 'wire_mutate.c', 'wire_sample.c'],
+  'xml': [],
 }
 
 # Time is best spent where a wrong access shows.
