@@ -281,6 +281,17 @@ class Versions(ObjectTest):
         self.assertEqual(self.versions(), [["null"], []])
         self.assertEqual(self.get("a/k"), b"null")
 
+    def test_files_of_a_mount_become_versions_in_any_shard(self):
+        for key in (f"{index}/k" for index in range(4)):
+            path = self.directory / key
+            path.parent.mkdir()
+            path.write_bytes(b"mount")
+            etag = self.head(key)["ETag"]
+            version = self.put(key, b"second")["VersionId"]
+            self.assertEqual(self.head(key, VersionId="null")["ETag"], etag)
+            self.s3.delete_object(Bucket=self.bucket, Key=key, VersionId=version)
+            self.assertEqual(path.read_bytes(), b"mount")
+
     def test_keys_of_a_confined_client_have_versions(self):
         s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/realm")
         first, second = (self.put("realm/k", body)["VersionId"] for body in (b"first", b"second"))
