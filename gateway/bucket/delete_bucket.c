@@ -125,6 +125,9 @@ static int remove_subdirectories(struct client *client,
         rc = rc == -ENOENT ? 0 : rc;
     }
     scan_rc = dir_scan_close(&scan);
+    if (rc == FS_CONDITION_FAILED) {
+        return -ENOTEMPTY; /* a directory has become a folder */
+    }
     return rc != 0 ? rc : scan_rc;
 }
 
