@@ -17,12 +17,6 @@
 
 /* ----------------------------------------------------------------- helpers */
 
-static bool is_same_shard(const struct leases *leases, uint64_t a, uint64_t b)
-{
-    return meta_client_shard(leases->config.meta, a) ==
-           meta_client_shard(leases->config.meta, b);
-}
-
 /* Defer the op. Errors: -EREMOTE submit it instead; -ENOMEM */
 static int defer(const struct leases *leases,
                  const Gabion__Op *op,
@@ -188,7 +182,7 @@ int leases_create(struct leases *leases,
     int rc = -EREMOTE;
 
     if (leases_are_valid(leases) &&
-        is_same_shard(leases, body->parent, body->ino)) {
+        lease_is_same_shard(leases, body->parent, body->ino)) {
         leased_dirs_lock(leases->dirs);
         rc = create_locked(leases, body, name, ret_attr);
         leased_dirs_unlock(leases->dirs);
@@ -252,7 +246,7 @@ int leases_link(struct leases *leases,
 {
     int rc = -EREMOTE;
 
-    if (leases_are_valid(leases) && is_same_shard(leases, parent, ino)) {
+    if (leases_are_valid(leases) && lease_is_same_shard(leases, parent, ino)) {
         leased_dirs_lock(leases->dirs);
         rc = link_locked(leases, ino, parent, name, ret_attr);
         leased_dirs_unlock(leases->dirs);
@@ -282,7 +276,7 @@ static int check_victim(const struct leases *leases,
     if (is_directory != S_ISDIR(victim->type)) {
         return is_directory ? -ENOTDIR : -EISDIR;
     }
-    if (!is_same_shard(leases, parent, victim->ino) ||
+    if (!lease_is_same_shard(leases, parent, victim->ino) ||
         (is_directory ? !leased_dirs_has(leases->dirs, victim->ino)
                       : is_seen_elsewhere(leases, victim->ino))) {
         return -EREMOTE;
@@ -390,8 +384,8 @@ static int rename_locked(struct leases *leases,
     if (rc != 0) {
         return rc;
     }
-    if (!is_same_shard(leases, body->parent, body->new_parent) ||
-        !is_same_shard(leases, body->parent, what.ino) ||
+    if (!lease_is_same_shard(leases, body->parent, body->new_parent) ||
+        !lease_is_same_shard(leases, body->parent, what.ino) ||
         (!S_ISDIR(what.type) && is_seen_elsewhere(leases, what.ino)) ||
         (S_ISDIR(what.type) && (body->parent != body->new_parent ||
                                 !leased_dirs_has(leases->dirs, what.ino)))) {

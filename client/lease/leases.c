@@ -179,8 +179,14 @@ bool leases_has(struct leases *leases, uint64_t directory)
 
 /* ------------------------------------------------- results from the shards */
 
-/* A name in a directory that is not leased exposes the inode to other
- * mounts. */
+bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b)
+{
+    return meta_client_shard(leases->config.meta, a) ==
+           meta_client_shard(leases->config.meta, b);
+}
+
+/* A name exposes the inode to other mounts, unless its directory is leased and
+ * in the inode's shard: a recall flushes only the directory's shard. */
 static void note_name_locked(struct leases *leases,
                              uint64_t parent,
                              const char *name,
@@ -188,10 +194,15 @@ static void note_name_locked(struct leases *leases,
                              uint32_t type)
 {
     const struct leased_name what = { .ino = ino, .type = type & S_IFMT };
+    bool is_leased = leased_dirs_has(leases->dirs, parent);
 
-    if (!leased_dirs_has(leases->dirs, parent)) {
+    if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
         disown_child(leases, ino);
-    } else if (ino == 0) {
+    }
+    if (!is_leased) {
+        return;
+    }
+    if (ino == 0) {
         leased_dirs_unlink(leases->dirs, parent, name);
     } else if (leased_dirs_put(leases->dirs, parent, name, &what) != 0) {
         leases_forget_locked(leases, parent);
@@ -223,8 +234,9 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 
 int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 {
-    if (leases == NULL || leases_has(leases, directory) ||
-        leases_has(leases, ino)) {
+    if (leases == NULL || leases_has(leases, ino) ||
+        (leases_has(leases, directory) &&
+         lease_is_same_shard(leases, directory, ino))) {
         return 0;
     }
     (void)inode_disown(leases->config.inodes, ino);

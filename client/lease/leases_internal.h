@@ -81,6 +81,9 @@ struct leases {
 /* leases.c ------------------------------------------------------------------
  */
 
+/* Whether two inodes are stored in the same shard. */
+bool lease_is_same_shard(const struct leases *leases, uint64_t a, uint64_t b);
+
 /* Commit all file data to `shard` (UINT32_MAX: all shards), then send all
  * namespace changes. Errors: -ETIMEDOUT, -EHOSTUNREACH, -EINTR the data was not
  * committed; those of session_flush() */

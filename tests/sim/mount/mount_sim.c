@@ -317,6 +317,11 @@ static int find(struct mount_sim *mount, const char *path, fuse_ino_t *ret_node)
                                     : look_up(mount, *ret_node, name, ret_node);
 }
 
+int mount_sim_find(struct mount_sim *mount, const char *path, uint64_t *ret_ino)
+{
+    return find(mount, path, ret_ino); /* the root is mounted */
+}
+
 int mount_sim_chdir(struct mount_sim *mount, const char *path)
 {
     fuse_ino_t node;

@@ -24,6 +24,11 @@ int mount_sim_free(struct mount_sim *mount);
  * here, and looking up a leased directory at its shard writes it back. */
 int mount_sim_chdir(struct mount_sim *mount, const char *path);
 
+/* Resolve a path to the stored inode number. */
+int mount_sim_find(struct mount_sim *mount,
+                   const char *path,
+                   uint64_t *ret_ino);
+
 /* open(2) with O_CREAT | O_EXCL, or if `is_new` is false with O_TRUNC; then
  * write(2) in pieces, fsync(2) if wanted, and close(2). */
 int mount_sim_write(struct mount_sim *mount,

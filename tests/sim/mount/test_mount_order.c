@@ -8,6 +8,7 @@
 
 #include <check.h>
 
+#include "proto/ino.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/mount_sim.h"
 #include "tests/sim/mount/shards_sim.h"
@@ -103,7 +104,7 @@ int __wrap_meta_client_submit(struct meta_client *client,
 
 /* ------------------------------------------------------------- the program */
 
-static void begin(uint64_t seed, unsigned eagerness)
+static void begin_with(uint32_t n_shards, uint64_t seed, unsigned eagerness)
 {
     (void)snprintf(folder, sizeof folder, "%s/gabion-order-XXXXXX",
                    access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
@@ -111,11 +112,16 @@ static void begin(uint64_t seed, unsigned eagerness)
     memset(&seen, 0, sizeof seen);
     memset(paths, 0, sizeof paths);
     thread_sim_begin(seed, eagerness);
-    shards_sim_open(folder, 1);
-    mount = mount_sim_new(true, 1);
+    shards_sim_open(folder, n_shards);
+    mount = mount_sim_new(true, n_shards);
     ck_assert_int_eq(mount_sim_mkdir(mount, "d"), 0);
     ck_assert_int_eq(mount_sim_chdir(mount, "d"), 0);
     seen.n_messages = 0;
+}
+
+static void begin(uint64_t seed, unsigned eagerness)
+{
+    begin_with(1, seed, eagerness);
 }
 
 static void end(void)
@@ -241,6 +247,39 @@ START_TEST(what_a_shard_changes_comes_after_files_that_were_closed)
 }
 END_TEST
 
+static uint32_t shard_of(const char *path)
+{
+    uint64_t ino;
+
+    ck_assert_int_eq(mount_sim_find(mount, path, &ino), 0);
+    return ino_slot(ino) % shards_sim_count();
+}
+
+/* The recall of that directory's lease flushes only its own shard. */
+START_TEST(a_file_with_a_name_on_another_shard_defers_no_changes)
+{
+    struct mount_sim *other;
+    char path[PATH_SIZE];
+    unsigned n = 0;
+    struct stat stat;
+
+    begin_with(3, 1, 0);
+    other = mount_sim_new(false, 3);
+    do {
+        (void)snprintf(path, sizeof path, "/far%u", n++);
+        ck_assert_int_eq(mount_sim_mkdir(mount, path), 0);
+    } while (shard_of(path) == shard_of("/d") && n < 100);
+    make(0, SMALL);
+    (void)snprintf(path, sizeof path, "/far%u/file", n - 1);
+    move_to(0, path);
+    ck_assert_int_eq(mount_sim_chmod(mount, path, 0600), 0);
+    ck_assert_int_eq(mount_sim_stat(other, path, &stat), 0);
+    ck_assert_uint_eq(stat.st_mode, S_IFREG | 0600);
+    ck_assert_int_eq(mount_sim_free(other), 0);
+    end();
+}
+END_TEST
+
 /* Do something with one of the files before `newest`. */
 static void change_any(size_t newest)
 {
@@ -307,6 +346,8 @@ int main(void)
         tcase, bytes_of_files_that_come_and_go_in_one_message_are_not_stored);
     tcase_add_test(tcase,
                    what_a_shard_changes_comes_after_files_that_were_closed);
+    tcase_add_test(tcase,
+                   a_file_with_a_name_on_another_shard_defers_no_changes);
     tcase_add_loop_test(tcase, no_name_goes_ahead_of_older_bytes, 0, SEEDS);
     tcase_set_timeout(tcase, 300);
     suite_add_tcase(suite, tcase);
