@@ -106,22 +106,50 @@ uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino)
     return meta_client_slot_shard(client, ino_slot(ino));
 }
 
-/* Send a read request to the inode's shard, after attaching the session.
- * `session` points to the request's session field. */
+/* The address of a field that a request has by this name, or NULL. */
+static void *field_of(ProtobufCMessage *request, const char *name)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(request->descriptor,
+                                                        name);
+
+    return field != NULL ? (char *)request + field->offset : NULL;
+}
+
+/* Send a read request to the inode's shard, after attaching the session. Sets
+ * the request's cluster, shard and, if it has one, session. */
 static int read_shard(struct meta_client *client,
                       uint64_t ino,
-                      struct meta_call *call,
-                      uint64_t *session,
-                      ProtobufCMessage **ret_reply)
+                      const char *method,
+                      ProtobufCMessage *request,
+                      const ProtobufCMessageDescriptor *reply_type,
+                      void **ret_reply)
 {
-    uint32_t shard = meta_client_shard(client, ino);
+    struct meta_call call = { .shard = meta_client_shard(client, ino),
+                              .method = method,
+                              .request = request,
+                              .reply_type = reply_type };
+    uint64_t *session = field_of(request, "session");
+    ProtobufCMessage *reply = NULL;
+    uint64_t unused;
     int rc = 0;
 
+    *(uint64_t *)field_of(request, "cluster") = client->cluster;
+    *(uint32_t *)field_of(request, "shard") = call.shard;
     if (client->attach != NULL) {
-        rc = client->attach(client->context, shard, ino, session);
+        rc = client->attach(client->context, call.shard, ino,
+                            session != NULL ? session : &unused);
     }
-    call->shard = shard;
-    return rc != 0 ? rc : meta_call_run(&client->caller, call, ret_reply);
+    rc = rc != 0 ? rc : meta_call_run(&client->caller, &call, &reply);
+    *ret_reply = reply;
+    return rc;
+}
+
+/* Free an invalid reply. Returns -EPROTO. */
+static int reject(void *reply)
+{
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return -EPROTO;
 }
 
 /* ------------------------------------------------------------- attributes */
@@ -151,29 +179,27 @@ static void copy_attr(const Gabion__Attr *attr, Gabion__Attr *ret_attr)
 
 static int call_for_attr(struct meta_client *client,
                          uint64_t ino,
-                         struct meta_call *call,
-                         uint64_t *session,
+                         const char *method,
+                         ProtobufCMessage *request,
                          Gabion__Attr *ret_attr,
                          bool *ret_shared)
 {
-    ProtobufCMessage *message;
     const Gabion__AttrReply *reply;
-    int rc;
+    void *message;
+    int rc = read_shard(client, ino, method, request,
+                        &gabion__attr_reply__descriptor, &message);
 
-    call->reply_type = &gabion__attr_reply__descriptor;
-    rc = read_shard(client, ino, call, session, &message);
     if (rc != 0) {
         return rc;
     }
-    reply = (const Gabion__AttrReply *)message;
+    reply = message;
     if (reply->attr == NULL || !is_attr_sane(reply->attr)) {
-        rc = -EPROTO;
-    } else {
-        copy_attr(reply->attr, ret_attr);
-        *ret_shared = reply->is_shared;
+        return reject(message);
     }
+    copy_attr(reply->attr, ret_attr);
+    *ret_shared = reply->is_shared;
     protobuf_c_message_free_unpacked(message, NULL);
-    return rc;
+    return 0;
 }
 
 int meta_client_find_name(struct meta_client *client,
@@ -183,15 +209,11 @@ int meta_client_find_name(struct meta_client *client,
                           bool *ret_shared)
 {
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    struct meta_call call = { .method = "/gabion.Meta/Lookup",
-                              .request = &request.base };
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, parent);
     request.parent = parent;
     request.name = wire_text(name);
-    return call_for_attr(client, parent, &call, &request.session, ret_attr,
-                         ret_shared);
+    return call_for_attr(client, parent, "/gabion.Meta/Lookup", &request.base,
+                         ret_attr, ret_shared);
 }
 
 bool meta_client_attr_is_partial(const struct meta_client *client,
@@ -231,16 +253,13 @@ int meta_client_get_attr(struct meta_client *client,
                          Gabion__Attr *ret_attr)
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    struct meta_call call = { .method = "/gabion.Meta/GetAttr",
-                              .request = &request.base };
     Gabion__Attr attr;
     bool is_shared;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, ino);
     request.ino = ino;
-    rc = call_for_attr(client, ino, &call, &request.session, &attr, &is_shared);
+    rc = call_for_attr(client, ino, "/gabion.Meta/GetAttr", &request.base,
+                       &attr, &is_shared);
     if (rc == 0 && attr.ino != ino) {
         rc = -EPROTO;
     }
@@ -303,28 +322,26 @@ int meta_client_read_dir(struct meta_client *client,
                          Gabion__ReadDirReply **ret_reply)
 {
     Gabion__ReadDirRequest request = *query;
-    struct meta_call call = { .method = "/gabion.Meta/ReadDir",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__read_dir_reply__descriptor };
-    ProtobufCMessage *message;
-    Gabion__ReadDirReply *reply;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, request.ino);
-    rc = read_shard(client, request.ino, &call, &request.session, &message);
+    rc = read_shard(client, request.ino, "/gabion.Meta/ReadDir", &request.base,
+                    &gabion__read_dir_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__ReadDirReply *)message;
     if (!is_dir_page_sane(reply, query)) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+        return reject(reply);
     }
     drop_foreign_attrs(client, request.shard, reply);
     *ret_reply = reply;
     return 0;
+}
+
+static bool is_link_sane(const Gabion__ReadLinkReply *reply)
+{
+    return reply->target.len > 0 && reply->target.len <= SYMLINK_LENGTH_MAX &&
+           memchr(reply->target.data, '\0', reply->target.len) == NULL;
 }
 
 int meta_client_read_link(struct meta_client *client,
@@ -332,30 +349,25 @@ int meta_client_read_link(struct meta_client *client,
                           Gabion__ReadLinkReply **ret_reply)
 {
     Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
-    struct meta_call call = { .method = "/gabion.Meta/ReadLink",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__read_link_reply__descriptor };
-    ProtobufCMessage *message;
-    Gabion__ReadLinkReply *reply;
-    uint64_t session; /* a symlink's target never changes */
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, ino);
     request.ino = ino;
-    rc = read_shard(client, ino, &call, &session, &message);
+    rc = read_shard(client, ino, "/gabion.Meta/ReadLink", &request.base,
+                    &gabion__read_link_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__ReadLinkReply *)message;
-    if (reply->target.len == 0 || reply->target.len > SYMLINK_LENGTH_MAX ||
-        memchr(reply->target.data, '\0', reply->target.len) != NULL) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+    if (!is_link_sane(reply)) {
+        return reject(reply);
     }
     *ret_reply = reply;
     return 0;
+}
+
+static bool is_lock_sane(const Gabion__FindLockReply *reply)
+{
+    return reply->lock == NULL || validate_lock(reply->lock, NULL) == 0;
 }
 
 int meta_client_find_lock(struct meta_client *client,
@@ -363,26 +375,18 @@ int meta_client_find_lock(struct meta_client *client,
                           Gabion__FindLockReply **ret_reply)
 {
     Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
-    struct meta_call call = { .method = "/gabion.Meta/FindLock",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__find_lock_reply__descriptor };
     Gabion__LockFile wanted = *lock;
-    ProtobufCMessage *message;
-    Gabion__FindLockReply *reply;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, lock->ino);
     request.lock = &wanted;
-    rc = read_shard(client, lock->ino, &call, &request.session, &message);
+    rc = read_shard(client, lock->ino, "/gabion.Meta/FindLock", &request.base,
+                    &gabion__find_lock_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__FindLockReply *)message;
-    if (reply->lock != NULL && validate_lock(reply->lock, NULL) != 0) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+    if (!is_lock_sane(reply)) {
+        return reject(reply);
     }
     *ret_reply = reply;
     return 0;
@@ -407,29 +411,30 @@ int meta_client_get_xattr(struct meta_client *client,
                           Gabion__GetXattrReply **ret_reply)
 {
     Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
-    struct meta_call call = { .method = "/gabion.Meta/GetXattr",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__get_xattr_reply__descriptor };
-    ProtobufCMessage *message;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, ino);
     request.ino = ino;
     if (name != NULL) {
         request.name = wire_text(name);
     }
-    rc = read_shard(client, ino, &call, &request.session, &message);
+    rc = read_shard(client, ino, "/gabion.Meta/GetXattr", &request.base,
+                    &gabion__get_xattr_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }
-    if (!is_xattr_sane((const Gabion__GetXattrReply *)message)) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+    if (!is_xattr_sane(reply)) {
+        return reject(reply);
     }
-    *ret_reply = (Gabion__GetXattrReply *)message;
+    *ret_reply = reply;
     return 0;
+}
+
+static bool is_layout_sane(const Gabion__GetLayoutReply *reply, uint32_t limit)
+{
+    return validate_layout_reply(reply, NULL) == 0 && reply->attr != NULL &&
+           is_attr_sane(reply->attr) && reply->n_extent <= limit &&
+           (reply->n_extent > 0 || reply->end);
 }
 
 int meta_client_get_layout(struct meta_client *client,
@@ -437,26 +442,17 @@ int meta_client_get_layout(struct meta_client *client,
                            Gabion__GetLayoutReply **ret_reply)
 {
     Gabion__GetLayoutRequest request = *query;
-    struct meta_call call = { .method = "/gabion.Meta/GetLayout",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__get_layout_reply__descriptor };
-    ProtobufCMessage *message;
-    Gabion__GetLayoutReply *reply;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, request.ino);
-    rc = read_shard(client, request.ino, &call, &request.session, &message);
+    rc =
+        read_shard(client, request.ino, "/gabion.Meta/GetLayout", &request.base,
+                   &gabion__get_layout_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__GetLayoutReply *)message;
-    if (validate_layout_reply(reply, NULL) != 0 || reply->attr == NULL ||
-        !is_attr_sane(reply->attr) || reply->n_extent > query->limit ||
-        (reply->n_extent == 0 && !reply->end)) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+    if (!is_layout_sane(reply, query->limit)) {
+        return reject(reply);
     }
     *ret_reply = reply;
     return 0;
@@ -468,26 +464,18 @@ int meta_client_inspect(struct meta_client *client,
                         Gabion__InspectReply **ret_reply)
 {
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
-    struct meta_call call = { .method = "/gabion.Meta/Inspect",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__inspect_reply__descriptor };
-    ProtobufCMessage *message;
-    Gabion__InspectReply *reply;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, queries[0]->ino);
     request.query = queries;
     request.n_query = n;
-    rc = read_shard(client, queries[0]->ino, &call, &request.session, &message);
+    rc = read_shard(client, queries[0]->ino, "/gabion.Meta/Inspect",
+                    &request.base, &gabion__inspect_reply__descriptor, &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__InspectReply *)message;
     if (validate_inspect_reply(&request, reply, NULL) != 0) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+        return reject(reply);
     }
     *ret_reply = reply;
     return 0;
@@ -498,24 +486,17 @@ int meta_client_list_by_name(struct meta_client *client,
                              Gabion__ListByNameReply **ret_reply)
 {
     Gabion__ListByNameRequest request = *query;
-    struct meta_call call = { .method = "/gabion.Meta/ListByName",
-                              .request = &request.base,
-                              .reply_type =
-                                  &gabion__list_by_name_reply__descriptor };
-    ProtobufCMessage *message;
-    Gabion__ListByNameReply *reply;
+    void *reply;
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = meta_client_shard(client, request.ino);
-    rc = read_shard(client, request.ino, &call, &request.session, &message);
+    rc = read_shard(client, request.ino, "/gabion.Meta/ListByName",
+                    &request.base, &gabion__list_by_name_reply__descriptor,
+                    &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__ListByNameReply *)message;
     if (validate_list_by_name_reply(&request, reply, NULL) != 0) {
-        protobuf_c_message_free_unpacked(message, NULL);
-        return -EPROTO;
+        return reject(reply);
     }
     *ret_reply = reply;
     return 0;
