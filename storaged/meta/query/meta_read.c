@@ -164,11 +164,7 @@ int meta_read_lookup(struct meta_reader *reader,
         rc = meta_reader_run(reader, lookup_in_transaction, check_lookup,
                              request, reply);
     }
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 static int fill_attr(struct meta_reader *reader,
@@ -220,11 +216,7 @@ int meta_read_attr(struct meta_reader *reader,
             rc = set_attr(&reply->attr, &inode);
         }
     }
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 /* ------------------------------------------------------------- directories */
@@ -341,11 +333,7 @@ int meta_read_dir(struct meta_reader *reader,
     if (request->limit > 0 && request->limit <= READ_DIR_MAX) {
         rc = meta_reader_run(reader, fill_dir, check_dir, request, reply);
     }
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 static int fill_link(struct meta_reader *reader,
@@ -393,11 +381,7 @@ int meta_read_link(struct meta_reader *reader,
     }
     gabion__read_link_reply__init(reply);
     rc = meta_reader_run(reader, fill_link, check_link, request, reply);
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 /* ---------------------------------------------------------------- xattrs */
@@ -480,11 +464,7 @@ int meta_read_xattr(struct meta_reader *reader,
     }
     gabion__get_xattr_reply__init(reply);
     rc = meta_reader_run(reader, fill_xattr, check_xattr, request, reply);
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 /* ---------------------------------------------------------------- layouts */
@@ -667,11 +647,7 @@ static int read_layout(struct meta_reader *reader,
     if (request->limit > 0 && request->limit <= LAYOUT_MAX) {
         rc = meta_reader_run(reader, fill_layout, check_layout, request, reply);
     }
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 /* Add the layout of another file, if it is short and readable. Returns its size

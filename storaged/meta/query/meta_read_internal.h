@@ -116,10 +116,12 @@ MUST_CHECK int meta_reader_copy_bytes(ProtobufCBinaryData *target,
                                       int column);
 
 /* End a read. A failure of the database or of malloc is returned, and the
- * reply is freed. Any other failure goes to the reply's `error`. */
+ * reply is freed. Any other failure goes to the reply's `error`, and the reply
+ * to the pointer at `ret_reply`. */
 MUST_CHECK int meta_reader_finish(int rc,
                                   ProtobufCMessage *reply,
-                                  int32_t *error);
+                                  int32_t *error,
+                                  void *ret_reply);
 
 /* Callback that fills in a reply, or checks for locks that conflict with the
  * filled-in reply. It stores logical failures in the reply. */

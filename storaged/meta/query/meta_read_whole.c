@@ -283,11 +283,7 @@ int meta_read_inspect(struct meta_reader *reader,
         rc = meta_reader_run(reader, fill_inspect, check_inspect, request,
                              reply);
     }
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
 /* -------------------------------------------------------------- ListByName */
@@ -415,9 +411,5 @@ int meta_read_list_by_name(struct meta_reader *reader,
     if (rc == 0) {
         rc = meta_reader_run(reader, fill_list, check_list, request, reply);
     }
-    rc = meta_reader_finish(rc, &reply->base, &reply->error);
-    if (rc == 0) {
-        *ret_reply = reply;
-    }
-    return rc;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }

@@ -331,13 +331,17 @@ static bool is_logical(int rc)
     return rc != -EIO && rc != -ENOSPC && rc != -EBADMSG && rc != -ENOMEM;
 }
 
-int meta_reader_finish(int rc, ProtobufCMessage *reply, int32_t *error)
+int meta_reader_finish(int rc,
+                       ProtobufCMessage *reply,
+                       int32_t *error,
+                       void *ret_reply)
 {
     if (rc != 0 && !is_logical(rc)) {
         protobuf_c_message_free_unpacked(reply, NULL);
         return rc;
     }
     *error = -rc;
+    memcpy(ret_reply, &reply, sizeof(ProtobufCMessage *));
     return 0;
 }
 
