@@ -321,6 +321,9 @@ static int make_tables(struct client *client)
         rc = path_cache_new(client->inodes, cache_size / PATHS_PART,
                             &client->paths);
     }
+    if (rc == 0) {
+        rc = inspect_queue_new(client->meta, &client->inspections);
+    }
     return rc;
 }
 
@@ -597,6 +600,7 @@ int fs_disconnect(struct client *client)
     cluster_map_unref(client->map);
     rpc_client_free(client->rpc);
     name_hints_free(client->hints);
+    inspect_queue_free(client->inspections);
     path_cache_free(client->paths);
     layout_cache_free(client->layouts);
     dir_cache_free(client->listings);

@@ -28,6 +28,7 @@
 #include "client/inode/path_cache.h"
 #include "client/lease/leases.h"
 #include "client/lock/file_locks.h"
+#include "client/meta/inspect_queue.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 #include "client/meta/session_marker.h"
@@ -52,6 +53,7 @@ struct client {
     struct dir_cache *listings;
     struct layout_cache *layouts;
     struct path_cache *paths;
+    struct inspect_queue *inspections;
     struct lease_renewer *renewer;
     struct statfs_cache *statfs;
     struct mount_keys *keys;

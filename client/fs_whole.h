@@ -249,11 +249,13 @@ MUST_CHECK int fs_draft_publish(struct fs_draft *draft,
 
 /* ----------------------------------------------------------------- changes */
 
-/* Remove the name of a non-directory if `condition` holds.
+/* Remove the name of a non-directory if `condition` holds. Unless it is NULL,
+ * `*ret_has_siblings` is set if the directory is known to have other entries.
  * Errors: -EISDIR; -ENOENT there is no such name, with FS_IF_ANY */
 MUST_CHECK int fs_whole_remove(struct client *client,
                                struct fs_name name,
-                               struct fs_condition condition);
+                               struct fs_condition condition,
+                               bool *ret_has_siblings);
 
 /* Remove the names of several non-directories, hundreds per RPC. Names that do
  * not exist are ignored. After an error, any of the names may remain.

@@ -1,5 +1,6 @@
 client_sources += files(
   'commit_ticket.c',
+  'inspect_queue.c',
   'meta_call.c',
   'meta_client.c',
   'sequence_window.c',

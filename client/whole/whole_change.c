@@ -70,20 +70,27 @@ static int encode_removal(struct fs_name name,
 
 int fs_whole_remove(struct client *client,
                     struct fs_name name,
-                    struct fs_condition condition)
+                    struct fs_condition condition,
+                    bool *ret_has_siblings)
 {
     Gabion__Condition encoded = whole_encode_condition(condition);
     Gabion__Op op = GABION__OP__INIT;
     Gabion__Remove body;
+    uint64_t n_entries;
     int rc = encode_removal(name, &body, &op);
 
     if (rc != 0) {
         return rc;
     }
     body.condition = &encoded;
-    return whole_submit(client, name.parent, &op,
-                        condition.kind == FS_IF_ANY ? WHOLE_REPEAT_APPLIES
-                                                    : WHOLE_REPEAT_FAILS);
+    rc = whole_submit_sized(client, name.parent, &op,
+                            condition.kind == FS_IF_ANY ? WHOLE_REPEAT_APPLIES
+                                                        : WHOLE_REPEAT_FAILS,
+                            &n_entries);
+    if (ret_has_siblings != NULL && n_entries > 0) {
+        *ret_has_siblings = true;
+    }
+    return rc;
 }
 
 /* One message of Remove ops. */

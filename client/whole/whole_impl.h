@@ -72,6 +72,14 @@ MUST_CHECK int whole_submit(struct client *client,
                             Gabion__Op *op,
                             enum whole_repeat repeat);
 
+/* As whole_submit(). `*ret_size` is the size of `ino` after the op, which for a
+ * directory is its number of entries, or 0 if the result omits it. */
+MUST_CHECK int whole_submit_sized(struct client *client,
+                                  uint64_t ino,
+                                  Gabion__Op *op,
+                                  enum whole_repeat repeat,
+                                  uint64_t *ret_size);
+
 /* As whole_submit(), for an op that creates the inode `created`. `ret_info`,
  * unless NULL, receives its attributes on success. */
 MUST_CHECK int whole_submit_creation(struct client *client,

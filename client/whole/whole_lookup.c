@@ -131,7 +131,7 @@ static int send_query(struct client *client,
     int64_t deadline_ms = clock_mono_ms() + MIGRATION_MS;
     int rc;
 
-    while ((rc = meta_client_inspect(client->meta, &query, 1, ret_reply)) ==
+    while ((rc = inspect_queue_run(client->inspections, query, ret_reply)) ==
                -EOPNOTSUPP &&
            is_migration_due(client) && clock_mono_ms() < deadline_ms) {
         (void)nanosleep(&pause, NULL);

@@ -51,11 +51,16 @@ static bool is_in_doubt(struct client *client, const Gabion__Op *op, int rc)
            !session_is_current(client->session, op->session);
 }
 
-static int submit(struct client *client, uint64_t ino, Gabion__Op *op)
+static int submit(struct client *client,
+                  uint64_t ino,
+                  Gabion__Op *op,
+                  uint64_t *ret_size)
 {
     struct session_result result;
     int rc = session_submit(client->session, ino, op, &result);
+    const Gabion__Attr *attr = session_result_attr(&result, ino);
 
+    *ret_size = attr != NULL ? attr->size : 0;
     session_result_clear(&result);
     return rc;
 }
@@ -65,12 +70,23 @@ int whole_submit(struct client *client,
                  Gabion__Op *op,
                  enum whole_repeat repeat)
 {
-    int rc = submit(client, ino, op);
+    uint64_t size;
+
+    return whole_submit_sized(client, ino, op, repeat, &size);
+}
+
+int whole_submit_sized(struct client *client,
+                       uint64_t ino,
+                       Gabion__Op *op,
+                       enum whole_repeat repeat,
+                       uint64_t *ret_size)
+{
+    int rc = submit(client, ino, op, ret_size);
 
     if (!is_in_doubt(client, op, rc) || repeat == WHOLE_REPEAT_APPLIES) {
         return rc;
     }
-    rc = submit(client, ino, op);
+    rc = submit(client, ino, op, ret_size);
     if (rc == 0 || rc == -EEXIST) {
         return 0;
     }

@@ -67,7 +67,7 @@ int change_remove_current(const struct change *change)
         return rc == -ENOTDIR ? -ENOENT : rc;
     }
     return fs_whole_remove(change->store->client, name,
-                           change_unchanged(change));
+                           change_unchanged(change), NULL);
 }
 
 int change_set_folder(struct change *change, Gabion__S3__Object *record)
@@ -188,7 +188,8 @@ enum s3_error change_run(struct s3_request *request,
 
     fs_whole_unlock(change->mutex);
     change->mutex = NULL;
-    if ((rc != 0 || change->is_deletion) && !is_unreachable) {
+    if ((rc != 0 || (change->is_deletion && !change->has_siblings)) &&
+        !is_unreachable) {
         tree_prune(change_tree(change), change->key);
     }
     if (rc == CHANGE_REFUSED) {

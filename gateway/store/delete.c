@@ -13,14 +13,15 @@ struct removal {
     uint64_t version;
 };
 
-static int remove_unconditionally(const struct change *change)
+static int remove_unconditionally(struct change *change)
 {
     struct fs_name name;
     int rc = tree_find_parent(change_tree(change), change->key, &name);
 
     if (rc == 0) {
         rc = fs_whole_remove(change->store->client, name,
-                             (struct fs_condition){ .kind = FS_IF_ANY });
+                             (struct fs_condition){ .kind = FS_IF_ANY },
+                             &change->has_siblings);
     }
     return rc == -ENOENT || rc == -ENOTDIR || rc == -EISDIR ? 0 : rc;
 }

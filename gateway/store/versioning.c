@@ -64,7 +64,7 @@ static int remove_entry(const struct change *change, uint64_t position)
 
     if (rc == 0) {
         rc = fs_whole_remove(change->store->client, place.name,
-                             (struct fs_condition){ .kind = FS_IF_ANY });
+                             (struct fs_condition){ .kind = FS_IF_ANY }, NULL);
     }
     if (rc == 0) {
         tree_prune(place.index, place.path);

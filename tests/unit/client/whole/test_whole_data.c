@@ -316,7 +316,7 @@ START_TEST(a_reader_keeps_a_replaced_file_alive)
     uint64_t unused = put(at("f"), 2, 10).ino;
     Gabion__Attr attr;
 
-    OK(fs_whole_remove(one, at("f"), ANY));
+    OK(fs_whole_remove(one, at("f"), ANY, NULL));
     await_freed(unused);
     OK(meta_client_get_attr(one->meta, held, &attr));
     ck_assert(has_pattern(reader, 0, STAGED_SIZE, 1, 0));

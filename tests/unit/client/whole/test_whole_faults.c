@@ -191,7 +191,7 @@ static void remove_subdirectory(void)
     struct fs_info info;
 
     OK(fs_whole_lookup(two, at("d"), &info));
-    OK(fs_whole_remove(two, (struct fs_name){ info.ino, "f" }, ANY));
+    OK(fs_whole_remove(two, (struct fs_name){ info.ino, "f" }, ANY, NULL));
     OK(fs_whole_rmdir(two, at("d"), &info));
     fs_info_clear(&info);
 }
@@ -212,7 +212,7 @@ START_TEST(a_removal_is_not_applied_twice)
 {
     (void)put(at("f"), 1, 10);
     plan(GABION__OP__BODY_REMOVE, _i, replace_file);
-    ck_assert_int_eq(fs_whole_remove(one, at("f"), ANY),
+    ck_assert_int_eq(fs_whole_remove(one, at("f"), ANY, NULL),
                      _i == REPLY_LOST ? 0 : -EIO);
     expect_file(at("f"), 9, 10);
 }
@@ -223,7 +223,7 @@ START_TEST(an_applied_removal_does_not_fail_its_condition)
     struct fs_info info = put(at("f"), 1, 10);
 
     plan(GABION__OP__BODY_REMOVE, _i, NULL);
-    ck_assert_int_eq(fs_whole_remove(one, at("f"), unchanged(&info)),
+    ck_assert_int_eq(fs_whole_remove(one, at("f"), unchanged(&info), NULL),
                      _i == EXPIRED_AFTER ? -EIO : 0);
     expect_fault_has_happened();
     FAILS(fs_whole_lookup(two, at("f"), &info), ENOENT);

@@ -1,6 +1,7 @@
 /* client/fs_whole.h: lookups, listings, changes of names, and mutexes. */
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "client/meta/meta_client.h"
 
 static _Thread_local unsigned n_queries;
+static atomic_bool saw_batch;
 
 int __real_meta_client_inspect(struct meta_client *client,
                                Gabion__InodeQuery **queries,
@@ -23,6 +25,9 @@ int __wrap_meta_client_inspect(struct meta_client *client,
                                Gabion__InspectReply **ret_reply)
 {
     n_queries++;
+    if (n > 1) {
+        saw_batch = true;
+    }
     return __real_meta_client_inspect(client, queries, n, ret_reply);
 }
 
@@ -120,7 +125,7 @@ START_TEST(invalid_names_and_annotations_are_refused)
     for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
         FAILS(walk(paths[i], &ino), EINVAL);
         FAILS(fs_reader_open(one, at(paths[i]), &reader), EINVAL);
-        FAILS(fs_whole_remove(one, at(paths[i]), ANY), EINVAL);
+        FAILS(fs_whole_remove(one, at(paths[i]), ANY, NULL), EINVAL);
     }
     FAILS(fs_whole_walk(one, dir, "d\0e", 3, &ino), EINVAL);
     memset(too_long, 'x', NAME_MAX + 1);
@@ -292,11 +297,11 @@ START_TEST(removal_obeys_its_condition)
     struct fs_info current = put(at("f"), 2, 10);
 
     (void)make_dir("d", 1);
-    FAILS(fs_whole_remove(two, at("f"), unchanged(&old)), EUCLEAN);
-    OK(fs_whole_remove(two, at("f"), unchanged(&current)));
-    FAILS(fs_whole_remove(two, at("f"), unchanged(&current)), EUCLEAN);
-    FAILS(fs_whole_remove(two, at("f"), ANY), ENOENT);
-    FAILS(fs_whole_remove(two, at("d"), ANY), EISDIR);
+    FAILS(fs_whole_remove(two, at("f"), unchanged(&old), NULL), EUCLEAN);
+    OK(fs_whole_remove(two, at("f"), unchanged(&current), NULL));
+    FAILS(fs_whole_remove(two, at("f"), unchanged(&current), NULL), EUCLEAN);
+    FAILS(fs_whole_remove(two, at("f"), ANY, NULL), ENOENT);
+    FAILS(fs_whole_remove(two, at("d"), ANY, NULL), EISDIR);
 }
 END_TEST
 
@@ -356,7 +361,7 @@ START_TEST(rmdir_checks_the_annotation)
     OK(annotate(two, ino, "keep", ""));
     (void)put((struct fs_name){ ino, "f" }, 1, 1);
     FAILS(fs_whole_rmdir(one, at("d"), &seen), ENOTEMPTY);
-    OK(fs_whole_remove(two, (struct fs_name){ ino, "f" }, ANY));
+    OK(fs_whole_remove(two, (struct fs_name){ ino, "f" }, ANY, NULL));
     OK(fs_whole_rmdir(one, at("d"), &seen));
     FAILS(fs_whole_rmdir(one, at("d"), NULL), ENOENT);
 }
@@ -438,6 +443,60 @@ START_TEST(a_mutex_excludes_threads_and_clients)
 }
 END_TEST
 
+struct finder {
+    pthread_t thread;
+    char name[8];
+    uint64_t ino; /* 0: the name does not exist */
+    bool was_wrong;
+};
+
+static void *keep_finding(void *context)
+{
+    struct finder *finder = context;
+
+    for (unsigned i = 0; i < 50 || (!saw_batch && i < 2000); i++) {
+        struct fs_info info;
+        int rc = fs_whole_lookup(one, at(finder->name), &info);
+
+        finder->was_wrong |=
+            rc != (finder->ino != 0 ? 0 : -ENOENT) || info.ino != finder->ino;
+        fs_info_clear(&info);
+    }
+    return NULL;
+}
+
+START_TEST(concurrent_lookups_share_rpcs_and_get_their_own_results)
+{
+    struct finder finders[N_THREADS] = { 0 };
+
+    for (unsigned i = 0; i < N_THREADS; i++) {
+        (void)snprintf(finders[i].name, sizeof finders[i].name, "f%u", i);
+        finders[i].ino = i > 0 ? put(at(finders[i].name), i, KIB).ino : 0;
+    }
+    saw_batch = false;
+    for (unsigned i = 0; i < N_THREADS; i++) {
+        OK(pthread_create(&finders[i].thread, NULL, keep_finding, &finders[i]));
+    }
+    for (unsigned i = 0; i < N_THREADS; i++) {
+        OK(pthread_join(finders[i].thread, NULL));
+        ck_assert(!finders[i].was_wrong);
+    }
+    ck_assert(saw_batch);
+}
+END_TEST
+
+START_TEST(a_removal_reports_whether_other_names_remain)
+{
+    bool has_siblings[2] = { false, false };
+
+    (void)put(at("a"), 1, KIB);
+    (void)put(at("b"), 2, KIB);
+    OK(fs_whole_remove(one, at("a"), ANY, &has_siblings[0]));
+    OK(fs_whole_remove(one, at("b"), ANY, &has_siblings[1]));
+    ck_assert(has_siblings[0] && !has_siblings[1]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("whole_names");
@@ -458,5 +517,8 @@ int main(void)
     tcase_add_loop_test(calls, rmdir_checks_the_annotation, 0, 2);
     tcase_add_test(calls, an_annotation_is_swapped_with_the_mode);
     tcase_add_test(calls, a_mutex_excludes_threads_and_clients);
+    tcase_add_test(calls,
+                   concurrent_lookups_share_rpcs_and_get_their_own_results);
+    tcase_add_test(calls, a_removal_reports_whether_other_names_remain);
     return run_suite(suite);
 }

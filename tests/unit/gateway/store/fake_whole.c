@@ -375,11 +375,13 @@ int fs_draft_publish(struct fs_draft *draft,
 
 int fs_whole_remove(struct client *client,
                     struct fs_name name,
-                    struct fs_condition condition)
+                    struct fs_condition condition,
+                    bool *ret_has_siblings)
 {
     int rc = begin_change(name.parent);
 
     (void)client;
+    (void)ret_has_siblings;
     if (rc == 0 && condition.kind == FS_IF_ANY && find(name) == NULL) {
         return -ENOENT;
     }

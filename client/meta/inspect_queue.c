@@ -1,0 +1,182 @@
+#include "client/meta/inspect_queue.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+
+#include "common/clock.h"
+#include "proto/validate.h"
+
+/* How long a query waits for the RPC ahead of it, which may be waiting for a
+ * lease recall or a new leader. */
+#define WAIT_MS 20
+
+enum waiter_state {
+    WAITER_QUEUED,
+    WAITER_SENT, /* some thread's RPC carries the query */
+    WAITER_DONE
+};
+
+/* One call of inspect_queue_run(), on its thread's stack. */
+struct waiter {
+    TAILQ_ENTRY(waiter) link;
+    Gabion__InodeQuery *query; /* borrowed */
+    pthread_cond_t wake;
+    enum waiter_state state;
+    int rc;
+    Gabion__InspectReply *reply; /* owned, if `rc` is 0 */
+};
+
+struct shard_queue {
+    TAILQ_HEAD(, waiter) waiters; /* those in state WAITER_QUEUED */
+    unsigned n_in_flight;
+};
+
+struct inspect_queue {
+    struct meta_client *meta; /* borrowed */
+    pthread_mutex_t lock;     /* guards `shards` and the waiters' states */
+    struct shard_queue shards[SHARDS_MAX];
+};
+
+int inspect_queue_new(struct meta_client *meta,
+                      struct inspect_queue **ret_queue)
+{
+    struct inspect_queue *queue = calloc(1, sizeof *queue);
+
+    if (queue == NULL) {
+        return -ENOMEM;
+    }
+    queue->meta = meta;
+    (void)pthread_mutex_init(&queue->lock, NULL);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        TAILQ_INIT(&queue->shards[i].waiters);
+    }
+    *ret_queue = queue;
+    return 0;
+}
+
+void inspect_queue_free(struct inspect_queue *queue)
+{
+    if (queue != NULL) {
+        (void)pthread_mutex_destroy(&queue->lock);
+        free(queue);
+    }
+}
+
+/* Make a reply that owns `info`. On failure `info` is freed. */
+static int wrap_info(Gabion__InodeInfo *info, Gabion__InspectReply **ret_reply)
+{
+    Gabion__InspectReply *reply = malloc(sizeof *reply);
+    Gabion__InodeInfo **infos = calloc(1, sizeof(Gabion__InodeInfo *));
+
+    if (reply == NULL || infos == NULL) {
+        gabion__inode_info__free_unpacked(info, NULL);
+        free(infos);
+        free(reply);
+        return -ENOMEM;
+    }
+    gabion__inspect_reply__init(reply);
+    infos[0] = info;
+    reply->info = infos;
+    reply->n_info = 1;
+    *ret_reply = reply;
+    return 0;
+}
+
+static void send_batch(struct meta_client *meta,
+                       struct waiter *const *batch,
+                       size_t n)
+{
+    Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
+    Gabion__InspectReply *reply;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        queries[i] = batch[i]->query;
+    }
+    rc = meta_client_inspect(meta, queries, n, &reply);
+    for (size_t i = 0; i < n; i++) {
+        batch[i]->rc =
+            rc != 0 ? rc : wrap_info(reply->info[i], &batch[i]->reply);
+    }
+    if (rc == 0) {
+        reply->n_info = 0; /* the waiters own them */
+        gabion__inspect_reply__free_unpacked(reply, NULL);
+    }
+}
+
+/* Send the query of `own` and the others that are queued. Drops the lock while
+ * the RPC is in flight. */
+static void send_queued_locked(struct inspect_queue *queue,
+                               struct shard_queue *shard,
+                               struct waiter *own)
+{
+    struct waiter *batch[INSPECT_QUERIES_MAX];
+    struct waiter *next = own;
+    size_t n = 0;
+
+    do {
+        TAILQ_REMOVE(&shard->waiters, next, link);
+        next->state = WAITER_SENT;
+        batch[n++] = next;
+        next = TAILQ_FIRST(&shard->waiters);
+    } while (next != NULL && n < INSPECT_QUERIES_MAX);
+    shard->n_in_flight++;
+    (void)pthread_mutex_unlock(&queue->lock);
+
+    send_batch(queue->meta, batch, n);
+
+    (void)pthread_mutex_lock(&queue->lock);
+    shard->n_in_flight--;
+    for (size_t i = 0; i < n; i++) {
+        batch[i]->state = WAITER_DONE;
+        (void)pthread_cond_signal(&batch[i]->wake);
+    }
+    if (!TAILQ_EMPTY(&shard->waiters)) {
+        (void)pthread_cond_signal(&TAILQ_FIRST(&shard->waiters)->wake);
+    }
+}
+
+static void await_result(struct inspect_queue *queue,
+                         struct shard_queue *shard,
+                         struct waiter *waiter)
+{
+    int64_t until_ms = clock_mono_ms() + WAIT_MS;
+
+    (void)pthread_mutex_lock(&queue->lock);
+    TAILQ_INSERT_TAIL(&shard->waiters, waiter, link);
+    while (waiter->state != WAITER_DONE) {
+        if (waiter->state == WAITER_SENT) {
+            (void)pthread_cond_wait(&waiter->wake, &queue->lock);
+        } else if (shard->n_in_flight == 0 || clock_mono_ms() >= until_ms) {
+            send_queued_locked(queue, shard, waiter);
+        } else {
+            (void)clock_cond_wait(&waiter->wake, &queue->lock, until_ms);
+        }
+    }
+    (void)pthread_mutex_unlock(&queue->lock);
+}
+
+int inspect_queue_run(struct inspect_queue *queue,
+                      Gabion__InodeQuery *query,
+                      Gabion__InspectReply **ret_reply)
+{
+    uint32_t shard = meta_client_shard(queue->meta, query->ino);
+    struct waiter waiter = { .query = query, .state = WAITER_QUEUED };
+
+    clock_cond_init(&waiter.wake);
+    await_result(queue, &queue->shards[shard], &waiter);
+    (void)pthread_cond_destroy(&waiter.wake);
+    if (waiter.rc != 0) {
+        return waiter.rc;
+    }
+
+    /* The query would have delayed the others, or overfilled the reply. */
+    if (waiter.reply->info[0]->error == EAGAIN) {
+        gabion__inspect_reply__free_unpacked(waiter.reply, NULL);
+        return meta_client_inspect(queue->meta, &query, 1, ret_reply);
+    }
+    *ret_reply = waiter.reply;
+    return 0;
+}
