@@ -106,14 +106,16 @@ uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino)
     return meta_client_slot_shard(client, ino_slot(ino));
 }
 
-/* The address of a field that a request has by this name, or NULL. */
-static void *field_of(ProtobufCMessage *request, const char *name)
+/* The address of a field that a request has by this name, or `unused`. */
+static void *field_of(ProtobufCMessage *request,
+                      const char *name,
+                      uint64_t *unused)
 {
     const ProtobufCFieldDescriptor *field =
         protobuf_c_message_descriptor_get_field_by_name(request->descriptor,
                                                         name);
 
-    return field != NULL ? (char *)request + field->offset : NULL;
+    return field != NULL ? (char *)request + field->offset : (void *)unused;
 }
 
 /* Send a read request to the inode's shard, after attaching the session. Sets
@@ -129,16 +131,15 @@ static int read_shard(struct meta_client *client,
                               .method = method,
                               .request = request,
                               .reply_type = reply_type };
-    uint64_t *session = field_of(request, "session");
     ProtobufCMessage *reply = NULL;
     uint64_t unused;
     int rc = 0;
 
-    *(uint64_t *)field_of(request, "cluster") = client->cluster;
-    *(uint32_t *)field_of(request, "shard") = call.shard;
+    *(uint64_t *)field_of(request, "cluster", &unused) = client->cluster;
+    *(uint32_t *)field_of(request, "shard", &unused) = call.shard;
     if (client->attach != NULL) {
         rc = client->attach(client->context, call.shard, ino,
-                            session != NULL ? session : &unused);
+                            field_of(request, "session", &unused));
     }
     rc = rc != 0 ? rc : meta_call_run(&client->caller, &call, &reply);
     *ret_reply = reply;
