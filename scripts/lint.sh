@@ -31,7 +31,7 @@ python_files | sed '/^tests\//d' | xargs -r mypy --strict --scripts-are-modules 
 dir=build-lint
 [ -f $dir/build.ninja ] || CC=clang meson setup $dir -Dbuildtype=debug >/dev/null
 # Generated headers must exist before any source can be parsed.
-ninja -C $dir --quiet proto/block.pb-c.h proto/cluster.pb-c.h proto/metadata.pb-c.h proto/raft.pb-c.h
+git ls-files '*.proto' | sed 's/proto$/pb-c.h/' | xargs ninja -C $dir --quiet
 
 echo "lint: cppcheck"
 cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
