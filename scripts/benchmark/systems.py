@@ -63,9 +63,9 @@ class Gabion(System):
         super().__init__(name, directory)
         self.build = build
 
-    def cluster(self, *arguments: object) -> None:
-        run(TOP / "scripts/dev-cluster", "--build", self.build, "--dir", self.directory / "cluster",
-            *arguments)
+    def cluster(self, *arguments: object) -> str:
+        return run(TOP / "scripts/dev-cluster", "--build", self.build,
+                   "--dir", self.directory / "cluster", *arguments)
 
     def start(self) -> None:
         self.cluster("up")
