@@ -159,6 +159,9 @@ static int open_metadata(struct client *client)
         .is_interrupted = client->is_interrupted,
     };
     int rc = meta_client_new(&config, &client->meta);
+    if (rc == 0) {
+        rc = inspect_queue_new(client->meta, &client->inspections);
+    }
 
     if (rc == 0) {
         rc = lease_renewer_new(client->meta, client->inodes, &client->renewer);
@@ -320,9 +323,6 @@ static int make_tables(struct client *client)
     if (rc == 0) {
         rc = path_cache_new(client->inodes, cache_size / PATHS_PART,
                             &client->paths);
-    }
-    if (rc == 0) {
-        rc = inspect_queue_new(client->meta, &client->inspections);
     }
     return rc;
 }
