@@ -99,8 +99,12 @@ bool owner_has_rights(const struct s3_request *request,
     if (owner_is_confined(request)) {
         return owner_path_contains(request, bucket->name, prefix);
     }
-    return user != NULL &&
-           (creator != 0 ? user->id == creator : user->uid == bucket->info.uid);
+    if (user == NULL) {
+        return false;
+    }
+    return creator != 0
+               ? user->id == creator
+               : user->uid == bucket->info.uid && user->uid != USER_NOBODY;
 }
 
 uint64_t owner_of_object(struct s3_request *request,
@@ -122,9 +126,12 @@ static const struct user *find_bucket_owner(struct s3_request *request,
     if (bucket->settings->acl->owner != 0) {
         return users_find_id(request, bucket->settings->acl->owner);
     }
-    return owner_has_rights(request, bucket, NULL)
-               ? request->user
-               : users_find_uid(request, bucket->info.uid);
+    if (owner_has_rights(request, bucket, NULL)) {
+        return request->user;
+    }
+    return bucket->info.uid != USER_NOBODY
+               ? users_find_uid(request, bucket->info.uid)
+               : NULL;
 }
 
 const char *owner_name(struct s3_request *request,

@@ -4,7 +4,8 @@
  * have the rights of the bucket's owner:
  * - a user with a path, for everything at or below that path;
  * - the user that created the bucket through S3;
- * - for a directory that a mount created, the users that have its uid. */
+ * - for a directory that a mount created, the users that have its uid, unless
+ *   that is USER_NOBODY, which unrelated users share by default. */
 #pragma once
 
 #include <stdbool.h>

@@ -14,7 +14,6 @@
 #include "gateway/protocol/date.h"
 
 #define ROOT_INO UINT64_C(1)
-#define NOBODY   65534u
 
 /* Unknown keys and names cause a query for the map at most this often. */
 #define REFRESH_PERIOD_NS (NS_PER_S / 10)
@@ -96,7 +95,7 @@ static uint32_t squash(const struct cluster_client_entry *client, uint32_t id)
 
     return mode == GABION__SQUASH__SQUASH_ALL ||
                    (mode == GABION__SQUASH__SQUASH_ROOT && id == 0)
-               ? NOBODY
+               ? USER_NOBODY
                : id;
 }
 

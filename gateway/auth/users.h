@@ -15,6 +15,9 @@
 
 struct client;
 
+/* The uid and gid of a user that has none of its own, or is squashed. */
+#define USER_NOBODY 65534u
+
 /* A user at the time of a lookup. It is allocated in the request's arena. */
 struct user {
     uint64_t id; /* of the client: not 0, never reused */

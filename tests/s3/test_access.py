@@ -381,6 +381,16 @@ class Limits(AccessTestCase):
         with self.denied():
             client.create_bucket(Bucket=s3test.unique("test"))
 
+    def test_users_with_the_default_owner_share_no_bucket(self):
+        self.bucket = s3test.unique("test")
+        owner = s3test.client(s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}"))
+        self.write(owner, "a")
+        stranger = s3test.new_user()
+        self.assertAllDenied(stranger, [("GET", target) for target in READS] + CHANGES)
+        self.assertEqual(s3test.client(stranger).list_buckets()["Buckets"], [])
+        owner.put_object_acl(Bucket=self.bucket, Key="a", GrantRead=f"id={stranger.name}")
+        self.assertEqual(self.read(s3test.client(stranger), "a"), b"new")
+
     def test_a_user_confined_to_a_prefix_reaches_no_other_key(self):
         user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}/home")
         client = s3test.client(user)
