@@ -24,6 +24,7 @@
 struct reservation {
     struct memory_pool *pool; /* borrowed */
     uint64_t size;
+    uint64_t body_size; /* `size` if that is for a body, or else 0 */
 };
 
 struct memory_shares memory_divide(uint64_t total)
@@ -55,26 +56,32 @@ void memory_pool_close(struct memory_pool *pool)
     pthread_mutex_destroy(&pool->lock);
 }
 
-static uint64_t estimate(const struct s3_request *request)
+static struct reservation estimate(struct memory_pool *pool,
+                                   const struct s3_request *request)
 {
     uint64_t body_size = MIN(request->http->body_size, XML_SIZE_MAX);
+    struct reservation reservation = { .pool = pool };
 
     switch (request->operation) {
     case S3_OP_PUT_OBJECT:
     case S3_OP_POST_OBJECT:
     case S3_OP_UPLOAD_PART:
-        return 0;
+        break;
     case S3_OP_LIST_BUCKETS:
     case S3_OP_LIST_OBJECTS:
     case S3_OP_LIST_OBJECTS_V2:
     case S3_OP_LIST_OBJECT_VERSIONS:
     case S3_OP_LIST_MULTIPART_UPLOADS:
     case S3_OP_LIST_PARTS:
-        return LISTING_SIZE;
+        reservation.size = LISTING_SIZE;
+        break;
     default:
-        return body_size > SMALL_BODY_SIZE_MAX ? XML_SIZE_FACTOR * body_size
-                                               : 0;
+        if (body_size > SMALL_BODY_SIZE_MAX) {
+            reservation.size = MIN(XML_SIZE_FACTOR * body_size, pool->size / 2);
+            reservation.body_size = reservation.size;
+        }
     }
+    return reservation;
 }
 
 static void release(void *context)
@@ -84,21 +91,34 @@ static void release(void *context)
 
     pthread_mutex_lock(&pool->lock);
     pool->used -= reservation->size;
+    pool->used_by_bodies -= reservation->body_size;
     pthread_cond_broadcast(&pool->released);
     pthread_mutex_unlock(&pool->lock);
 }
 
-static bool acquire(struct memory_pool *pool, uint64_t size)
+static bool fits_locked(const struct reservation *reservation)
 {
+    const struct memory_pool *pool = reservation->pool;
+    uint64_t for_listings = MAX(pool->size / 4, LISTING_SIZE);
+
+    return pool->used + reservation->size <= pool->size &&
+           pool->used_by_bodies + reservation->body_size + for_listings <=
+               pool->size;
+}
+
+static bool acquire(const struct reservation *reservation)
+{
+    struct memory_pool *pool = reservation->pool;
     int64_t until_ms = clock_mono_ms() + pool->wait_ms;
     bool is_in_time = true;
 
     pthread_mutex_lock(&pool->lock);
-    while (pool->used + size > pool->size && is_in_time) {
+    while (!fits_locked(reservation) && is_in_time) {
         is_in_time = clock_cond_wait(&pool->released, &pool->lock, until_ms);
     }
     if (is_in_time) {
-        pool->used += size;
+        pool->used += reservation->size;
+        pool->used_by_bodies += reservation->body_size;
     }
     pthread_mutex_unlock(&pool->lock);
     return is_in_time;
@@ -107,20 +127,17 @@ static bool acquire(struct memory_pool *pool, uint64_t size)
 enum s3_error memory_reserve(struct memory_pool *pool,
                              struct s3_request *request)
 {
-    uint64_t size = estimate(request);
-    struct reservation *reservation;
+    struct reservation *reservation =
+        ARENA_NEW(request->arena, struct reservation, 1);
 
-    if (size == 0) {
+    *reservation = estimate(pool, request);
+    if (reservation->size == 0) {
         return S3_OK;
     }
-    /* One client that sends its body slowly must not block all listings. */
-    size = MIN(size, pool->size / 2);
-    if (!acquire(pool, size)) {
+    if (!acquire(reservation)) {
         return s3_fail(request, S3_SLOW_DOWN,
                        "The gateway has no memory free for this request.");
     }
-    reservation = ARENA_NEW(request->arena, struct reservation, 1);
-    *reservation = (struct reservation){ pool, size };
     arena_defer(request->arena, release, reservation);
     return S3_OK;
 }

@@ -7,7 +7,8 @@
  *   connections  The server accepts only as many as fit.
  *   documents    Listings and XML bodies, which a request holds whole. Such a
  *                request first reserves an estimate of its needs, and waits if
- *                too little is free. */
+ *                too little is free. Bodies may arrive slowly, so they always
+ *                leave room for listings. */
 #pragma once
 
 #include <pthread.h>
@@ -33,7 +34,8 @@ struct memory_pool {
     int64_t wait_ms;
     pthread_mutex_t lock;
     pthread_cond_t released;
-    uint64_t used; /* guarded by lock */
+    uint64_t used;           /* guarded by lock */
+    uint64_t used_by_bodies; /* guarded by lock: a part of `used` */
 };
 
 void memory_pool_init(struct memory_pool *pool, uint64_t size, int64_t wait_ms);

@@ -49,6 +49,24 @@ START_TEST(a_full_pool_refuses_documents_but_not_uploads)
 }
 END_TEST
 
+START_TEST(stalled_bodies_leave_room_for_a_listing)
+{
+    static const uint64_t totals[] = { MEMORY_MIN, 512u << 20 };
+    struct memory_pool pool;
+    struct arena arena = { 0 };
+    unsigned n_bodies = 0;
+
+    memory_pool_init(&pool, memory_divide(totals[_i]).documents_size, 10);
+    while (reserve(&pool, &arena, S3_OP_DELETE_OBJECTS) == S3_OK) {
+        n_bodies++;
+    }
+    ck_assert_uint_gt(n_bodies, 0);
+    ck_assert_int_eq(reserve(&pool, &arena, S3_OP_LIST_OBJECTS), S3_OK);
+    arena_close(&arena);
+    memory_pool_close(&pool);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gateway_memory");
@@ -57,6 +75,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, the_shares_leave_room_for_the_program);
     tcase_add_test(tcase, a_full_pool_refuses_documents_but_not_uploads);
+    tcase_add_loop_test(tcase, stalled_bodies_leave_room_for_a_listing, 0, 2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
