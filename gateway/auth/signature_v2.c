@@ -251,26 +251,56 @@ static bool signs(const struct signature *signature,
     return signature_is_equal(signature->value, correct);
 }
 
+/* botocore requests /bucket but signs /bucket/. Returns NULL for other paths.
+ */
+static const char *path_with_slash(const struct s3_request *request)
+{
+    const char *path = request->http->path;
+
+    return request->key == NULL && strrchr(path, '/') == path && path[1] != '\0'
+               ? arena_printf(request->arena, "%s/", path)
+               : NULL;
+}
+
+/* Older botocore takes the parameter that selects the operation for a part of
+ * the path, and signs /bucket/key?uploads?uploads. Returns NULL unless the
+ * query starts with such a parameter. */
+static const char *path_with_selector(const struct s3_request *request)
+{
+    const char *query = request->http->query;
+    const char *first = arena_copy(request->arena, query, strcspn(query, "&"));
+
+    return strchr(first, '=') == NULL || strcmp(first, "list-type=2") == 0
+               ? arena_printf(request->arena, "%s?%s", request->http->path,
+                              first)
+               : NULL;
+}
+
+static bool signs_path(const struct s3_request *request,
+                       const struct signature *signature,
+                       const char *secret,
+                       const char *path)
+{
+    return path != NULL &&
+           signs(signature, secret, string_to_sign(request, signature, path));
+}
+
 enum s3_error signature_v2_verify(struct s3_request *request,
                                   const struct signature *signature,
                                   const char *secret)
 {
-    const char *path = request->http->path;
-    const char *string = signature->place == SIGNATURE_IN_FORM
-                             ? s3_header(request, "policy")
-                             : string_to_sign(request, signature, path);
+    bool is_form = signature->place == SIGNATURE_IN_FORM;
+    const char *string =
+        is_form ? s3_header(request, "policy")
+                : string_to_sign(request, signature, request->http->path);
 
     if (signs(signature, secret, string)) {
         return S3_OK;
     }
-    /* botocore requests /bucket but signs /bucket/. */
-    if (signature->place != SIGNATURE_IN_FORM && request->key == NULL &&
-        strrchr(path, '/') == path && path[1] != '\0') {
-        path = arena_printf(request->arena, "%s/", path);
-        if (signs(signature, secret,
-                  string_to_sign(request, signature, path))) {
-            return S3_OK;
-        }
+    if (!is_form &&
+        (signs_path(request, signature, secret, path_with_slash(request)) ||
+         signs_path(request, signature, secret, path_with_selector(request)))) {
+        return S3_OK;
     }
     return signature_fail(request, string);
 }

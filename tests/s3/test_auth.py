@@ -46,6 +46,18 @@ class Signatures(s3test.TestCase):
                 with self.assertFails(403, "SignatureDoesNotMatch"):
                     wrong.get_object(Bucket=self.bucket, Key=AWKWARD_KEY)
 
+    def test_default_presigned_urls_may_select_an_operation(self):
+        self.put("key")
+        for method, operation, params in [("GET", "list_objects_v2", {}),
+                                          ("GET", "get_object_tagging", {"Key": "key"}),
+                                          ("POST", "create_multipart_upload", {"Key": "key"})]:
+            with self.subTest(operation):
+                url = self.s3.generate_presigned_url(operation, {"Bucket": self.bucket} | params)
+                self.assertEqual(s3test.request(method, url).status, 200)
+        url = self.s3.generate_presigned_url("get_object", {"Bucket": self.bucket, "Key": "key"})
+        self.assertError(s3test.request("GET", url.replace("?", "?acl&")),
+                         403, "SignatureDoesNotMatch")
+
     def test_presigned_url_allows_only_what_was_signed(self):
         for version in VERSIONS:
             with self.subTest(version):
