@@ -40,6 +40,9 @@ struct exchange {
     struct MHD_Connection *mhd;              /* borrowed */
     struct connection *connection;           /* borrowed */
 
+    uintptr_t
+        target_end; /* the first NUL of the target in the library's buffer */
+
     struct piece input;
     bool is_input_complete;
     bool is_input_abandoned; /* the response was queued before the body */
@@ -327,7 +330,18 @@ static enum MHD_Result add_request_header(void *context,
     return MHD_YES;
 }
 
-static void read_head(struct exchange *exchange, const char *method)
+/* libmicrohttpd before 1.0 accepts a NUL in the target, which would then name
+ * another resource. It splits the request line in place, so the version
+ * directly follows a target that is complete. */
+static bool is_target_cut(const struct exchange *exchange, const char *version)
+{
+    return MHD_VERSION < 0x01000000 &&
+           (uintptr_t)version != exchange->target_end + 1;
+}
+
+static void read_head(struct exchange *exchange,
+                      const char *method,
+                      const char *version)
 {
     struct http_request *request = &exchange->request;
     struct header_list list = { .arena = request->arena };
@@ -341,6 +355,9 @@ static void read_head(struct exchange *exchange, const char *method)
     request->headers = list.headers;
     request->n_headers = list.n;
     head_check(request);
+    if (is_target_cut(exchange, version)) {
+        request->flaw = HTTP_FLAW_TARGET;
+    }
     exchange->is_input_complete = request->body_size == 0;
 }
 
@@ -359,9 +376,11 @@ static bool should_abandon_input(const struct http_request *request)
            (request->body_size > 0 && http_header(request, "expect") != NULL);
 }
 
-static bool start_handler(struct exchange *exchange, const char *method)
+static bool start_handler(struct exchange *exchange,
+                          const char *method,
+                          const char *version)
 {
-    read_head(exchange, method);
+    read_head(exchange, method, version);
     connection_begin_request(exchange->connection);
     connection_set_busy(exchange->connection);
     coroutine_start(exchange->connection->coroutine, run_handler, exchange);
@@ -376,11 +395,12 @@ static bool start_handler(struct exchange *exchange, const char *method)
 
 bool exchange_advance(struct exchange *exchange,
                       const char *method,
+                      const char *version,
                       const void *data,
                       size_t size)
 {
     if (exchange->request.method == NULL) {
-        return start_handler(exchange, method);
+        return start_handler(exchange, method, version);
     }
     if (exchange->request.status == 0) {
         exchange->input = (struct piece){ data, size };
@@ -408,6 +428,7 @@ struct exchange *exchange_new(const struct http_server_config *config,
     exchange->request.arena = &exchange->arena;
     exchange->request.peer = info->client_addr;
     exchange->request.is_tls = config->tls_key != NULL;
+    exchange->target_end = (uintptr_t)(target + strlen(target));
     head_set_target(&exchange->request, target);
     return exchange;
 }

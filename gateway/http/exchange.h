@@ -29,9 +29,11 @@ struct exchange *exchange_new(const struct http_server_config *config,
 
 /* Continue a request. The first call follows its headers, then one call brings
  * each piece of the body, and a call with `size` 0 follows the body. Returns
- * false if the connection must be closed. */
+ * false if the connection must be closed. `version`, like the target, must be
+ * the pointer that libmicrohttpd has supplied. */
 bool exchange_advance(struct exchange *exchange,
                       const char *method,
+                      const char *version,
                       const void *data,
                       size_t size);
 

@@ -29,6 +29,7 @@
 enum http_flaw {
     HTTP_FLAW_NONE,
     HTTP_FLAW_TOO_LARGE, /* a limit above is exceeded */
+    HTTP_FLAW_TARGET,    /* the target contains a NUL byte */
     HTTP_FLAW_HEADER,    /* a header is malformed, or Host is repeated */
     HTTP_FLAW_FRAMING,   /* the size of the body is ambiguous */
 };

@@ -85,9 +85,9 @@ static enum MHD_Result on_input(void *context,
     (void)context;
     (void)mhd;
     (void)path;
-    (void)version;
     *data_size = 0;
-    return *state != NULL && exchange_advance(*state, method, data, size)
+    return *state != NULL &&
+                   exchange_advance(*state, method, version, data, size)
                ? MHD_YES
                : MHD_NO;
 }

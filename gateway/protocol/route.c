@@ -232,6 +232,8 @@ static enum s3_error refuse_flaw(struct s3_request *request)
                        "A request may have %u headers, and %u bytes of URI and "
                        "headers.",
                        HTTP_HEADERS_MAX, HTTP_HEAD_SIZE_MAX);
+    case HTTP_FLAW_TARGET:
+        return s3_fail(request, S3_INVALID_URI, "The URI contains a NUL byte.");
     case HTTP_FLAW_HEADER:
         return s3_fail(request, S3_BAD_REQUEST,
                        "A header is malformed, or Host is repeated.");
@@ -270,10 +272,12 @@ enum s3_error s3_route(struct s3_request *request, const char *domain)
     return refuse_stray_arguments(request);
 }
 
-enum s3_error s3_refuse_unsupported(struct s3_request *request)
+static enum s3_error refuse_unsupported(struct s3_request *request,
+                                        const struct http_header *headers,
+                                        size_t n_headers)
 {
-    for (size_t i = 0; i < request->n_headers; i++) {
-        const struct http_header *header = &request->headers[i];
+    for (size_t i = 0; i < n_headers; i++) {
+        const struct http_header *header = &headers[i];
 
         if (strcmp(header->name, "x-amz-bucket-object-lock-enabled") == 0 &&
             strcasecmp(header->value, "false") == 0) {
@@ -288,4 +292,17 @@ enum s3_error s3_refuse_unsupported(struct s3_request *request)
         }
     }
     return S3_OK;
+}
+
+enum s3_error s3_refuse_unsupported(struct s3_request *request)
+{
+    const struct http_request *http = request->http;
+    enum s3_error error =
+        refuse_unsupported(request, request->headers, request->n_headers);
+
+    /* The fields of a form have replaced the HTTP headers. */
+    if (error == S3_OK && request->operation == S3_OP_POST_OBJECT) {
+        error = refuse_unsupported(request, http->headers, http->n_headers);
+    }
+    return error;
 }

@@ -83,11 +83,24 @@ class Protocol(ServerTestCase):
                                  501, "NotImplemented")
         self.assertEqual(self.get("key"), b"old")
 
+    def test_a_form_cannot_request_encryption_in_a_header(self):
+        bucket = self.new_bucket(ACL="public-read-write")
+        part = b'--B\r\nContent-Disposition: form-data; name="%s"\r\n\r\nvalue\r\n'
+        headers = {"Content-Type": "multipart/form-data; boundary=B",
+                   "x-amz-server-side-encryption": "AES256"}
+        response = request("POST", f"/{bucket}", headers, part % b"key" + part % b"file" + b"--B--")
+        self.assertError(response, 501, "NotImplemented")
+
+    def test_a_raw_nul_does_not_shorten_the_key(self):
+        bucket = self.new_bucket(ACL="public-read-write")
+        connection = self.send_head(f"{s3test.ENDPOINT}/{bucket}/a\0b", {"Content-Length": "0"})
+        self.assertError(read_response(connection), 400, "InvalidURI")
+
     def test_an_error_is_well_formed_whatever_the_key(self):
-        response = request("GET", f"/{self.bucket}/%3Ca%26%01", user=self.user)
+        response = request("GET", f"/{self.bucket}/%3Ca%26%01%EF%BF%BE%EF%BF%BF", user=self.user)
         error = xml.etree.ElementTree.fromstring(response.body)
         self.assertEqual([error.findtext(name) for name in ["Code", "Key", "RequestId"]],
-                         ["NoSuchKey", "<a&?", response.headers["x-amz-request-id"]])
+                         ["NoSuchKey", "<a&?\ufffd\ufffd", response.headers["x-amz-request-id"]])
 
     def test_limits_are_s3_errors(self):
         self.assertError(request("GET", "/", {"X-Large": "x" * 33000}),
