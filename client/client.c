@@ -159,10 +159,10 @@ static int open_metadata(struct client *client)
         .is_interrupted = client->is_interrupted,
     };
     int rc = meta_client_new(&config, &client->meta);
+
     if (rc == 0) {
         rc = inspect_queue_new(client->meta, &client->inspections);
     }
-
     if (rc == 0) {
         rc = lease_renewer_new(client->meta, client->inodes, &client->renewer);
     }
