@@ -59,14 +59,16 @@ static int copy_range(struct fs_draft *draft, const struct fs_range *range)
     return rc;
 }
 
-/* Whether the source is in the draft's shard and realm. The shard compares the
- * policies. */
+/* Whether the source is durable, and in the draft's shard and realm. The shard
+ * compares the policies. A mount commits its data before it syncs it, so only
+ * a file that is unchanged since it was published is known to be durable. */
 static bool may_share(const struct fs_draft *draft,
                       const struct fs_range *range)
 {
     const struct file_meta *meta = &draft->client->file_meta.base;
 
-    return meta->pool(meta, range->ino) == meta->pool(meta, draft->directory);
+    return range->content_version == FS_CONTENT_PUBLISHED &&
+           meta->pool(meta, range->ino) == meta->pool(meta, draft->directory);
 }
 
 /* Add ops for the ranges from `first` on, up to one that cannot be shared. */

@@ -217,6 +217,27 @@ START_TEST(ranges_are_shared_where_possible_and_else_copied)
 }
 END_TEST
 
+/* The mount may not have synced its objects, and may never do so. */
+START_TEST(data_that_a_mount_has_written_is_not_shared)
+{
+    struct fs_range range = all_of(put(at("source"), 1, SHORT_SIZE));
+    struct fs_draft *draft;
+    struct fs_info info;
+
+    mount_write(range.ino, 2, 0, SHORT_SIZE);
+    OK(fs_whole_stat(one, range.ino, &info));
+    range = all_of(info);
+    fs_info_clear(&info);
+    OK(fs_draft_new(one, dir, &draft));
+    OK(fs_draft_append(draft, &range, 1));
+    OK(publish(draft, at("f"), ABSENT, &info));
+    fs_draft_free(draft);
+
+    ck_assert(!is_stored_in(info.ino, storage_of(range.ino)));
+    expect_file(at("f"), 2, SHORT_SIZE);
+}
+END_TEST
+
 /* The ranges fill several messages, and their extents several pages. */
 START_TEST(thousands_of_ranges_make_one_file)
 {
@@ -480,6 +501,7 @@ int main(void)
     tcase_add_test(calls,
                    an_idle_draft_is_committed_and_kept_until_it_is_freed);
     tcase_add_test(calls, ranges_are_shared_where_possible_and_else_copied);
+    tcase_add_test(calls, data_that_a_mount_has_written_is_not_shared);
     tcase_add_test(calls, thousands_of_ranges_make_one_file);
     tcase_add_loop_test(calls, a_range_must_exist_in_its_version, 0, 2);
     tcase_add_test(calls, a_reader_sees_what_a_mount_has_closed);
