@@ -1,11 +1,12 @@
 /* DeleteBucket.
  *
  * A bucket is empty if it contains nothing but multipart uploads and
- * directories that are not folders. The handler checks that first, so that a
- * refusal changes nothing. Then it removes the directories from the bottom up.
- * It unlinks no file other than the parts of uploads, and a shard removes only
- * an empty directory. A concurrent PUT therefore either makes the deletion
- * fail, or fails itself with NoSuchBucket. */
+ * directories that are not folders and are no longer than keys. The handler
+ * checks that first, so that a refusal changes nothing. Then it removes the
+ * directories from the bottom up. It unlinks no file other than the parts of
+ * uploads, and a shard removes only an empty directory. A concurrent PUT
+ * therefore either makes the deletion fail, or fails itself with NoSuchBucket.
+ */
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -21,8 +22,8 @@
 #define UPLOADS_KEY STORE_RESERVED_NAME "/" UPLOAD_DIRS_NAME "/"
 #define HISTORY_KEY STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
 
-/* A walk does not reach anything deeper. */
-#define DEPTH_MAX (KEY_WALK_SIZE_MAX / 2)
+/* The most directories that a key can have. */
+#define DEPTH_MAX (S3_KEY_SIZE_MAX / 2)
 
 #define ATTEMPTS_MAX 3u
 
@@ -45,6 +46,18 @@ static int stat_removable(struct client *client,
     return rc;
 }
 
+static bool is_in_history(const char *key)
+{
+    return strncmp(key, HISTORY_KEY, strlen(HISTORY_KEY)) == 0;
+}
+
+/* A walk omits very long paths, so it cannot show that a directory with a long
+ * path is empty. The history's paths are longer than the keys in them. */
+static bool is_too_long(const char *key)
+{
+    return strlen(key) > S3_KEY_SIZE_MAX && !is_in_history(key);
+}
+
 /* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion
  */
 static int find_content(struct s3_request *request,
@@ -64,7 +77,9 @@ static int find_content(struct s3_request *request,
                                                   strlen(UPLOADS_KEY)));
             continue;
         }
-        rc = stat_removable(request->store->client, entry.info, &info);
+        rc = is_too_long(entry.key)
+                 ? -ENOTEMPTY
+                 : stat_removable(request->store->client, entry.info, &info);
         fs_info_clear(&info);
         if (rc != 0 && rc != -ENOENT) {
             *ret_key = arena_strdup(request->arena, entry.key);
@@ -91,7 +106,7 @@ static enum s3_error check_empty(struct s3_request *request)
     if (rc != -ENOTEMPTY) {
         return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
     }
-    if (strncmp(key, HISTORY_KEY, strlen(HISTORY_KEY)) == 0) {
+    if (is_in_history(key)) {
         return s3_fail(request, S3_BUCKET_NOT_EMPTY,
                        "The bucket contains versions or delete markers.");
     }

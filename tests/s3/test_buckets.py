@@ -97,6 +97,14 @@ class Deletion(s3test.TestCase):
         self.assertLessEqual({"empty", "link"}, set(os.listdir(self.directory)))
         self.assertEqual(len(self.s3.list_multipart_uploads(Bucket=self.bucket)["Uploads"]), 1)
 
+    def test_a_file_beyond_the_length_of_keys_is_noticed_before_any_change(self):
+        self.s3.create_multipart_upload(Bucket=self.bucket, Key="key")
+        deep = self.directory.joinpath(*["d" * 250] * 9)
+        deep.mkdir(parents=True)
+        (deep / "file").touch()
+        self.assertNotEmpty()
+        self.assertIn("Uploads", self.s3.list_multipart_uploads(Bucket=self.bucket))
+
     def test_a_folder_and_a_delete_marker_are_content(self):
         self.put("folder/")
         self.assertNotEmpty()
