@@ -181,6 +181,9 @@ static enum s3_error complete(struct completion *completion)
         rc = upload_end(request->store->client, &upload);
     }
     fs_whole_unlock(mutex);
+    if (error == S3_OK && rc == 0) {
+        upload_prune(request);
+    }
     if (rc != 0 && rc != -ENOENT) {
         log_warn("cannot end a completed upload request=%s error=\"%s\"",
                  request->id, err_text(rc));

@@ -89,5 +89,9 @@ enum s3_error handle_abort_multipart_upload(struct s3_request *request)
     }
     error = upload_error(request, upload_end(request->store->client, &upload));
     fs_whole_unlock(mutex);
-    return error == S3_OK ? s3_reply_empty(request, 204) : error;
+    if (error != S3_OK) {
+        return error;
+    }
+    upload_prune(request);
+    return s3_reply_empty(request, 204);
 }

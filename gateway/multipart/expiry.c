@@ -130,7 +130,13 @@ static int visit_bucket(struct upload_expiry *expiry,
                                   UPLOAD_DIRS_NAME, &uploads);
 
     (void)parent;
-    return rc == 0 ? visit_subdirectories(expiry, uploads, visit_upload) : rc;
+    if (rc == 0) {
+        rc = visit_subdirectories(expiry, uploads, visit_upload);
+    }
+    if (rc == 0) {
+        bucket_prune_reserved(expiry->store, entry->info.ino, UPLOAD_DIRS_NAME);
+    }
+    return rc;
 }
 
 static int64_t run_pass(void *context)

@@ -11,6 +11,7 @@
 #include "gateway/auth/users.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
+#include "gateway/store/tree.h"
 
 int upload_read(struct arena *arena,
                 struct client *client,
@@ -77,33 +78,27 @@ int upload_end(struct client *client, const struct upload *upload)
     return 0;
 }
 
-/* Find the directory of the request's key, or if that does not exist yet, the
- * ancestor whose placement it will have. */
-static int find_key_directory(const struct s3_request *request,
-                              uint64_t *ret_ino)
+void upload_prune(const struct s3_request *request)
 {
-    const char *key = request->key;
-    const char *slash = strrchr(key, '/');
-    int rc =
-        fs_whole_walk(request->store->client, request->bucket->info.ino, key,
-                      slash != NULL ? (size_t)(slash - key) : 0, ret_ino);
-
-    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
+    bucket_prune_reserved(request->store, request->bucket->info.ino,
+                          UPLOAD_DIRS_NAME);
 }
 
-static int find_placement(const struct s3_request *request,
-                          struct fs_placement *ret_placement)
+/* Get the directory of the request's key, or if that does not exist yet, the
+ * ancestor whose placement it will have. The request's arena owns the result.
+ * Errors: -ENOENT the directory has just been removed */
+static int stat_key_directory(const struct s3_request *request,
+                              struct fs_info *ret_info)
 {
-    struct fs_info info;
-    uint64_t ino;
-    int rc = find_key_directory(request, &ino);
+    struct tree tree = { request->store->client, request->bucket->info.ino };
+    struct fs_name name;
+    int rc = tree_find_parent(tree, request->key, &name);
 
-    if (rc != 0) {
+    if (rc != 0 && rc != -ENOENT && rc != -ENOTDIR) {
         return rc;
     }
-    rc = fs_whole_stat(request->store->client, ino, &info);
-    *ret_placement = (struct fs_placement){ info.shard, info.policy };
-    fs_info_clear(&info);
+    rc = fs_whole_stat(tree.client, name.parent, ret_info);
+    annotation_adopt(request->arena, ret_info);
     return rc;
 }
 
@@ -136,7 +131,8 @@ static int make_directory(struct s3_request *request,
         .annotation = encode_record(request, put),
     };
     struct fs_placement placement;
-    int rc = find_placement(request, &placement);
+    struct fs_info directory;
+    int rc = stat_key_directory(request, &directory);
 
     if (rc == 0) {
         rc = bucket_make_reserved(request->store, request->bucket,
@@ -145,6 +141,7 @@ static int make_directory(struct s3_request *request,
     if (rc != 0) {
         return rc;
     }
+    placement = (struct fs_placement){ directory.shard, directory.policy };
     return fs_whole_mkdir(request->store->client, name, &properties, &placement,
                           NULL);
 }
@@ -248,13 +245,15 @@ enum s3_error upload_begin_object(struct s3_request *request,
                                   const struct upload *upload,
                                   struct put *put)
 {
-    uint64_t directory;
-    int rc = find_key_directory(request, &directory);
+    struct fs_info directory;
+    int rc = stat_key_directory(request, &directory);
 
     if (rc != 0) {
-        return s3_fail_errno(request, rc);
+        return rc == -ENOENT ? put_begin(request, put)
+                             : s3_fail_errno(request, rc);
     }
-    return ino_realm(directory) == ino_realm(upload->info.ino)
+    return ino_realm(directory.ino) == ino_realm(upload->info.ino) &&
+                   directory.policy == upload->info.policy
                ? upload_begin_part(request, upload, put)
                : put_begin(request, put);
 }

@@ -48,6 +48,10 @@ MUST_CHECK int upload_lock(struct arena *arena,
  * removal is only logged. */
 MUST_CHECK int upload_end(struct client *client, const struct upload *upload);
 
+/* Remove the directories that contain the uploads of `request->bucket` if they
+ * are empty, so that mounts see only the objects. */
+void upload_prune(const struct s3_request *request);
+
 /* Create an upload in `request->bucket` for the object that `put` describes.
  * Errors: S3_NO_SUCH_BUCKET */
 MUST_CHECK enum s3_error upload_create(struct s3_request *request,
@@ -71,8 +75,8 @@ MUST_CHECK enum s3_error upload_begin_part(struct s3_request *request,
                                            struct put *put);
 
 /* Set `put->draft` to a new file for the request's key. It is beside the parts
- * and can share their extents, unless the key is in another realm, where no
- * such file can have a name. Errors: S3_NO_SUCH_UPLOAD; those of put_begin() */
+ * and can share their extents, unless the key's directory has another realm or
+ * storage policy. Errors: S3_NO_SUCH_UPLOAD; those of put_begin() */
 MUST_CHECK enum s3_error upload_begin_object(struct s3_request *request,
                                              const struct upload *upload,
                                              struct put *put);

@@ -200,3 +200,21 @@ int bucket_make_reserved(const struct store *store,
     return tree_make((struct tree){ store->client, bucket->info.ino }, path,
                      length, &properties, ret_ino);
 }
+
+void bucket_prune_reserved(const struct store *store,
+                           uint64_t bucket_ino,
+                           const char *name)
+{
+    struct fs_name outer = { bucket_ino, STORE_RESERVED_NAME };
+    struct fs_name inner = { .name = name };
+    int rc = fs_whole_walk(store->client, bucket_ino, outer.name,
+                           strlen(outer.name), &inner.parent);
+
+    if (rc == 0) {
+        rc = fs_whole_rmdir(store->client, inner, NULL);
+    }
+    if (rc == 0) {
+        rc = fs_whole_rmdir(store->client, outer, NULL);
+    }
+    (void)rc;
+}

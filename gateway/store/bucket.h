@@ -64,8 +64,14 @@ MUST_CHECK int bucket_find_reserved(const struct store *store,
                                     uint64_t *ret_ino);
 
 /* Find the directory .gabion-s3/`name`, and create it if it does not exist.
- * Errors: -ENOENT the bucket is gone, or is being deleted */
+ * Errors: -ENOENT the bucket is gone, or a directory was removed meanwhile */
 MUST_CHECK int bucket_make_reserved(const struct store *store,
                                     const struct bucket *bucket,
                                     const char *name,
                                     uint64_t *ret_ino);
+
+/* Remove the directory .gabion-s3/`name` if it is empty, and then .gabion-s3 if
+ * that is. A failure is ignored, because it costs only an empty directory. */
+void bucket_prune_reserved(const struct store *store,
+                           uint64_t bucket_ino,
+                           const char *name);

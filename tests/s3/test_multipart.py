@@ -79,7 +79,7 @@ class Multipart(s3test.TestCase):
         return self.enterContext(contextlib.closing(s3test.client(self.user, endpoint)))
 
     def leftovers(self):
-        return os.listdir(self.directory / ".gabion-s3/uploads")
+        return list(self.directory.glob(".gabion-s3"))
 
     def versions(self):
         return self.s3.list_object_versions(Bucket=self.bucket).get("Versions", [])
@@ -106,6 +106,14 @@ class Multipart(s3test.TestCase):
             (self.directory / str(number)).mkdir()
             upload.complete(self.s3)
             self.assertEqual(self.get(f"{number}/key"), FULL_PART[:100000])
+
+    def test_the_object_has_the_policy_that_its_directory_has_by_then(self):
+        upload = self.start("a/key").send(self.s3, 1, FULL_PART[:100000])
+        (self.directory / "a").mkdir()
+        s3test.gabion("policy", self.directory / "a", "copies:2")
+        upload.complete(self.s3)
+        self.assertIn("copies:2", s3test.gabion("policy", self.directory / "a/key"))
+        self.assertEqual(self.get("a/key"), FULL_PART[:100000])
 
     def test_a_refused_completion_keeps_the_upload(self):
         upload = self.start().send(self.s3, 1, b"old").send(self.s3, 2, b"")
@@ -134,6 +142,14 @@ class Multipart(s3test.TestCase):
         upload.abort(self.second)
         for call in [upload.abort, upload.complete, lambda s3: upload.send(s3, 2, b"x")]:
             self.assertEqual(attempt(call, self.s3), "NoSuchUpload")
+        self.assertEqual(self.leftovers(), [])
+
+    def test_uploads_start_while_others_end(self):
+        def upload_repeatedly(s3):
+            for _ in range(s3test.sized(10, 200)):
+                Upload(s3, self.bucket).abort(s3)
+
+        list(self.pool.map(upload_repeatedly, [self.s3, self.second] * 2))
         self.assertEqual(self.leftovers(), [])
 
     def test_list_parts(self):
@@ -245,8 +261,8 @@ class Multipart(s3test.TestCase):
             s3.create_bucket(Bucket="bucket")
             s3.put_object(Bucket="bucket", Key="key", Body=b"stays")
             attempt(Upload(s3, "bucket").send, s3, 1, b"x")
-            uploads = f"{os.environ['GABION_S3_MOUNT']}/{root}/bucket/.gabion-s3/uploads"
-            s3test.wait_until(lambda: not os.listdir(uploads), "the upload is removed")
+            directory = f"{os.environ['GABION_S3_MOUNT']}/{root}/bucket"
+            s3test.wait_until(lambda: os.listdir(directory) == ["key"], "the upload is removed")
             self.assertEqual(s3.get_object(Bucket="bucket", Key="key")["Body"].read(), b"stays")
 
 
