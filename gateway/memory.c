@@ -1,7 +1,12 @@
 #include "gateway/memory.h"
 
 #include <assert.h>
+#include <fcntl.h>
+#include <malloc.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 
@@ -20,6 +25,8 @@
  * the tree and the response. A connection's own share covers a small body. */
 #define XML_SIZE_FACTOR     8u
 #define SMALL_BODY_SIZE_MAX 4096u
+
+#define TRIM_PERIOD_MS 100
 
 struct reservation {
     struct memory_pool *pool; /* borrowed */
@@ -140,4 +147,45 @@ enum s3_error memory_reserve(struct memory_pool *pool,
     }
     arena_defer(request->arena, release, reservation);
     return S3_OK;
+}
+
+/* The resident size of the process, or 0 if it is unknown. */
+static uint64_t resident_size(void)
+{
+    char text[128] = "";
+    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    ssize_t size;
+
+    if (fd < 0) {
+        return 0;
+    }
+    size = read(fd, text, sizeof text - 1);
+    (void)close(fd);
+    /* The second field, in pages: see proc(5). */
+    return size > 0 ? strtoull(text + strcspn(text, " "), NULL, 10) *
+                          (uint64_t)sysconf(_SC_PAGESIZE)
+                    : 0;
+}
+
+/* A worker_step. Below the threshold, freed pages stay for reuse, which is much
+ * cheaper than fresh ones. The last third covers the growth in one period. */
+static int64_t trim(void *context)
+{
+    const struct memory_trimmer *trimmer = context;
+
+    if (resident_size() > trimmer->total / 3 * 2) {
+        (void)malloc_trim(0);
+    }
+    return TRIM_PERIOD_MS;
+}
+
+int memory_trimmer_start(struct memory_trimmer *trimmer, uint64_t total)
+{
+    trimmer->total = total;
+    return worker_start(&trimmer->worker, "memory-trim", trim, trimmer, 0);
+}
+
+void memory_trimmer_stop(struct memory_trimmer *trimmer)
+{
+    worker_stop(&trimmer->worker);
 }

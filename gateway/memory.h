@@ -8,11 +8,17 @@
  *   documents    Listings and XML bodies, which a request holds whole. Such a
  *                request first reserves an estimate of its needs, and waits if
  *                too little is free. Bodies may arrive slowly, so they always
- *                leave room for listings. */
+ *                leave room for listings.
+ *
+ * The heap also keeps freed memory, which fragmentation can make several times
+ * as large as all that is in use. A background thread returns it to the system
+ * when the process nears the total. */
 #pragma once
 
 #include <pthread.h>
 #include <stdint.h>
+
+#include "common/thread/worker.h"
 
 #include "gateway/protocol/request.h"
 
@@ -45,3 +51,16 @@ void memory_pool_close(struct memory_pool *pool);
  * need nothing. Errors: S3_SLOW_DOWN after `wait_ms` */
 MUST_CHECK enum s3_error memory_reserve(struct memory_pool *pool,
                                         struct s3_request *request);
+
+/* The thread that returns freed memory. */
+struct memory_trimmer {
+    uint64_t total;
+    struct worker worker;
+};
+
+/* Errors: -EAGAIN */
+MUST_CHECK int memory_trimmer_start(struct memory_trimmer *trimmer,
+                                    uint64_t total);
+
+/* A zeroed trimmer, or one that has failed to start, is allowed. */
+void memory_trimmer_stop(struct memory_trimmer *trimmer);

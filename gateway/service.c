@@ -32,6 +32,7 @@ struct service {
     uint64_t next_request_number;          /* atomic */
     struct arena arena;                    /* for the TLS files */
     struct memory_pool memory;
+    struct memory_trimmer trimmer;
     struct access_log access_log;
     struct request_metrics metrics;
     struct log_limit failures;
@@ -283,6 +284,9 @@ int service_new(const struct gateway_options *options,
         rc = request_metrics_init(&service->metrics);
     }
     if (rc == 0) {
+        rc = memory_trimmer_start(&service->trimmer, options->memory);
+    }
+    if (rc == 0) {
         rc = start_server(service, msg);
     }
     if (rc == 0) {
@@ -305,6 +309,7 @@ void service_free(struct service *service)
         http_server_free(service->server);
         request_metrics_close(&service->metrics);
         access_log_close(&service->access_log);
+        memory_trimmer_stop(&service->trimmer);
         memory_pool_close(&service->memory);
         arena_close(&service->arena);
         free(service);

@@ -163,7 +163,7 @@ class Options(ServerTestCase):
         self.assertIn("gabion_s3_healthy ", page)
 
     def test_parallel_transfers_stay_within_the_memory(self):
-        limit, n_uploads = 160 * MIB, 64
+        limit, n_uploads = 136 * MIB, 64
         body = os.urandom(s3test.sized(3, 16) * MIB)
         with s3test.Gateway("--memory", str(limit)) as gateway, \
                 concurrent.futures.ThreadPoolExecutor(n_uploads) as pool:
