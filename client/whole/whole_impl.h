@@ -5,6 +5,7 @@
 #include "client/fs_impl.h"
 #include "client/fs_whole.h"
 
+/* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(FS_ANNOTATION_MAX == ANNOTATION_SIZE_MAX, "the shard's limit");
 
 /* A draft begins in memory. When it outgrows that, or shares extents, it is
