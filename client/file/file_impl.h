@@ -126,7 +126,7 @@ struct file_store {
     bool is_failing;             /* atomic: the last commit attempt failed */
     size_t n_left;               /* atomic: files with is_closed_dirty set */
     uint64_t short_bytes;        /* atomic: buffers held by short objects */
-    uint64_t n_cursors;           /* atomic: layout cursors that may cache */
+    uint64_t n_cursors;          /* atomic: layout cursors that may cache */
     struct worker writeback;
     struct log_limit flush_limit; /* for writeback failures */
     struct log_limit sync_limit;  /* for background sync failures */
