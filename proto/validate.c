@@ -542,6 +542,38 @@ static int validate_claim(uint64_t number, struct errmsg *msg)
                    "object number %" PRIu64 " is out of range", number);
 }
 
+/* The ops that shards submit themselves. */
+static int validate_internal_body(const Gabion__Op *op, struct errmsg *msg)
+{
+    switch (op->body_case) {
+    case GABION__OP__BODY_REAP_ORPHANS:
+        return validate_inodes(op->reap_orphans->ino, op->reap_orphans->n_ino,
+                               msg);
+    case GABION__OP__BODY_FORGET_OBJECTS:
+        return validate_object_ids(op->forget_objects->id,
+                                   op->forget_objects->n_id, msg);
+    case GABION__OP__BODY_SET_MAP:
+        return validate_set_map(op->set_map, msg);
+    case GABION__OP__BODY_MARK_OBJECTS:
+        return validate_mark(op->mark_objects, msg);
+    case GABION__OP__BODY_SETTLE_OBJECTS:
+        return validate_settle(op->settle_objects, msg);
+    case GABION__OP__BODY_SET_LAYOUT:
+        return validate_set_layout(op->set_layout, msg);
+    case GABION__OP__BODY_REFUSE_OBJECTS:
+        return validate_object_ids(op->refuse_objects->id,
+                                   op->refuse_objects->n_id, msg);
+    case GABION__OP__BODY_CLAIM_OBJECT:
+        return validate_claim(op->claim_object->number, msg);
+    case GABION__OP__BODY_MOVE_EXTENTS:
+        return validate_move(op->move_extents, msg);
+    case GABION__OP__BODY_SETTLE_FILES:
+        return validate_settle_files(op->settle_files, msg);
+    default:
+        return validate_txn_body(op, msg);
+    }
+}
+
 static int validate_body(const Gabion__Op *op, struct errmsg *msg)
 {
     switch (op->body_case) {
@@ -577,29 +609,6 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
                            op->reserve_inodes->count <= RESERVE_INODES_MAX,
                        msg, "inode count %" PRIu32 " is out of range",
                        op->reserve_inodes->count);
-    case GABION__OP__BODY_REAP_ORPHANS:
-        return validate_inodes(op->reap_orphans->ino, op->reap_orphans->n_ino,
-                               msg);
-    case GABION__OP__BODY_FORGET_OBJECTS:
-        return validate_object_ids(op->forget_objects->id,
-                                   op->forget_objects->n_id, msg);
-    case GABION__OP__BODY_SET_MAP:
-        return validate_set_map(op->set_map, msg);
-    case GABION__OP__BODY_MARK_OBJECTS:
-        return validate_mark(op->mark_objects, msg);
-    case GABION__OP__BODY_SETTLE_OBJECTS:
-        return validate_settle(op->settle_objects, msg);
-    case GABION__OP__BODY_SET_LAYOUT:
-        return validate_set_layout(op->set_layout, msg);
-    case GABION__OP__BODY_REFUSE_OBJECTS:
-        return validate_object_ids(op->refuse_objects->id,
-                                   op->refuse_objects->n_id, msg);
-    case GABION__OP__BODY_CLAIM_OBJECT:
-        return validate_claim(op->claim_object->number, msg);
-    case GABION__OP__BODY_MOVE_EXTENTS:
-        return validate_move(op->move_extents, msg);
-    case GABION__OP__BODY_SETTLE_FILES:
-        return validate_settle_files(op->settle_files, msg);
     case GABION__OP__BODY_TAKE_LEASE:
         return validate_inode(op->take_lease->ino, msg);
     case GABION__OP__BODY_GIVE_LEASES:
@@ -617,7 +626,7 @@ static int validate_body(const Gabion__Op *op, struct errmsg *msg)
     case GABION__OP__BODY_ANNOTATE:
         return validate_annotate(op->annotate, msg);
     default:
-        return validate_txn_body(op, msg);
+        return validate_internal_body(op, msg);
     }
 }
 

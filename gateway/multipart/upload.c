@@ -179,7 +179,7 @@ enum s3_error upload_error(struct s3_request *request, int rc)
 enum s3_error upload_find(struct s3_request *request, struct upload *ret_upload)
 {
     struct upload_name text;
-    struct fs_name name = { .name = text.text };
+    struct fs_name name;
     struct upload_id id;
     int rc;
 
@@ -187,6 +187,7 @@ enum s3_error upload_find(struct s3_request *request, struct upload *ret_upload)
         return S3_NO_SUCH_UPLOAD;
     }
     text = upload_name_of(request->key, id);
+    name = (struct fs_name){ .name = text.text };
     rc = bucket_find_reserved(request->store, request->bucket->info.ino,
                               UPLOAD_DIRS_NAME, &name.parent);
     if (rc == 0) {
