@@ -373,6 +373,16 @@ int fs_draft_publish(struct fs_draft *draft,
     return 0;
 }
 
+static bool has_names(uint64_t directory)
+{
+    for (size_t i = 0; i < n_names; i++) {
+        if (names[i].parent == directory) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int fs_whole_remove(struct client *client,
                     struct fs_name name,
                     struct fs_condition condition,
@@ -381,11 +391,14 @@ int fs_whole_remove(struct client *client,
     int rc = begin_change(name.parent);
 
     (void)client;
-    (void)ret_has_siblings;
     if (rc == 0 && condition.kind == FS_IF_ANY && find(name) == NULL) {
         return -ENOENT;
     }
-    return rc != 0 ? rc : vacate(name, condition);
+    rc = rc != 0 ? rc : vacate(name, condition);
+    if (rc == 0 && ret_has_siblings != NULL && has_names(name.parent)) {
+        *ret_has_siblings = true;
+    }
+    return rc;
 }
 
 int fs_whole_remove_all(struct client *client,
@@ -455,10 +468,8 @@ int fs_whole_rmdir(struct client *client,
          !is_equal(info_of(found->ino)->annotation, expected->annotation))) {
         return FS_CONDITION_FAILED;
     }
-    for (size_t i = 0; i < n_names; i++) {
-        if (names[i].parent == found->ino) {
-            return -ENOTEMPTY;
-        }
+    if (has_names(found->ino)) {
+        return -ENOTEMPTY;
     }
     drop(found);
     return 0;
