@@ -246,7 +246,7 @@ START_TEST(a_healthy_cluster_is_told_in_full)
     ck_assert_int_eq(status.health, HEALTH_GOOD);
     ck_assert_uint_eq(status.n_shards, 1);
     check_prints(&status, print_text,
-                 "cluster: 0123456789abcdef, policy 3+2, 5 of 5 nodes "
+                 "cluster: 0123456789abcdef, policy ec:3+2, 5 of 5 nodes "
                  "up\nmetadata: 1 of 1 shards healthy\n");
     check_prints(&status, print_text,
                  " up         6.00 KiB   1.50 GiB        13\n");
