@@ -33,7 +33,7 @@ isolated() {
 with_build() {
     copy_tree "$work/gabion"
     mkdir "$work/gabion/build" "$work/mnt"
-    ln -s "$(realpath "$1")"/{storaged,fusefs,ctl} "$work/gabion/build/"
+    ln -s "$(realpath "$1")"/{storaged,fusefs,ctl,gateway} "$work/gabion/build/"
     printf '#!/bin/sh\n' >"$work/gabion/scripts/build"
     sed -i "s,/mnt/,$work/mnt/,g" "$work/gabion/commands"
     isolated env -C "$work/gabion" bash -eux commands || fail "a command of the README failed"
