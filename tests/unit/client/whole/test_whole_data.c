@@ -33,10 +33,11 @@ int __wrap_objio_read(struct objio *objio,
                       size_t length,
                       uint8_t *target)
 {
-    if (objio == two->objio &&
-        object_id_session(&object->id) == session_number(one->session) &&
-        object->id.serial ==
-            __atomic_load_n(&deleted_serial, __ATOMIC_SEQ_CST)) {
+    uint64_t serial = __atomic_load_n(&deleted_serial, __ATOMIC_SEQ_CST);
+
+    /* The nodes read too, also after the clients have been freed. */
+    if (serial != 0 && object->id.serial == serial && objio == two->objio &&
+        object_id_session(&object->id) == session_number(one->session)) {
         return -EIO;
     }
     return __real_objio_read(objio, object, offset, length, target);
