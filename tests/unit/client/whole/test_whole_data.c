@@ -19,6 +19,7 @@ static const size_t sizes[] = { INLINE_SIZE,     SHORT_SIZE,
 
 /* Atomic: the serial of an object that counts as deleted, or 0. */
 static uint64_t deleted_serial;
+static struct objio *deleted_for; /* atomic: the reader that misses it */
 
 int __real_objio_read(struct objio *objio,
                       const struct object_info *object,
@@ -33,11 +34,11 @@ int __wrap_objio_read(struct objio *objio,
                       size_t length,
                       uint8_t *target)
 {
-    uint64_t serial = __atomic_load_n(&deleted_serial, __ATOMIC_SEQ_CST);
-
     /* The nodes read too, also after the clients have been freed. */
-    if (serial != 0 && object->id.serial == serial && objio == two->objio &&
-        object_id_session(&object->id) == session_number(one->session)) {
+    if (objio == __atomic_load_n(&deleted_for, __ATOMIC_SEQ_CST) &&
+        object_id_session(&object->id) == session_number(one->session) &&
+        object->id.serial ==
+            __atomic_load_n(&deleted_serial, __ATOMIC_SEQ_CST)) {
         return -EIO;
     }
     return __real_objio_read(objio, object, offset, length, target);
@@ -349,6 +350,7 @@ END_TEST
 
 static void delete_object(struct storage storage)
 {
+    __atomic_store_n(&deleted_for, two->objio, __ATOMIC_SEQ_CST);
     __atomic_store_n(&deleted_serial, storage.object.serial, __ATOMIC_SEQ_CST);
 }
 
