@@ -38,6 +38,7 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     --enable=warning,performance,portability --library=posix \
     --suppress=missingIncludeSystem --suppress=unknownMacro --suppress='*:*.pb-c.h' \
     --suppress=readdirCalled `# glibc's is safe on streams of one's own` \
+    --suppress=getcontextCalled --suppress=makecontextCalled `# glibc keeps them` \
     --include="/usr/include/$(gcc -print-multiarch)/sys/queue.h" \
     -D_GNU_SOURCE -I. -I$dir common proto client fusefs gateway storaged ctl
 

@@ -86,6 +86,7 @@ int coroutine_new(struct coroutine **ret_coroutine)
         return -ENOMEM;
     }
     coroutine->stack = mmap(NULL, STACK_SIZE, PROT_READ | PROT_WRITE,
+                            /* cppcheck-suppress invalidFunctionArg */
                             MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     if (coroutine->stack == MAP_FAILED) {
         free(coroutine);

@@ -30,7 +30,7 @@ void upload_id_format(struct upload_id id, char ret_text[UPLOAD_ID_TEXT_SIZE])
 
 struct upload_name upload_name_stem(const char *key)
 {
-    struct upload_name name;
+    struct upload_name name = { "" };
 
     encoding_to_hex(key, strnlen(key, UPLOAD_STEM_SIZE_MAX), name.text);
     return name;

@@ -15,7 +15,7 @@
 /* Returns the end of the code. */
 static char *escape(const char *key, char *code)
 {
-    for (size_t i = 0; key[i] != '\0' && i <= S3_KEY_SIZE_MAX; i++) {
+    for (size_t i = 0; i <= S3_KEY_SIZE_MAX && key[i] != '\0'; i++) {
         if ((unsigned char)key[i] <= LOW_ESCAPE) {
             *code++ = LOW_ESCAPE;
             *code++ = (char)(key[i] + LOW_SHIFT);
