@@ -98,6 +98,58 @@ bool leases_are_valid(const struct leases *leases);
  * leased_dirs must be locked. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
+/* lease_defer.c --------------------------------------------------------------
+ *
+ * leased_dirs must be locked for all of these. */
+
+/* Whether an op that affects these inodes can be deferred. */
+bool lease_can_defer(const struct leases *leases,
+                     const uint64_t *inos,
+                     size_t n_inos);
+
+/* Defer the op, which affects `inos`.
+ * Errors: -EREMOTE submit it instead; -ENOMEM */
+MUST_CHECK int lease_defer(const struct leases *leases,
+                           const Gabion__Op *op,
+                           const uint64_t *inos,
+                           size_t n_inos);
+
+/* Get the attributes of an owned inode.
+ * Errors: -EREMOTE they are not cached, or the inode has xattrs */
+MUST_CHECK int lease_own_attr(const struct leases *leases,
+                              uint64_t ino,
+                              Gabion__Attr *ret_attr);
+
+/* Apply a local change to the inode. If it is no longer owned, its cached state
+ * is invalidated instead. */
+void lease_edit(const struct leases *leases,
+                uint64_t ino,
+                void (*how)(Gabion__Attr *attr, const void *context),
+                const void *context);
+
+/* Update the directory's attributes for an added (`change` 1) or removed (-1)
+ * name of an inode of that `type`. */
+void lease_count_entry(const struct leases *leases,
+                       uint64_t directory,
+                       uint32_t type,
+                       int change,
+                       int64_t now_ns);
+
+/* lease_names.c --------------------------------------------------------------
+ */
+
+/* Whether the grant is still valid: no local change has touched the inode, and
+ * the session is current. If the session is lost while leased_dirs is locked,
+ * leases_session_lost() drops the directory afterwards. */
+bool lease_grant_is_valid(const struct leases *leases,
+                          const struct lease_grant *grant);
+
+/* Add a newly leased directory to leased_dirs, and mark it as owned.
+ * Errors: -EFBIG too many names; -EAGAIN the grant is no longer valid; those of
+ * meta_client_read_dir() */
+MUST_CHECK int lease_names_load(struct leases *leases,
+                                const struct lease_grant *grant);
+
 /* lease_acquire.c ------------------------------------------------------------
  */
 
