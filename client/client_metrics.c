@@ -24,6 +24,19 @@ static void write_files(FILE *page, struct file_store *files)
                  (double)stats.copied_bytes);
 }
 
+static void write_stripes(FILE *page, struct objio *objio)
+{
+    struct objio_stats stats;
+
+    objio_get_stats(objio, &stats);
+    metric_write(page, "gabion_mount_degraded_writes_total", METRIC_COUNTER,
+                 "Stripes stored with fewer blocks than their policy specifies",
+                 (double)stats.writes_degraded);
+    metric_write(page, "gabion_mount_degraded_reads_total", METRIC_COUNTER,
+                 "Stripes read by reconstructing a missing or slow block",
+                 (double)stats.reads_degraded);
+}
+
 static void write_session(FILE *page, struct client *client)
 {
     metric_write(page, "gabion_mount_session_alive", METRIC_GAUGE,
@@ -43,6 +56,7 @@ static void write_session(FILE *page, struct client *client)
 void fs_write_metrics(struct client *client, FILE *page)
 {
     write_files(page, client->files);
+    write_stripes(page, client->objio);
     write_session(page, client);
     rpc_metrics_write_client(page, client->rpc);
 }

@@ -64,6 +64,8 @@ static const struct column shard_columns[] = {
     { "gabion_shard_endangered_objects",
       "Objects queued for repair that cannot lose another block",
       OF_SHARD(n_endangered) },
+    { "gabion_shard_lost_objects",
+      "Objects that have lost too many blocks to be read", OF_SHARD(n_lost) },
 };
 
 /* For meta_router_visit(). */
