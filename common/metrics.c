@@ -123,6 +123,35 @@ struct metric_calls *metric_table_get(struct metric_table *table,
     return NULL;
 }
 
+static uint64_t count_calls(const struct metric_calls *calls)
+{
+    uint64_t n = 0;
+
+    for (unsigned i = 0; i <= METRIC_BOUNDS; i++) {
+        n += get(&calls->buckets[i]);
+    }
+    return n;
+}
+
+void metric_table_sum(const struct metric_table *table,
+                      const char *name,
+                      uint64_t *ret_n,
+                      uint64_t *ret_sum_ns)
+{
+    *ret_n = 0;
+    *ret_sum_ns = 0;
+    for (size_t i = 0; i < METRIC_TABLE_SIZE; i++) {
+        const struct entry *entry = &table->entries[i];
+        const char *taken = __atomic_load_n(&entry->name, __ATOMIC_ACQUIRE);
+
+        if (taken != NULL && strcmp(taken, name) == 0) {
+            *ret_n = count_calls(&entry->calls);
+            *ret_sum_ns = get(&entry->calls.sum_ns);
+            return;
+        }
+    }
+}
+
 void metric_table_add(struct metric_table *table,
                       const char *name,
                       int error,
@@ -251,14 +280,8 @@ static void write_errors(FILE *page,
 /* Whether the entry has counted any call. */
 static bool is_used(const struct entry *entry)
 {
-    uint64_t n = 0;
-
-    if (__atomic_load_n(&entry->name, __ATOMIC_ACQUIRE) != NULL) {
-        for (unsigned i = 0; i <= METRIC_BOUNDS; i++) {
-            n += get(&entry->calls.buckets[i]);
-        }
-    }
-    return n > 0;
+    return __atomic_load_n(&entry->name, __ATOMIC_ACQUIRE) != NULL &&
+           count_calls(&entry->calls) > 0;
 }
 
 void metric_write_table(FILE *page,

@@ -55,6 +55,12 @@ void metric_table_free(struct metric_table *table); /* NULL is allowed */
 struct metric_calls *metric_table_get(struct metric_table *table,
                                       const char *name);
 
+/* Read the number of calls recorded for `name`, and their total duration. */
+void metric_table_sum(const struct metric_table *table,
+                      const char *name,
+                      uint64_t *ret_n,
+                      uint64_t *ret_sum_ns);
+
 /* Call metric_calls_add() on the entry for `name`. */
 void metric_table_add(struct metric_table *table,
                       const char *name,

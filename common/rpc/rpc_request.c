@@ -259,6 +259,11 @@ const char *rpc_request_method(const struct rpc_request *request)
     return request->lane->method->path;
 }
 
+const struct rpc_server *rpc_request_server(const struct rpc_request *request)
+{
+    return request->lane->server;
+}
+
 size_t rpc_request_payload_size(const struct rpc_request *request)
 {
     return request->message.payload_size;

@@ -150,6 +150,9 @@ MUST_CHECK int rpc_request_caller(const struct rpc_request *request,
 /* The path of its method. Static. */
 const char *rpc_request_method(const struct rpc_request *request);
 
+/* The server that received the request. */
+const struct rpc_server *rpc_request_server(const struct rpc_request *request);
+
 /* Access the payload (bytes field number 15) without copying. It is valid until
  * the reply is sent. It has at most RPC_PAYLOAD_IOV_MAX pieces
  * (common/rpc/rpc_message.h, 1024), none of them empty. */

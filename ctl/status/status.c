@@ -46,6 +46,12 @@ static void describe_error(struct errmsg *failure,
     }
 }
 
+static struct served_calls take_served(const Gabion__ServedCalls *calls)
+{
+    return calls != NULL ? (struct served_calls){ calls->n, calls->sum_ns }
+                         : (struct served_calls){ 0 };
+}
+
 /* `place` is the node in the map. */
 static void take_node(struct node_status *node,
                       const struct cluster_node *place,
@@ -72,6 +78,10 @@ static void take_node(struct node_status *node,
     node->instance = reply->instance;
     node->put_bytes = reply->put_bytes;
     node->get_bytes = reply->get_bytes;
+    node->served[LATENCY_WRITE] = take_served(reply->puts);
+    node->served[LATENCY_READ] = take_served(reply->gets);
+    node->served[LATENCY_SYNC] = take_served(reply->syncs);
+    node->served[LATENCY_COMMIT] = take_served(reply->submits);
 }
 
 /* The node read its clock at some time between the request and the reply. */

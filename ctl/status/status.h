@@ -12,6 +12,21 @@
 #include "ctl/util/json.h"
 #include "proto/cluster_map.h"
 
+/* The kinds of request whose latency a node reports. */
+enum latency_kind {
+    LATENCY_WRITE,  /* of a block */
+    LATENCY_READ,   /* of a block */
+    LATENCY_SYNC,   /* of the node's blocks */
+    LATENCY_COMMIT, /* of a metadata change */
+    LATENCY_KINDS
+};
+
+/* A number of requests and their total duration. */
+struct served_calls {
+    uint64_t n;
+    uint64_t sum_ns;
+};
+
 /* One node. */
 struct node_status {
     const char *address; /* borrowed from the map */
@@ -36,6 +51,8 @@ struct node_status {
     int64_t clock_offset_ms;    /* its clock minus the local clock */
     int64_t clock_error_ms;     /* uncertainty of clock_offset_ms */
     int64_t certificate_ends_s; /* since the epoch; 0: not known, or none */
+    /* by this process; zero if its release does not report them */
+    struct served_calls served[LATENCY_KINDS];
 };
 
 /* One replica of a metadata shard. */
@@ -164,6 +181,17 @@ void status_find_warnings(const struct cluster_status *status,
 void status_print(const struct cluster_status *status,
                   bool verbose,
                   FILE *file);
+
+/* Return "healthy", "degraded" or "at risk". Static. */
+const char *status_health_name(enum status_health health);
+
+/* List the reasons for the health, such as "1 node down, 3 objects to
+ * repair". */
+void status_describe_health(const struct cluster_status *status,
+                            struct errmsg *ret_text);
+
+/* The status as `gabion status --json` shows it. */
+json_t *status_json(const struct cluster_status *status);
 
 /* Print the status as one JSON object. */
 void status_print_json(const struct cluster_status *status, FILE *file);

@@ -18,8 +18,13 @@ static const char *const health_names[] = { [HEALTH_GOOD] = "healthy",
 
 /* ------------------------------------------------------------------ summary */
 
-/* Print the health, and every reason why it is not "healthy". */
-static void print_health(const struct cluster_status *status, FILE *file)
+const char *status_health_name(enum status_health health)
+{
+    return health_names[health];
+}
+
+void status_describe_health(const struct cluster_status *status,
+                            struct errmsg *ret_text)
 {
     const struct repair_status *repair = &status->repair;
     enum {
@@ -50,7 +55,6 @@ static void print_health(const struct cluster_status *status, FILE *file)
         [UNVERIFIED] = { repair->n_unverified, "node", "not yet verified" },
         [ALARM] = { 0, "node", "with a mass-deletion alarm" },
     };
-    const char *separator = ": ";
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         reasons[DOWN].n += status_is_node_down(status, i);
@@ -68,24 +72,31 @@ static void print_health(const struct cluster_status *status, FILE *file)
     if (reasons[DOWN].n >= reasons[ABSENT].n) {
         reasons[ABSENT].n = 0; /* the down nodes explain it */
     }
-    (void)fputs(health_names[status->health], file);
     if (status->health == HEALTH_GOOD) {
-        (void)fputs(": all data and metadata have full redundancy\n", file);
+        errmsg_set(ret_text, "all data and metadata have full redundancy");
         return;
     }
-    if (repair->n_losable < 0) {
-        (void)fputs(": some data may be unavailable", file);
-        separator = ", ";
-    }
+    errmsg_set(ret_text, "%s",
+               repair->n_losable < 0 ? "some data may be unavailable" : "");
     for (size_t i = 0; i < N_REASONS; i++) {
         if (reasons[i].n > 0) {
-            (void)fprintf(file, "%s%" PRIu64 " %s%s %s", separator,
-                          reasons[i].n, reasons[i].noun,
-                          reasons[i].n > 1 ? "s" : "", reasons[i].problem);
-            separator = ", ";
+            const struct errmsg before = *ret_text;
+
+            errmsg_set(ret_text, "%s%s%" PRIu64 " %s%s %s", before.text,
+                       before.text[0] != '\0' ? ", " : "", reasons[i].n,
+                       reasons[i].noun, reasons[i].n > 1 ? "s" : "",
+                       reasons[i].problem);
         }
     }
-    (void)fputc('\n', file);
+}
+
+static void print_health(const struct cluster_status *status, FILE *file)
+{
+    struct errmsg reasons;
+
+    status_describe_health(status, &reasons);
+    (void)fprintf(file, "%s%s%s\n", health_names[status->health],
+                  reasons.text[0] != '\0' ? ": " : "", reasons.text);
 }
 
 static void print_warning(const char *warning, void *file)
@@ -308,7 +319,7 @@ static void append_warning(const char *warning, void *array)
     json_append(array, json_text(warning));
 }
 
-void status_print_json(const struct cluster_status *status, FILE *file)
+json_t *status_json(const struct cluster_status *status)
 {
     const struct cluster_map *map = status->map;
     struct host_tolerance tolerance = host_tolerance_get(status);
@@ -340,5 +351,10 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "losable_hosts", json_integer(tolerance.n_losable));
     json_put(&object, "warnings", warnings);
     json_put(&object, "shards", shards);
-    json_print(object, file);
+    return object;
+}
+
+void status_print_json(const struct cluster_status *status, FILE *file)
+{
+    json_print(status_json(status), file);
 }

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/metrics.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
 #include "storaged/block/service/request_job.h"
@@ -472,6 +473,18 @@ static int get_stats(struct block_service *service,
     return block_store_stats(service->store, ret_stats);
 }
 
+/* Fill in the statistics of one method of the server that received `request`.
+ * Returns `calls`. */
+static Gabion__ServedCalls *get_served(const struct rpc_request *request,
+                                       const char *method,
+                                       Gabion__ServedCalls *calls)
+{
+    gabion__served_calls__init(calls);
+    metric_table_sum(rpc_server_calls(rpc_request_server(request)), method,
+                     &calls->n, &calls->sum_ns);
+    return calls;
+}
+
 static void serve_stats(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
@@ -479,6 +492,7 @@ static void serve_stats(struct rpc_request *request, void *context)
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
     struct block_store_stats stats;
+    Gabion__ServedCalls served[4];
     Gabion__NodeStatsReply reply;
 
     gabion__node_stats_reply__init(&reply);
@@ -506,6 +520,10 @@ static void serve_stats(struct rpc_request *request, void *context)
             service->n_held_orphans != NULL ? *service->n_held_orphans : 0;
         reply.certificate_ends_s =
             __atomic_load_n(&service->certificate_ends_s, __ATOMIC_RELAXED);
+        reply.puts = get_served(request, "PutBlock", &served[0]);
+        reply.gets = get_served(request, "GetBlock", &served[1]);
+        reply.syncs = get_served(request, "SyncBlocks", &served[2]);
+        reply.submits = get_served(request, "Submit", &served[3]);
     }
     reply.error = outcome_error(service, "NodeStats", &outcome);
     reply.detail = outcome_detail(&outcome);
