@@ -36,6 +36,7 @@ static int decode_nodes(const Gabion__ClusterMap *message,
         node->is_draining = from->draining;
         node->joined_ms = from->joined_ms;
         node->join = from->join;
+        node->maintenance_until_ms = from->maintenance_until_ms;
         node->address = strdup(from->address);
         if (node->address == NULL) {
             return -ENOMEM;
@@ -183,6 +184,10 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     if (rc != 0) {
         return rc;
     }
+    if (message->n_evicted > CLUSTER_EVICTED_MAX) {
+        errmsg_set(msg, "more than %u evicted sessions", CLUSTER_EVICTED_MAX);
+        return -EINVAL;
+    }
     map = calloc(1, sizeof *map);
     if (map == NULL) {
         return -ENOMEM;
@@ -197,6 +202,10 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     map->scrub_period_s = message->scrub_period_s;
     map->orphan_after_s = message->orphan_after_s;
     map->rewrite_after_s = message->rewrite_after_s;
+    map->repair_bytes_per_s = message->repair_bytes_per_s;
+    for (size_t i = 0; i < message->n_evicted; i++) {
+        map->evicted[map->n_evicted++] = message->evicted[i];
+    }
     map->policy.k = message->policy->k;
     map->policy.m = message->policy->m;
     map->policy.unit = message->policy->unit;
@@ -270,6 +279,7 @@ static int encode_nodes(const struct cluster_map *map,
         node->draining = map->nodes[i].is_draining;
         node->joined_ms = map->nodes[i].joined_ms;
         node->join = map->nodes[i].join;
+        node->maintenance_until_ms = map->nodes[i].maintenance_until_ms;
         node->address = address;
         message->node[message->n_node++] = node;
     }
@@ -419,6 +429,18 @@ static int encode_keys(const struct cluster_map *map,
     return message->key != NULL ? 0 : -ENOMEM;
 }
 
+static int encode_evicted(const struct cluster_map *map,
+                          Gabion__ClusterMap *message)
+{
+    if (map->n_evicted == 0) {
+        return 0;
+    }
+    message->n_evicted = map->n_evicted;
+    message->evicted =
+        duplicate(map->evicted, map->n_evicted * sizeof *map->evicted);
+    return message->evicted != NULL ? 0 : -ENOMEM;
+}
+
 static int encode_placement(const struct cluster_map *map,
                             Gabion__ClusterMap *message)
 {
@@ -448,10 +470,12 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->orphan_after_s = map->orphan_after_s;
     message->homes = map->n_assigned;
     message->rewrite_after_s = map->rewrite_after_s;
+    message->repair_bytes_per_s = map->repair_bytes_per_s;
     message->policy = new_message(&gabion__policy__descriptor);
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
-        encode_keys(map, message) != 0 || encode_placement(map, message) != 0) {
+        encode_keys(map, message) != 0 || encode_evicted(map, message) != 0 ||
+        encode_placement(map, message) != 0) {
         gabion__cluster_map__free_unpacked(message, NULL);
         return NULL;
     }
@@ -557,6 +581,16 @@ uint64_t cluster_shard_replica_on(const struct cluster_shard *shard,
         }
     }
     return 0;
+}
+
+bool cluster_map_is_evicted(const struct cluster_map *map, uint64_t session)
+{
+    for (size_t i = 0; i < map->n_evicted; i++) {
+        if (map->evicted[i] == session) {
+            return true;
+        }
+    }
+    return false;
 }
 
 uint32_t cluster_map_newest_key(const struct cluster_map *map)

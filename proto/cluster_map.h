@@ -25,6 +25,8 @@ struct cluster_node {
     uint64_t joined_ms;   /* join tokens created up to this time are invalid */
     /* id of the join attempt that used the last token; 0: none */
     uint64_t join;
+    /* since the epoch: it is not declared dead before; 0: not in maintenance */
+    uint64_t maintenance_until_ms;
     char *address; /* owned, "host:port" */
 };
 
@@ -83,6 +85,9 @@ struct cluster_key {
  * client's restrictions denies it everything. */
 #define CLUSTER_CONFINED_BITS (UINT64_C(0xffff) << 48)
 
+/* The number of evicted sessions that a map lists. */
+#define CLUSTER_EVICTED_MAX 256u
+
 struct cluster_map {
     uint64_t id; /* of the cluster */
     uint64_t version;
@@ -113,6 +118,10 @@ struct cluster_map {
     /* Idle time after which a fragmented file is rewritten; 0 disables all
      * rewriting. */
     uint32_t rewrite_after_s;
+    /* Bytes of blocks that each node may restore per second; 0: unlimited. */
+    uint64_t repair_bytes_per_s;
+    uint64_t evicted[CLUSTER_EVICTED_MAX]; /* sessions, oldest first */
+    size_t n_evicted;
     uint32_t last_node; /* highest id of a removed node; 0: none */
     struct cluster_key keys[OBJECT_KEYS_MAX]; /* new data uses the last one */
     size_t n_keys;
@@ -171,6 +180,9 @@ size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node);
 const struct cluster_client_entry *cluster_map_client(
     const struct cluster_map *map,
     uint64_t id);
+
+/* Whether the session belongs to a mount that has been evicted. */
+bool cluster_map_is_evicted(const struct cluster_map *map, uint64_t session);
 
 /* The number of the key for new data; 0: there is none. */
 uint32_t cluster_map_newest_key(const struct cluster_map *map);
