@@ -34,24 +34,73 @@ MUST_CHECK int config_read(const char *path,
                            void *target,
                            struct errmsg *msg);
 
-/* Parse a size such as "256M", "1.5G", "4096" (powers of 1024, suffix K M G T,
- * optionally followed by "iB" or "B"). Errors: -EINVAL, -ERANGE. */
+/* The functions below parse the values of files, mount options and flags. They
+ * ignore case and surrounding white space. A number may have up to six decimal
+ * places, and a space before its unit. */
+
+/* Parse a size such as "256M", "1.5 GiB", "1Gi" or "4096". The units K, M, G,
+ * T, P and E are powers of 1024, and may be followed by "i", "iB" or "B".
+ * Errors: -EINVAL, -ERANGE. */
 MUST_CHECK int config_parse_size(const char *text, uint64_t *ret_bytes);
+
+/* Parse bytes per second: a size, optionally followed by "/s". A word that
+ * config_is_off() accepts, and "unlimited", give 0. Errors: -EINVAL, -ERANGE.
+ */
+MUST_CHECK int config_parse_rate(const char *text, uint64_t *ret_bytes_per_s);
+
+/* Parse a share such as "5%" or "0.5 %" to millionths, at most 1,000,000.
+ * Errors: -EINVAL, -ERANGE. */
+MUST_CHECK int config_parse_percent(const char *text, uint32_t *ret_ppm);
 
 /* The longest duration that is accepted, about 146 years. Adding it to a clock
  * value does not overflow, even in nanoseconds. */
 #define CONFIG_DURATION_MS_MAX (INT64_MAX / 2000000)
 
-/* Parse a time such as "500ms", "30s", "30", "10min" (bare numbers are
- * seconds) to milliseconds, 0..CONFIG_DURATION_MS_MAX. Errors: -EINVAL,
- * -ERANGE. */
+/* Parse a time such as "500ms", "30sec", "10m", "2 hours", "1h 30min" or "2w"
+ * to milliseconds, 0..CONFIG_DURATION_MS_MAX. A bare number is seconds, and "m"
+ * is minutes. "M" is refused, because other programs read it as months.
+ * Errors: -EINVAL, -ERANGE. */
 MUST_CHECK int config_parse_duration(const char *text, int64_t *ret_ms);
 
-/* Parse a decimal number in min..max. Errors: -EINVAL, -ERANGE. */
+/* Parse a duration of whole seconds in min..max. Errors: -EINVAL, -ERANGE. */
+MUST_CHECK int config_parse_seconds(const char *text,
+                                    uint32_t min,
+                                    uint32_t max,
+                                    uint32_t *ret_seconds);
+
+/* Parse a number in min..max that has only decimal digits. Errors: -EINVAL,
+ * -ERANGE. */
 MUST_CHECK int config_parse_uint(const char *text,
                                  uint64_t min,
                                  uint64_t max,
                                  uint64_t *ret_number);
 
-/* "yes", "no", "true", "false", "on", "off", "1", "0". Errors: -EINVAL. */
+/* Parse "yes", "true", "on", "enabled", "y" or "1", and their opposites.
+ * Errors: -EINVAL. */
 MUST_CHECK int config_parse_bool(const char *text, bool *ret_value);
+
+/* Whether the text is `word`. */
+bool config_is_word(const char *text, const char *word);
+
+/* Whether the text turns a setting off: a false boolean, "none" or "never". */
+bool config_is_off(const char *text);
+
+/* Whether two keys are equal, apart from case and the choice of '-' or '_'. */
+bool config_is_same_key(const char *a, const char *b);
+
+/* Return the length of `*text` without surrounding white space, and advance
+ * `*text` to its first other character. At most `length` bytes are examined.
+ * White space includes the no-break and zero-width spaces of UTF-8, which text
+ * copied from a web page may contain. */
+size_t config_trim(const char **text, size_t length);
+
+/* A value in a form that the functions above parse to the same number. */
+struct config_text {
+    char text[40];
+};
+
+/* Such as "100MiB", or "1000" if no unit divides the size. */
+struct config_text config_print_size(uint64_t bytes);
+
+/* Such as "14d" or "1h30min". */
+struct config_text config_print_seconds(uint64_t seconds);

@@ -6,6 +6,7 @@ common_sources = files(
   'clock.c',
   'command_line.c',
   'config.c',
+  'config_value.c',
   'crc.c',
   'encoding.c',
   'err.c',
@@ -18,6 +19,7 @@ common_sources = files(
   'path_print.c',
   'progress.c',
   'rpc_address.c',
+  'suggestion.c',
   'token_bucket.c',
 )
 subdir('thread')
