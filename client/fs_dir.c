@@ -17,12 +17,19 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/fs_impl.h"
 
 #define OFFSET_DOT    1u
 #define OFFSET_DOTDOT 2u
-#define PAGE_ENTRIES  2048u /* requested for each page after the first */
+
+/* NFS and SMB servers open a directory, seek, and read about a hundred entries.
+ * The first page after a seek is therefore short, and each page that continues
+ * another is PAGE_GROWTH times as long. */
+#define PAGE_ENTRIES_MIN 128u
+#define PAGE_ENTRIES_MAX 2048u
+#define PAGE_GROWTH      4u
 
 struct fs_dir {
     struct client *client; /* borrowed */
@@ -120,9 +127,10 @@ int fs_fsyncdir(struct fs_dir *dir)
 
 /* ------------------------------------------------------------------- pages */
 
-int fs_fetch_dir_page(struct client *client,
+static int fetch_page(struct client *client,
                       uint64_t ino,
                       uint64_t after,
+                      uint32_t limit,
                       struct dir_page **ret_page)
 {
     Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
@@ -136,7 +144,7 @@ int fs_fetch_dir_page(struct client *client,
     stamp = inode_table_now(client->inodes);
     query.ino = ino;
     query.after = after;
-    query.limit = after == 0 ? DIR_CACHE_PREFETCH_ENTRIES : PAGE_ENTRIES;
+    query.limit = limit;
     query.plus = true;
     rc = meta_client_read_dir(client->meta, &query, &reply);
     if (rc == 0) {
@@ -148,12 +156,39 @@ int fs_fetch_dir_page(struct client *client,
     return rc;
 }
 
+int fs_fetch_dir_page(struct client *client,
+                      uint64_t ino,
+                      uint64_t after,
+                      struct dir_page **ret_page)
+{
+    return fetch_page(client, ino, after, DIR_CACHE_PREFETCH_ENTRIES, ret_page);
+}
+
+/* How many entries to request after the cookie `after`. */
+static uint32_t page_limit(const struct fs_dir *dir, uint64_t after)
+{
+    const Gabion__ReadDirReply *last =
+        dir->page != NULL ? dir->page->reply : NULL;
+
+    if (after == 0) {
+        return DIR_CACHE_PREFETCH_ENTRIES;
+    }
+    if (last == NULL || last->n_entry == 0 ||
+        last->entry[last->n_entry - 1]->cookie != after) {
+        return PAGE_ENTRIES_MIN;
+    }
+    return (uint32_t)MIN(MAX(last->n_entry * PAGE_GROWTH, PAGE_ENTRIES_MIN),
+                         PAGE_ENTRIES_MAX);
+}
+
 static int load_page(struct fs_dir *dir, uint64_t after)
 {
     struct client *client = dir->client;
     uint64_t ino = inode_number(dir->inode);
     struct dir_page *page = dir_cache_read(client->listings, ino, after);
-    int rc = page == NULL ? fs_fetch_dir_page(client, ino, after, &page) : 0;
+    int rc = page == NULL
+                 ? fetch_page(client, ino, after, page_limit(dir, after), &page)
+                 : 0;
 
     if (rc != 0) {
         return rc;
@@ -201,7 +236,7 @@ static int next_entry(struct fs_dir *dir,
         return rc == -ENOENT || rc == -ESTALE ? 0 : rc;
     }
     page = dir->page->reply;
-    if (dir->next < page->n_entry &&
+    if (seek_in_page(dir, after) && dir->next < page->n_entry &&
         (dir->end == 0 || page->entry[dir->next]->cookie < dir->end)) {
         *ret_entry = page->entry[dir->next];
     }
@@ -217,9 +252,6 @@ struct listing {
     fs_dirent_cb *add;
     void *context;
     bool has_entries;
-    /* An entry with a cache timeout has been added. That time is running, so
-     * the call must not wait for a shard. */
-    bool has_timeout;
 };
 
 /* Returns whether the entry was accepted. */
@@ -282,7 +314,6 @@ static bool add_with_attr(struct listing *listing,
     if (!add_dirent(listing, &dirent)) {
         return false;
     }
-    listing->has_timeout = true;
     inode_lookup_add(inode);
     inode_set_found_in(inode, parent);
     name_hints_set_shared(client->hints, parent, dirent.name, entry->ino,
@@ -312,8 +343,9 @@ static bool add_entry(struct listing *listing, const Gabion__DirEntry *entry)
     return add_dirent(listing, &dirent);
 }
 
-/* Add entries from `offset` until one is refused or the directory ends. An
- * error after the first entry is left for the next call. */
+/* Add entries from `offset` until one is refused or their page ends. The next
+ * page is left for the next call: the caller may not want it, and the cache
+ * timeouts of the added entries are running. So is an error after the dots. */
 static int list_locked(struct listing *listing, uint64_t offset)
 {
     struct fs_dir *dir = listing->dir;
@@ -329,7 +361,7 @@ static int list_locked(struct listing *listing, uint64_t offset)
         !add_dots(listing, "..", dir->parent, OFFSET_DOTDOT)) {
         return 0;
     }
-    while (!listing->has_timeout || seek_in_page(dir, after)) {
+    do {
         const Gabion__DirEntry *entry;
         int rc = next_entry(dir, after, &entry);
 
@@ -340,7 +372,7 @@ static int list_locked(struct listing *listing, uint64_t offset)
             return 0;
         }
         after = entry->cookie;
-    }
+    } while (seek_in_page(dir, after));
     return 0;
 }
 

@@ -222,6 +222,17 @@ int dir_cache_find(struct dir_cache *cache,
     return rc;
 }
 
+/* Whether the page has the entry that follows the cookie `after`, or shows that
+ * there is none. */
+static bool covers(const struct dir_page *page, uint64_t after)
+{
+    const Gabion__ReadDirReply *reply = page->reply;
+
+    return page->after <= after &&
+           (reply->end || (reply->n_entry > 0 &&
+                           after < reply->entry[reply->n_entry - 1]->cookie));
+}
+
 struct dir_page *dir_cache_read(struct dir_cache *cache,
                                 uint64_t directory,
                                 uint64_t after)
@@ -232,7 +243,8 @@ struct dir_page *dir_cache_read(struct dir_cache *cache,
     (void)pthread_mutex_lock(&cache->lock);
     cached = find_locked(cache, directory);
     for (size_t i = 0; cached != NULL && i < cached->n_pages; i++) {
-        if (cached->pages[i]->after == after && is_valid(cache, cached, i)) {
+        if (page == NULL && covers(cached->pages[i], after) &&
+            is_valid(cache, cached, i)) {
             page = use_locked(cache, cached, i);
         }
     }

@@ -42,8 +42,8 @@ MUST_CHECK int dir_cache_find(struct dir_cache *cache,
                               uint64_t ino,
                               struct dir_page **ret_page);
 
-/* Get a reference to the page that starts after the cookie `after`, if its
- * names are still valid; otherwise return NULL. */
+/* Get a reference to the page that continues a listing after the cookie
+ * `after`, if its names are still valid; otherwise return NULL. */
 struct dir_page *dir_cache_read(struct dir_cache *cache,
                                 uint64_t directory,
                                 uint64_t after);

@@ -1,6 +1,7 @@
 /* client/fs.h: names, directories and connecting. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -219,6 +220,65 @@ START_TEST(a_listing_in_parts_has_each_name_once)
 }
 END_TEST
 
+/* The entries that one call of fs_readdir() has passed. */
+struct part {
+    uint64_t offset; /* after the last one */
+    unsigned n;
+    unsigned n_max;
+};
+
+static bool count_name(void *context, const struct fs_dirent *dirent)
+{
+    struct part *part = context;
+
+    if (part->n == part->n_max) {
+        return false;
+    }
+    part->n++;
+    part->offset = dirent->offset;
+    return true;
+}
+
+static struct part read_part(struct fs_dir *listing,
+                             uint64_t offset,
+                             unsigned n_max)
+{
+    struct part part = { .n_max = n_max };
+
+    OK(fs_readdir(listing, offset, false, count_name, &part));
+    return part;
+}
+
+/* A call passes one page, so its entries show how many were fetched. */
+START_TEST(a_resumed_listing_fetches_a_short_page_first)
+{
+    const unsigned n_names = 200;
+    struct fs_entry entry;
+    struct fs_dir *listing;
+    struct part part;
+
+    (void)begin(_i);
+    for (unsigned i = 0; i < n_names; i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "%u", i);
+        OK(fs_mknod(&a, dir, name, S_IFREG | 0644, 0, &entry));
+    }
+    OK(fs_opendir(a.client, dir, &listing));
+    part = read_part(listing, 0, 2 + 10);
+    fs_closedir(listing);
+
+    OK(fs_opendir(b.client, dir, &listing));
+    OK(fs_unlink(b.client, dir, "0")); /* no cached page is valid any more */
+    part = read_part(listing, part.offset, n_names);
+    ck_assert_uint_eq(part.n, 128);
+    part = read_part(listing, part.offset, n_names);
+    ck_assert_uint_eq(part.n, n_names - 10 - 128);
+    ck_assert_uint_eq(read_part(listing, part.offset, n_names).n, 0);
+    fs_closedir(listing);
+}
+END_TEST
+
 /* ------------------------------------------------------------------ client */
 
 START_TEST(a_client_may_start_in_a_subdirectory)
@@ -257,6 +317,7 @@ int main(void)
         an_open_file_outlives_its_name,
         rename_obeys_its_flags,
         a_listing_in_parts_has_each_name_once,
+        a_resumed_listing_fetches_a_short_page_first,
         a_client_may_start_in_a_subdirectory,
         NULL,
     };

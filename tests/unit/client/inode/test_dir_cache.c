@@ -210,6 +210,15 @@ START_TEST(a_name_is_absent_only_if_all_pages_are_there)
 }
 END_TEST
 
+START_TEST(a_listing_resumes_within_a_page)
+{
+    put(page_of(2, 3, false));
+    ck_assert(!can_read(1) && can_read(2) && can_read(4) && !can_read(5));
+    put(page_of(5, 2, true));
+    ck_assert(can_read(5) && can_read(6) && can_read(7));
+}
+END_TEST
+
 START_TEST(neighbours_begin_behind_the_file)
 {
     uint64_t inos[4];
@@ -247,6 +256,7 @@ int main(void)
     tcase_add_test(tcase, what_any_mount_has_changed_is_not_answered);
     tcase_add_test(tcase, nothing_is_answered_without_a_lease);
     tcase_add_test(tcase, a_name_is_absent_only_if_all_pages_are_there);
+    tcase_add_test(tcase, a_listing_resumes_within_a_page);
     tcase_add_test(tcase, neighbours_begin_behind_the_file);
     tcase_add_test(tcase, directories_that_are_not_used_are_pushed_out);
     suite_add_tcase(suite, tcase);
