@@ -3,24 +3,110 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+/* Transferring this many unwanted bytes costs less than another RPC. */
+#define GAP_MAX ((uint64_t)16 << 10)
+
+/* A chunk is read ahead if one in this many of its bytes is wanted. */
+#define DENSITY_MIN 4u
+
+/* Maximum number of chunks that one call of fetch_ahead() starts. */
+#define AHEAD_CHUNKS_MAX 128u
+
+/* Pieces of one object that are read together. */
+struct group {
+    const struct fetch_piece *const *pieces; /* borrowed: by offset */
+    size_t n;
+    uint64_t end; /* of the piece that ends last */
+};
 
 /* Pieces that several threads read. Freed with the last reference. */
 struct fetch {
-    const struct fetch_env *env;      /* borrowed while a piece is unfinished */
-    const struct fetch_piece *pieces; /* borrowed, as `env` is */
-    size_t n;                         /* pieces */
-    pthread_mutex_t lock;             /* guards all below */
-    pthread_cond_t done;              /* n_done == n */
-    size_t next;                      /* first piece not yet started */
-    size_t n_done;                    /* finished */
-    int rc;                           /* first failure, or 0 */
-    size_t refs;                      /* the caller and the helpers */
+    const struct fetch_env *env; /* borrowed while a piece is unfinished */
+    size_t n;                    /* pieces */
+    pthread_mutex_t lock;        /* guards all below */
+    pthread_cond_t done;         /* n_done == n */
+    size_t next;                 /* first piece not yet started */
+    size_t n_done;               /* finished */
+    int rc;                      /* first failure, or 0 */
+    size_t refs;                 /* the caller and the helpers */
+    /* Borrowed, as `env` is: sorted by compare_pieces(). */
+    const struct fetch_piece *pieces[];
 };
 
 struct helper {
     struct pool_job job; /* first, so that run() can cast it */
     struct fetch *fetch; /* counted */
 };
+
+/* ------------------------------------------------------------------ groups */
+
+static int compare_pieces(const void *left, const void *right)
+{
+    const struct fetch_piece *a = left;
+    const struct fetch_piece *b = right;
+    int order = object_id_compare(&a->object.id, &b->object.id);
+
+    return order != 0 ? order
+                      : (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static int compare_pointers(const void *left, const void *right)
+{
+    return compare_pieces(*(const struct fetch_piece *const *)left,
+                          *(const struct fetch_piece *const *)right);
+}
+
+static bool is_same_chunk(const struct fetch_piece *a,
+                          const struct fetch_piece *b)
+{
+    uint64_t chunk = read_cache_chunk_size(&a->object);
+
+    return object_id_compare(&a->object.id, &b->object.id) == 0 &&
+           a->offset / chunk == b->offset / chunk;
+}
+
+static bool can_join(const struct group *group, const struct fetch_piece *piece)
+{
+    const struct fetch_piece *first = group->pieces[0];
+
+    if (first->use_cache || piece->use_cache) {
+        return first->use_cache == piece->use_cache &&
+               is_same_chunk(first, piece);
+    }
+    return object_id_compare(&first->object.id, &piece->object.id) == 0 &&
+           first->object.size == piece->object.size &&
+           piece->offset <= group->end + GAP_MAX &&
+           piece->offset + piece->length - first->offset <= READ_CHUNK_MAX;
+}
+
+/* The group that begins with the piece `index`. */
+static struct group group_at(const struct fetch *fetch, size_t index)
+{
+    struct group group = { .pieces = &fetch->pieces[index] };
+
+    do {
+        const struct fetch_piece *piece = group.pieces[group.n++];
+
+        group.end = MAX(group.end, piece->offset + piece->length);
+    } while (index + group.n < fetch->n &&
+             can_join(&group, group.pieces[group.n]));
+    return group;
+}
+
+static size_t count_groups(const struct fetch *fetch)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < fetch->n; i += group_at(fetch, i).n) {
+        n++;
+    }
+    return n;
+}
+
+/* ----------------------------------------------------------------- reading */
 
 static int read_piece(const struct fetch_env *env,
                       const struct fetch_piece *piece)
@@ -35,19 +121,63 @@ static int read_piece(const struct fetch_env *env,
                       piece->target);
 }
 
-/* Read pieces until none is left to start. */
+static int read_each(const struct fetch_env *env, const struct group *group)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < group->n && rc == 0; i++) {
+        rc = read_piece(env, group->pieces[i]);
+    }
+    return rc;
+}
+
+/* Read the range that covers all pieces of the group, and distribute it. */
+static int read_merged(const struct fetch_env *env, const struct group *group)
+{
+    const struct fetch_piece *first = group->pieces[0];
+    size_t length = (size_t)(group->end - first->offset);
+    uint8_t *data = malloc(length);
+    int rc = data != NULL ? objio_read(env->objio, &first->object,
+                                       first->offset, length, data)
+                          : -ENOMEM;
+
+    for (size_t i = 0; i < group->n && rc == 0; i++) {
+        const struct fetch_piece *piece = group->pieces[i];
+
+        memcpy(piece->target, data + (piece->offset - first->offset),
+               piece->length);
+    }
+    free(data);
+    return rc;
+}
+
+static int read_group(const struct fetch_env *env, const struct group *group)
+{
+    int rc;
+
+    if (group->n == 1 || group->pieces[0]->use_cache) {
+        return read_each(env, group);
+    }
+    rc = read_merged(env, group);
+    /* The damage may be confined to a gap between the pieces. */
+    return rc == -EIO ? read_each(env, group) : rc;
+}
+
+/* Read groups until none is left to start. */
 static void work(struct fetch *fetch)
 {
     (void)pthread_mutex_lock(&fetch->lock);
     while (fetch->next < fetch->n) {
-        const struct fetch_piece *piece = &fetch->pieces[fetch->next++];
+        struct group group = group_at(fetch, fetch->next);
         int rc;
 
+        fetch->next += group.n;
         (void)pthread_mutex_unlock(&fetch->lock);
-        rc = read_piece(fetch->env, piece);
+        rc = read_group(fetch->env, &group);
         (void)pthread_mutex_lock(&fetch->lock);
         fetch->rc = fetch->rc != 0 ? fetch->rc : rc;
-        if (++fetch->n_done == fetch->n) {
+        fetch->n_done += group.n;
+        if (fetch->n_done == fetch->n) {
             (void)pthread_cond_signal(&fetch->done);
         }
     }
@@ -95,28 +225,49 @@ static void call_helpers(struct fetch *fetch, size_t n)
     }
 }
 
+/* NULL when out of memory. */
+static struct fetch *new_fetch(const struct fetch_env *env,
+                               const struct fetch_piece *pieces,
+                               size_t n)
+{
+    struct fetch *fetch =
+        calloc(1, sizeof *fetch + n * sizeof(const struct fetch_piece *));
+
+    if (fetch == NULL) {
+        return NULL;
+    }
+    fetch->env = env;
+    fetch->n = n;
+    fetch->refs = 1;
+    for (size_t i = 0; i < n; i++) {
+        fetch->pieces[i] = &pieces[i];
+    }
+    qsort(fetch->pieces, n, sizeof(const struct fetch_piece *),
+          compare_pointers);
+    (void)pthread_mutex_init(&fetch->lock, NULL);
+    (void)pthread_cond_init(&fetch->done, NULL);
+    return fetch;
+}
+
 int fetch_pieces(const struct fetch_env *env,
                  const struct fetch_piece *pieces,
                  size_t n)
 {
     struct fetch *fetch;
-    size_t n_threads = thread_pool_size(env->pool);
+    size_t n_groups;
+    size_t n_threads;
     int rc;
 
     if (n <= 1) {
         return n == 0 ? 0 : read_piece(env, pieces);
     }
-    fetch = calloc(1, sizeof *fetch);
+    fetch = new_fetch(env, pieces, n);
     if (fetch == NULL) {
         return -ENOMEM;
     }
-    fetch->env = env;
-    fetch->pieces = pieces;
-    fetch->n = n;
-    fetch->refs = 1;
-    (void)pthread_mutex_init(&fetch->lock, NULL);
-    (void)pthread_cond_init(&fetch->done, NULL);
-    call_helpers(fetch, n - 1 < n_threads ? n - 1 : n_threads);
+    n_groups = count_groups(fetch);
+    n_threads = thread_pool_size(env->pool);
+    call_helpers(fetch, MIN(n_groups - 1, n_threads));
     work(fetch);
     (void)pthread_mutex_lock(&fetch->lock);
     while (fetch->n_done < fetch->n) {
@@ -126,4 +277,39 @@ int fetch_pieces(const struct fetch_env *env,
     (void)pthread_mutex_unlock(&fetch->lock);
     unref(fetch);
     return rc;
+}
+
+/* -------------------------------------------------------------- read-ahead */
+
+/* Whether `wanted` bytes justify reading the whole chunk of the piece. */
+static bool is_dense(const struct fetch_piece *piece, uint64_t wanted)
+{
+    uint64_t chunk = read_cache_chunk_size(&piece->object);
+    uint64_t left = piece->object.size - piece->offset / chunk * chunk;
+
+    return wanted * DENSITY_MIN >= MIN(chunk, left);
+}
+
+void fetch_ahead(struct read_cache *cache, struct fetch_piece *pieces, size_t n)
+{
+    unsigned n_chunks = 0;
+    size_t i = 0;
+
+    if (n > 1) {
+        qsort(pieces, n, sizeof *pieces, compare_pieces);
+    }
+    while (i < n && n_chunks < AHEAD_CHUNKS_MAX) {
+        const struct fetch_piece *first = &pieces[i];
+        bool use_cache = false;
+        uint64_t wanted = 0;
+
+        for (; i < n && is_same_chunk(first, &pieces[i]); i++) {
+            use_cache = use_cache || pieces[i].use_cache;
+            wanted += pieces[i].length;
+        }
+        if (use_cache || is_dense(first, wanted)) {
+            read_cache_prefetch(cache, &first->object, first->offset);
+            n_chunks++;
+        }
+    }
 }

@@ -1,5 +1,6 @@
 /* Parallel reads of several object ranges, shared between the calling thread
- * and the I/O threads. */
+ * and the I/O threads. Ranges that are close together in one object are read as
+ * one, whatever their order in the file. */
 #pragma once
 
 #include <stdbool.h>
@@ -30,3 +31,11 @@ struct fetch_env {
 MUST_CHECK int fetch_pieces(const struct fetch_env *env,
                             const struct fetch_piece *pieces,
                             size_t n);
+
+/* Start loading the chunks that a sequential reader is going to need: those of
+ * the pieces with `use_cache`, and those of which the pieces cover a large
+ * part. Each piece must stay within one chunk, and needs no target. Reorders
+ * the pieces. */
+void fetch_ahead(struct read_cache *cache,
+                 struct fetch_piece *pieces,
+                 size_t n);

@@ -263,6 +263,19 @@ static unsigned touch(struct read_cache *cache,
     return touched->n;
 }
 
+bool read_cache_has(struct read_cache *cache,
+                    const struct object_info *object,
+                    uint64_t offset)
+{
+    uint64_t index = offset / read_cache_chunk_size(object);
+    bool has;
+
+    (void)pthread_mutex_lock(&cache->lock);
+    has = find(cache, &object->id, index) != NULL;
+    (void)pthread_mutex_unlock(&cache->lock);
+    return has;
+}
+
 bool read_cache_should_use(struct read_cache *cache,
                            const struct object_info *object,
                            uint64_t offset)

@@ -35,6 +35,11 @@ void read_cache_free(struct read_cache *cache);
 /* Bytes in a chunk of the object. */
 uint32_t read_cache_chunk_size(const struct object_info *object);
 
+/* Whether the chunk at `offset` is cached or being loaded. */
+bool read_cache_has(struct read_cache *cache,
+                    const struct object_info *object,
+                    uint64_t offset);
+
 /* Whether a small file at `offset` should be read through the cache. True if
  * its chunk is cached, or other files in that chunk were read recently. Files
  * that were written together are often read together. */

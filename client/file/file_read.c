@@ -9,13 +9,11 @@
 
 #include "client/file/file_impl.h"
 
-/* Shorter runs of an object bypass the cache even in a sequential read, because
- * most of the chunk would be wasted. The exception is a chunk from which other
+/* A shorter run of an object does not load its chunk even in a sequential read,
+ * because most of the chunk might be wasted. It is read from a chunk that
+ * read-ahead has loaded for many such runs (fetch_ahead()), or from which other
  * small files are read (read_cache_should_use()). */
 #define RUN_MIN ((size_t)64 << 10)
-
-/* Maximum number of chunks that one read prefetches. */
-#define AHEAD_CHUNKS_MAX 64u
 
 /* Data may be moved to another object repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
@@ -33,9 +31,7 @@ struct read {
     size_t n_pieces;            /* in use */
     struct source *
         *sources; /* owned, each counted: keeps this mount's objects alive */
-    /* What to read ahead, one chunk each. */
-    struct object_info ahead[AHEAD_CHUNKS_MAX];
-    uint64_t ahead_offsets[AHEAD_CHUNKS_MAX];
+    struct fetch_piece *ahead; /* owned: what to read ahead */
     size_t n_ahead;
 };
 
@@ -70,11 +66,21 @@ static bool get_info(const struct source *source, struct object_info *ret_info)
     return committed;
 }
 
-static bool is_worth(const struct read *read,
-                     const struct object_info *object,
-                     uint64_t offset)
+/* Whether to read a run through the chunk at `offset` of a committed object. */
+static bool should_use_cache(const struct read *read,
+                             const struct run *run,
+                             const struct object_info *object,
+                             uint64_t offset)
 {
-    return read_cache_should_use(read->file->store->cache, object, offset);
+    struct read_cache *cache = read->file->store->cache;
+
+    if (run->is_long) {
+        return read->use_cache;
+    }
+    if (read->is_whole) {
+        return read_cache_should_use(cache, object, offset);
+    }
+    return read->use_cache && read_cache_has(cache, object, offset);
 }
 
 /* Request `length` bytes of an object, in one piece or chunk by chunk. */
@@ -88,13 +94,11 @@ static int want_object(struct read *read,
     struct object_info info;
     bool committed = get_info(source, &info);
     uint64_t chunk = read_cache_chunk_size(&info);
-    bool use_cache =
-        committed &&
-        (run->is_long ? read->use_cache
-                      : read->is_whole && is_worth(read, &info, offset));
 
     while (length > 0) {
         struct fetch_piece *piece = add_piece(read, source);
+        bool use_cache =
+            committed && should_use_cache(read, run, &info, offset);
         size_t n = length;
 
         if (piece == NULL) {
@@ -185,21 +189,23 @@ static void forget_pieces(struct read *read)
     read->n_pieces = 0;
 }
 
-/* Schedule read-ahead for the chunks of one run. */
-static void add_ahead(struct read *read, const struct file_piece *piece)
+/* Add a range to the read-ahead, chunk by chunk. Out of memory, less is read
+ * ahead. */
+static void add_ahead(struct read *read, const struct file_piece *range)
 {
-    struct object_info info;
+    struct fetch_piece piece = { .offset = range->source_offset,
+                                 .use_cache = range->run >= RUN_MIN };
+    uint64_t end = range->source_offset + range->length;
     uint64_t chunk;
-    uint64_t end = piece->source_offset + piece->length;
 
-    if (piece->run < RUN_MIN || !get_info(piece->source, &info)) {
+    if (!get_info(range->source, &piece.object)) {
         return;
     }
-    chunk = read_cache_chunk_size(&info);
-    for (uint64_t offset = piece->source_offset / chunk * chunk;
-         offset < end && read->n_ahead < AHEAD_CHUNKS_MAX; offset += chunk) {
-        read->ahead[read->n_ahead] = info;
-        read->ahead_offsets[read->n_ahead++] = offset;
+    chunk = read_cache_chunk_size(&piece.object);
+    while (piece.offset < end && ARRAY_GROW(&read->ahead, read->n_ahead) == 0) {
+        piece.length = MIN(end - piece.offset, chunk - piece.offset % chunk);
+        read->ahead[read->n_ahead++] = piece;
+        piece.offset += piece.length;
     }
 }
 
@@ -315,10 +321,7 @@ static int fetch(struct read *read)
 {
     struct file_store *store = read->file->store;
 
-    for (size_t i = 0; i < read->n_ahead; i++) {
-        read_cache_prefetch(store->cache, &read->ahead[i],
-                            read->ahead_offsets[i]);
-    }
+    fetch_ahead(store->cache, read->ahead, read->n_ahead);
     read->n_ahead = 0;
     return file_store_fetch(store, read->pieces, read->n_pieces);
 }
@@ -375,6 +378,7 @@ int file_read(struct file *file,
     }
     free(read.pieces);
     free(read.sources);
+    free(read.ahead);
     if (rc == 0) {
         *ret_length = read.length;
     }

@@ -18,6 +18,7 @@ unit_tests = {
   'client/file/test_file_flush.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c'],
   'client/file/test_file_compact.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c'],
   'client/file/test_file_hard.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c'],
+  'client/file/test_file_read.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c'],
   'client/file/test_file_model.c': ['lib/file_fake.c', 'lib/file_nodes.c'],
   'client/inode/test_dir_cache.c': [],
   'client/inode/test_dir_slot.c': [],

@@ -1,0 +1,124 @@
+/* How many transfers it takes to read files that have many extents. */
+#include <string.h>
+
+#include "tests/lib/file_fixture.h"
+#include "tests/run_suite.h"
+
+/* What rsync --sparse leaves of pages that are partly zero. */
+#define PAGE      (8u * KIB)
+#define PAGE_DATA (6u * KIB)
+#define SIZE      (8u * MIB)
+
+#define BLOCK (256u * KIB)
+
+static struct file *make_sparse(void)
+{
+    struct file *file = create_file(INO);
+
+    for (size_t offset = 0; offset < SIZE; offset += PAGE) {
+        size_t start = offset + PAGE - PAGE_DATA;
+
+        memset(bytes + offset, 0, PAGE - PAGE_DATA);
+        ck_assert_int_eq(
+            file_write(file, start, PAGE_DATA, bytes + start, false), 0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+    return open_in(file_fake_second_store(fake), INO);
+}
+
+static void expect_range(struct file *file, size_t offset, size_t length)
+{
+    size_t got = 0;
+
+    ck_assert_int_eq(file_read(file, offset, length, buffer, &got), 0);
+    ck_assert_uint_eq(got, length);
+    ck_assert(memcmp(buffer, bytes + offset, length) == 0);
+}
+
+START_TEST(extents_that_are_adjacent_in_their_object_take_one_get)
+{
+    struct file *file = make_sparse();
+
+    expect_range(file, MIB, PIECE);
+    ck_assert_uint_eq(counts_now().n_gets, 1);
+    file_put(file);
+}
+END_TEST
+
+START_TEST(a_sequential_read_of_a_sparse_file_gets_whole_blocks)
+{
+    static const size_t lengths[] = { 4 * KIB, PIECE, MIB };
+    uint64_t n_blocks = SIZE / PAGE * PAGE_DATA / BLOCK;
+    struct file *file = make_sparse();
+
+    for (size_t offset = 0; offset < SIZE; offset += lengths[_i]) {
+        expect_range(file, offset, lengths[_i]);
+    }
+    /* The first reads are served before any read-ahead. */
+    ck_assert_uint_le(counts_now().n_gets, n_blocks + 6);
+    file_put(file);
+}
+END_TEST
+
+/* The extents alternate between two objects. The first has gaps, and the second
+ * is in reverse order. */
+START_TEST(overwritten_pages_take_one_get_for_each_object)
+{
+    struct file *file = create_file(INO);
+
+    ck_assert_int_eq(write_at(file, 0, MIB), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    for (size_t offset = MIB; offset > 0; offset -= PAGE) {
+        uint8_t *data = bytes + offset - PAGE;
+
+        memset(data, (int)(offset / PAGE), PAGE / 2);
+        ck_assert_int_eq(file_write(file, offset - PAGE, PAGE / 2, data, false),
+                         0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+
+    file = open_in(file_fake_second_store(fake), INO);
+    expect_range(file, PIECE, PIECE);
+    ck_assert_uint_eq(counts_now().n_gets, 2);
+    file_put(file);
+}
+END_TEST
+
+/* The first read-ahead, of 1 MiB, wants an eighth of each chunk. */
+START_TEST(scattered_pages_do_not_read_their_chunks_ahead)
+{
+    struct file_store_stats stats;
+    struct file *file = create_file(INO);
+
+    for (size_t start = 0; start < 64 * KIB; start += 4 * KIB) {
+        for (size_t offset = start; offset < SIZE; offset += 64 * KIB) {
+            ck_assert_int_eq(
+                file_write(file, offset, 4 * KIB, bytes + offset, false), 0);
+        }
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+
+    file = open_in(file_fake_second_store(fake), INO);
+    expect_range(file, 0, PIECE);
+    file_store_get_stats(file_fake_second_store(fake), &stats);
+    ck_assert_uint_eq(stats.read_bytes, 0);
+    file_put(file);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("file_read");
+    TCase *tcase = new_case(suite, "extents", setup_without_writeback);
+
+    tcase_add_test(tcase,
+                   extents_that_are_adjacent_in_their_object_take_one_get);
+    tcase_add_loop_test(
+        tcase, a_sequential_read_of_a_sparse_file_gets_whole_blocks, 0, 3);
+    tcase_add_test(tcase, overwritten_pages_take_one_get_for_each_object);
+    tcase_add_test(tcase, scattered_pages_do_not_read_their_chunks_ahead);
+    return run_suite(suite);
+}
