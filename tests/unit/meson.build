@@ -141,6 +141,7 @@ unit_tests = {
   'storaged/meta/db/test_meta_db.c': ['lib/meta_fixture.c'],
   'storaged/meta/db/test_meta_migrate.c': ['lib/meta_fixture.c'],
   'storaged/meta/db/test_wal_reset.c': [],
+  'storaged/meta/jobs/test_busy_files.c': [],
   'storaged/meta/jobs/test_meta_garbage.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_healer.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_rewriter.c': ['lib/block_fake.c', 'lib/service_fixture.c'],

@@ -8,6 +8,7 @@ storaged_sources += files(
   'instance_poll.c',
   'object_copier.c',
   'backoff_set.c',
+  'busy_files.c',
   'reaper.c',
   'replica_compare.c',
   'rewrite_plan.c',

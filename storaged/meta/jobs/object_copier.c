@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/clock.h"
@@ -67,6 +68,31 @@ static int read_object(struct object_copier *copier,
     return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -ENOKEY ? -EIO : rc;
 }
 
+/* Advance by up to `length` bytes that are contiguous in one object, and return
+ * their number. */
+static size_t take_contiguous(const struct rewrite_plan *plan,
+                              struct source *source,
+                              size_t length)
+{
+    const struct meta_piece *piece = &plan->pieces[source->piece];
+    const struct object_id *id = &piece->object.id;
+    uint64_t start = piece->object_offset + source->done;
+    size_t taken = 0;
+
+    while (taken < length && object_id_compare(&piece->object.id, id) == 0 &&
+           piece->object_offset + source->done == start + taken) {
+        size_t n = MIN(length - taken, piece->length - source->done);
+
+        taken += n;
+        source->done += n;
+        if (source->done == piece->length) {
+            *source = (struct source){ .piece = source->piece + 1 };
+            piece++;
+        }
+    }
+    return taken;
+}
+
 /* Read the next `length` bytes of the pieces. */
 static int read_pieces(struct object_copier *copier,
                        const struct object_copy *copy,
@@ -78,17 +104,12 @@ static int read_pieces(struct object_copier *copier,
 
     while (length > 0 && rc == 0) {
         const struct meta_piece *piece = &copy->plan->pieces[source->piece];
-        uint64_t left = piece->length - source->done;
-        size_t n = length < left ? length : (size_t)left;
+        uint64_t offset = piece->object_offset + source->done;
+        size_t n = take_contiguous(copy->plan, source, length);
 
         rc = is_stopping(copier, copy)
                  ? -ECANCELED
-                 : read_object(copier, &piece->object,
-                               piece->object_offset + source->done, n, target);
-        source->done += n;
-        if (source->done == piece->length) {
-            *source = (struct source){ .piece = source->piece + 1 };
-        }
+                 : read_object(copier, &piece->object, offset, n, target);
         target += n;
         length -= n;
     }

@@ -112,19 +112,26 @@ int rewrite_plan_objects(struct meta_reader *reader,
 
 /* -------------------------------------------------------------------- files */
 
-/* Pieces at the end of the plan that lie side by side in the file. */
+/* Pieces at the end of the plan that only holes or inline data separate. */
 struct run {
-    size_t begin;   /* in the plan */
-    bool is_needed; /* however short it is */
+    size_t begin;    /* in the plan */
+    size_t n_ranges; /* ranges of objects that a reader has to fetch */
+    uint64_t bytes;  /* in the pieces */
+    bool is_needed;  /* however short it is */
 };
 
-/* Drop the run if it is not worth while, and begin a new one. */
+static bool is_worthwhile(const struct run *run)
+{
+    return run->is_needed || (run->n_ranges >= REWRITE_FRAGMENTS_MIN &&
+                              run->bytes / run->n_ranges < META_FRAGMENT_MAX);
+}
+
+/* Drop the run unless it is worthwhile, and begin a new one. */
 static void end_run(struct rewrite_plan *plan, struct run *run)
 {
-    if (!run->is_needed && plan->n - run->begin < REWRITE_FRAGMENTS_MIN) {
-        while (plan->n > run->begin) {
-            plan->bytes -= plan->pieces[--plan->n].length;
-        }
+    if (!is_worthwhile(run)) {
+        plan->n = run->begin;
+        plan->bytes -= run->bytes;
     }
     *run = (struct run){ .begin = plan->n };
 }
@@ -134,7 +141,6 @@ static bool has_other_code(const struct meta_rewrite_item *note,
                            const struct meta_piece *piece)
 {
     return (note->why & META_REWRITE_CODING) != 0 &&
-           piece->object.id.session != 0 &&
            (piece->object.k != policy->k || piece->object.m != policy->m ||
             is_encrypted(&piece->object) != policy->is_encrypted);
 }
@@ -143,7 +149,7 @@ static bool has_other_code(const struct meta_rewrite_item *note,
  * cost space. */
 static bool is_fragment(const struct meta_piece *piece)
 {
-    return piece->object.id.session != 0 && piece->length < META_FRAGMENT_MAX &&
+    return piece->length < META_FRAGMENT_MAX &&
            piece->live <= piece->object.size;
 }
 
@@ -154,17 +160,20 @@ static bool has_room(const struct rewrite_plan *plan,
            piece->length <= OBJECT_SIZE_MAX - plan->bytes;
 }
 
-static bool follows(const struct rewrite_plan *plan,
-                    const struct run *run,
-                    const struct meta_piece *piece)
+/* Whether the piece is stored right after the run's last one, so that a reader
+ * fetches both at once even if a hole separates them in the file. */
+static bool continues(const struct rewrite_plan *plan,
+                      const struct run *run,
+                      const struct meta_piece *piece)
 {
     const struct meta_piece *last;
 
     if (plan->n == run->begin) {
-        return true;
+        return false;
     }
     last = &plan->pieces[plan->n - 1];
-    return last->offset + last->length == piece->offset;
+    return object_id_compare(&last->object.id, &piece->object.id) == 0 &&
+           last->object_offset + last->length == piece->object_offset;
 }
 
 /* Look at the next piece of the file. False: the plan is full without it. */
@@ -175,19 +184,24 @@ static bool add_piece(struct rewrite_plan *plan,
 {
     bool is_needed = has_other_code(note, &plan->policy, piece);
 
+    if (piece->object.id.session == 0) {
+        return true; /* inline data stays in the shard */
+    }
     if (!is_needed && !is_fragment(piece)) {
         end_run(plan, run);
         return true;
     }
-    if (!follows(plan, run, piece) || !has_room(plan, piece)) {
+    if (!has_room(plan, piece)) {
         end_run(plan, run);
     }
     if (!has_room(plan, piece)) {
         return false;
     }
+    run->n_ranges += continues(plan, run, piece) ? 0 : 1;
+    run->bytes += piece->length;
+    run->is_needed = run->is_needed || is_needed;
     plan->pieces[plan->n++] = *piece;
     plan->bytes += piece->length;
-    run->is_needed = run->is_needed || is_needed;
     return true;
 }
 

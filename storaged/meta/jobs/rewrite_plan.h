@@ -12,7 +12,8 @@
  * milliseconds. */
 #define REWRITE_PIECES_MAX 1024u
 
-/* Minimum number of adjacent fragments that is worth merging. */
+/* Minimum number of consecutive fragments that is worth merging. Fragments that
+ * are adjacent in their object count as one. */
 #define REWRITE_FRAGMENTS_MIN 8u
 
 struct rewrite_plan {

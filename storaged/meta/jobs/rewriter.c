@@ -11,6 +11,7 @@
 #include "common/thread/worker.h"
 #include "proto/ino.h"
 #include "storaged/meta/jobs/backoff_set.h"
+#include "storaged/meta/jobs/busy_files.h"
 #include "storaged/meta/jobs/inline_copy.h"
 #include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
@@ -40,6 +41,7 @@ struct rewriter {
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t next_notes_ms;     /* next scan of the rewrite queue */
     struct sparse_objects sparse;
+    struct busy_files busy;
     struct backoff_set unreadable; /* objects, and notes by ino and mark */
     struct rate_meter rate_meter;
 };
@@ -394,24 +396,54 @@ static int rewrite_inline(struct rewriter *rewriter,
                                                  : rc;
 }
 
-static int rewrite_file(struct rewriter *rewriter,
-                        const struct meta_rewrite_item *note)
+/* Rewrite from `offset` until the plans have passed `end`. */
+static int rewrite_range(struct rewriter *rewriter,
+                         const struct meta_rewrite_item *note,
+                         uint64_t offset,
+                         uint64_t end)
 {
-    uint64_t offset = 0;
-    int rc = (note->why & META_REWRITE_CODING) != 0
-                 ? rewrite_inline(rewriter, note)
-                 : 0;
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
     do {
         rc = plan_file(rewriter, note, &offset);
         if (rc == 0 && rewriter->plan->n > 0) {
             rc = move(rewriter, false);
         }
-    } while (rc == 0 && rewriter->plan->n > 0);
+    } while (rc == 0 && rewriter->plan->n > 0 && offset < end);
+    return rc;
+}
+
+static int rewrite_file(struct rewriter *rewriter,
+                        const struct meta_rewrite_item *note)
+{
+    int rc = (note->why & META_REWRITE_CODING) != 0
+                 ? rewrite_inline(rewriter, note)
+                 : 0;
+
+    if (rc == 0) {
+        rc = rewrite_range(rewriter, note, 0, UINT64_MAX);
+    }
     return rc != 0 ? rc : settle_note(rewriter, note);
+}
+
+/* Compact what a file in use has gained, if that is due. Its note stays. */
+static int rewrite_growth(struct rewriter *rewriter,
+                          const struct meta_rewrite_item *note)
+{
+    int64_t period_ms = (int64_t)rewriter->map->rewrite_after_s * 1000;
+    uint64_t offset;
+    int rc;
+
+    if (period_ms == 0 ||
+        !busy_files_visit(&rewriter->busy, note, clock_mono_ms(), period_ms,
+                          &offset)) {
+        return 0;
+    }
+    rc = rewrite_range(rewriter, note, offset, note->size);
+    if (rc == 0) {
+        busy_files_advance(&rewriter->busy, note);
+    }
+    return rc;
 }
 
 static int read_note(struct rewriter *rewriter,
@@ -429,13 +461,16 @@ static int read_note(struct rewriter *rewriter,
     return rc;
 }
 
-static bool is_due(const struct rewriter *rewriter,
-                   const struct meta_rewrite_item *note)
+static int process_note(struct rewriter *rewriter,
+                        const struct meta_rewrite_item *note)
 {
-    return ((note->why & META_REWRITE_CODING) != 0 ||
-            is_quiet(rewriter, note)) &&
-           !backoff_set_has(&rewriter->unreadable, note->ino, note->mark,
-                            clock_mono_ms());
+    if (backoff_set_has(&rewriter->unreadable, note->ino, note->mark,
+                        clock_mono_ms())) {
+        return 0;
+    }
+    return (note->why & META_REWRITE_CODING) != 0 || is_quiet(rewriter, note)
+               ? rewrite_file(rewriter, note)
+               : rewrite_growth(rewriter, note);
 }
 
 /* Process the rewrite queue once. An unreadable file stays queued. */
@@ -446,10 +481,13 @@ static int rewrite_files(struct rewriter *rewriter)
 
     while (rc == 0 && !is_stopping(rewriter)) {
         rc = read_note(rewriter, note.ino, &note);
-        if (rc != 0 || !is_due(rewriter, &note)) {
-            continue;
+        if (rc == -ENOENT) {
+            busy_files_end_scan(&rewriter->busy);
         }
-        rc = rewrite_file(rewriter, &note);
+        if (rc != 0) {
+            break;
+        }
+        rc = process_note(rewriter, &note);
         if (rc == -EIO) {
             backoff_set_add(&rewriter->unreadable, note.ino, note.mark,
                             clock_mono_ms() + UNREADABLE_MS);
@@ -533,6 +571,7 @@ void rewriter_free(struct rewriter *rewriter)
         return;
     }
     sparse_objects_close(&rewriter->sparse);
+    busy_files_close(&rewriter->busy);
     cluster_map_unref(rewriter->map);
     cluster_map_unref(rewriter->config.map);
     rate_meter_close(&rewriter->rate_meter);

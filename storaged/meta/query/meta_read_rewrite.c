@@ -111,6 +111,7 @@ int meta_read_rewrite_item(struct meta_reader *reader,
     rc = meta_reader_inode(reader, ret_note->ino, &inode);
     if (rc == 0) {
         ret_note->changed_ns = inode.ctime_ns;
+        ret_note->size = inode.size;
         ret_note->policy = inode.policy;
     }
     return rc == -ENOENT ? 0 : rc;

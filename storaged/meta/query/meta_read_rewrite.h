@@ -54,6 +54,7 @@ struct meta_rewrite_item {
     uint32_t why;       /* bitwise OR of enum meta_rewrite_reason */
     uint64_t mark;      /* see meta_rewrite_dequeue() */
     int64_t changed_ns; /* its ctime; INT64_MIN: the file is deleted */
+    uint64_t size;      /* of the file */
     uint32_t policy;    /* see common/object/policy.h */
 };
 

@@ -42,6 +42,7 @@ static void setup(void)
     struct object_copier_config copier = { .load = get_load };
 
     serial = 0;
+    memset(content, 0, sizeof content);
     while_copying = NULL;
     fixture_setup();
     mount = mount_open();
@@ -248,6 +249,83 @@ START_TEST(fragments_are_joined)
 }
 END_TEST
 
+static size_t count_objects(void)
+{
+    Gabion__GetLayoutReply *reply = get_layout();
+    size_t n = reply->n_object;
+
+    free_reply(reply);
+    return n;
+}
+
+START_TEST(fragments_are_joined_across_holes)
+{
+    struct object_id first = write_file(0, 30000);
+
+    for (uint64_t at = 40000; at < FILE_SIZE; at += 40000) {
+        (void)write_file(at, 30000);
+    }
+    begin();
+    wait_until_left(&first);
+    ck_assert_uint_eq(count_objects(), 1);
+    check_content();
+}
+END_TEST
+
+/* The copy of a file with holes has as many extents as the original. */
+START_TEST(fragments_that_are_adjacent_in_their_object_stay)
+{
+    struct object_id copy = { OBJECT_SESSION_SHARD, 1 };
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    for (uint64_t at = 0; at < FILE_SIZE; at += 40000) {
+        (void)write_file(at, 30000);
+    }
+    begin();
+    while (fixture_stats().n_rewrite > 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    (void)write_file(FILE_SIZE, 1000);
+    while (fixture_stats().n_rewrite > 0) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert(refers_to(&copy));
+}
+END_TEST
+
+/* Change the file's size and ctime without touching blocks. */
+static void grow_to(uint64_t size)
+{
+    Gabion__SetAttr set = GABION__SET_ATTR__INIT;
+    struct op_box box;
+
+    op_init(&box, mount.session, ++mount.sequence);
+    box.op.body_case = GABION__OP__BODY_SET_ATTR;
+    set.ino = file;
+    set.valid = 8;
+    set.size = size;
+    box.op.set_attr = &set;
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+}
+
+START_TEST(a_log_is_compacted_while_it_grows)
+{
+    struct object_id first = write_file(0, 1000);
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    uint64_t end = 1000;
+
+    for (; end < 10000; end += 1000) {
+        (void)write_file(end, 1000);
+    }
+    begin();
+    while (refers_to(&first)) {
+        grow_to(++end);
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert_uint_eq(count_objects(), 1);
+}
+END_TEST
+
 /* Also when others are not rewritten at all. */
 START_TEST(a_file_is_stored_anew_by_its_new_policy)
 {
@@ -392,6 +470,9 @@ int main(void)
     tcase_add_test(tcase, the_rest_of_a_sparse_object_moves);
     tcase_add_test(tcase, an_object_that_is_mostly_live_stays);
     tcase_add_test(tcase, fragments_are_joined);
+    tcase_add_test(tcase, fragments_are_joined_across_holes);
+    tcase_add_test(tcase, fragments_that_are_adjacent_in_their_object_stay);
+    tcase_add_test(tcase, a_log_is_compacted_while_it_grows);
     tcase_add_loop_test(tcase, a_file_is_stored_anew_by_its_new_policy, 0, 2);
     tcase_add_test(tcase, what_is_written_meanwhile_is_kept);
     tcase_add_test(tcase, what_cannot_be_read_holds_up_nothing_else);
