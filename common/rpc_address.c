@@ -180,6 +180,23 @@ uint64_t rpc_address_host_key(const char *text)
     return key;
 }
 
+void rpc_address_host(const char *text, char ret_host[RPC_TARGET_SIZE_MAX])
+{
+    const char *colon = strrchr(text, ':');
+    size_t length = colon != NULL ? (size_t)(colon - text) : strlen(text);
+
+    (void)snprintf(ret_host, RPC_TARGET_SIZE_MAX, "%.*s", (int)length, text);
+}
+
+uint16_t rpc_address_port(const char *text)
+{
+    struct address address;
+
+    return parse(text, &address) == 0
+               ? (uint16_t)strtoul(address.port, NULL, 10)
+               : 0;
+}
+
 int rpc_address_check_listen(const char *text)
 {
     struct address address;

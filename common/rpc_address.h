@@ -28,6 +28,12 @@ bool rpc_address_is_loopback(const char *address);
  * resolved. Equal on all machines; 0 if the address is malformed. */
 uint64_t rpc_address_host_key(const char *text);
 
+/* Copy the host part of "host:port" as it is written, with any brackets. */
+void rpc_address_host(const char *text, char ret_host[RPC_TARGET_SIZE_MAX]);
+
+/* The port of "host:port"; 0 if the address is malformed. */
+uint16_t rpc_address_port(const char *text);
+
 /* The address that a server binds so that other machines reach it as `text`.
  *
  * Debian and others map the machine's own name to a loopback address in

@@ -179,7 +179,7 @@ int node_change(struct rpc_client *rpc,
                 FILE *file,
                 struct errmsg *msg)
 {
-    Gabion__ChangeNodeRequest request = GABION__CHANGE_NODE_REQUEST__INIT;
+    Gabion__ChangeNodeRequest request;
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
                                 .method = "/gabion.Cluster/ChangeNode",
@@ -189,6 +189,7 @@ int node_change(struct rpc_client *rpc,
     ProtobufCMessage *reply = NULL;
     int rc = 0;
 
+    gabion__change_node_request__init(&request);
     request.cluster = map->id;
     request.node = wanted->node;
     request.change = wanted->change;

@@ -30,7 +30,10 @@ static int decode_nodes(const Gabion__ClusterMap *message,
 
         node->id = from->id;
         node->zone = from->zone;
+        (void)snprintf(node->zone_name, sizeof node->zone_name, "%s",
+                       from->zone_name);
         node->weight = from->weight;
+        node->weight_source = from->weight_source;
         node->incarnation = from->incarnation;
         node->is_dead = from->dead;
         node->is_draining = from->draining;
@@ -255,6 +258,24 @@ static void *duplicate(const void *data, size_t size)
     return copy != NULL ? memcpy(copy, data, size) : NULL;
 }
 
+int cluster_map_name_zone(Gabion__Node *node, const char *name)
+{
+    char *copy;
+
+    if (strcmp(node->zone_name, name) == 0) {
+        return 0;
+    }
+    copy = strdup(name);
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    if (node->zone_name != protobuf_c_empty_string) {
+        free(node->zone_name);
+    }
+    node->zone_name = copy;
+    return 0;
+}
+
 static int encode_nodes(const struct cluster_map *map,
                         Gabion__ClusterMap *message)
 {
@@ -274,6 +295,7 @@ static int encode_nodes(const struct cluster_map *map,
         node->id = map->nodes[i].id;
         node->zone = map->nodes[i].zone;
         node->weight = map->nodes[i].weight;
+        node->weight_source = map->nodes[i].weight_source;
         node->incarnation = map->nodes[i].incarnation;
         node->dead = map->nodes[i].is_dead;
         node->draining = map->nodes[i].is_draining;
@@ -282,6 +304,9 @@ static int encode_nodes(const struct cluster_map *map,
         node->maintenance_until_ms = map->nodes[i].maintenance_until_ms;
         node->address = address;
         message->node[message->n_node++] = node;
+        if (cluster_map_name_zone(node, map->nodes[i].zone_name) != 0) {
+            return -ENOMEM;
+        }
     }
     return 0;
 }

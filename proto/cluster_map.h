@@ -14,11 +14,20 @@
 #include "common/tls/role.h"
 #include "proto/cluster.pb-c.h"
 #include "proto/validate.h"
+#include "proto/zone.h"
+
+#define CLUSTER_WEIGHT_DEFAULT 100u
+#define CLUSTER_WEIGHT_MAX     1000000u
 
 struct cluster_node {
     uint32_t id;
     uint32_t zone;
+    char zone_name[ZONE_NAME_SIZE]; /* "": the zone has only a number */
     uint32_t weight;
+    Gabion__WeightSource weight_source;
+    /* cluster.conf leaves the weight to the size of the disk. This is not
+     * encoded, because nodes of all releases compare the encoded map. */
+    bool wants_disk_weight;
     uint64_t incarnation; /* of its data directory; 0: not known yet */
     bool is_dead;         /* declared dead, until it announces itself */
     bool is_draining;     /* serves its data, receives no new data */
@@ -141,6 +150,9 @@ MUST_CHECK int cluster_map_decode(const Gabion__ClusterMap *message,
  * gabion__cluster_map__free_unpacked(message, NULL). Returns NULL when out of
  * memory. */
 Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map);
+
+/* Set the zone name of a node of an encoded map. Errors: -ENOMEM */
+MUST_CHECK int cluster_map_name_zone(Gabion__Node *node, const char *name);
 
 /* Load a map from a cluster.conf file: [cluster] id= policy= unit= min_write=
  * shards= replicas= dead_after= scrub_period= orphan_after= rewrite_after=,

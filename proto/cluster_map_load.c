@@ -20,8 +20,10 @@
  *
  *   [node 1]                    one section for each node
  *   address = host:port
- *   zone = 0                    failure domain; 0: the node's host
- *   weight = 100
+ *   zone = rack1                failure domain above the host (proto/zone.h)
+ *   weight = 100                a number, a size such as 4T, or auto: the size
+ *                               of the disk. The default is auto, or 100 if
+ *                               another node has a number
  *
  * The placement and the nodes of the shards are computed; every node of the
  * cluster computes the same. This computation ignores hosts and must not
@@ -40,10 +42,9 @@
 #include "proto/cluster_map.h"
 #include "proto/shard_plan.h"
 #include "proto/validate.h"
+#include "proto/weight.h"
 
 #define UNIT_DEFAULT   (256u << 10)
-#define WEIGHT_DEFAULT 100u
-#define WEIGHT_MAX     1000000u
 #define ID_DIGITS      16u
 #define SHARDS_DEFAULT 16u
 
@@ -67,6 +68,7 @@ struct cluster_conf {
     uint32_t scrub_period_s;
     uint32_t orphan_after_s;
     uint32_t rewrite_after_s;
+    bool has_weight_number; /* some node has a weight that is not a size */
     size_t n_nodes;
     struct cluster_node nodes[PLACEMENT_NODES_MAX]; /* addresses owned */
 };
@@ -270,7 +272,7 @@ static int find_node(struct cluster_conf *conf,
         return -EINVAL;
     }
     *ret_node = &conf->nodes[conf->n_nodes++];
-    **ret_node = (struct cluster_node){ .id = id, .weight = WEIGHT_DEFAULT };
+    **ret_node = (struct cluster_node){ .id = id };
     return 0;
 }
 
@@ -304,19 +306,17 @@ static int set_zone(void *target,
                     struct errmsg *msg)
 {
     struct cluster_node *node;
-    uint64_t zone;
+    struct zone zone;
     int rc = find_node(target, suffix, &node, msg);
 
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        rc = zone_parse(value, &zone, msg);
     }
-    if (config_parse_uint(value, 0, UINT32_MAX, &zone) != 0) {
-        errmsg_set(msg, "'%s' is not a number in 0..%" PRIu32, value,
-                   UINT32_MAX);
-        return -EINVAL;
+    if (rc == 0) {
+        node->zone = zone.number;
+        memcpy(node->zone_name, zone.name, sizeof zone.name);
     }
-    node->zone = (uint32_t)zone;
-    return 0;
+    return rc;
 }
 
 static int set_weight(void *target,
@@ -324,10 +324,21 @@ static int set_weight(void *target,
                       const char *value,
                       struct errmsg *msg)
 {
+    struct cluster_conf *conf = target;
     struct cluster_node *node;
-    int rc = find_node(target, suffix, &node, msg);
+    struct weight weight;
+    int rc = find_node(conf, suffix, &node, msg);
 
-    return rc != 0 ? rc : parse_u32(value, WEIGHT_MAX, &node->weight, msg);
+    if (rc == 0) {
+        rc = weight_parse(value, &weight, msg);
+    }
+    if (rc == 0) {
+        conf->has_weight_number |= weight.number != 0;
+        node->weight =
+            weight.number != 0 ? weight.number : (uint32_t)(weight.bytes >> 30);
+        node->wants_disk_weight = node->weight == 0;
+    }
+    return rc;
 }
 
 /* ---------------------------------------------------------------- the whole */
@@ -364,6 +375,27 @@ static uint32_t default_replicas(const struct cluster_conf *conf)
     return (uint32_t)(n - (n % 2 == 0));
 }
 
+/* A node whose disk is yet to be measured starts with the average of the given
+ * sizes, if there are any. */
+static void complete_weights(struct cluster_conf *conf)
+{
+    uint64_t sum = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < conf->n_nodes && !conf->has_weight_number; i++) {
+        sum += conf->nodes[i].weight;
+        n += conf->nodes[i].weight != 0;
+    }
+    for (size_t i = 0; i < conf->n_nodes; i++) {
+        struct cluster_node *node = &conf->nodes[i];
+
+        if (node->weight == 0) {
+            node->wants_disk_weight |= !conf->has_weight_number;
+            node->weight = n > 0 ? (uint32_t)(sum / n) : CLUSTER_WEIGHT_DEFAULT;
+        }
+    }
+}
+
 /* Check the required settings and derive the defaults. */
 static int complete(struct cluster_conf *conf,
                     const char *path,
@@ -385,6 +417,7 @@ static int complete(struct cluster_conf *conf,
             return -EINVAL;
         }
     }
+    complete_weights(conf);
     if (conf->min_write == 0) {
         conf->min_write = conf->m > 0 ? conf->k + 1 : conf->k;
     }
@@ -410,9 +443,9 @@ static int place(const struct cluster_conf *conf, struct cluster_map *draft)
     int rc;
 
     for (size_t i = 0; i < conf->n_nodes; i++) {
-        nodes[i].id = conf->nodes[i].id;
-        nodes[i].zone = conf->nodes[i].zone;
-        nodes[i].weight = conf->nodes[i].weight;
+        nodes[i] = (struct placement_node){ .id = conf->nodes[i].id,
+                                            .zone = conf->nodes[i].zone,
+                                            .weight = conf->nodes[i].weight };
     }
     rc = placement_new(nodes, conf->n_nodes, PLACEMENT_WIDTH_MAX,
                        &draft->placement);
@@ -447,6 +480,13 @@ static int make_map(struct cluster_conf *conf,
         message = cluster_map_encode(&draft);
         rc = message != NULL ? cluster_map_decode(message, ret_map, msg)
                              : -ENOMEM;
+    }
+    for (size_t i = 0; i < conf->n_nodes && rc == 0; i++) {
+        struct cluster_map *map = *ret_map;
+        size_t index =
+            (size_t)(cluster_map_node(map, conf->nodes[i].id) - map->nodes);
+
+        map->nodes[index].wants_disk_weight = conf->nodes[i].wants_disk_weight;
     }
     if (message != NULL) {
         gabion__cluster_map__free_unpacked(message, NULL);

@@ -154,6 +154,121 @@ bool cluster_space_fits_without(const struct cluster_space *space,
            stored / (policy->k + policy->m);
 }
 
+/* ------------------------------------------------------------------ balance */
+
+static int compare_doubles(const void *a, const void *b)
+{
+    const double *x = a;
+    const double *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+/* List the bytes per unit of weight of the known nodes that are, or are not,
+ * yet to be weighed. Returns their number. */
+static size_t list_units(const struct cluster_space *space,
+                         const struct cluster_map *map,
+                         bool is_pending,
+                         double *ret_units)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *disk = &space->nodes[i];
+        const struct cluster_node *node = cluster_map_node(map, disk->node);
+
+        if (disk->is_known && disk->total > 0 &&
+            is_pending == (node->weight_source ==
+                           GABION__WEIGHT_SOURCE__WEIGHT_PENDING)) {
+            ret_units[n++] = (double)disk->total / node->weight;
+        }
+    }
+    return n;
+}
+
+uint32_t cluster_space_weigh(const struct cluster_space *space,
+                             const struct cluster_map *map,
+                             uint64_t bytes)
+{
+    double units[PLACEMENT_NODES_MAX];
+    size_t n = list_units(space, map, false, units);
+    double weight;
+
+    n = n > 0 ? n : list_units(space, map, true, units);
+    if (n == 0) { /* filesystems that report no size */
+        return CLUSTER_WEIGHT_DEFAULT;
+    }
+    qsort(units, n, sizeof *units, compare_doubles);
+    weight = (double)bytes / units[n / 2] + 0.5;
+    return weight < 1                    ? 1
+           : weight > CLUSTER_WEIGHT_MAX ? CLUSTER_WEIGHT_MAX
+                                         : (uint32_t)weight;
+}
+
+/* Count by filesystem, in `n_nodes`, the blocks of the default policy that the
+ * table assigns. Returns the number of filesystems. */
+static size_t count_blocks(const struct cluster_space *space,
+                           const struct cluster_map *map,
+                           struct part *parts)
+{
+    const uint32_t *table = placement_table(map->placement);
+    uint32_t width = placement_width(map->placement);
+    uint16_t counts[UINT16_MAX + 1] = { 0 };
+    size_t n = 0;
+
+    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+        if (i % width < map->policy.k + map->policy.m) {
+            counts[table[i]]++;
+        }
+    }
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *node = &space->nodes[i];
+
+        if (node->is_known && counts[node->node] > 0) {
+            struct part *part = find_part(parts, &n, node->filesystem);
+
+            part->bytes = node->total;
+            part->n_nodes += counts[node->node];
+        }
+    }
+    return n;
+}
+
+struct cluster_bottleneck cluster_space_find_bottleneck(
+    const struct cluster_space *space,
+    const struct cluster_map *map)
+{
+    const double n_data_blocks = (double)PLACEMENT_PARTITIONS * map->policy.k;
+    struct part parts[PLACEMENT_NODES_MAX];
+    size_t n = count_blocks(space, map, parts);
+    struct cluster_bottleneck found = { .usable = UINT64_MAX };
+    double bytes = 0;
+    double n_blocks = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *node = &space->nodes[i];
+
+        for (size_t j = 0; j < n && node->is_known; j++) {
+            double usable = (double)parts[j].bytes * n_data_blocks /
+                            (double)parts[j].n_nodes;
+
+            if (parts[j].filesystem == node->filesystem &&
+                usable < (double)found.usable &&
+                (uint64_t)usable < found.usable) {
+                found = (struct cluster_bottleneck){ node->node, node->total,
+                                                     (uint64_t)usable, 0 };
+            }
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        bytes += (double)parts[i].bytes;
+        n_blocks += (double)parts[i].n_nodes;
+    }
+    bytes = n > 0 ? bytes * n_data_blocks / n_blocks : 0;
+    found.ideal = bytes < (double)INT64_MAX ? (uint64_t)bytes : INT64_MAX;
+    return found;
+}
+
 /* ----------------------------------------------------------------- querying */
 
 /* A request to one node. */

@@ -53,3 +53,23 @@ void cluster_space_sum(const struct cluster_space *space,
 bool cluster_space_fits_without(const struct cluster_space *space,
                                 const struct objio_policy *policy,
                                 uint32_t node);
+
+/* The weight for a disk of `bytes`: that which gives it as many bytes per unit
+ * of weight as the median node has. Nodes that are yet to be weighed count only
+ * if no other is known. Some node of `space` is known. Pure function. */
+uint32_t cluster_space_weigh(const struct cluster_space *space,
+                             const struct cluster_map *map,
+                             uint64_t bytes);
+
+/* The node that fills up first if all blocks go to their assigned nodes. */
+struct cluster_bottleneck {
+    uint32_t node;   /* 0: no node is known */
+    uint64_t total;  /* size of its filesystem */
+    uint64_t usable; /* bytes of files at which it is full */
+    uint64_t ideal;  /* bytes of files at which all known nodes would be full */
+};
+
+/* Find the bottleneck under the default policy. Pure function. */
+struct cluster_bottleneck cluster_space_find_bottleneck(
+    const struct cluster_space *space,
+    const struct cluster_map *map);

@@ -79,6 +79,7 @@ void failure_domain_list(const Gabion__ClusterMap *map,
             .id = node->id,
             .zone = node->zone != 0 ? node->zone : host_zones[host.first],
             .weight = node->weight,
+            .host = host.n_nodes < map->n_node ? (uint32_t)host.first + 1 : 0,
         };
     }
 }
@@ -120,6 +121,19 @@ static uint32_t count_in_zone(const struct placement_node *nodes,
     return count;
 }
 
+/* How many of the first `n` nodes share the zone and the host of `node`. */
+static uint32_t count_on_host(const struct placement_node *nodes,
+                              size_t n,
+                              const struct placement_node *node)
+{
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < n && node->host != 0; i++) {
+        count += nodes[i].zone == node->zone && nodes[i].host == node->host;
+    }
+    return count;
+}
+
 /* In a list that is spread, every domain appears once before any appears twice,
  * and so on. Compute for each position how many earlier positions are then in
  * the same domain. */
@@ -140,11 +154,35 @@ static void find_rounds(const struct placement_node *nodes,
     }
 }
 
+/* Whether the host of `list[position]` has its turn there: no host of its zone
+ * that has a node left has fewer of the earlier positions. `n_of_host[i]` is
+ * the number of nodes on the host of `nodes[i]`. */
+static bool is_turn_of_host(const struct placement_node *nodes,
+                            size_t n_nodes,
+                            const uint32_t *n_of_host,
+                            const struct placement_node *list,
+                            uint32_t position)
+{
+    uint32_t n_own = count_on_host(list, position, &list[position]);
+
+    for (size_t i = 0; i < n_nodes && n_own > 0; i++) {
+        if (nodes[i].zone == list[position].zone) {
+            uint32_t n = count_on_host(list, position, &nodes[i]);
+
+            if (n < n_own && n < n_of_host[i]) {
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
 bool failure_domain_is_spread(const Gabion__ClusterMap *map)
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
     struct placement_node list[PLACEMENT_WIDTH_MAX];
     uint32_t rounds[PLACEMENT_WIDTH_MAX];
+    uint32_t n_of_host[PLACEMENT_NODES_MAX];
     uint16_t index_of[UINT16_MAX + 1] = { 0 };
     uint32_t width = map->placement_width;
     uint32_t n_blocks = map->policy->k + map->policy->m;
@@ -156,11 +194,13 @@ bool failure_domain_is_spread(const Gabion__ClusterMap *map)
     find_rounds(nodes, n_nodes, n_blocks, rounds);
     for (size_t i = 0; i < n_nodes; i++) {
         index_of[nodes[i].id] = (uint16_t)i;
+        n_of_host[i] = count_on_host(nodes, n_nodes, &nodes[i]);
     }
     for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
         for (uint32_t i = 0; i < n_blocks; i++) {
             list[i] = nodes[index_of[map->placement[row * width + i]]];
-            if (count_in_zone(list, i, list[i].zone) != rounds[i]) {
+            if (count_in_zone(list, i, list[i].zone) != rounds[i] ||
+                !is_turn_of_host(nodes, n_nodes, n_of_host, list, i)) {
                 return false;
             }
         }

@@ -23,13 +23,16 @@
  *   some have one and they agree.
  * - The remaining nodes of a host share a number that no other domain has.
  * - It is 0, a domain of its own, for a node without a zone that is alone on
- *   its host, and for all nodes without a zone in a cluster on one host. */
+ *   its host, and for all nodes without a zone in a cluster on one host.
+ *
+ * The member `host` numbers the hosts, and is 0 in a cluster on one host. */
 void failure_domain_list(const Gabion__ClusterMap *map,
                          struct placement_node *ret_nodes);
 
 /* Whether the placement table spreads the blocks of the default policy over the
- * failure domains of the nodes that it uses. This is false for a table that was
- * computed without regard to hosts, or before a node moved to another host. */
+ * failure domains of the nodes that it uses, and over the hosts of each. This
+ * is false for a table that was computed without regard to hosts, or before a
+ * node moved to another host. */
 bool failure_domain_is_spread(const Gabion__ClusterMap *map);
 
 /* Place the blocks and the shard replicas of a new cluster by failure domain.

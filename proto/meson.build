@@ -39,6 +39,8 @@ proto_sources = files(
   'validate_repair.c',
   'validate_txn.c',
   'validate_whole.c',
+  'weight.c',
+  'zone.c',
 )
 # The generated headers are included root-relative too: proto/x.pb-c.h.
 proto_lib = static_library('proto', [proto_sources, generated_headers],

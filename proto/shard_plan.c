@@ -9,12 +9,13 @@
 
 /* A node and the replicas assigned to it so far. */
 struct holder {
-    uint32_t id, zone, weight; /* as in struct placement_node */
-    uint32_t n_led;            /* shards that prefer it as their leader */
-    uint32_t n_replicas;       /* shards that it replicates */
-    bool is_chosen;            /* for the shard at hand */
-    uint32_t n_in_zone;        /* chosen nodes in its zone */
-    uint64_t lot;              /* drawn for the shard at hand */
+    uint32_t id, zone, host, weight; /* as in struct placement_node */
+    uint32_t n_led;                  /* shards that prefer it as their leader */
+    uint32_t n_replicas;             /* shards that it replicates */
+    bool is_chosen;                  /* for the shard at hand */
+    uint32_t n_in_zone;              /* chosen nodes in its zone */
+    uint32_t n_on_host;              /* of those, on its host */
+    uint64_t lot;                    /* drawn for the shard at hand */
 };
 
 /* Which of its counts a node is chosen by. */
@@ -68,6 +69,13 @@ static bool is_better(const struct holder *a,
     return load < 0 || (load == 0 && a->lot < b->lot);
 }
 
+/* Negative if the zone of `a`, or else its host, has fewer chosen nodes. */
+static int compare_crowds(const struct holder *a, const struct holder *b)
+{
+    return a->n_in_zone != b->n_in_zone ? (int)a->n_in_zone - (int)b->n_in_zone
+                                        : (int)a->n_on_host - (int)b->n_on_host;
+}
+
 /* Choose the shard's next node. A remaining tie goes to the lowest id. */
 static struct holder *choose(struct holder *holders, size_t n, enum duty duty)
 {
@@ -79,9 +87,8 @@ static struct holder *choose(struct holder *holders, size_t n, enum duty duty)
         if (node->is_chosen) {
             continue;
         }
-        if (best == NULL || node->n_in_zone < best->n_in_zone ||
-            (node->n_in_zone == best->n_in_zone &&
-             is_better(node, best, duty))) {
+        if (best == NULL || compare_crowds(node, best) < 0 ||
+            (compare_crowds(node, best) == 0 && is_better(node, best, duty))) {
             best = node;
         }
     }
@@ -95,8 +102,11 @@ static void mark_chosen(struct holder *holders, size_t n, struct holder *node)
     node->is_chosen = true;
     node->n_replicas++;
     for (size_t i = 0; i < n; i++) {
-        holders[i].n_in_zone +=
-            holders[i].zone != 0 && holders[i].zone == node->zone;
+        if (node->zone != 0 && holders[i].zone == node->zone) {
+            holders[i].n_in_zone++;
+            holders[i].n_on_host +=
+                node->host != 0 && holders[i].host == node->host;
+        }
     }
 }
 
@@ -108,6 +118,7 @@ static void deal(struct holder *holders,
     for (size_t i = 0; i < n; i++) {
         holders[i].is_chosen = false;
         holders[i].n_in_zone = 0;
+        holders[i].n_on_host = 0;
         holders[i].lot = mix64((uint64_t)shard->id << 32 | holders[i].id);
     }
     while (shard->n_replicas < n_replicas) {
@@ -140,6 +151,7 @@ int shard_plan(const struct placement_node *nodes,
     for (size_t i = 0; i < n_nodes; i++) {
         holders[i] = (struct holder){ .id = nodes[i].id,
                                       .zone = nodes[i].zone,
+                                      .host = nodes[i].host,
                                       .weight = nodes[i].weight };
     }
     qsort(holders, n_nodes, sizeof *holders, compare_holders);

@@ -10,7 +10,6 @@
 #include "proto/validate_internal.h"
 
 #define NODE_ID_MAX UINT16_MAX
-#define WEIGHT_MAX  1000000u
 
 /* A set of node ids. */
 struct id_set {
@@ -37,9 +36,13 @@ static int validate_node(const Gabion__Node *node,
     }
     ids->bits[node->id / 8] =
         (uint8_t)(ids->bits[node->id / 8] | 1U << node->id % 8);
-    if (node->weight == 0 || node->weight > WEIGHT_MAX) {
+    if (node->weight == 0 || node->weight > CLUSTER_WEIGHT_MAX) {
         return INVALID(msg, "the weight of node %" PRIu32 " is not in 1..%u",
-                       node->id, WEIGHT_MAX);
+                       node->id, CLUSTER_WEIGHT_MAX);
+    }
+    if (!zone_is_valid(node->zone, node->zone_name)) {
+        return INVALID(msg, "the zone name of node %" PRIu32 " is invalid",
+                       node->id);
     }
     if (node->address == NULL || rpc_address_check_listen(node->address) != 0 ||
         rpc_address_target(node->address, target) != 0) {
@@ -67,6 +70,27 @@ static int validate_incarnation(const Gabion__ClusterMap *map,
     return 0;
 }
 
+/* Two names may have the same hash. */
+static int validate_zone(const Gabion__ClusterMap *map,
+                         size_t node_index,
+                         struct errmsg *msg)
+{
+    const Gabion__Node *node = map->node[node_index];
+
+    for (size_t i = 0; i < node_index && node->zone_name[0] != '\0'; i++) {
+        const Gabion__Node *other = map->node[i];
+
+        if (other->zone == node->zone && other->zone_name[0] != '\0' &&
+            strcmp(other->zone_name, node->zone_name) != 0) {
+            return INVALID(msg,
+                           "the zones %s and %s have the same number: rename "
+                           "one of them",
+                           other->zone_name, node->zone_name);
+        }
+    }
+    return 0;
+}
+
 static int validate_nodes(const Gabion__ClusterMap *map,
                           struct id_set *ret_ids,
                           struct errmsg *msg)
@@ -81,6 +105,7 @@ static int validate_nodes(const Gabion__ClusterMap *map,
     }
     for (size_t i = 0; i < map->n_node && rc == 0; i++) {
         rc = validate_incarnation(map, i, msg);
+        rc = rc == 0 ? validate_zone(map, i, msg) : rc;
     }
     return rc;
 }

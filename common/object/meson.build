@@ -6,6 +6,7 @@ common_sources += files(
   'object_write.c',
   'objio.c',
   'placement.c',
+  'placement_domains.c',
   'placement_plan.c',
   'placement_share.c',
   'placement_spares.c',

@@ -281,22 +281,26 @@ static bool can_take(const struct put *put, uint32_t node, bool even_down)
            (even_down || io->is_up(io, writer->nodes[node]));
 }
 
-/* How many blocks of the stripe the failure domain of list entry `node` has, or
- * is about to get at their assigned nodes. */
+/* A number that grows with the blocks of the stripe that the zone of list entry
+ * `node` has, or is about to get at their assigned nodes. The blocks on its
+ * host break ties. */
 static uint32_t count_in_domain(const struct put *put, uint32_t node)
 {
+    static const uint32_t costs[] = { [PLACEMENT_APART] = 0,
+                                      [PLACEMENT_SAME_ZONE] = EC_BLOCKS_MAX,
+                                      [PLACEMENT_SAME_HOST] =
+                                          EC_BLOCKS_MAX + 1 };
     const struct object_writer *writer = put->writer;
-    const struct placement *placement = writer->place.placement;
-    uint32_t zone = placement_zone(placement, writer->nodes[node]);
     uint32_t n = 0;
 
-    for (uint32_t i = 0; i < writer->n_blocks && zone != 0; i++) {
+    for (uint32_t i = 0; i < writer->n_blocks; i++) {
         bool is_sent = ((put->stored | put->running) & 1u << i) != 0;
 
         if (is_sent || can_take(put, i, false)) {
             uint32_t holder = writer->nodes[is_sent ? put->nodes[i] : i];
 
-            n += placement_zone(placement, holder) == zone;
+            n += costs[placement_overlap(writer->place.placement, holder,
+                                         writer->nodes[node])];
         }
     }
     return n;

@@ -14,11 +14,11 @@
 #define WEIGHT_MAX  1000000u
 
 struct placement {
-    int refs;         /* atomic */
-    uint32_t width;   /* nodes listed per partition */
-    uint32_t *zones;  /* owned: by node id; NULL: none recorded */
-    uint32_t n_zones; /* elements of `zones` */
-    uint32_t table[]; /* node ids: [partition][position] */
+    int refs;                     /* atomic */
+    uint32_t width;               /* nodes listed per partition */
+    struct placement_node *nodes; /* owned: by id; NULL: no zones recorded */
+    uint32_t n_nodes;             /* elements of `nodes` */
+    uint32_t table[];             /* node ids: [partition][position] */
 };
 
 static int placement_alloc(uint32_t width, struct placement **ret_placement)
@@ -216,24 +216,34 @@ int placement_set_zones(struct placement *placement,
 {
     uint32_t id_max = 0;
 
-    assert(placement->zones == NULL);
+    assert(placement->nodes == NULL);
     for (size_t i = 0; i < n_nodes; i++) {
         id_max = nodes[i].id > id_max ? nodes[i].id : id_max;
     }
-    placement->zones = calloc((size_t)id_max + 1, sizeof *placement->zones);
-    if (placement->zones == NULL) {
+    placement->nodes = calloc((size_t)id_max + 1, sizeof *placement->nodes);
+    if (placement->nodes == NULL) {
         return -ENOMEM;
     }
-    placement->n_zones = id_max + 1;
+    placement->n_nodes = id_max + 1;
     for (size_t i = 0; i < n_nodes; i++) {
-        placement->zones[nodes[i].id] = nodes[i].zone;
+        placement->nodes[nodes[i].id] = nodes[i];
     }
     return 0;
 }
 
-uint32_t placement_zone(const struct placement *placement, uint32_t node)
+enum placement_overlap placement_overlap(const struct placement *placement,
+                                         uint32_t a,
+                                         uint32_t b)
 {
-    return node < placement->n_zones ? placement->zones[node] : 0;
+    const struct placement_node *nodes = placement->nodes;
+
+    if (a >= placement->n_nodes || b >= placement->n_nodes ||
+        nodes[a].zone == 0 || nodes[a].zone != nodes[b].zone) {
+        return PLACEMENT_APART;
+    }
+    return nodes[a].host != 0 && nodes[a].host == nodes[b].host
+               ? PLACEMENT_SAME_HOST
+               : PLACEMENT_SAME_ZONE;
 }
 
 struct placement *placement_ref(struct placement *placement)
@@ -246,7 +256,7 @@ void placement_unref(struct placement *placement)
 {
     if (placement != NULL &&
         __atomic_sub_fetch(&placement->refs, 1, __ATOMIC_ACQ_REL) == 0) {
-        free(placement->zones);
+        free(placement->nodes);
         free(placement);
     }
 }

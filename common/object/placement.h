@@ -23,12 +23,14 @@ struct placement_node {
     uint32_t zone;   /* failure domain; 0: the node is its own */
     uint32_t weight; /* share relative to the others, 1..1000000; 0, in
                         placement_edit() only: it may hold no new blocks */
+    uint32_t host; /* failure domain within the zone; 0: the node is its own */
 };
 
 struct placement;
 
 /* Compute a placement from scratch. Each list has min(width, n_nodes) distinct
- * nodes, and begins with nodes from distinct zones as far as possible. Over all
+ * nodes, and begins with nodes from distinct zones as far as possible. The
+ * nodes of one zone begin with distinct hosts in the same way. Over all
  * partitions, each list position is spread by weight.
  *
  * Errors: -EINVAL  No nodes or too many, an id or weight out of range, a
@@ -65,16 +67,24 @@ MUST_CHECK int placement_decode(const uint32_t *table,
                                 uint32_t width,
                                 struct placement **ret_placement);
 
-/* Record the failure domain (`zone`) of each node, for writers that choose a
+/* Record the zone and the host of each node, for writers that choose a
  * spare. Call it at most once, before other threads can see the placement.
  * `nodes` are valid. Errors: -ENOMEM */
 MUST_CHECK int placement_set_zones(struct placement *placement,
                                    const struct placement_node *nodes,
                                    size_t n_nodes);
 
-/* The failure domain that was recorded for the node; 0 if the node is a domain
- * of its own or none was recorded. */
-uint32_t placement_zone(const struct placement *placement, uint32_t node);
+/* How much of a failure domain two distinct nodes share. */
+enum placement_overlap {
+    PLACEMENT_APART,     /* also if no zones were recorded */
+    PLACEMENT_SAME_ZONE, /* but not the same host */
+    PLACEMENT_SAME_HOST
+};
+
+/* Compare the zones and hosts that were recorded for the nodes `a` and `b`. */
+enum placement_overlap placement_overlap(const struct placement *placement,
+                                         uint32_t a,
+                                         uint32_t b);
 
 struct placement *placement_ref(struct placement *placement);
 void placement_unref(struct placement *placement); /* NULL is allowed */

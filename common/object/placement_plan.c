@@ -1,18 +1,6 @@
 /* The table is worked on column by column: column p says which node holds block
- * p of each partition.
- *
- * Zones come in rounds. Every zone contributes one node to the first round of
- * positions, every zone of at least two nodes one to the second round, and so
- * on. So the first positions of a list are in distinct zones as far as there
- * are zones, and no zone holds more of a prefix of the list than it must.
- * Rule: within a round no zone comes twice.
- *
- * How much of column p a node should get follows from the shares of prefixes.
- * Among the first l positions of a round a zone should appear in a fraction of
- * the lists that is proportional to its weight, but at most 1; likewise a node
- * among the nodes that its zone contributes to the first r rounds. Differences
- * of successive prefixes are the shares of positions; a position of a round and
- * a round of a zone are chosen independently, so their shares multiply.
+ * p of each partition. placement_domains.h has the rule that each list obeys,
+ * and how much of each column a node should get.
  *
  * 1. keep    entries that are still nodes and obey the rule
  * 2. fill    the gaps, drawing from an urn of what each node has yet to get
@@ -32,26 +20,20 @@
 #include <string.h>
 
 #include "common/mix64.h"
-#include "common/object/placement_share.h"
+#include "common/object/placement_domains.h"
 
-#define ROWS     PLACEMENT_PARTITIONS
-#define NONE     UINT16_MAX
-#define ROW_UNIT ((uint64_t)1 << 16) /* one row, as a fixed-point number */
-#define NODES    PLACEMENT_NODES_MAX
-#define WIDTH    PLACEMENT_WIDTH_MAX
+#define ROWS  PLACEMENT_PARTITIONS
+#define NONE  UINT16_MAX
+#define NODES PLACEMENT_NODES_MAX
+#define WIDTH PLACEMENT_WIDTH_MAX
 
 /* Sized for the largest cluster. Two-dimensional arrays are packed by the
  * actual `n_nodes` and `width`. */
 struct plan {
-    struct placement_node nodes[NODES]; /* sorted by zone, then id */
+    struct placement_domains domains;
+    const struct placement_node *nodes; /* borrowed: those of `domains` */
     uint32_t n_nodes;
-    uint32_t zone[NODES];           /* of each node, 0..n_zones-1, ascending */
-    uint32_t zone_first[NODES + 1]; /* first node of each zone, and the end */
-    uint32_t n_zones;
     uint32_t width;
-    uint32_t round[WIDTH];         /* of each position */
-    uint32_t round_first[WIDTH];   /* first position of its round */
-    uint32_t round_end[WIDTH];     /* one past the last one */
     int32_t target[WIDTH * NODES]; /* [position][node] rows it should hold */
     int32_t count[WIDTH * NODES];  /* [position][node] rows it holds */
     int32_t total_lack[NODES];     /* target less count, of all positions */
@@ -62,6 +44,7 @@ struct plan {
     bool is_off[NODES];            /* far from its total share, or joining */
     bool node_mark[NODES];         /* scratch of draw(), false between calls */
     bool zone_mark[NODES];         /* scratch of draw(), false between calls */
+    bool host_mark[NODES];         /* scratch of draw(), false between calls */
     uint32_t receivers[NODES];     /* scratch: nodes below their share */
 };
 
@@ -100,186 +83,6 @@ static void put_cell(struct plan *plan,
     }
 }
 
-/* ------------------------------------------------------------ setting up */
-
-static int compare_nodes(const void *a, const void *b)
-{
-    const struct placement_node *x = a;
-    const struct placement_node *y = b;
-
-    if (x->zone != y->zone) {
-        return x->zone < y->zone ? -1 : 1;
-    }
-    return (x->id > y->id) - (x->id < y->id);
-}
-
-/* Number the zones; each node without one is its own. */
-static void find_zones(struct plan *plan)
-{
-    for (uint32_t i = 0; i < plan->n_nodes; i++) {
-        uint32_t zone = plan->nodes[i].zone;
-
-        if (i == 0 || zone == 0 || zone != plan->nodes[i - 1].zone) {
-            plan->zone_first[plan->n_zones++] = i;
-        }
-        plan->zone[i] = plan->n_zones - 1;
-    }
-    plan->zone_first[plan->n_zones] = plan->n_nodes;
-}
-
-static uint32_t zone_size(const struct plan *plan, uint32_t zone)
-{
-    return plan->zone_first[zone + 1] - plan->zone_first[zone];
-}
-
-/* Zones that have a node left for this round, as many as it has positions. */
-static uint32_t round_size(const struct plan *plan, uint32_t round)
-{
-    uint32_t n = 0;
-
-    for (uint32_t zone = 0; zone < plan->n_zones; zone++) {
-        n += zone_size(plan, zone) > round;
-    }
-    return n;
-}
-
-static void find_rounds(struct plan *plan)
-{
-    uint32_t first = 0;
-
-    for (uint32_t round = 0; first < plan->width; round++) {
-        uint32_t end = first + round_size(plan, round);
-
-        if (end > plan->width) {
-            end = plan->width;
-        }
-        for (uint32_t position = first; position < end; position++) {
-            plan->round[position] = round;
-            plan->round_first[position] = first;
-            plan->round_end[position] = end;
-        }
-        first = end;
-    }
-}
-
-/* ---------------------------------------------------------------- shares */
-
-/* Scratch for the shares: one element per node, or per zone, of which there are
- * no more. */
-struct shares {
-    uint64_t weights[NODES];
-    uint64_t before[NODES];  /* of prefixes up to a position */
-    uint64_t after[NODES];   /* of prefixes that include it */
-    uint64_t in_zone[NODES]; /* of nodes: of the pick that their
-                                              zone makes for this round */
-    uint64_t rows[NODES];    /* of all nodes up to this one, at all
-                                              positions so far; in ROW_UNITs */
-};
-
-static uint64_t difference(uint64_t after, uint64_t before)
-{
-    return after > before ? after - before : 0; /* roundings may cross */
-}
-
-/* Fill in `in_zone` for a round. */
-static void share_zones(const struct plan *plan,
-                        uint32_t round,
-                        struct shares *shares)
-{
-    for (uint32_t zone = 0; zone < plan->n_zones; zone++) {
-        uint32_t first = plan->zone_first[zone];
-        uint32_t n = zone_size(plan, zone);
-
-        if (n <= round) {
-            memset(&shares->in_zone[first], 0, n * sizeof *shares->in_zone);
-            continue;
-        }
-        for (uint32_t i = 0; i < n; i++) {
-            shares->weights[i] = plan->nodes[first + i].weight;
-        }
-        placement_share_divide(shares->weights, n, round, shares->before);
-        placement_share_divide(shares->weights, n, round + 1, shares->after);
-        for (uint32_t i = 0; i < n; i++) {
-            shares->in_zone[first + i] =
-                difference(shares->after[i], shares->before[i]);
-        }
-    }
-}
-
-/* Weights of the zones that take part in a round. */
-static void weigh_zones(const struct plan *plan,
-                        uint32_t round,
-                        struct shares *shares)
-{
-    memset(shares->weights, 0, plan->n_zones * sizeof *shares->weights);
-    for (uint32_t i = 0; i < plan->n_nodes; i++) {
-        if (zone_size(plan, plan->zone[i]) > round) {
-            shares->weights[plan->zone[i]] += plan->nodes[i].weight;
-        }
-    }
-}
-
-/* To whole rows. */
-static int32_t round_rows(uint64_t rows)
-{
-    return (int32_t)((rows + ROW_UNIT / 2) / ROW_UNIT);
-}
-
-static void target_position(struct plan *plan,
-                            uint32_t position,
-                            struct shares *shares)
-{
-    uint32_t prefix = position - plan->round_first[position];
-    int32_t *target = plan->target + (size_t)position * plan->n_nodes;
-    uint64_t total = 0;
-    uint64_t sum = 0;
-    int32_t rows = 0;
-
-    share_zones(plan, plan->round[position], shares);
-    weigh_zones(plan, plan->round[position], shares);
-    placement_share_divide(shares->weights, plan->n_zones, prefix,
-                           shares->before);
-    placement_share_divide(shares->weights, plan->n_zones, prefix + 1,
-                           shares->after);
-    for (uint32_t i = 0; i < plan->n_nodes; i++) {
-        uint32_t zone = plan->zone[i];
-
-        shares->in_zone[i] *=
-            difference(shares->after[zone], shares->before[zone]);
-        shares->in_zone[i] >>= PLACEMENT_SHARE_BITS;
-        total += shares->in_zone[i];
-    }
-    assert(total > 0); /* some zone of the round is not yet in all prefixes */
-    /* Rounding sums, not terms, makes the targets add up: those of a position
-     * to ROWS, those of a node over any first positions to its share of them.
-     */
-    for (uint32_t i = 0; i < plan->n_nodes; i++) {
-        int32_t before = round_rows(shares->rows[i]);
-        int32_t upto;
-
-        sum += shares->in_zone[i];
-        shares->rows[i] += sum * ROWS * ROW_UNIT / total;
-        upto = round_rows(shares->rows[i]) - before;
-        target[i] = upto - rows;
-        plan->total_lack[i] += target[i];
-        rows = upto;
-    }
-}
-
-static int find_targets(struct plan *plan)
-{
-    struct shares *shares = calloc(1, sizeof *shares);
-
-    if (shares == NULL) {
-        return -ENOMEM;
-    }
-    for (uint32_t position = 0; position < plan->width; position++) {
-        target_position(plan, position, shares);
-    }
-    free(shares);
-    return 0;
-}
-
 /* ------------------------------------------------------------------ rows */
 
 /* Position of a node in a row, or width when it is not there. */
@@ -310,21 +113,51 @@ static bool was_elsewhere(const struct plan *plan,
     return false;
 }
 
-/* Whether another position of the same round is in the zone. */
-static bool round_has_zone(struct plan *plan,
-                           uint32_t row,
-                           uint32_t position,
-                           uint32_t zone)
+/* Whether the host of `node` may hold only one of the positions `p` and `q`. */
+static bool is_same_host_round(const struct plan *plan,
+                               uint32_t node,
+                               uint32_t p,
+                               uint32_t q)
 {
-    const uint16_t *cells = row_cells(plan, row);
+    const struct placement_domains *domains = &plan->domains;
+    const uint8_t *rounds = domains->host_round[domains->zones.of[node]];
 
-    for (uint32_t p = plan->round_first[position];
-         p < plan->round_end[position]; p++) {
-        if (p != position && cells[p] != NONE && plan->zone[cells[p]] == zone) {
-            return true;
+    return rounds[domains->turns[p].round] == rounds[domains->turns[q].round];
+}
+
+/* Whether the rule forbids `node` at `position` and the holder of the other
+ * position `p` in the same row. */
+static bool clashes(struct plan *plan,
+                    uint32_t row,
+                    uint32_t position,
+                    uint32_t node,
+                    uint32_t p)
+{
+    const struct placement_domains *domains = &plan->domains;
+    uint16_t other = row_cells(plan, row)[p];
+
+    if (other == NONE || domains->zones.of[other] != domains->zones.of[node]) {
+        return false;
+    }
+    return domains->turns[p].round == domains->turns[position].round ||
+           (domains->hosts.of[other] == domains->hosts.of[node] &&
+            is_same_host_round(plan, node, p, position));
+}
+
+/* Whether the rule allows `node` at `position`, once it has left the position
+ * that it holds, if any. */
+static bool obeys_rule(struct plan *plan,
+                       uint32_t row,
+                       uint32_t position,
+                       uint32_t node)
+{
+    for (uint32_t p = 0; p < plan->width; p++) {
+        if (p != position && row_cells(plan, row)[p] != node &&
+            clashes(plan, row, position, node, p)) {
+            return false;
         }
     }
-    return false;
+    return true;
 }
 
 /* Keep the entries of the old table that are still valid. */
@@ -346,7 +179,7 @@ static void keep(struct plan *plan, const uint32_t *table)
             uint16_t node = id > UINT16_MAX ? NONE : index_of[id];
 
             if (node != NONE && find_in_row(plan, row, node) == plan->width &&
-                !round_has_zone(plan, row, p, plan->zone[node])) {
+                obeys_rule(plan, row, p, node)) {
                 put_cell(plan, row, p, node);
                 plan->is_joining[node] = false;
             }
@@ -360,27 +193,38 @@ static void keep(struct plan *plan, const uint32_t *table)
 
 /* ------------------------------------------------------------------ fill */
 
-/* Mark, or unmark, the nodes and zones that may not take a position: nodes that
- * are in the row and zones that are in the round. Nodes of later rounds may, as
- * a last resort: taking one opens a gap there. */
+/* Mark, or unmark, the nodes, hosts and zones that may not take a position:
+ * nodes that are in the row, and domains that are in the round. Nodes and hosts
+ * of later rounds may, as a last resort: taking one opens a gap there. */
 static void mark_barred(struct plan *plan,
                         uint32_t row,
                         uint32_t position,
                         bool from_later,
                         bool mark)
 {
+    const struct placement_domains *domains = &plan->domains;
     const uint16_t *cells = row_cells(plan, row);
-    uint32_t end = from_later ? plan->round_end[position] : plan->width;
+    uint32_t end = from_later ? domains->turns[position].end : plan->width;
 
     for (uint32_t p = 0; p < end; p++) {
         if (cells[p] == NONE) {
             continue;
         }
         plan->node_mark[cells[p]] = mark;
-        if (plan->round[p] == plan->round[position]) {
-            plan->zone_mark[plan->zone[cells[p]]] = mark;
+        if (domains->turns[p].round == domains->turns[position].round) {
+            plan->zone_mark[domains->zones.of[cells[p]]] = mark;
+        }
+        if (is_same_host_round(plan, cells[p], p, position)) {
+            plan->host_mark[domains->hosts.of[cells[p]]] = mark;
         }
     }
+}
+
+static bool is_barred(const struct plan *plan, uint32_t node)
+{
+    return plan->node_mark[node] ||
+           plan->zone_mark[plan->domains.zones.of[node]] ||
+           plan->host_mark[plan->domains.hosts.of[node]];
 }
 
 /* The demand of a node for a free position. In an existing table its other
@@ -426,7 +270,7 @@ static uint16_t draw_ball(struct plan *plan,
 enum reach {
     REACH_OUTSIDE, /* those that are in neither the old nor the new list */
     REACH_DROPPED, /* those that have lost another position of the list */
-    REACH_LATER    /* those that hold a position of a later round */
+    REACH_LATER    /* those that clash with a position of a later round */
 };
 
 /* Choose a node for a position by a weighted draw or, if no node has a deficit
@@ -446,7 +290,7 @@ static uint16_t draw(struct plan *plan,
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         int32_t rows = demand(plan, position, i);
 
-        if (plan->node_mark[i] || plan->zone_mark[plan->zone[i]] ||
+        if (is_barred(plan, i) ||
             (reach == REACH_OUTSIDE && was_elsewhere(plan, row, position, i))) {
             continue;
         }
@@ -461,9 +305,24 @@ static uint16_t draw(struct plan *plan,
     return urn > 0 ? draw_ball(plan, row, position, candidates, urn) : best;
 }
 
+/* Empty the positions that keep `node` from taking `position`. */
+static void make_way(struct plan *plan,
+                     uint32_t row,
+                     uint32_t position,
+                     uint32_t node)
+{
+    for (uint32_t p = position + 1; p < plan->width; p++) {
+        if (row_cells(plan, row)[p] == node ||
+            clashes(plan, row, position, node, p)) {
+            put_cell(plan, row, p, NONE);
+        }
+    }
+}
+
 /* Fill gaps from left to right, so that a gap opened by taking a node from a
  * later round is filled too. A node always exists: a round with a gap omits a
- * zone that has more nodes than there are earlier rounds. */
+ * zone that has more nodes than there are earlier rounds, and likewise one of
+ * the zone's hosts. */
 static void fill(struct plan *plan)
 {
     for (uint32_t row = 0; row < ROWS; row++) {
@@ -480,7 +339,7 @@ static void fill(struct plan *plan)
             if (node == NONE) {
                 node = draw(plan, row, p, REACH_LATER);
                 assert(node != NONE);
-                put_cell(plan, row, find_in_row(plan, row, node), NONE);
+                make_way(plan, row, p, node);
             }
             put_cell(plan, row, p, node);
         }
@@ -499,6 +358,7 @@ static bool can_receive(struct plan *plan,
 {
     uint16_t holder = row_cells(plan, row)[position];
     uint32_t place = find_in_row(plan, row, node);
+    const struct placement_turn *turns = plan->domains.turns;
 
     if (was_elsewhere(plan, row, position, node)) {
         return false;
@@ -507,14 +367,14 @@ static bool can_receive(struct plan *plan,
         if (place <= position || lack(plan, place, node) >= 0) {
             return false;
         }
-        if (plan->round[place] == plan->round[position]) {
+        if (turns[place].round == turns[position].round) {
             return true;
         }
-        if (round_has_zone(plan, row, place, plan->zone[holder])) {
+        if (!obeys_rule(plan, row, place, holder)) {
             return false;
         }
     }
-    return !round_has_zone(plan, row, position, plan->zone[node]);
+    return obeys_rule(plan, row, position, node);
 }
 
 static void receive(struct plan *plan,
@@ -731,12 +591,13 @@ int placement_plan(const struct placement_node *nodes,
     }
     plan->n_nodes = (uint32_t)n_nodes;
     plan->width = width;
-    memcpy(plan->nodes, nodes, n_nodes * sizeof *nodes);
-    qsort(plan->nodes, n_nodes, sizeof *plan->nodes, compare_nodes);
-    find_zones(plan);
-    find_rounds(plan);
-    rc = find_targets(plan);
+    plan->nodes = plan->domains.nodes;
+    placement_domains_init(&plan->domains, nodes, n_nodes, width);
+    rc = placement_domains_share(&plan->domains, plan->target);
     if (rc == 0) {
+        for (size_t i = 0; i < width * n_nodes; i++) {
+            plan->total_lack[i % n_nodes] += plan->target[i];
+        }
         keep(plan, table);
         fill(plan);
         balance(plan);

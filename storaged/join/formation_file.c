@@ -83,6 +83,10 @@ Gabion__Formation *formation_choice_new(const struct cluster_map *map,
     choice->map->version = map->version + 1;
     for (size_t i = 0; i < map->n_nodes; i++) {
         choice->map->node[i]->incarnation = founders[i].incarnation;
+        if (by_host && map->nodes[i].wants_disk_weight) {
+            choice->map->node[i]->weight_source =
+                GABION__WEIGHT_SOURCE__WEIGHT_PENDING;
+        }
     }
     return choice;
 }

@@ -7,6 +7,7 @@
 #include <sys/random.h>
 
 #include "common/object/placement.h"
+#include "common/rpc_address.h"
 #include "proto/failure_domain.h"
 
 int map_edit_new_id(uint64_t *ret_id)
@@ -74,6 +75,10 @@ int map_edit_announce(Gabion__ClusterMap *map,
     found->address = copy;
     found->incarnation = incarnation;
     found->dead = false;
+    if (is_new &&
+        found->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_MEASURED) {
+        found->weight_source = GABION__WEIGHT_SOURCE__WEIGHT_PENDING;
+    }
     if (is_new) {
         rc = renumber(map, node);
     }
@@ -125,16 +130,57 @@ int map_edit_drain(Gabion__ClusterMap *map, uint32_t node, bool drains)
     return 0;
 }
 
-int map_edit_set_weight(Gabion__ClusterMap *map, uint32_t node, uint32_t weight)
+int map_edit_set_weight(Gabion__ClusterMap *map,
+                        uint32_t node,
+                        uint32_t weight,
+                        Gabion__WeightSource source)
 {
     Gabion__Node *found = find_node(map, node);
 
-    if (found == NULL || found->weight == weight) {
-        return found == NULL ? -ENOENT : -EALREADY;
+    if (found == NULL) {
+        return -ENOENT;
+    }
+    weight = weight != 0 ? weight : found->weight;
+    if (found->weight == weight && found->weight_source == source) {
+        return -EALREADY;
     }
     found->weight = weight;
+    found->weight_source = source;
     map->version++;
     return 0;
+}
+
+static bool is_same_host(const Gabion__Node *a, const Gabion__Node *b)
+{
+    return rpc_address_host_key(a->address) == rpc_address_host_key(b->address);
+}
+
+int map_edit_set_zone(Gabion__ClusterMap *map,
+                      uint32_t node,
+                      uint32_t zone,
+                      const char *name)
+{
+    const Gabion__Node *found = find_node(map, node);
+    bool is_one_host = true;
+    int rc = -EALREADY;
+
+    if (found == NULL) {
+        return -ENOENT;
+    }
+    for (size_t i = 0; i < map->n_node; i++) {
+        is_one_host = is_one_host && is_same_host(map->node[i], found);
+    }
+    for (size_t i = 0; i < map->n_node && rc != -ENOMEM; i++) {
+        Gabion__Node *other = map->node[i];
+
+        if ((is_one_host ? other == found : is_same_host(other, found)) &&
+            (other->zone != zone || strcmp(other->zone_name, name) != 0)) {
+            other->zone = zone;
+            rc = cluster_map_name_zone(other, name);
+        }
+    }
+    map->version += rc == 0;
+    return rc;
 }
 
 /* Whether the map gives the node a replica. */

@@ -10,7 +10,8 @@
 
 /* Record that the node is up at `address` with this data directory, and no
  * longer dead. If the directory differs from the previous one, its old content
- * is lost, and the node's replicas get new ids.
+ * is lost, and the node's replicas get new ids. A weight that was measured is
+ * measured again.
  * Errors: -ENOENT no such node; -EALREADY nothing would change; -ENOMEM, -EIO
  *         (no random numbers): the caller must discard the map */
 MUST_CHECK int map_edit_announce(Gabion__ClusterMap *map,
@@ -47,10 +48,20 @@ MUST_CHECK int map_edit_drain(Gabion__ClusterMap *map,
                               uint32_t node,
                               bool drains);
 
-/* Set a node's weight, which must be valid. Errors: -ENOENT; -EALREADY */
+/* Set a node's weight, which must be valid or 0 to keep it, and its source.
+ * Errors: -ENOENT; -EALREADY */
 MUST_CHECK int map_edit_set_weight(Gabion__ClusterMap *map,
                                    uint32_t node,
-                                   uint32_t weight);
+                                   uint32_t weight,
+                                   Gabion__WeightSource source);
+
+/* Put all nodes on the host of `node` into a zone (proto/zone.h) or, in a
+ * cluster on one host, only that node.
+ * Errors: -ENOENT; -EALREADY; -ENOMEM the caller must discard the map */
+MUST_CHECK int map_edit_set_zone(Gabion__ClusterMap *map,
+                                 uint32_t node,
+                                 uint32_t zone,
+                                 const char *name);
 
 /* Remove a node. Its id is never reused. The placement may still refer to it,
  * so call map_place() next.

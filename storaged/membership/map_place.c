@@ -66,11 +66,13 @@ static size_t list_nodes(const Gabion__ClusterMap *map,
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
         uint32_t zone = by_host ? nodes[i].zone : node->zone;
+        uint32_t host = by_host ? nodes[i].host : 0;
 
         if (node->incarnation != 0) {
             nodes[n++] = (struct placement_node){
                 .id = node->id,
                 .zone = zone,
+                .host = host,
                 .weight = is_usable(node) ? node->weight : 0,
             };
         }

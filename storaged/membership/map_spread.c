@@ -12,11 +12,13 @@
 struct holder {
     const Gabion__Node *node; /* borrowed */
     uint32_t zone;            /* its failure domain; 0: it is its own */
+    uint32_t host;            /* within the zone; 0: it is its own */
     bool is_usable;
     uint32_t n_led;      /* shards that prefer it as their leader */
     uint32_t n_replicas; /* shards that it replicates */
     bool is_member;      /* of the shard at hand */
     uint32_t n_in_zone;  /* usable members in its zone */
+    uint32_t n_on_host;  /* of those, on its host */
 };
 
 struct spread {
@@ -53,6 +55,7 @@ static int begin(struct spread *spread, Gabion__ClusterMap *map)
 
         spread->holders[i].node = node;
         spread->holders[i].zone = domains[i].zone;
+        spread->holders[i].host = domains[i].host;
         spread->holders[i].is_usable =
             !node->dead && !node->draining && node->incarnation != 0;
         spread->n_usable += spread->holders[i].is_usable;
@@ -68,7 +71,7 @@ static int begin(struct spread *spread, Gabion__ClusterMap *map)
     return 0;
 }
 
-/* Mark the members of the shard, and count them per zone. */
+/* Mark the members of the shard, and count them per zone and host. */
 static void select_shard(struct spread *spread, const Gabion__Shard *shard)
 {
     size_t n = spread->map->n_node;
@@ -76,6 +79,7 @@ static void select_shard(struct spread *spread, const Gabion__Shard *shard)
     for (size_t i = 0; i < n; i++) {
         spread->holders[i].is_member = false;
         spread->holders[i].n_in_zone = 0;
+        spread->holders[i].n_on_host = 0;
     }
     for (size_t j = 0; j < shard->n_replica; j++) {
         struct holder *member = find(spread, shard->replica[j]);
@@ -84,8 +88,12 @@ static void select_shard(struct spread *spread, const Gabion__Shard *shard)
         for (size_t i = 0; i < n; i++) {
             struct holder *holder = &spread->holders[i];
 
-            holder->n_in_zone += member->is_usable && holder->zone != 0 &&
-                                 holder->zone == member->zone;
+            if (member->is_usable && holder->zone != 0 &&
+                holder->zone == member->zone) {
+                holder->n_in_zone++;
+                holder->n_on_host +=
+                    holder->host != 0 && holder->host == member->host;
+            }
         }
     }
 }
@@ -106,6 +114,9 @@ static bool is_better(const struct holder *a,
 {
     if (a->n_in_zone != b->n_in_zone) {
         return a->n_in_zone < b->n_in_zone;
+    }
+    if (a->n_on_host != b->n_on_host) {
+        return a->n_on_host < b->n_on_host;
     }
     if (leads && has_less(a->n_led, a, b->n_led, b)) {
         return true;
@@ -250,6 +261,46 @@ static int even_out(struct spread *spread, Gabion__Shard *shard)
     return rc;
 }
 
+/* The best node in the zone of `old` whose host has at least two replicas fewer
+ * than that of `old`, or NULL. */
+static struct holder *choose_other_host(const struct spread *spread,
+                                        const struct holder *old)
+{
+    struct holder *best = NULL;
+
+    for (size_t i = 0; i < spread->map->n_node; i++) {
+        struct holder *holder = &spread->holders[i];
+
+        if (holder->is_usable && !holder->is_member &&
+            holder->zone == old->zone &&
+            holder->n_on_host + 2 <= old->n_on_host &&
+            (best == NULL || is_better(holder, best, false))) {
+            best = holder;
+        }
+    }
+    return best;
+}
+
+/* Move replicas off the crowded hosts of each zone, except the preferred
+ * leader. */
+static int even_out_hosts(struct spread *spread, Gabion__Shard *shard)
+{
+    int rc = 0;
+
+    for (size_t place = shard->n_replica - 1; place > 0 && rc == 0; place--) {
+        struct holder *old = find(spread, shard->replica[place]);
+        struct holder *new;
+
+        select_shard(spread, shard);
+        new = choose_other_host(spread, old);
+        if (new != NULL) {
+            old->n_replicas--;
+            rc = put(spread, shard, place, new);
+        }
+    }
+    return rc;
+}
+
 int map_spread(Gabion__ClusterMap *map)
 {
     struct spread spread = { 0 };
@@ -268,6 +319,9 @@ int map_spread(Gabion__ClusterMap *map)
         }
         if (rc == 0 && by_host) {
             rc = even_out(&spread, shard);
+        }
+        if (rc == 0 && by_host) {
+            rc = even_out_hosts(&spread, shard);
         }
     }
     free(spread.holders);

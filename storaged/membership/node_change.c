@@ -3,10 +3,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "common/feature.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
-
-#define WEIGHT_MAX 1000000u
 
 /* Check that the remaining nodes can take over the blocks and replicas. */
 static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
@@ -65,11 +64,13 @@ static int weigh(Gabion__ClusterMap *map,
 {
     int rc;
 
-    if (weight == 0 || weight > WEIGHT_MAX) {
-        errmsg_set(msg, "the weight must be in the range 1..%u", WEIGHT_MAX);
+    if (weight == 0 || weight > CLUSTER_WEIGHT_MAX) {
+        errmsg_set(msg, "the weight must be in the range 1..%u",
+                   CLUSTER_WEIGHT_MAX);
         return -EINVAL;
     }
-    rc = map_edit_set_weight(map, node, weight);
+    rc = map_edit_set_weight(map, node, weight,
+                             GABION__WEIGHT_SOURCE__WEIGHT_FIXED);
     return rc == 0 ? map_place(map) : rc;
 }
 
@@ -117,11 +118,47 @@ static int spread(Gabion__ClusterMap *map, struct errmsg *msg)
     return rc == 0 ? map_rearrange(map) : rc;
 }
 
+/* `*ret_node` is the node that is missing after -ENOENT. */
+static int rezone(Gabion__ClusterMap *map,
+                  const Gabion__ChangeNodeRequest *request,
+                  uint32_t *ret_node,
+                  struct errmsg *msg)
+{
+    uint64_t version = map->version;
+    int rc = 0;
+
+    if (map->feature_level < FEATURE_LEVEL_WHOLE_FILES) {
+        errmsg_set(msg,
+                   "zones can change only when all nodes run this release: "
+                   "upgrade and start all nodes");
+        return -EOPNOTSUPP;
+    }
+    if (!zone_is_valid(request->zone, request->zone_name)) {
+        errmsg_set(msg, "the name of the zone is invalid");
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < request->n_zoned && (rc == 0 || rc == -EALREADY);
+         i++) {
+        *ret_node = request->zoned[i];
+        rc = map_edit_set_zone(map, *ret_node, request->zone,
+                               request->zone_name);
+    }
+    if (rc != 0 && rc != -EALREADY) {
+        return rc;
+    }
+    if (map->version == version) {
+        return -EALREADY;
+    }
+    rc = spread(map, msg);
+    return rc == -EALREADY ? map_rearrange(map) : rc;
+}
+
 int node_change_apply(Gabion__ClusterMap *map,
                       const Gabion__ChangeNodeRequest *request,
                       struct errmsg *msg)
 {
     uint64_t version = map->version;
+    uint32_t node = request->node;
     int rc;
 
     switch (request->change) {
@@ -140,13 +177,20 @@ int node_change_apply(Gabion__ClusterMap *map,
     case GABION__NODE_CHANGE__NODE_SPREAD:
         rc = spread(map, msg);
         break;
+    case GABION__NODE_CHANGE__NODE_WEIGH_DISK:
+        rc = map_edit_set_weight(map, node, 0,
+                                 GABION__WEIGHT_SOURCE__WEIGHT_PENDING);
+        break;
+    case GABION__NODE_CHANGE__NODE_ZONE:
+        rc = rezone(map, request, &node, msg);
+        break;
     default:
         errmsg_set(
             msg, "this node does not support the requested change: upgrade it");
         return -EINVAL;
     }
     if (rc == -ENOENT) {
-        errmsg_set(msg, "the cluster has no node %" PRIu32, request->node);
+        errmsg_set(msg, "the cluster has no node %" PRIu32, node);
     }
     /* The map has changed even if no block or replica was reassigned. */
     if (map->version == version || (rc != 0 && rc != -EALREADY)) {

@@ -1,5 +1,5 @@
-/* An administrator's changes to a node: drain, reweight, remove. Pure: modifies
- * a map or returns the reason why it cannot. */
+/* An administrator's changes to a node: drain, reweight, rezone, remove. Pure:
+ * modifies a map or returns the reason why it cannot. */
 #pragma once
 
 #include "common/err.h"
@@ -10,7 +10,8 @@
  * necessary. After an error the caller must discard the map.
  * Errors, described in `msg`: -ENOENT no such node; -ENOSPC too few other nodes
  * for the blocks or replicas; -EBUSY the node to remove is still assigned
- * blocks or replicas; -EINVAL unknown change, or the weight is out of range;
+ * blocks or replicas; -EINVAL unknown change, or an invalid weight or zone;
+ * -EOPNOTSUPP the feature level is too low;
  * -EALREADY nothing would change; -ENOMEM, -EIO */
 MUST_CHECK int node_change_apply(Gabion__ClusterMap *map,
                                  const Gabion__ChangeNodeRequest *request,

@@ -3,4 +3,5 @@ storaged_sources += files(
   'planner.c',
   'planner_feature.c',
   'planner_nodes.c',
+  'planner_weights.c',
 )

@@ -66,6 +66,11 @@ int planner_nodes_mark_dead(struct planner *planner,
 void planner_feature_raise(struct planner *planner,
                            const struct cluster_map *map);
 
+/* Set the weights that follow the size of a disk and are yet to be measured.
+ * The caller retries periodically, so failures are not reported. */
+void planner_weights_measure(struct planner *planner,
+                             const struct cluster_map *map);
+
 /* Request handlers. Each one serves and consumes its request. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);
 void planner_nodes_add(struct planner *planner, struct rpc_request *rpc);

@@ -131,7 +131,14 @@ static int edit_add_node(struct planner *planner,
                                request->weight, addition->node);
 
     (void)planner;
-    if (rc == -EEXIST) {
+    if (rc == 0) {
+        Gabion__Node *added = map->node[map->n_node - 1];
+
+        added->weight_source = request->weighs_disk
+                                   ? GABION__WEIGHT_SOURCE__WEIGHT_PENDING
+                                   : GABION__WEIGHT_SOURCE__WEIGHT_FIXED;
+        rc = cluster_map_name_zone(added, request->zone_name);
+    } else if (rc == -EEXIST) {
         errmsg_set(msg, "a node with address %s already exists",
                    request->address);
     } else if (rc == -ENOSPC) {
@@ -312,6 +319,7 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
         [GABION__NODE_CHANGE__NODE_UNDRAIN] = "drain cancelled",
         [GABION__NODE_CHANGE__NODE_WEIGHT] = "weight changed",
         [GABION__NODE_CHANGE__NODE_REMOVE] = "removed",
+        [GABION__NODE_CHANGE__NODE_WEIGH_DISK] = "weight follows its disk",
     };
     const Gabion__ChangeNodeRequest *request =
         (const Gabion__ChangeNodeRequest *)rpc_request_message(rpc);
@@ -320,6 +328,9 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
 
     if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_SPREAD) {
         log_info("blocks and replicas are assigned by failure domain");
+    } else if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_ZONE) {
+        log_info("zone changed zone=%" PRIu32 " name=%s", request->zone,
+                 request->zone_name);
     } else if (rc == 0) {
         log_info("node %s node=%" PRIu32, words[request->change],
                  request->node);

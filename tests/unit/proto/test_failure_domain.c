@@ -8,6 +8,7 @@
 
 #include <check.h>
 
+#include "common/feature.h"
 #include "common/mix64.h"
 #include "common/rpc_address.h"
 #include "ctl/status/host_tolerance.h"
@@ -166,9 +167,10 @@ static void toggle_dead(uint32_t id)
 
 static int spread(void)
 {
-    Gabion__ChangeNodeRequest request = GABION__CHANGE_NODE_REQUEST__INIT;
+    Gabion__ChangeNodeRequest request;
     struct errmsg msg = { "" };
 
+    gabion__change_node_request__init(&request);
     request.change = GABION__NODE_CHANGE__NODE_SPREAD;
     return node_change_apply(map, &request, &msg);
 }
@@ -279,6 +281,93 @@ START_TEST(a_cluster_stays_spread_as_nodes_come_and_go)
         }
         expect_spread();
     }
+}
+END_TEST
+
+static const struct {
+    const char *hosts, *zones;
+    unsigned most_blocks, most_replicas; /* on a host */
+} racks[] = {
+    { "aaabbbcccdddeeefff", "111111111222222222", 1, 1 },
+    { "aaaabbbbccccddddeeeeffff", "111111112222222233333333", 1, 1 },
+    { "aaaabbbbccccdddd", "1111111122222222", 2, 2 },
+    { "aaaaaabcddddddef", "1111111122222222", 1, 1 },
+};
+
+START_TEST(the_hosts_of_a_zone_share_its_blocks_and_replicas)
+{
+    form(racks[_i].hosts, racks[_i].zones, true);
+    ck_assert(failure_domain_is_spread(map));
+    ck_assert_uint_eq(most_blocks(), racks[_i].most_blocks);
+    ck_assert_uint_eq(most_replicas(), racks[_i].most_replicas);
+    for (uint64_t step = 0; step < 12; step++) {
+        uint32_t id = 1 + (uint32_t)(mix64(step / 2 + 1) % map->n_node);
+
+        toggle_dead(id);
+        ck_assert(failure_domain_is_spread(map));
+    }
+    ck_assert_uint_eq(most_blocks(), racks[_i].most_blocks);
+    ck_assert_uint_eq(most_replicas(), racks[_i].most_replicas);
+    form(racks[_i].hosts, racks[_i].zones, false);
+    ck_assert(!failure_domain_is_spread(map));
+}
+END_TEST
+
+static int set_zone(const char *name, uint32_t first, uint32_t second)
+{
+    Gabion__ChangeNodeRequest request;
+    uint32_t nodes[] = { first, second };
+    struct errmsg msg = { "" };
+    struct zone zone;
+
+    gabion__change_node_request__init(&request);
+    ck_assert_int_eq(zone_parse(name, &zone, &msg), 0);
+    request.change = GABION__NODE_CHANGE__NODE_ZONE;
+    request.zoned = nodes;
+    request.n_zoned = 2;
+    request.zone = zone.number;
+    request.zone_name = zone.name;
+    return node_change_apply(map, &request, &msg);
+}
+
+static unsigned most_in_a_zone(const uint32_t *nodes, size_t n)
+{
+    unsigned most = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        unsigned count = 0;
+
+        for (size_t j = 0; j < n; j++) {
+            count +=
+                map->node[nodes[i] - 1]->zone == map->node[nodes[j] - 1]->zone;
+        }
+        most = count > most ? count : most;
+    }
+    return most;
+}
+
+START_TEST(zones_change_by_host_and_move_blocks_and_replicas)
+{
+    form("aabbccddeeffgghh", NULL, true);
+    ck_assert_int_eq(set_zone("Rack1", 1, 3), -EOPNOTSUPP);
+    map->feature_level = FEATURE_LEVEL_MAX;
+    ck_assert_int_eq(set_zone("Rack1", 1, 3), 0);
+    ck_assert_int_eq(set_zone("rack1", 2, 4), -EALREADY);
+    ck_assert_int_eq(set_zone("rack1", 5, 7), 0);
+    ck_assert_int_eq(set_zone("rack2", 9, 11), 0);
+    ck_assert_int_eq(set_zone("3", 13, 15), 0);
+    ck_assert_str_eq(map->node[7]->zone_name, "rack1");
+    ck_assert_uint_eq(map->node[15]->zone, 3);
+    expect_spread();
+    for (size_t i = 0; i < map->n_placement; i += map->placement_width) {
+        ck_assert_uint_eq(most_in_a_zone(map->placement + i, N_BLOCKS), 2);
+    }
+    for (size_t i = 0; i < map->n_shard; i++) {
+        ck_assert_uint_eq(most_in_a_zone(map->shard[i]->replica, 5), 2);
+    }
+    ck_assert_int_eq(set_zone("none", 1, 1), 0);
+    ck_assert_str_eq(map->node[1]->zone_name, "");
+    ck_assert_int_eq(set_zone("none", 1, 99), -ENOENT);
 }
 END_TEST
 
@@ -441,6 +530,10 @@ int main(void)
     tcase_add_loop_test(tcase,
                         spreading_leaves_enough_blocks_where_older_mounts_look,
                         0, n_layouts);
+    tcase_add_loop_test(tcase,
+                        the_hosts_of_a_zone_share_its_blocks_and_replicas, 0,
+                        sizeof racks / sizeof *racks);
+    tcase_add_test(tcase, zones_change_by_host_and_move_blocks_and_replicas);
     tcase_add_test(tcase, a_recovered_replica_is_not_moved);
     tcase_add_loop_test(tcase, status_counts_the_hosts_that_may_fail, 0,
                         sizeof tolerances / sizeof *tolerances);

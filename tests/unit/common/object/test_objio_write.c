@@ -66,7 +66,7 @@ START_TEST(a_write_chooses_a_spare_in_the_domain_with_the_fewest_blocks)
 
     begin_object(c, STRIPE);
     for (size_t i = 0; i < 9; i++) {
-        nodes[i] = (struct placement_node){ c->nodes[i], zones[i], 100 };
+        nodes[i] = (struct placement_node){ c->nodes[i], zones[i], 100, 0 };
     }
     ck_assert_int_eq(placement_set_zones(c->placement, nodes, 9), 0);
     block_fake_set_mode(c->fake, c->nodes[key.index], FAKE_DOWN);

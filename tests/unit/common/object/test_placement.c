@@ -146,9 +146,10 @@ END_TEST
 START_TEST(positions_are_shared_by_weight)
 {
     static const struct placement_node nodes[] = {
-        { 1, 0, 100 }, { 2, 0, 200 }, { 3, 0, 300 },   { 4, 0, 100 },
-        { 5, 0, 200 }, { 6, 0, 300 }, { 7, 0, 20 },    { 8, 0, 100 },
-        { 9, 0, 300 }, { 10, 0, 50 }, { 500, 0, 200 },
+        { 1, 0, 100, 0 }, { 2, 0, 200, 0 },   { 3, 0, 300, 0 },
+        { 4, 0, 100, 0 }, { 5, 0, 200, 0 },   { 6, 0, 300, 0 },
+        { 7, 0, 20, 0 },  { 8, 0, 100, 0 },   { 9, 0, 300, 0 },
+        { 10, 0, 50, 0 }, { 500, 0, 200, 0 },
     };
     struct placement *p = new_placement(nodes, 11, 5);
 
@@ -170,7 +171,8 @@ END_TEST
 START_TEST(a_giant_node_is_in_every_list_and_the_rest_share_what_is_left)
 {
     static const struct placement_node nodes[] = {
-        { 1, 0, 1000000 }, { 2, 0, 1 }, { 3, 0, 1 }, { 4, 0, 1 }, { 5, 0, 1 },
+        { 1, 0, 1000000, 0 }, { 2, 0, 1, 0 }, { 3, 0, 1, 0 },
+        { 4, 0, 1, 0 },       { 5, 0, 1, 0 },
     };
     struct placement *p = new_placement(nodes, 5, 3);
 
@@ -208,27 +210,29 @@ static const struct {
     struct placement_node nodes[12];
     uint32_t n_nodes, n_zones;
 } zoned[] = {
-    { { { 1, 1, 9 },
-        { 2, 1, 9 },
-        { 3, 2, 9 },
-        { 4, 2, 9 },
-        { 5, 3, 9 },
-        { 6, 3, 9 } },
+    { { { 1, 1, 9, 0 },
+        { 2, 1, 9, 0 },
+        { 3, 2, 9, 0 },
+        { 4, 2, 9, 0 },
+        { 5, 3, 9, 0 },
+        { 6, 3, 9, 0 } },
       6,
       3 },
-    { { { 1, 1, 9 }, { 2, 1, 9 }, { 3, 1, 9 }, { 4, 2, 9 } }, 4, 2 },
-    { { { 1, 1, 5 },
-        { 2, 1, 9 },
-        { 3, 2, 9 },
-        { 4, 2, 7 },
-        { 5, 3, 9 },
-        { 6, 3, 2 },
-        { 7, 0, 9 },
-        { 8, 0, 30 },
-        { 9, 4, 9 } },
+    { { { 1, 1, 9, 0 }, { 2, 1, 9, 0 }, { 3, 1, 9, 0 }, { 4, 2, 9, 0 } },
+      4,
+      2 },
+    { { { 1, 1, 5, 0 },
+        { 2, 1, 9, 0 },
+        { 3, 2, 9, 0 },
+        { 4, 2, 7, 0 },
+        { 5, 3, 9, 0 },
+        { 6, 3, 2, 0 },
+        { 7, 0, 9, 0 },
+        { 8, 0, 30, 0 },
+        { 9, 4, 9, 0 } },
       9,
       6 },
-    { { { 1, 7, 9 }, { 2, 7, 9 }, { 3, 7, 9 } }, 3, 1 },
+    { { { 1, 7, 9, 0 }, { 2, 7, 9, 0 }, { 3, 7, 9, 0 } }, 3, 1 },
 };
 #define N_ZONED (sizeof zoned / sizeof *zoned)
 
@@ -351,8 +355,8 @@ END_TEST
 START_TEST(a_node_joining_a_zone_moves_its_share_and_keeps_the_rule)
 {
     static const struct placement_node nodes[] = {
-        { 1, 1, 10 }, { 2, 1, 10 }, { 3, 2, 10 }, { 4, 2, 10 },
-        { 5, 3, 10 }, { 6, 3, 10 }, { 7, 3, 10 },
+        { 1, 1, 10, 0 }, { 2, 1, 10, 0 }, { 3, 2, 10, 0 }, { 4, 2, 10, 0 },
+        { 5, 3, 10, 0 }, { 6, 3, 10, 0 }, { 7, 3, 10, 0 },
     };
     struct placement *before = new_placement(nodes, 6, 3);
     struct placement *after = edit(before, 3, nodes, 7);
@@ -376,7 +380,7 @@ START_TEST(the_rule_of_zones_survives_any_history_of_edits)
     struct placement *p;
 
     for (uint32_t i = 0; i < n; i++) {
-        nodes[i] = (struct placement_node){ next_id++, 1 + i % 3, 10 };
+        nodes[i] = (struct placement_node){ next_id++, 1 + i % 3, 10, 0 };
     }
     p = new_placement(nodes, n, 6);
     for (int round = 0; round < 12; round++) {
@@ -388,7 +392,7 @@ START_TEST(the_rule_of_zones_survives_any_history_of_edits)
         if (n == 3 || (n < 16 && (state >> 16 & 1) != 0)) {
             nodes[n++] =
                 (struct placement_node){ next_id++, 1 + (state >> 20) % 5,
-                                         5 + (state >> 24) % 10 };
+                                         5 + (state >> 24) % 10, 0 };
         } else {
             nodes[(state >> 20) % n] = nodes[n - 1];
             n--;
@@ -456,9 +460,11 @@ START_TEST(bad_tables_are_refused)
 END_TEST
 
 static const struct placement_node bad_nodes[][2] = {
-    { { 0, 0, 1 }, { 2, 0, 1 } },       { { 1, 0, 0 }, { 2, 0, 1 } },
-    { { 7, 0, 20 }, { 7, 1, 1 } },      { { 65536, 0, 1 }, { 2, 0, 1 } },
-    { { 1, 0, 1000001 }, { 2, 0, 1 } },
+    { { 0, 0, 1, 0 }, { 2, 0, 1, 0 } },
+    { { 1, 0, 0, 0 }, { 2, 0, 1, 0 } },
+    { { 7, 0, 20, 0 }, { 7, 1, 1, 0 } },
+    { { 65536, 0, 1, 0 }, { 2, 0, 1, 0 } },
+    { { 1, 0, 1000001, 0 }, { 2, 0, 1, 0 } },
 };
 #define N_BAD (sizeof bad_nodes / sizeof *bad_nodes)
 

@@ -28,7 +28,7 @@ static uint32_t next_random(uint32_t n)
 
 static void add_node(uint32_t weight)
 {
-    nodes[n_nodes] = (struct placement_node){ next_id, 0, weight };
+    nodes[n_nodes] = (struct placement_node){ next_id, 0, weight, 0 };
     if (n_zones > 0) {
         nodes[n_nodes].zone = 1 + next_id % n_zones;
     }

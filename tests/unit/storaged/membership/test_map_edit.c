@@ -102,11 +102,12 @@ static size_t count_lists(uint32_t node, bool spares)
 
 static int change(Gabion__NodeChange what, uint32_t node, uint32_t weight)
 {
-    Gabion__ChangeNodeRequest request = GABION__CHANGE_NODE_REQUEST__INIT;
+    Gabion__ChangeNodeRequest request;
     struct errmsg msg = { "" };
     uint64_t version = map->version;
     int rc;
 
+    gabion__change_node_request__init(&request);
     request.node = node;
     request.change = what;
     request.weight = weight;

@@ -254,10 +254,11 @@ END_TEST
 
 static int change_node(uint32_t node, Gabion__NodeChange change)
 {
-    Gabion__ChangeNodeRequest request = GABION__CHANGE_NODE_REQUEST__INIT;
+    Gabion__ChangeNodeRequest request;
     ProtobufCMessage *reply = NULL;
     int error;
 
+    gabion__change_node_request__init(&request);
     request.cluster = NODE_WORLD_CLUSTER;
     request.node = node;
     request.change = change;
