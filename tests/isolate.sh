@@ -14,6 +14,9 @@ shift
 ip link set lo up
 case "$(realpath "$0") $(pwd -P)/" in
 /tmp/* | *" /tmp/"*) ;; # a new /tmp would hide the test itself
-*) mount -t tmpfs tmpfs /tmp ;;
+*)
+    mount -t tmpfs tmpfs /tmp
+    export XDG_STATE_HOME=/tmp/state # where clients record their sessions
+    ;;
 esac
 exec "$@"

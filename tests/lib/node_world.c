@@ -122,6 +122,9 @@ void node_world_init(struct node_world *world,
     memset(world, 0, sizeof *world);
     (void)snprintf(world->dir, sizeof world->dir, "/tmp/gabion-nodes-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(world->dir));
+    /* All worlds have one cluster id, so clients must not find the session
+     * markers of other tests. NOLINTNEXTLINE(concurrency-mt-unsafe) */
+    ck_assert_int_eq(setenv("XDG_STATE_HOME", world->dir, 1), 0);
     for (uint32_t i = 1; i <= NODE_WORLD_MAX; i++) {
         (void)snprintf(world->addresses[i], sizeof world->addresses[i],
                        "%s:%" PRIu32, loopback_host(), 7700 + i);

@@ -3,7 +3,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "common/clock.h"
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
@@ -85,14 +87,17 @@ static struct fs_range all_of(struct fs_info info)
     return (struct fs_range){ info.ino, info.content_version, 0, info.size };
 }
 
-/* Wait until the shard has freed the inode. */
+/* Wait until the shard has freed the inode. An election during fs_connect() can
+ * leave an unused session. Nothing is freed until it has expired and its grace
+ * period has passed, which takes a minute and restarts at each election. */
 static void await_freed(uint64_t ino)
 {
-    int64_t since_ms = 0;
+    int64_t end_ms = clock_mono_ms() + INT64_C(3) * NODE_WORLD_PATIENCE_MS;
     Gabion__Attr attr;
 
     while (meta_client_get_attr(one->meta, ino, &attr) != -ENOENT) {
-        keep_waiting(&since_ms);
+        ck_assert_msg(clock_mono_ms() < end_ms, "the inode was not freed");
+        (void)usleep(20000);
     }
 }
 
