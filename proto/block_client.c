@@ -10,6 +10,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/job_local.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
 
@@ -38,7 +39,7 @@ struct block_client {
     struct rpc_client *rpc;    /* borrowed */
     uint64_t cluster;          /* its id */
     bool is_background;        /* no application waits for its transfers */
-    pthread_key_t key;         /* the thread's block_queue */
+    struct job_local key;      /* the thread's block_queue */
     pthread_mutex_t lock;      /* guards what follows, and the queues' links */
     struct cluster_map *map;   /* counted */
     struct block_node **nodes; /* owned: as map->nodes, each from all */
@@ -437,7 +438,7 @@ static struct block_queue *make_queue(struct block_client *client)
     }
     queue->client = client;
     queue->rpc = rpc_client_thread_queue(client->rpc);
-    if (queue->rpc == NULL || pthread_setspecific(client->key, queue) != 0) {
+    if (queue->rpc == NULL || job_local_set(&client->key, queue) != 0) {
         free(queue);
         return NULL;
     }
@@ -450,7 +451,7 @@ static struct block_queue *make_queue(struct block_client *client)
 static struct block_queue *client_queue(struct block_io *io)
 {
     struct block_client *client = client_of(io);
-    struct block_queue *queue = pthread_getspecific(client->key);
+    struct block_queue *queue = job_local_get(&client->key);
 
     return queue != NULL ? queue : make_queue(client);
 }
@@ -530,7 +531,7 @@ int block_client_new(struct rpc_client *rpc,
     client->io.queue = client_queue;
     client->rpc = rpc;
     client->cluster = map->id;
-    if (pthread_key_create(&client->key, release_queue) != 0) {
+    if (job_local_init(&client->key, release_queue) != 0) {
         free(client);
         return -ENOMEM;
     }
@@ -554,7 +555,7 @@ void block_client_free(struct block_client *client)
     if (client == NULL) {
         return;
     }
-    (void)pthread_key_delete(client->key);
+    job_local_close(&client->key);
     for (struct block_queue *queue = LIST_FIRST(&client->queues), *next;
          queue != NULL; queue = next) {
         next = LIST_NEXT(queue, link);

@@ -1,4 +1,6 @@
 common_sources += files(
+  'job_local.c',
+  'shared_worker.c',
   'thread_pool.c',
   'ticket_lock.c',
   'worker.c',

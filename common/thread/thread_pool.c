@@ -1,5 +1,5 @@
-/* Each thread waits on its own condition variable, so that a job or a task
- * wakes exactly one thread. */
+/* Each thread of a pool is a worker, so a job or a task wakes exactly one
+ * thread. */
 #include "common/thread/thread_pool.h"
 
 #include <assert.h>
@@ -8,30 +8,30 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/thread/worker.h"
 
 struct pool_thread {
     struct thread_pool *pool; /* borrowed */
-    pthread_t id;
-    pthread_cond_t wake;
-    bool is_idle;                  /* waiting, and not signalled yet */
+    struct worker worker;
+    bool is_idle;                  /* waiting, and not woken yet */
     TAILQ_HEAD(, pool_task) tasks; /* borrowed: posted tasks, oldest first */
 };
 
 struct thread_pool {
-    const char *name;         /* borrowed */
-    unsigned n_threads;       /* started */
-    pthread_mutex_t lock;     /* guards the fields below, and all tasks */
-    pthread_cond_t task_done; /* a run of a task has ended */
+    unsigned n_threads;   /* started */
+    pthread_mutex_t lock; /* guards the fields below, and all tasks */
+    pthread_cond_t done;  /* a task has run, or a thread has become idle */
     STAILQ_HEAD(, pool_job) queues[THREAD_POOL_QUEUES]; /* borrowed */
     unsigned next_queue;                                /* served first */
-    bool is_stopping;
     struct pool_thread threads[];
 };
 
 static void wake_locked(struct pool_thread *thread)
 {
-    thread->is_idle = false;
-    (void)pthread_cond_signal(&thread->wake);
+    if (thread->is_idle) {
+        thread->is_idle = false;
+        worker_wake(&thread->worker);
+    }
 }
 
 /* Run one job, without the lock. Returns false if none is queued. */
@@ -59,9 +59,9 @@ static void dequeue_locked(struct pool_task *task)
     task->is_posted = false;
 }
 
-/* Run the first task that is due, without the lock. If none is due, wait until
- * one is or the thread is woken. */
-static void run_task_or_wait_locked(struct pool_thread *thread)
+/* Run the first task that is due, without the lock. Returns the time until one
+ * is due, or WORKER_NO_TIMER; 0 if one has run. */
+static int64_t run_task_locked(struct pool_thread *thread)
 {
     struct thread_pool *pool = thread->pool;
     struct pool_task *task = TAILQ_FIRST(&thread->tasks);
@@ -73,10 +73,7 @@ static void run_task_or_wait_locked(struct pool_thread *thread)
         next_ms = task->due_ms < next_ms ? task->due_ms : next_ms;
     }
     if (task == NULL) {
-        thread->is_idle = true;
-        (void)clock_cond_wait(&thread->wake, &pool->lock, next_ms);
-        thread->is_idle = false;
-        return;
+        return next_ms == INT64_MAX ? WORKER_NO_TIMER : next_ms - now_ms;
     }
     dequeue_locked(task);
     task->is_running = true;
@@ -84,31 +81,31 @@ static void run_task_or_wait_locked(struct pool_thread *thread)
     task->run(task);
     (void)pthread_mutex_lock(&pool->lock);
     task->is_running = false;
-    (void)pthread_cond_broadcast(&pool->task_done);
+    (void)pthread_cond_broadcast(&pool->done);
+    return 0;
 }
 
-static void *run_thread(void *context)
+/* A worker_step: run everything that is due. */
+static int64_t run_due(void *context)
 {
     struct pool_thread *thread = context;
     struct thread_pool *pool = thread->pool;
+    int64_t delay_ms = 0;
 
-    (void)pthread_setname_np(pthread_self(), pool->name);
     (void)pthread_mutex_lock(&pool->lock);
-    for (;;) {
-        if (run_job_locked(pool)) {
-            continue;
-        }
-        if (pool->is_stopping) {
-            break;
-        }
-        run_task_or_wait_locked(thread);
+    thread->is_idle = false;
+    while (delay_ms == 0) {
+        delay_ms = run_job_locked(pool) ? 0 : run_task_locked(thread);
     }
+    thread->is_idle = true;
+    (void)pthread_cond_broadcast(&pool->done);
     (void)pthread_mutex_unlock(&pool->lock);
-    return NULL;
+    return delay_ms;
 }
 
-int thread_pool_new(const char *name,
+static int new_pool(const char *name,
                     unsigned n_threads,
+                    __typeof__(worker_start) *start,
                     struct thread_pool **ret_pool)
 {
     struct thread_pool *pool;
@@ -120,9 +117,8 @@ int thread_pool_new(const char *name,
     if (pool == NULL) {
         return -ENOMEM;
     }
-    pool->name = name;
     (void)pthread_mutex_init(&pool->lock, NULL);
-    (void)pthread_cond_init(&pool->task_done, NULL);
+    (void)pthread_cond_init(&pool->done, NULL);
     for (unsigned i = 0; i < THREAD_POOL_QUEUES; i++) {
         STAILQ_INIT(&pool->queues[i]);
     }
@@ -130,9 +126,8 @@ int thread_pool_new(const char *name,
         struct pool_thread *thread = &pool->threads[pool->n_threads];
 
         thread->pool = pool;
-        clock_cond_init(&thread->wake);
         TAILQ_INIT(&thread->tasks);
-        if (pthread_create(&thread->id, NULL, run_thread, thread) != 0) {
+        if (start(&thread->worker, name, run_due, thread, 0) != 0) {
             thread_pool_free(pool);
             return -EAGAIN;
         }
@@ -141,23 +136,46 @@ int thread_pool_new(const char *name,
     return 0;
 }
 
+int thread_pool_new(const char *name,
+                    unsigned n_threads,
+                    struct thread_pool **ret_pool)
+{
+    return new_pool(name, n_threads, worker_start, ret_pool);
+}
+
+int thread_pool_new_shared(const char *name,
+                           unsigned n_threads,
+                           struct thread_pool **ret_pool)
+{
+    return new_pool(name, n_threads, worker_start_shared, ret_pool);
+}
+
+/* No job is queued or running: a submitted job wakes an idle thread. */
+static bool is_idle_locked(const struct thread_pool *pool)
+{
+    for (unsigned i = 0; i < pool->n_threads; i++) {
+        if (!pool->threads[i].is_idle) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void thread_pool_free(struct thread_pool *pool)
 {
     if (pool == NULL) {
         return;
     }
     (void)pthread_mutex_lock(&pool->lock);
-    pool->is_stopping = true;
-    for (unsigned i = 0; i < pool->n_threads; i++) {
-        assert(TAILQ_EMPTY(&pool->threads[i].tasks));
-        wake_locked(&pool->threads[i]);
+    while (!is_idle_locked(pool)) {
+        (void)pthread_cond_wait(&pool->done, &pool->lock);
     }
     (void)pthread_mutex_unlock(&pool->lock);
     for (unsigned i = 0; i < pool->n_threads; i++) {
-        (void)pthread_join(pool->threads[i].id, NULL);
-        (void)pthread_cond_destroy(&pool->threads[i].wake);
+        assert(TAILQ_EMPTY(&pool->threads[i].tasks));
+        worker_stop(&pool->threads[i].worker);
     }
-    (void)pthread_cond_destroy(&pool->task_done);
+    (void)pthread_cond_destroy(&pool->done);
     (void)pthread_mutex_destroy(&pool->lock);
     free(pool);
 }
@@ -228,14 +246,14 @@ void pool_task_cancel(struct pool_task *task)
 {
     struct thread_pool *pool = task->thread->pool;
 
-    assert(!pthread_equal(pthread_self(), task->thread->id));
+    assert(!worker_is_current(&task->thread->worker));
     (void)pthread_mutex_lock(&pool->lock);
     while (task->is_posted || task->is_running) {
         if (task->is_posted) {
             dequeue_locked(task);
         }
         if (task->is_running) {
-            (void)pthread_cond_wait(&pool->task_done, &pool->lock);
+            (void)pthread_cond_wait(&pool->done, &pool->lock);
         }
     }
     (void)pthread_mutex_unlock(&pool->lock);

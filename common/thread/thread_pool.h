@@ -48,6 +48,12 @@ MUST_CHECK int thread_pool_new(const char *name,
                                unsigned n_threads,
                                struct thread_pool **ret_pool);
 
+/* As thread_pool_new(), but the pool borrows its threads only while it has
+ * work: see worker_start_shared(). For pools that are idle most of the time. */
+MUST_CHECK int thread_pool_new_shared(const char *name,
+                                      unsigned n_threads,
+                                      struct thread_pool **ret_pool);
+
 /* Run the queued jobs and those that they submit, then stop the threads and
  * free the pool. All tasks must have been cancelled. NULL is allowed. */
 void thread_pool_free(struct thread_pool *pool);

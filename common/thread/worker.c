@@ -1,6 +1,7 @@
 #include "common/thread/worker.h"
 
 #include "common/clock.h"
+#include "common/thread/worker_impl.h"
 
 /* clock_mono_ms() after `ms`; INT64_MAX if `ms` is negative or too large. */
 static int64_t deadline_after(int64_t ms)
@@ -10,31 +11,60 @@ static int64_t deadline_after(int64_t ms)
     return ms < 0 || ms > INT64_MAX - now_ms ? INT64_MAX : now_ms + ms;
 }
 
+int64_t worker_due_ms_locked(const struct worker *worker)
+{
+    return worker->is_up_to_date && worker->timer_ms > worker->earliest_ms
+               ? worker->timer_ms
+               : worker->earliest_ms;
+}
+
+void worker_step_locked(struct worker *worker)
+{
+    int64_t delay_ms;
+
+    __atomic_store_n(&worker->is_up_to_date, true, __ATOMIC_SEQ_CST);
+    (void)pthread_mutex_unlock(worker->lock);
+    delay_ms = worker->step(worker->context);
+    (void)pthread_mutex_lock(worker->lock);
+    worker->timer_ms = deadline_after(delay_ms);
+    worker->earliest_ms = deadline_after(worker->pause_ms);
+}
+
+static bool is_shared(const struct worker *worker)
+{
+    return worker->lock != &worker->own_lock;
+}
+
 static void *run(void *context)
 {
     struct worker *worker = context;
-    int64_t earliest_ms = 0;      /* the end of the pause */
-    int64_t timer_ms = INT64_MAX; /* when to run without a wake-up */
 
     (void)pthread_setname_np(pthread_self(), worker->name);
-    (void)pthread_mutex_lock(&worker->lock);
+    (void)pthread_mutex_lock(worker->lock);
     while (!worker->is_stopping) {
-        int64_t begin_ms = worker->is_up_to_date && timer_ms > earliest_ms
-                               ? timer_ms
-                               : earliest_ms;
+        int64_t due_ms = worker_due_ms_locked(worker);
 
-        if (clock_mono_ms() < begin_ms) {
-            (void)clock_cond_wait(&worker->changed, &worker->lock, begin_ms);
-            continue;
+        if (clock_mono_ms() < due_ms) {
+            (void)clock_cond_wait(&worker->changed, worker->lock, due_ms);
+        } else {
+            worker_step_locked(worker);
         }
-        __atomic_store_n(&worker->is_up_to_date, true, __ATOMIC_SEQ_CST);
-        (void)pthread_mutex_unlock(&worker->lock);
-        timer_ms = deadline_after(worker->step(worker->context));
-        earliest_ms = deadline_after(worker->pause_ms);
-        (void)pthread_mutex_lock(&worker->lock);
     }
-    (void)pthread_mutex_unlock(&worker->lock);
+    (void)pthread_mutex_unlock(worker->lock);
     return NULL;
+}
+
+/* Set one of the worker's flags, and tell the thread that waits for it. */
+static void set_flag(struct worker *worker, bool *flag, bool value)
+{
+    (void)pthread_mutex_lock(worker->lock);
+    __atomic_store_n(flag, value, __ATOMIC_SEQ_CST);
+    if (is_shared(worker)) {
+        shared_worker_notify_locked(worker);
+    } else {
+        (void)pthread_cond_signal(&worker->changed);
+    }
+    (void)pthread_mutex_unlock(worker->lock);
 }
 
 int worker_start(struct worker *worker,
@@ -52,7 +82,8 @@ int worker_start(struct worker *worker,
     /* worker_wake() does not use these until the first step begins. They are
      * never destroyed, so that it stays safe after worker_stop(); on Linux they
      * hold no resources. */
-    (void)pthread_mutex_init(&worker->lock, NULL);
+    (void)pthread_mutex_init(&worker->own_lock, NULL);
+    worker->lock = &worker->own_lock;
     clock_cond_init(&worker->changed);
     rc = pthread_create(&worker->thread, NULL, run, worker);
     worker->is_started = rc == 0;
@@ -61,34 +92,29 @@ int worker_start(struct worker *worker,
 
 void worker_request_stop(struct worker *worker)
 {
-    if (!worker->is_started) {
+    if (worker->is_started) {
+        set_flag(worker, &worker->is_stopping, true);
+    } else {
         __atomic_store_n(&worker->is_stopping, true, __ATOMIC_RELEASE);
-        return;
     }
-    (void)pthread_mutex_lock(&worker->lock);
-    __atomic_store_n(&worker->is_stopping, true, __ATOMIC_RELEASE);
-    (void)pthread_cond_signal(&worker->changed);
-    (void)pthread_mutex_unlock(&worker->lock);
 }
 
 void worker_stop(struct worker *worker)
 {
     worker_request_stop(worker);
-    if (worker->is_started) {
+    if (worker->is_started && is_shared(worker)) {
+        shared_worker_remove(worker);
+    } else if (worker->is_started) {
         (void)pthread_join(worker->thread, NULL);
-        worker->is_started = false;
     }
+    worker->is_started = false;
 }
 
 void worker_wake(struct worker *worker)
 {
-    if (!__atomic_load_n(&worker->is_up_to_date, __ATOMIC_SEQ_CST)) {
-        return;
+    if (__atomic_load_n(&worker->is_up_to_date, __ATOMIC_SEQ_CST)) {
+        set_flag(worker, &worker->is_up_to_date, false);
     }
-    (void)pthread_mutex_lock(&worker->lock);
-    __atomic_store_n(&worker->is_up_to_date, false, __ATOMIC_SEQ_CST);
-    (void)pthread_cond_signal(&worker->changed);
-    (void)pthread_mutex_unlock(&worker->lock);
 }
 
 bool worker_is_stopping(const struct worker *worker)

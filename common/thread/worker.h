@@ -1,5 +1,5 @@
-/* A background thread that calls a step function whenever it is woken or its
- * timer expires.
+/* A background job whose step function is called whenever it is woken or its
+ * timer expires. It runs on a thread of its own, or on shared threads.
  *
  * Embed a zeroed `struct worker` in the object that it serves. worker_wake()
  * and worker_stop() may be called before worker_start() and after
@@ -10,8 +10,10 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
+#include "common/thread/job_local.h"
 
 /* Returned by a step: run again only after worker_wake(). */
 #define WORKER_NO_TIMER INT64_C(-1)
@@ -27,12 +29,23 @@ struct worker {
     worker_step *step;
     void *context; /* borrowed */
     int64_t pause_ms;
+    bool is_started;       /* and not stopped */
+    pthread_mutex_t *lock; /* `own_lock`, or that of the shared threads; held to
+                              change the four fields below */
+    bool is_up_to_date;    /* atomic: no wake-up since the last step began */
+    bool is_stopping;      /* atomic */
+    int64_t earliest_ms;   /* the end of the pause */
+    int64_t timer_ms;      /* when to run without a wake-up */
+
+    /* On a thread of its own. */
     pthread_t thread;
-    bool is_started;        /* the thread exists and has not been joined */
-    pthread_mutex_t lock;   /* held to change the two atomic flags below */
-    pthread_cond_t changed; /* one of them has changed */
-    bool is_up_to_date;     /* no wake-up since the last step began */
-    bool is_stopping;
+    pthread_mutex_t own_lock;
+    pthread_cond_t changed; /* woken or stopping */
+
+    /* On the shared threads; guarded by `lock`. */
+    bool is_running;
+    TAILQ_ENTRY(worker) link;
+    struct job_values values; /* see job_local.h */
 };
 
 /* Start the thread, at most once; the first step runs immediately. `name`, a
@@ -46,11 +59,21 @@ MUST_CHECK int worker_start(struct worker *worker,
                             void *context,
                             int64_t pause_ms);
 
+/* As worker_start(), but on threads that all such workers of the process share.
+ * There are as many of them as steps run at a time, and a few more, so a step
+ * may block. Use this unless requests wait for the worker, because a wake-up
+ * costs one more thread switch. */
+MUST_CHECK int worker_start_shared(struct worker *worker,
+                                   const char *name,
+                                   worker_step *step,
+                                   void *context,
+                                   int64_t pause_ms);
+
 /* Let no further step begin, without waiting. Use it before cancelling whatever
  * a step blocks on, then call worker_stop(). */
 void worker_request_stop(struct worker *worker);
 
-/* Stop the thread and wait for the running step to finish. Pending wake-ups are
+/* Stop the worker and wait for the running step to finish. Pending wake-ups are
  * dropped. Must not be called from a step, or concurrently with itself or with
  * worker_start(). */
 void worker_stop(struct worker *worker);
@@ -62,5 +85,5 @@ void worker_wake(struct worker *worker);
 /* Whether a stop has been requested. Thread-safe. */
 bool worker_is_stopping(const struct worker *worker);
 
-/* Whether the caller runs on the worker's thread. */
+/* Whether the caller runs on the worker's own thread. */
 bool worker_is_current(const struct worker *worker);
