@@ -439,6 +439,10 @@ static int connect_all(struct client *client, struct errmsg *msg)
         rc = find_root(client, msg);
     }
     if (rc == 0) {
+        rc = dir_placement_new(client->meta, client->session,
+                               &client->placement);
+    }
+    if (rc == 0) {
         rc = open_files(client);
     }
     if (rc == 0) {
@@ -587,6 +591,7 @@ int fs_disconnect(struct client *client)
     }
     map_watch_free(client->watch);
     leases_free(client->leases);
+    dir_placement_free(client->placement);
     fs_appends_free(client->appends);
     file_locks_free(client->locks);
     inode_table_free(client->inodes);

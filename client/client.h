@@ -21,6 +21,7 @@
 #include "client/fs_cache.h"
 #include "client/inode/atime_writer.h"
 #include "client/inode/dir_cache.h"
+#include "client/inode/dir_placement.h"
 #include "client/inode/file_meta.h"
 #include "client/inode/inode.h"
 #include "client/inode/lease_renewer.h"
@@ -51,6 +52,7 @@ struct client {
     struct inode_table *inodes;
     struct name_hints *hints;
     struct dir_cache *listings;
+    struct dir_placement *placement;
     struct layout_cache *layouts;
     struct path_cache *paths;
     struct inspect_queue *inspections;

@@ -148,6 +148,10 @@ static unsigned choose_slot(const struct client *client,
         .is_leased = leases_has(client->leases, body->parent),
     };
 
+    if (client->config.dir_placement == DIR_PLACEMENT_AUTO) {
+        return dir_placement_slot(client->placement, &tree, body->parent,
+                                  body->mode);
+    }
     return S_ISDIR(body->mode) ? dir_slot(&tree, body->parent, name)
                                : ino_slot(body->parent);
 }

@@ -170,6 +170,21 @@ static int set_log_level(void *field, const char *value, struct errmsg *msg)
     return 0;
 }
 
+static int set_dir_placement(void *field, const char *value, struct errmsg *msg)
+{
+    enum option_dir_placement *placement = field;
+
+    if (strcmp(value, "auto") == 0) {
+        *placement = DIR_PLACEMENT_AUTO;
+    } else if (strcmp(value, "spread") == 0) {
+        *placement = DIR_PLACEMENT_SPREAD;
+    } else {
+        errmsg_set(msg, "'%s' is not a placement; use auto or spread", value);
+        return -EINVAL;
+    }
+    return 0;
+}
+
 static int set_metrics(void *field, const char *value, struct errmsg *msg)
 {
     char **address = field;
@@ -245,6 +260,7 @@ static const struct option_spec {
     { "soft", FORM_FLAG, set_false, FIELD(hard) },
     { "retry", FORM_VALUE, set_retry, FIELD(retry_ms) },
     { "leases", FORM_EITHER, set_bool, FIELD(leases) },
+    { "dir_placement", FORM_VALUE, set_dir_placement, FIELD(dir_placement) },
     { "identity", FORM_VALUE, set_path, FIELD(identity) },
     { "cache_size", FORM_VALUE, set_cache_size, FIELD(cache_size) },
     { "writeback_time", FORM_VALUE, set_writeback_time, FIELD(writeback_ms) },

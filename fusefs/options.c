@@ -36,6 +36,7 @@ CLIENT_OPTION(timeout)
 CLIENT_OPTION(hard)
 CLIENT_OPTION(retry)
 CLIENT_OPTION(leases)
+CLIENT_OPTION(dir_placement)
 CLIENT_OPTION(identity)
 CLIENT_OPTION(cache_size)
 CLIENT_OPTION(writeback_time)
@@ -52,6 +53,7 @@ static const struct config_key config_keys[] = {
     { "client", "hard", set_hard },
     { "client", "retry", set_retry },
     { "client", "leases", set_leases },
+    { "client", "dir_placement", set_dir_placement },
     { "client", "identity", set_identity },
     { "client", "cache_size", set_cache_size },
     { "client", "writeback_time", set_writeback_time },
@@ -269,6 +271,7 @@ struct client_config options_client_config(const struct options *options)
         .timeout_ms = options->timeout_ms,
         .hard = options->hard,
         .leases = options->leases,
+        .dir_placement = options->dir_placement,
         .writeback_ms = options->writeback_ms,
         .cache_size = options->cache_size,
         .attr_ms = options->attr_ms,

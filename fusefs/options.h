@@ -45,6 +45,7 @@ struct options {
     int64_t negative_ms;  /* cache timeout for failed lookups */
     bool legacy_inode_numbers; /* st_ino is the stored number */
     enum log_level log_level;
+    enum option_dir_placement dir_placement;
     enum option_atime atime;
     bool nodiratime; /* no access times for directories */
 

@@ -13,6 +13,12 @@ enum option_atime {
     ATIME_NONE,     /* noatime */
 };
 
+/* Which shard gets a new directory. */
+enum option_dir_placement {
+    DIR_PLACEMENT_AUTO,   /* by size and load: client/inode/dir_placement.h */
+    DIR_PLACEMENT_SPREAD, /* by depth: client/inode/dir_slot.h */
+};
+
 struct client_config {
     char *const *seeds; /* borrowed: addresses, "host:port" */
     size_t n_seeds;
@@ -27,6 +33,7 @@ struct client_config {
     int64_t entry_ms;     /* how long it may cache a name without a lease */
     int64_t negative_ms;  /* how long it may cache a failed lookup */
     bool legacy_inode_numbers; /* st_ino is the stored number */
+    enum option_dir_placement dir_placement;
     enum option_atime atime;
     bool nodiratime; /* no access times for directories */
     bool read_only;

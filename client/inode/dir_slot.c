@@ -9,10 +9,10 @@
 
 _Static_assert(METADATA_SLOTS == 1u << SLOT_BITS, "bits of a slot");
 
-/* Whether the directory's depth is known and small enough. The kernel holds the
+/* The kernel holds the
  * directories above one that it uses, so they are in the table, with their
  * parents as last reported by the shard. */
-static bool is_near_the_root(const struct dir_slot_tree *tree, uint64_t ino)
+bool dir_slot_is_near_root(const struct dir_slot_tree *tree, uint64_t ino)
 {
     unsigned max = tree->is_leased ? DIR_SLOT_DEPTH_LEASED : DIR_SLOT_DEPTH_MAX;
     unsigned depth = tree->top_depth;
@@ -30,7 +30,7 @@ unsigned dir_slot(const struct dir_slot_tree *tree,
 {
     uint64_t hash;
 
-    if (tree->n_shards <= 1 || !is_near_the_root(tree, parent)) {
+    if (tree->n_shards <= 1 || !dir_slot_is_near_root(tree, parent)) {
         return ino_slot(parent);
     }
     hash = parent * 0xff51afd7ed558ccdu ^ checksum_crc32c(name, strlen(name));

@@ -1,8 +1,6 @@
-/* Placement of new inodes: the choice of their slot, and thus of their shard.
- *
- * A non-directory is placed in its parent's slot, so that creating a file
- * involves one shard. Directories near the root are spread over all slots.
- * Deeper ones stay in their parent's slot, which keeps subtrees together. */
+/* Spreading new directories over the shards by depth: those near the root go to
+ * a slot that depends on their name, and deeper ones stay in their parent's
+ * slot. Used by whole-file clients, and by mounts with DIR_PLACEMENT_SPREAD. */
 #pragma once
 
 #include <stdbool.h>
@@ -26,8 +24,11 @@ struct dir_slot_tree {
     bool is_leased; /* the parent is leased */
 };
 
-/* Choose the slot for a new directory. A parent of unknown depth counts as
- * deep. With a single shard, directories are not spread. */
+/* Whether the directory's depth is known and within the limits above. */
+bool dir_slot_is_near_root(const struct dir_slot_tree *tree, uint64_t ino);
+
+/* Choose the slot for a new directory. With a single shard, directories are not
+ * spread. */
 unsigned dir_slot(const struct dir_slot_tree *tree,
                   uint64_t parent,
                   const char *name);

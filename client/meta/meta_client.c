@@ -556,33 +556,59 @@ int meta_client_renew_leases(struct meta_client *client,
 
 /* ---------------------------------------------------------- all the shards */
 
-int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
+/* Returns the first error. */
+static int count_shards(struct meta_client *client,
+                        uint32_t first,
+                        size_t n,
+                        int64_t deadline_ms,
+                        uint64_t *ret_counts)
 {
-    size_t n = meta_client_n_shards(client);
     Gabion__ShardStatsRequest requests[SHARDS_MAX];
     struct meta_scatter_call shots[SHARDS_MAX];
-    uint64_t sum = 0;
     int rc = 0;
 
     memset(shots, 0, n * sizeof shots[0]);
     for (size_t i = 0; i < n; i++) {
         gabion__shard_stats_request__init(&requests[i]);
         requests[i].cluster = client->cluster;
-        requests[i].shard = (uint32_t)i;
-        shots[i].call.shard = (uint32_t)i;
+        requests[i].shard = first + (uint32_t)i;
+        shots[i].call.shard = requests[i].shard;
         shots[i].call.method = "/gabion.Meta/ShardStats";
         shots[i].call.request = &requests[i].base;
         shots[i].call.reply_type = &gabion__shard_stats_reply__descriptor;
     }
-    meta_call_scatter(&client->caller, shots, n, clock_mono_ms() + STATS_MS);
+    meta_call_scatter(&client->caller, shots, n, deadline_ms);
     for (size_t i = 0; i < n; i++) {
         rc = rc == 0 ? shots[i].rc : rc;
+        ret_counts[i] = META_COUNT_UNKNOWN;
         if (shots[i].reply != NULL) {
-            sum += ((Gabion__ShardStatsReply *)shots[i].reply)->n_inodes;
+            ret_counts[i] =
+                ((Gabion__ShardStatsReply *)shots[i].reply)->n_inodes;
             protobuf_c_message_free_unpacked(shots[i].reply, NULL);
         }
     }
-    *ret_n = sum;
+    return rc;
+}
+
+void meta_client_count_shards(struct meta_client *client,
+                              uint32_t first,
+                              size_t n,
+                              int64_t deadline_ms,
+                              uint64_t *ret_counts)
+{
+    (void)count_shards(client, first, n, deadline_ms, ret_counts);
+}
+
+int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
+{
+    size_t n = meta_client_n_shards(client);
+    uint64_t counts[SHARDS_MAX];
+    int rc = count_shards(client, 0, n, clock_mono_ms() + STATS_MS, counts);
+
+    *ret_n = 0;
+    for (size_t i = 0; i < n; i++) {
+        *ret_n += counts[i] != META_COUNT_UNKNOWN ? counts[i] : 0;
+    }
     return rc;
 }
 

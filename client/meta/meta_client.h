@@ -161,6 +161,15 @@ MUST_CHECK int meta_client_renew_leases(struct meta_client *client,
 MUST_CHECK int meta_client_count_inodes(struct meta_client *client,
                                         uint64_t *ret_n);
 
+/* Count the inodes of each of `n` shards from `first` on. A shard that has not
+ * replied by `deadline_ms` (clock_mono_ms()) gets META_COUNT_UNKNOWN. */
+#define META_COUNT_UNKNOWN UINT64_MAX
+void meta_client_count_shards(struct meta_client *client,
+                              uint32_t first,
+                              size_t n,
+                              int64_t deadline_ms,
+                              uint64_t *ret_counts);
+
 /* A heartbeat to one shard. */
 struct meta_heartbeat {
     Gabion__HeartbeatRequest request; /* filled in, except `cluster` */

@@ -96,6 +96,14 @@ bool session_is_current(struct session *session, uint64_t number);
 /* The time (clock_boot_ms()) before which no shard expires the session. */
 int64_t session_alive_until(struct session *session);
 
+/* The number of other sessions that keep the shard busy, as of the last
+ * heartbeat; 0 if the session is not attached to the shard. */
+uint32_t session_n_writers(struct session *session, uint32_t shard);
+
+/* A feature level (common/feature.h) whose ops the shard is known to accept, as
+ * of the last heartbeat. An op must not be deferred without that. */
+uint32_t session_feature_level(struct session *session, uint32_t shard);
+
 /* The result of an op. */
 struct session_result {
     Gabion__SubmitReply *reply; /* owned; NULL after an error */
@@ -165,6 +173,15 @@ MUST_CHECK int session_defer(struct session *session,
                              const Gabion__Op *op,
                              const uint64_t *inos,
                              size_t n_inos);
+
+/* As session_defer(), but the op precedes those that were deferred after
+ * `last` (session_last_deferred()). Additional cause of -EAGAIN: such ops exist
+ * and may be in flight. */
+MUST_CHECK int session_defer_after(struct session *session,
+                                   const Gabion__Op *op,
+                                   const uint64_t *inos,
+                                   size_t n_inos,
+                                   uint64_t last);
 
 /* The number of deferred ops that have not reached their shards. */
 size_t session_n_deferred(struct session *session);

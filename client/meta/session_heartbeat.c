@@ -115,6 +115,8 @@ static void set_next_beat(struct session *session,
             shard->expiry_ms = beat->reply->expiry_ms;
         }
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
+        shard->feature_level = beat->reply->feature_level;
+        shard->n_writers = beat->reply->n_writers;
         pause_ms = shard->expiry_ms / BEATS_PER_EXPIRY;
         if (beat->reply->n_orphan >= ORPHANS_MANY) {
             pause_ms = 0;
@@ -124,6 +126,26 @@ static void set_next_beat(struct session *session,
     }
     shard->next_beat_ms = clock_mono_ms() + pause_ms;
     (void)pthread_mutex_unlock(&session->lock);
+}
+
+uint32_t session_n_writers(struct session *session, uint32_t shard)
+{
+    uint32_t n;
+
+    (void)pthread_mutex_lock(&session->lock);
+    n = session->shards[shard].n_writers;
+    (void)pthread_mutex_unlock(&session->lock);
+    return n;
+}
+
+uint32_t session_feature_level(struct session *session, uint32_t shard)
+{
+    uint32_t level;
+
+    (void)pthread_mutex_lock(&session->lock);
+    level = session->shards[shard].feature_level;
+    (void)pthread_mutex_unlock(&session->lock);
+    return level;
 }
 
 void session_send_heartbeats(struct session *session,

@@ -32,6 +32,8 @@ struct session_shard {
     bool wants_refill;      /* the worker should fetch a range */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
+    uint32_t feature_level; /* see session_feature_level() */
+    uint32_t n_writers;     /* see session_n_writers() */
     int64_t next_beat_ms;   /* when the worker next serves this shard */
 
     /* Ops that wait to be sent: see session_defer.c. */
@@ -75,11 +77,12 @@ struct given_up {
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t order;                       /* see session_last_deferred() */
-    Gabion__Op *op;                       /* owned, unless synchronous */
-    size_t size;                          /* of the packed op */
-    uint64_t number;                      /* of the session */
-    bool is_replay;                       /* resubmitted after a lost session */
+    uint64_t order;  /* see session_last_deferred() */
+    Gabion__Op *op;  /* owned, unless synchronous */
+    size_t size;     /* of the packed op */
+    uint64_t number; /* of the session */
+    bool was_sent;   /* in a lost session, which may have applied it */
+    bool is_replay;  /* resubmitted after a lost session */
     uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
     struct session_result *result;        /* the waiter's, borrowed; or NULL */
     int rc;                               /* for the waiter */

@@ -33,6 +33,7 @@ struct client_config config_of(bool leases)
                                    .subdir = "",
                                    .timeout_ms = NODE_WORLD_PATIENCE_MS,
                                    .leases = leases,
+                                   .dir_placement = DIR_PLACEMENT_SPREAD,
                                    .cache_size = 64u << 20,
                                    .negative_ms = 7 };
 }

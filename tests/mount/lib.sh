@@ -66,8 +66,11 @@ short_form_cluster() {
     is_long_form || N_NODES=$1 N_SHARDS=$2
 }
 
+# Mounts spread directories over the shards, so that tests cover operations across
+# shards. The option dir_placement=auto selects the product's default again.
 cluster() {
     local size_options=()
+    [ "$1" != mount ] || [ $# -lt 2 ] || set -- mount "$2" "dir_placement=spread${3:+,$3}"
     [ -e "$work/cluster/cluster.conf" ] || size_options=(--nodes "$N_NODES" --shards "$N_SHARDS")
     "$top/scripts/dev-cluster" --build "$build" --dir "$work/cluster" --port "$port" "${size_options[@]}" "$@"
 }

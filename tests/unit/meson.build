@@ -21,6 +21,7 @@ unit_tests = {
   'client/file/test_file_read.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c'],
   'client/file/test_file_model.c': ['lib/file_fake.c', 'lib/file_nodes.c'],
   'client/inode/test_dir_cache.c': [],
+  'client/inode/test_dir_placement.c': [],
   'client/inode/test_dir_slot.c': [],
   'client/inode/test_inode.c': [],
   'client/inode/test_inode_orphan.c': [],

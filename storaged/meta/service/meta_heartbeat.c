@@ -3,13 +3,14 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* Answer with the orphans in `orphans`. Errors: -ENOMEM nothing answered */
-static int reply_orphans(int64_t expiry_ms,
+#include "storaged/meta/db/meta_migrate.h"
+
+/* Send `reply` with the orphans added. Errors: -ENOMEM nothing was sent */
+static int reply_orphans(Gabion__HeartbeatReply reply,
                          struct rpc_request *rpc,
                          const struct meta_orphan *orphans,
                          size_t n)
 {
-    Gabion__HeartbeatReply reply;
     Gabion__Orphan *messages = calloc(n + 1, sizeof *messages);
     Gabion__Orphan **pointers = calloc(n + 1, sizeof(void *));
     int rc = -ENOMEM;
@@ -21,16 +22,27 @@ static int reply_orphans(int64_t expiry_ms,
             messages[i].ino = orphans[i].ino;
             pointers[i] = &messages[i];
         }
-        gabion__heartbeat_reply__init(&reply);
         reply.orphan = pointers;
         reply.n_orphan = n;
-        reply.expiry_ms = (uint32_t)expiry_ms;
         rpc_reply(rpc, &reply.base, NULL, 0, 0);
         rc = 0;
     }
     free(pointers);
     free(messages);
     return rc;
+}
+
+/* 0 if the database is closed. */
+static uint32_t feature_level(struct shard *shard)
+{
+    const struct meta_db *db = shard_hold(shard);
+    uint32_t level = 0;
+
+    if (db != NULL) {
+        level = meta_db_feature_level(db);
+        shard_release(shard);
+    }
+    return level;
 }
 
 int meta_heartbeat_serve(struct shard *shard,
@@ -40,6 +52,7 @@ int meta_heartbeat_serve(struct shard *shard,
 {
     const Gabion__HeartbeatRequest *request =
         (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
+    Gabion__HeartbeatReply reply = GABION__HEARTBEAT_REPLY__INIT;
     struct meta_orphan *orphans = NULL;
     struct meta_reader *reader = NULL;
     size_t n = 0;
@@ -59,7 +72,10 @@ int meta_heartbeat_serve(struct shard *shard,
         shard_reader_release(shard, reader);
     }
     if (rc == 0) {
-        rc = reply_orphans(expiry_ms, rpc, orphans, n);
+        reply.expiry_ms = (uint32_t)expiry_ms;
+        reply.n_writers = sessions_count_writers(sessions, request->session);
+        reply.feature_level = feature_level(shard);
+        rc = reply_orphans(reply, rpc, orphans, n);
     }
     free(orphans);
     return rc;

@@ -414,6 +414,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         meta_reply_error(rpc, type, ESTALE, "the session has expired");
         return;
     }
+    sessions_note_ops(submit->config.sessions, session, request->n_op);
     if (request->n_op > 0 && session == 0 &&
         shard_number(submit->config.shard) == 0) {
         request->op[0]->session = 0; /* OpenSession: shard 0 chooses */

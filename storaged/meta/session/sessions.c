@@ -19,7 +19,10 @@ struct session {
     size_t n_held;
     uint64_t room;      /* see sessions_set_quota() */
     int64_t recount_ms; /* no recount before this time */
-    bool expired;       /* marked; waits for its CloseSession */
+    size_t n_ops;       /* submitted since `ops_since_ms` */
+    int64_t ops_since_ms;
+    int64_t writer_until_ms; /* see sessions_note_ops() */
+    bool expired;            /* marked; waits for its CloseSession */
 };
 
 /* An expired session in its grace period. */
@@ -203,6 +206,41 @@ int sessions_use_quota(struct sessions *sessions, uint64_t id, uint64_t n)
     }
     (void)pthread_mutex_unlock(&sessions->lock);
     return rc;
+}
+
+void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n)
+{
+    int64_t now_ms = sessions->mono_ms();
+    struct session *session;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    if (session != NULL) {
+        if (now_ms - session->ops_since_ms >= SESSIONS_WRITER_MS) {
+            session->ops_since_ms = now_ms;
+            session->n_ops = 0;
+        }
+        session->n_ops += n;
+        if (session->n_ops >= SESSIONS_WRITER_OPS) {
+            session->writer_until_ms = now_ms + SESSIONS_WRITER_MS;
+        }
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except)
+{
+    int64_t now_ms = sessions->mono_ms();
+    uint32_t n = 0;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    for (size_t i = 0; i < sessions->n; i++) {
+        const struct session *session = &sessions->entries[i];
+
+        n += session->id != except && now_ms < session->writer_until_ms;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return n;
 }
 
 int sessions_touch(struct sessions *sessions, uint64_t id)

@@ -62,6 +62,15 @@ MUST_CHECK int sessions_use_quota(struct sessions *sessions,
 /* Record activity of the session. Errors: -ESTALE unknown or expired */
 MUST_CHECK int sessions_touch(struct sessions *sessions, uint64_t id);
 
+/* A session is a *writer* for SESSIONS_WRITER_MS after it has submitted
+ * SESSIONS_WRITER_OPS ops within that time. sessions_note_ops() counts `n`
+ * ops, and ignores an unknown session. sessions_count_writers() omits the
+ * session `except`. */
+#define SESSIONS_WRITER_OPS 100u
+#define SESSIONS_WRITER_MS  10000
+void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n);
+uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except);
+
 /* Record activity and replace the mount's reported state: the highest orphan
  * number that it has seen, and the `n_held` unlinked inodes that it has open
  * (copied). Errors: -ESTALE unknown or expired; -ENOMEM */

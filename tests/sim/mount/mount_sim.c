@@ -749,6 +749,7 @@ struct mount_sim *mount_sim_new(bool leases, uint32_t n_shards)
         .subdir = (char[]){ "" },
         .timeout_ms = 30000,
         .leases = leases,
+        .dir_placement = DIR_PLACEMENT_SPREAD,
         .cache_size = 64u << 20,
         .attr_ms = 1000,
         .entry_ms = 1000,

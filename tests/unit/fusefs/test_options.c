@@ -121,7 +121,8 @@ START_TEST(own_options_are_taken)
         parse("gabion-fusefs -f a:/ /mnt -o timeout=5s,hard,cache_size=64M "
               "-oattr_timeout=250ms,entry_timeout=2,negative_timeout=1s,"
               "log_level=warn,log_file=/x/y,nonempty,allow_other,"
-              "metrics=no,metrics=[::1]:9700,writeback_time=5s",
+              "metrics=no,metrics=[::1]:9700,writeback_time=5s,"
+              "dir_placement=spread",
               &options, &msg),
         0);
     ck_assert_int_eq(options.timeout_ms, 5000);
@@ -129,6 +130,7 @@ START_TEST(own_options_are_taken)
     ck_assert(options.allow_other);
     ck_assert_uint_eq(options.cache_size, 64u << 20);
     ck_assert_int_eq(options.writeback_ms, 5000);
+    ck_assert_int_eq(options.dir_placement, DIR_PLACEMENT_SPREAD);
     ck_assert_int_eq(options.attr_ms, 250);
     ck_assert_int_eq(options.entry_ms, 2000);
     ck_assert_int_eq(options.negative_ms, 1000);
@@ -298,6 +300,7 @@ static const struct {
     { "gabion-fusefs a:/ /mnt -o timeout=soon", "timeout" },
     { "gabion-fusefs a:/ /mnt -o timeout=1ms", "timeout" },
     { "gabion-fusefs a:/ /mnt -o writeback_time=1h", "writeback_time" },
+    { "gabion-fusefs a:/ /mnt -o dir_placement=far", "auto or spread" },
     { "gabion-fusefs a:/ /mnt -o hard=perhaps", "hard" },
     { "gabion-fusefs a:/ /mnt -o retry=always", "'always'" },
     { "gabion-fusefs a:/ /mnt -o retry=1.5", "'1.5'" },

@@ -198,6 +198,22 @@ START_TEST(only_its_own_client_ends_a_grace_period_early)
 }
 END_TEST
 
+START_TEST(a_session_with_many_recent_ops_is_a_writer)
+{
+    ck_assert_int_eq(sessions_add(sessions, 1), 0);
+    sessions_note_ops(sessions, 1, SESSIONS_WRITER_OPS - 1);
+    now_ms += SESSIONS_WRITER_MS;
+    sessions_note_ops(sessions, 1, SESSIONS_WRITER_OPS - 1);
+    sessions_note_ops(sessions, 3, SESSIONS_WRITER_OPS);
+    ck_assert_uint_eq(sessions_count_writers(sessions, 2), 0);
+    sessions_note_ops(sessions, 1, 1);
+    ck_assert_uint_eq(sessions_count_writers(sessions, 2), 1);
+    ck_assert_uint_eq(sessions_count_writers(sessions, 1), 0);
+    now_ms += SESSIONS_WRITER_MS;
+    ck_assert_uint_eq(sessions_count_writers(sessions, 2), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("sessions");
@@ -214,6 +230,7 @@ int main(void)
     tcase_add_test(tcase,
                    an_expired_session_keeps_its_orphans_for_a_grace_period);
     tcase_add_test(tcase, only_its_own_client_ends_a_grace_period_early);
+    tcase_add_test(tcase, a_session_with_many_recent_ops_is_a_writer);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

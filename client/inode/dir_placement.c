@@ -1,0 +1,175 @@
+#include "client/inode/dir_placement.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/hash_table.h"
+#include "proto/ino.h"
+
+/* How long the size of a shard is used, and how long a query for it may take.
+ */
+#define FRESH_MS 10000
+#define QUERY_MS 250
+
+struct dir_placement {
+    struct meta_client *meta; /* borrowed */
+    struct session *session;  /* borrowed */
+    uint64_t n_created; /* atomic: inodes since a directory last left a shard */
+    pthread_mutex_t lock; /* guards what follows; held during queries */
+    uint64_t n_inodes[SHARDS_MAX];
+    int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
+};
+
+/* ---------------------------------------------------------------- choosing */
+
+/* The size above which a shard is too large: clearly more than the mean of the
+ * shards that have replied. */
+static uint64_t size_limit(const struct shard_load *loads, size_t n_shards)
+{
+    uint64_t sum = 0;
+    uint64_t n = 0;
+
+    for (size_t i = 0; i < n_shards; i++) {
+        if (loads[i].n_inodes != META_COUNT_UNKNOWN) {
+            sum += loads[i].n_inodes;
+            n++;
+        }
+    }
+    return DIR_PLACEMENT_SMALL + (n > 0 ? sum / n * 3 / 2 : 0);
+}
+
+uint32_t dir_placement_choose(const struct shard_load *loads,
+                              size_t n_shards,
+                              uint32_t shard,
+                              uint64_t seed)
+{
+    uint64_t limit = size_limit(loads, n_shards);
+    bool is_too_large = loads[shard].n_inodes != META_COUNT_UNKNOWN &&
+                        loads[shard].n_inodes > limit;
+    uint32_t n_writers = is_too_large ? UINT32_MAX : loads[shard].n_writers;
+    size_t first = (size_t)(hash_u64(seed) % n_shards);
+    uint32_t best = shard;
+
+    for (size_t i = 0; i < n_shards; i++) {
+        uint32_t other = (uint32_t)((first + i) % n_shards);
+
+        if (loads[other].n_inodes <= limit &&
+            loads[other].n_writers < n_writers) {
+            best = other;
+            n_writers = loads[other].n_writers;
+        }
+    }
+    return best;
+}
+
+/* Query the sizes of `n` shards from `first` on, unless all are fresh. */
+static void refresh_locked(struct dir_placement *placement,
+                           uint32_t first,
+                           size_t n)
+{
+    int64_t now_ms = clock_mono_ms();
+    bool is_fresh = true;
+
+    for (size_t i = first; i < first + n; i++) {
+        is_fresh = is_fresh && now_ms < placement->fresh_until_ms[i];
+    }
+    if (is_fresh) {
+        return;
+    }
+    meta_client_count_shards(placement->meta, first, n, now_ms + QUERY_MS,
+                             &placement->n_inodes[first]);
+    for (size_t i = first; i < first + n; i++) {
+        placement->fresh_until_ms[i] = now_ms + FRESH_MS;
+    }
+}
+
+/* The other shards are queried only if this one may be overloaded. */
+static uint32_t choose_shard_locked(struct dir_placement *placement,
+                                    uint32_t shard)
+{
+    size_t n_shards = meta_client_n_shards(placement->meta);
+    struct shard_load loads[SHARDS_MAX] = { { 0 } };
+
+    refresh_locked(placement, shard, 1);
+    if (placement->n_inodes[shard] <= DIR_PLACEMENT_SMALL &&
+        session_n_writers(placement->session, shard) == 0) {
+        return shard;
+    }
+    refresh_locked(placement, 0, n_shards);
+    for (uint32_t i = 0; i < n_shards; i++) {
+        loads[i].n_inodes = placement->n_inodes[i];
+        loads[i].n_writers = session_n_writers(placement->session, i);
+    }
+    return dir_placement_choose(loads, n_shards, shard,
+                                session_number(placement->session));
+}
+
+/* A slot of the shard. Different parents lead to different ones. */
+static unsigned find_slot(const struct meta_client *meta,
+                          uint32_t shard,
+                          uint64_t parent)
+{
+    unsigned slots[METADATA_SLOTS];
+    unsigned n = 0;
+
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        if (meta_client_slot_shard(meta, slot) == shard) {
+            slots[n++] = slot;
+        }
+    }
+    return n > 0 ? slots[hash_u64(parent) % n] : ino_slot(parent);
+}
+
+unsigned dir_placement_slot(struct dir_placement *placement,
+                            const struct dir_slot_tree *tree,
+                            uint64_t parent,
+                            uint32_t mode)
+{
+    uint64_t n_created =
+        __atomic_add_fetch(&placement->n_created, 1, __ATOMIC_RELAXED);
+    uint32_t shard = meta_client_shard(placement->meta, parent);
+    uint32_t chosen;
+
+    if (!S_ISDIR(mode) || tree->n_shards <= 1 ||
+        (n_created < DIR_PLACEMENT_RUN &&
+         !dir_slot_is_near_root(tree, parent))) {
+        return ino_slot(parent);
+    }
+    (void)pthread_mutex_lock(&placement->lock);
+    chosen = choose_shard_locked(placement, shard);
+    (void)pthread_mutex_unlock(&placement->lock);
+    if (chosen == shard) {
+        return ino_slot(parent);
+    }
+    __atomic_store_n(&placement->n_created, 0, __ATOMIC_RELAXED);
+    return find_slot(placement->meta, chosen, parent);
+}
+
+/* -------------------------------------------------------------------- life */
+
+int dir_placement_new(struct meta_client *meta,
+                      struct session *session,
+                      struct dir_placement **ret_placement)
+{
+    struct dir_placement *placement = calloc(1, sizeof *placement);
+
+    if (placement == NULL) {
+        return -ENOMEM;
+    }
+    placement->meta = meta;
+    placement->session = session;
+    (void)pthread_mutex_init(&placement->lock, NULL);
+    *ret_placement = placement;
+    return 0;
+}
+
+void dir_placement_free(struct dir_placement *placement)
+{
+    if (placement != NULL) {
+        (void)pthread_mutex_destroy(&placement->lock);
+        free(placement);
+    }
+}
