@@ -13,6 +13,7 @@
  * what other mounts have created since, and an op that was already applied is
  * recognized. */
 #include <errno.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -103,10 +104,14 @@ static void take_over(struct deferred *deferred, uint64_t number)
 
     deferred->number = number;
     deferred->is_replay = true;
+    deferred->was_sent = deferred->was_sent || op->sequence != 0;
     op->session = 0;
     op->sequence = 0;
     if (op->body_case == GABION__OP__BODY_CREATE) {
         op->create->lease = false;
+    }
+    if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
+        op->rename->is_repeated = deferred->was_sent;
     }
 }
 
@@ -135,9 +140,34 @@ static int take_over_lost(struct session *session, struct session_shard *shard)
     return rc;
 }
 
+/* Whether the name that the op creates is created again by a later op that the
+ * lost session may have applied. Programs reuse temporary names. */
+static bool is_name_reused(struct session *session,
+                           const struct deferred *deferred)
+{
+    const Gabion__Create *create = deferred->op->create;
+    bool is_reused = false;
+
+    (void)pthread_mutex_lock(&session->lock);
+    for (const struct deferred *later = TAILQ_NEXT(deferred, link);
+         later != NULL && later->was_sent && !is_reused;
+         later = TAILQ_NEXT(later, link)) {
+        const Gabion__Op *op = later->op;
+
+        is_reused = op->body_case == GABION__OP__BODY_CREATE &&
+                    op->create->parent == create->parent &&
+                    op->create->name.len == create->name.len &&
+                    memcmp(op->create->name.data, create->name.data,
+                           create->name.len) == 0;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_reused;
+}
+
 /* Whether the rejection loses nothing: the op was applied before, or the inode
  * whose attributes it sets is gone. */
-static bool is_no_loss(const struct deferred *deferred,
+static bool is_no_loss(struct session *session,
+                       const struct deferred *deferred,
                        const Gabion__OpResult *result)
 {
     const Gabion__Op *op = deferred->op;
@@ -150,7 +180,10 @@ static bool is_no_loss(const struct deferred *deferred,
     }
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
-        return result->error == EEXIST && result->ino == op->create->ino;
+        return result->error == EEXIST && (result->ino == op->create->ino ||
+                                           is_name_reused(session, deferred));
+    case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
+        return result->error == ESTALE && deferred->was_sent;
     case GABION__OP__BODY_LINK:
         return result->error == EEXIST && result->ino == op->link->ino;
     case GABION__OP__BODY_UNLINK:
@@ -170,14 +203,23 @@ static bool is_known_locked(const struct session *session,
            deferred->number == session->number;
 }
 
+/* The inode that loses a name by the op; 0: none. */
+static uint64_t victim_of(const Gabion__Op *op)
+{
+    if (op->body_case == GABION__OP__BODY_RENAME) {
+        return op->rename->replaces;
+    }
+    return op->body_case == GABION__OP__BODY_UNLINK ? op->unlink->ino : 0;
+}
+
 /* The kernel refers to the victim during every unlink, and usually forgets it
  * right afterwards. The shard can then free it without making it an orphan. */
 static void update_held_open(const struct session *session, Gabion__Op *op)
 {
-    if (op->body_case == GABION__OP__BODY_UNLINK && op->held_open &&
+    if (victim_of(op) != 0 && op->held_open &&
         session->config.is_referenced != NULL) {
         op->held_open = session->config.is_referenced(session->config.context,
-                                                      op->unlink->ino);
+                                                      victim_of(op));
     }
 }
 
@@ -290,7 +332,7 @@ static void take_reply(struct session *session,
             is_taken = true;
         }
         complete_first(session, shard,
-                       is_no_loss(first, answer) ? 0 : -answer->error);
+                       is_no_loss(session, first, answer) ? 0 : -answer->error);
     }
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);

@@ -196,15 +196,48 @@ static size_t deferred_max(const struct session *session)
     return ops_max != 0 && ops_max < DEFERRED_MAX ? ops_max : DEFERRED_MAX;
 }
 
+/* Queue the op before those that were deferred after `last`.
+ * Errors: -EAGAIN as in session_defer_after() */
+static int enqueue_locked(struct session *session,
+                          struct session_shard *shard,
+                          struct deferred *deferred,
+                          uint64_t last)
+{
+    struct deferred *before = TAILQ_LAST(&shard->queue, deferred_queue);
+    const struct deferred *next = NULL;
+
+    while (before != NULL && before->order > last) {
+        next = before;
+        before = TAILQ_PREV(before, deferred_queue, link);
+    }
+    if (shard->n_deferred >= deferred_max(session) ||
+        session_queue_is_stuck_locked(shard) ||
+        (next != NULL && (shard->is_sending || next->op->sequence != 0))) {
+        return -EAGAIN;
+    }
+    insert_locked(session, shard, before, deferred);
+    deferred->order = next != NULL ? next->order : ++session->last_order;
+    return 0;
+}
+
 int session_defer(struct session *session,
                   const Gabion__Op *op,
                   const uint64_t *inos,
                   size_t n_inos)
 {
+    return session_defer_after(session, op, inos, n_inos, UINT64_MAX);
+}
+
+int session_defer_after(struct session *session,
+                        const Gabion__Op *op,
+                        const uint64_t *inos,
+                        size_t n_inos,
+                        uint64_t last)
+{
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
     struct session_shard *shard = &session->shards[index];
     struct deferred *deferred = copy_op(op);
-    int rc = 0;
+    int rc;
 
     if (deferred == NULL) {
         return -ENOMEM;
@@ -214,14 +247,7 @@ int session_defer(struct session *session,
         deferred->op->now_ns = clock_real_ns();
     }
     (void)pthread_mutex_lock(&session->lock);
-    if (shard->n_deferred >= deferred_max(session) ||
-        session_queue_is_stuck_locked(shard)) {
-        rc = -EAGAIN;
-    } else {
-        insert_locked(session, shard, TAILQ_LAST(&shard->queue, deferred_queue),
-                      deferred);
-        deferred->order = ++session->last_order;
-    }
+    rc = enqueue_locked(session, shard, deferred, last);
     (void)pthread_mutex_unlock(&session->lock);
     if (rc != 0) {
         session_deferred_free(deferred);
