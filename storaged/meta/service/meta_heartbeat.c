@@ -52,7 +52,7 @@ int meta_heartbeat_serve(struct shard *shard,
 {
     const Gabion__HeartbeatRequest *request =
         (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
-    Gabion__HeartbeatReply reply = GABION__HEARTBEAT_REPLY__INIT;
+    Gabion__HeartbeatReply reply;
     struct meta_orphan *orphans = NULL;
     struct meta_reader *reader = NULL;
     size_t n = 0;
@@ -72,6 +72,7 @@ int meta_heartbeat_serve(struct shard *shard,
         shard_reader_release(shard, reader);
     }
     if (rc == 0) {
+        gabion__heartbeat_reply__init(&reply);
         reply.expiry_ms = (uint32_t)expiry_ms;
         reply.n_writers = sessions_count_writers(sessions, request->session);
         reply.feature_level = feature_level(shard);
