@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/suggestion.h"
+
 void command_line_init(struct command_line *line,
                        int argc,
                        char *const *argv,
@@ -32,6 +34,24 @@ static bool is_full_name(const struct option *options, const char *word)
         }
     }
     return false;
+}
+
+static void describe_unknown(const struct option *options,
+                             const char *word,
+                             struct errmsg *msg)
+{
+    const char *start = word + strspn(word, "-");
+    char name[64];
+    struct suggestion near = { .word = name };
+
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(start, "="), start);
+    for (; options->name != NULL; options++) {
+        char shown[sizeof name];
+
+        (void)snprintf(shown, sizeof shown, "--%s", options->name);
+        suggestion_offer_as(&near, options->name, shown);
+    }
+    errmsg_set(msg, "unknown option '%s'%s: see --help", word, near.text);
 }
 
 static int next_operand(struct command_line *line)
@@ -65,7 +85,7 @@ int command_line_next(struct command_line *line, struct errmsg *msg)
         return next_operand(line);
     }
     if (key == '?' || (is_long && !is_full_name(line->options, word))) {
-        errmsg_set(msg, "unknown option '%s': see --help", word);
+        describe_unknown(line->options, word, msg);
         return -EINVAL;
     }
     if (key == ':' && !is_long) {

@@ -2,223 +2,441 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <inttypes.h>
-#include <limits.h>
+#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include <ini.h>
+#include "common/suggestion.h"
+
+#define FILE_SIZE_MAX   ((size_t)16 << 20)
+#define LINE_LENGTH_MAX 1000 /* without its comment */
+#define SECTION_SIZE    64u
+
+#define SYNTAX_ERROR \
+    "syntax error: expected [section], 'key = value' or '# comment'"
 
 /* A key that has been set, to find duplicates. */
 struct seen_key {
-    struct seen_key *next; /* owned */
-    char text[];           /* section, '\n', name */
+    struct seen_key *next;        /* owned */
+    const struct config_key *key; /* borrowed */
+    char suffix[SECTION_SIZE];    /* of its section */
 };
 
 struct reader {
-    const char *path;              /* borrowed */
-    const struct config_key *keys; /* borrowed */
-    size_t n_keys;
-    void *target;          /* borrowed */
-    struct errmsg *msg;    /* borrowed */
-    FILE *file;            /* owned */
-    struct seen_key *seen; /* owned list */
-    unsigned line;         /* the current line, from 1 */
-    int rc;                /* the first error; later ones are ignored */
+    const struct config_format *format; /* borrowed */
+    void *target;                       /* borrowed */
+    struct seen_key *seen;              /* owned list */
+    char section[SECTION_SIZE];         /* the current one; "": none yet */
+    struct errmsg why;                  /* describes the error of a line */
 };
 
-/* Record an error at the current line, unless there is one already. */
-static void fail_at(struct reader *reader, int rc, const char *what)
+/* -------------------------------------------------------------------- file */
+
+/* Convert UTF-16 with a byte order mark, as Windows programs may save it, to
+ * UTF-8. Other text is left alone. Errors: -EILSEQ, -ENOMEM */
+static int decode_text(char **text, size_t *size)
 {
-    if (reader->rc == 0) {
-        reader->rc = rc;
-        errmsg_set(reader->msg, "%s:%u: %s", reader->path, reader->line, what);
+    size_t room = 2 * *size;
+    size_t n_left = *size;
+    char *from = *text;
+    iconv_t converter;
+    char *converted;
+    char *to;
+    int rc;
+
+    if (*size < 2 || (memcmp(*text, "\xff\xfe", 2) != 0 &&
+                      memcmp(*text, "\xfe\xff", 2) != 0)) {
+        return 0;
     }
+    converter = iconv_open("UTF-8", "UTF-16");
+    if ((intptr_t)converter == -1) {
+        return -EILSEQ;
+    }
+    to = converted = calloc(1, room + 1);
+    rc = converted == NULL                                            ? -ENOMEM
+         : iconv(converter, &from, &n_left, &to, &room) == (size_t)-1 ? -EILSEQ
+                                                                      : 0;
+    (void)iconv_close(converter);
+    if (rc != 0) {
+        free(converted);
+        return rc;
+    }
+    free(*text);
+    *text = converted;
+    *size = (size_t)(to - converted);
+    return 0;
 }
 
-/* ------------------------------------------------------------------ lines */
-
-/* Pass libinih a line, as fgets() would. Leading blanks are removed, because
- * libinih would take the line for a continuation. A line that it would split is
- * rejected. */
-static char *next_line(char *buffer, int size, void *context)
+/* Read a file or pipe, and append a NUL. The caller frees `*ret_text`, also
+ * after an error. */
+static int read_text(const char *path, char **ret_text, size_t *ret_size)
 {
-    struct reader *reader = context;
-    char *line = NULL;
-    char what[64];
-    size_t capacity = 0;
-    ssize_t length;
-    size_t skip;
+    FILE *file = fopen(path, "re");
+    size_t capacity = 2048;
+    int rc = file != NULL ? 0 : -errno;
 
-    if (reader->rc != 0) {
-        return NULL;
-    }
-    length = getline(&line, &capacity, reader->file);
-    if (length < 0) {
-        if (ferror(reader->file)) {
-            reader->rc = -EIO;
-            errmsg_set(reader->msg, "%s: cannot be read: %s", reader->path,
-                       err_text(errno));
+    *ret_text = NULL;
+    *ret_size = 0;
+    while (rc == 0 && (*ret_text == NULL || feof(file) == 0)) {
+        char *larger = realloc(*ret_text, (capacity *= 2) + 1);
+
+        if (larger == NULL) {
+            rc = -ENOMEM;
+            break;
         }
-        free(line);
-        return NULL;
+        *ret_text = larger;
+        *ret_size += fread(larger + *ret_size, 1, capacity - *ret_size, file);
+        larger[*ret_size] = '\0';
+        rc = ferror(file) != 0           ? -errno
+             : *ret_size > FILE_SIZE_MAX ? -EFBIG
+                                         : 0;
     }
-    reader->line++;
-    skip = strspn(line, " \t");
-    if (strlen(line) != (size_t)length) {
-        fail_at(reader, -EINVAL, "the line contains a NUL byte");
-    } else if ((size_t)length - skip >= (size_t)size) {
-        (void)snprintf(what, sizeof what,
-                       "the line is longer than %d characters", size - 2);
-        fail_at(reader, -EINVAL, what);
-    } else {
-        memcpy(buffer, line + skip, (size_t)length - skip + 1);
+    if (file != NULL) {
+        (void)fclose(file);
     }
-    free(line);
-    return reader->rc == 0 ? buffer : NULL;
+    return rc != 0 ? rc : decode_text(ret_text, ret_size);
 }
 
-/* ------------------------------------------------------------------- keys */
+/* ------------------------------------------------------------------ values */
 
-/* Whether `name` is the section of the key, or one of its numbered sections;
- * `*ret_suffix` then is what follows the prefix. */
+/* Remove the white space around `text`, in place. */
+static char *trim(char *text)
+{
+    const char *start = text;
+    size_t length = config_trim(&start, SIZE_MAX);
+
+    text += start - text;
+    text[length] = '\0';
+    return text;
+}
+
+/* Return the first of the `markers` that follows a blank, or the end. */
+static char *find_comment(char *text, const char *markers)
+{
+    char *c = text;
+
+    while (*c != '\0' && (c == text || strchr(markers, *c) == NULL ||
+                          !isblank((unsigned char)c[-1]))) {
+        c++;
+    }
+    return c;
+}
+
+/* If only a comment follows a quoted text, return that text. Otherwise return
+ * NULL and leave `value` unchanged. */
+static char *unquote(char *value)
+{
+    static const char *const quotes[][2] = { { "\"", "\"" },
+                                             { "'", "'" },
+                                             { "\u201c", "\u201d" },
+                                             { "\u2018", "\u2019" } };
+
+    for (size_t i = 0; i < sizeof quotes / sizeof *quotes; i++) {
+        size_t n = strlen(quotes[i][0]);
+        char *end = strncmp(value, quotes[i][0], n) == 0
+                        ? strstr(value + n, quotes[i][1])
+                        : NULL;
+
+        if (end != NULL &&
+            strchr("#;", end[n + strspn(end + n, " \t")]) != NULL) {
+            *end = '\0';
+            return value + n;
+        }
+    }
+    return NULL;
+}
+
+/* Release 92a8e1c took quotes and '#' for part of a value, and may have created
+ * a data directory of that name. Such a value stays a path if it names a
+ * directory, or a file such as "key #2.pem". Returns a copy of it, or NULL. */
+static char *find_literal_path(const char *value)
+{
+    char *copy = strpbrk(value, "#\"'") != NULL ? strdup(value) : NULL;
+    struct stat st;
+
+    if (copy == NULL) {
+        return NULL;
+    }
+    *find_comment(copy, ";") = '\0';
+    if (stat(trim(copy), &st) == 0 &&
+        (S_ISDIR(st.st_mode) || strstr(copy, "# ") == NULL)) {
+        return copy;
+    }
+    free(copy);
+    return NULL;
+}
+
+/* Remove the comment, quotes and white space from what follows the '='. */
+static char *clean_value(char *text)
+{
+    char *quoted = unquote(text + strspn(text, " \t"));
+
+    if (quoted != NULL) {
+        return quoted;
+    }
+    *find_comment(text, "#;") = '\0';
+    return trim(text);
+}
+
+/* -------------------------------------------------------------------- keys */
+
+/* Whether `name` is the section of a key, or one of its numbered sections.
+ * `*ret_suffix` then is the number. */
 static bool is_section(const char *section,
                        const char *name,
                        const char **ret_suffix)
 {
-    size_t length = strlen(section);
+    size_t length = strcspn(section, " ");
 
-    if (length > 0 && section[length - 1] == ' ') {
-        *ret_suffix = name + strnlen(name, length);
-        return strncmp(section, name, length) == 0 && **ret_suffix != '\0';
+    if (strncasecmp(section, name, length) != 0) {
+        return false;
     }
-    *ret_suffix = "";
-    return strcmp(section, name) == 0;
+    *ret_suffix = name + length + strspn(name + length, " \t");
+    if (section[length] == '\0') {
+        return name[length] == '\0';
+    }
+    return **ret_suffix != '\0' && !isalpha((unsigned char)name[length]);
 }
 
-/* Find a key, or record an error and return NULL. */
-static const struct config_key *find_key(struct reader *reader,
-                                         const char *section,
+static void describe_section(struct reader *reader)
+{
+    const struct config_format *format = reader->format;
+    char word[SECTION_SIZE];
+    struct suggestion near = { .word = word };
+
+    (void)snprintf(word, sizeof word, "%.*s",
+                   (int)strcspn(reader->section, " "), reader->section);
+    for (size_t i = 0; i < format->n_keys; i++) {
+        const char *section = format->keys[i].section;
+        char shown[SECTION_SIZE];
+
+        (void)snprintf(shown, sizeof shown, "[%s%s]", section,
+                       strchr(section, ' ') != NULL ? "N" : "");
+        suggestion_offer_as(&near, section, shown);
+    }
+    errmsg_set(&reader->why, "unknown section [%s]%s", reader->section,
+               near.text);
+}
+
+static void describe_unknown(struct reader *reader, const char *name)
+{
+    const struct config_format *format = reader->format;
+    const struct config_key *elsewhere = NULL;
+    struct suggestion near = { .word = name };
+    bool has_section = false;
+    const char *suffix;
+
+    for (size_t i = 0; i < format->n_keys; i++) {
+        const struct config_key *key = &format->keys[i];
+
+        if (is_section(key->section, reader->section, &suffix)) {
+            has_section = true;
+            suggestion_offer(&near, key->name);
+        } else if (config_is_same_key(key->name, name)) {
+            elsewhere = key;
+        }
+    }
+    if (*reader->section == '\0') {
+        errmsg_set(&reader->why, "key '%s' before any [section]: add [%s]",
+                   name, format->keys[0].section);
+    } else if (!has_section) {
+        describe_section(reader);
+    } else if (elsewhere != NULL) {
+        errmsg_set(&reader->why,
+                   "unknown key '%s' in section [%s]: move it to [%s%s]", name,
+                   reader->section, elsewhere->section,
+                   strchr(elsewhere->section, ' ') != NULL ? "N" : "");
+    } else {
+        errmsg_set(&reader->why, "unknown key '%s' in section [%s]%s", name,
+                   reader->section, near.text);
+    }
+}
+
+static const struct config_key *find_key(const struct reader *reader,
                                          const char *name,
                                          const char **ret_suffix)
 {
-    char what[256];
-    bool has_section = false;
+    for (size_t i = 0; i < reader->format->n_keys; i++) {
+        const struct config_key *key = &reader->format->keys[i];
 
-    for (size_t i = 0; i < reader->n_keys; i++) {
-        if (!is_section(reader->keys[i].section, section, ret_suffix)) {
-            continue;
-        }
-        has_section = true;
-        if (strcmp(reader->keys[i].name, name) == 0) {
-            return &reader->keys[i];
+        if (config_is_same_key(key->name, name) &&
+            is_section(key->section, reader->section, ret_suffix)) {
+            return key;
         }
     }
-    if (has_section) {
-        (void)snprintf(what, sizeof what, "unknown key '%s' in section [%s]",
-                       name, section);
-    } else if (*section == '\0') {
-        (void)snprintf(what, sizeof what, "key '%s' before any [section]",
-                       name);
-    } else {
-        (void)snprintf(what, sizeof what, "unknown section [%s]", section);
-    }
-    fail_at(reader, -EINVAL, what);
     return NULL;
 }
 
 /* Remember that the key has been given. Errors: -EEXIST, -ENOMEM */
 static int remember(struct reader *reader,
-                    const char *section,
-                    const char *name)
+                    const struct config_key *key,
+                    const char *suffix)
 {
-    size_t size = strlen(section) + strlen(name) + 2;
-    struct seen_key *key = malloc(sizeof *key + size);
+    struct seen_key *seen;
 
-    if (key == NULL) {
-        return -ENOMEM;
-    }
-    (void)snprintf(key->text, size, "%s\n%s", section, name);
-    for (const struct seen_key *s = reader->seen; s != NULL; s = s->next) {
-        if (strcmp(s->text, key->text) == 0) {
-            free(key);
+    for (seen = reader->seen; seen != NULL; seen = seen->next) {
+        if (seen->key == key && strcmp(seen->suffix, suffix) == 0) {
             return -EEXIST;
         }
     }
-    key->next = reader->seen;
-    reader->seen = key;
+    seen = malloc(sizeof *seen);
+    if (seen == NULL) {
+        return -ENOMEM;
+    }
+    *seen = (struct seen_key){ .next = reader->seen, .key = key };
+    (void)snprintf(seen->suffix, sizeof seen->suffix, "%s", suffix);
+    reader->seen = seen;
     return 0;
 }
 
-/* libinih's handler: 1 is success. */
-static int take(void *context,
-                const char *section,
-                const char *name,
-                const char *value)
+static int take_key(struct reader *reader, const char *name, const char *value)
 {
-    struct reader *reader = context;
-    const struct config_key *key;
     const char *suffix = "";
-    struct errmsg msg = { "" };
-    char what[sizeof msg.text + 64];
+    const struct config_key *key = find_key(reader, name, &suffix);
+    struct errmsg why = { "" };
     int rc;
 
-    if (reader->rc != 0) {
-        return 0;
-    }
-    key = find_key(reader, section, name, &suffix);
     if (key == NULL) {
-        return 0;
+        describe_unknown(reader, name);
+        return reader->format->ignores_unknown ? 0 : -EINVAL;
     }
-    rc = remember(reader, section, name);
+    rc = remember(reader, key, suffix);
     if (rc == -EEXIST) {
-        (void)snprintf(what, sizeof what, "key '%s' is given twice in [%s]",
-                       name, section);
-        fail_at(reader, -EINVAL, what);
-        return 0;
+        errmsg_set(&reader->why, "key '%s' is given twice in [%s]", name,
+                   reader->section);
+        return -EINVAL;
     }
     if (rc == 0) {
-        rc = key->set(reader->target, suffix, value, &msg);
+        rc = key->set(reader->target, suffix, value, &why);
     }
     if (rc != 0) {
-        (void)snprintf(what, sizeof what, "%s: %s", name,
-                       msg.text[0] != '\0' ? msg.text : err_text(rc));
-        fail_at(reader, rc, what);
-        return 0;
+        errmsg_set(&reader->why, "%s: %s", key->name,
+                   why.text[0] != '\0' ? why.text : err_text(rc));
     }
-    return 1;
+    return rc;
 }
 
-static void reader_close(struct reader *reader)
-{
-    while (reader->seen != NULL) {
-        struct seen_key *next = reader->seen->next;
+/* ------------------------------------------------------------------- lines */
 
-        free(reader->seen);
-        reader->seen = next;
-    }
-    if (reader->file != NULL) {
-        (void)fclose(reader->file);
-    }
+static int fail_syntax(struct reader *reader, const char *hint)
+{
+    errmsg_set(&reader->why, SYNTAX_ERROR "%s", hint);
+    return -EINVAL;
 }
 
-static int reader_open(struct reader *reader)
+static int take_section(struct reader *reader, char *line)
 {
-    struct stat st;
+    char *end = strchr(line, ']');
+
+    if (end == NULL) {
+        return fail_syntax(reader, "");
+    }
+    *end = '\0';
+    (void)snprintf(reader->section, sizeof reader->section, "%s",
+                   trim(line + 1));
+    return 0;
+}
+
+static int take_flag(struct reader *reader, const char *name)
+{
+    struct suggestion near = { .word = name };
+
+    for (const char *const *flag = reader->format->flags;
+         flag != NULL && *flag != NULL; flag++) {
+        if (config_is_same_key(*flag, name)) {
+            return take_key(reader, name, "yes");
+        }
+        suggestion_offer(&near, *flag);
+    }
+    return fail_syntax(reader, near.text);
+}
+
+static int take_setting(struct reader *reader, char *line)
+{
+    char *separator = line + strcspn(line, "=:");
+    char *comment = find_comment(line, "#;");
+    const char *value;
+    char *path;
     int rc;
 
-    reader->file = fopen(reader->path, "re");
-    if (reader->file == NULL || fstat(fileno(reader->file), &st) != 0) {
-        rc = -errno;
+    if (comment <= separator) {
+        *comment = '\0';
+        return take_flag(reader, trim(line));
+    }
+    *separator++ = '\0';
+    path = find_literal_path(separator + strspn(separator, " \t"));
+    value = path != NULL ? path : clean_value(separator);
+    if (strlen(value) > LINE_LENGTH_MAX) {
+        errmsg_set(&reader->why, "the line is longer than %d characters",
+                   LINE_LENGTH_MAX);
+        rc = -EINVAL;
     } else {
-        rc = S_ISDIR(st.st_mode) ? -EISDIR : 0;
+        rc = take_key(reader, trim(line), value);
     }
+    free(path);
+    return rc;
+}
+
+/* Parse the lines of `text`, which is modified. A line ends with LF, CR LF or
+ * CR. `*ret_line` is the number of the last line that was parsed. */
+static int take_lines(struct reader *reader,
+                      char *text,
+                      size_t size,
+                      unsigned *ret_line)
+{
+    const char *end = text + size;
+    int rc = 0;
+
+    for (*ret_line = 0; rc == 0 && text < end;) {
+        char *line = text;
+        char *line_end = line + strcspn(line, "\r\n");
+
+        ++*ret_line;
+        if (*line_end == '\0' && line_end < end) {
+            errmsg_set(&reader->why, "the line contains a NUL byte");
+            return -EINVAL;
+        }
+        text = line_end + (strncmp(line_end, "\r\n", 2) == 0 ? 2 : 1);
+        *line_end = '\0';
+        line = trim(line);
+        if (*line == '[') {
+            rc = take_section(reader, line);
+        } else if (strchr("#;", *line) == NULL) {
+            rc = take_setting(reader, line);
+        }
+    }
+    return rc;
+}
+
+int config_read_format(const char *path,
+                       const struct config_format *format,
+                       void *target,
+                       struct errmsg *msg)
+{
+    struct reader reader = { .format = format, .target = target };
+    unsigned line;
+    size_t size;
+    char *text;
+    int rc = read_text(path, &text, &size);
+
     if (rc != 0) {
-        errmsg_set(reader->msg, "%s: cannot be read: %s", reader->path,
-                   err_text(rc));
+        errmsg_set(msg, "%s: cannot be read: %s", path, err_text(rc));
+        free(text);
+        return rc;
     }
+    rc = take_lines(&reader, text, size, &line);
+    if (rc != 0) {
+        errmsg_set(msg, "%s:%u: %s", path, line, reader.why.text);
+    }
+    while (reader.seen != NULL) {
+        struct seen_key *next = reader.seen->next;
+
+        free(reader.seen);
+        reader.seen = next;
+    }
+    free(text);
     return rc;
 }
 
@@ -228,30 +446,7 @@ int config_read(const char *path,
                 void *target,
                 struct errmsg *msg)
 {
-    struct reader reader = { .path = path,
-                             .keys = keys,
-                             .n_keys = n_keys,
-                             .target = target,
-                             .msg = msg };
-    int bad_line;
-    int rc = reader_open(&reader);
+    const struct config_format format = { .keys = keys, .n_keys = n_keys };
 
-    if (rc == 0) {
-        bad_line = ini_parse_stream(next_line, &reader, take, &reader);
-        if (bad_line < 0) {
-            fail_at(&reader, -ENOMEM, err_text(ENOMEM));
-        } else if (bad_line > 0 &&
-                   (reader.rc == 0 || (unsigned)bad_line < reader.line)) {
-            /* libinih continues after a syntax error and returns its line
-             * number at the end. */
-            reader.rc = 0;
-            reader.line = (unsigned)bad_line;
-            fail_at(&reader, -EINVAL,
-                    "syntax error: expected [section], 'key = value' or '# "
-                    "comment'");
-        }
-        rc = reader.rc;
-    }
-    reader_close(&reader);
-    return rc;
+    return config_read_format(path, &format, target, msg);
 }

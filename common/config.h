@@ -1,5 +1,9 @@
-/* INI files (libinih): sections, keys, values; unknown keys are refused with
- * file and line. */
+/* Configuration files, and the values of files, mount options and flags.
+ *
+ * A file has "[section]" and "key = value" lines. Names ignore case, and '-'
+ * equals '_' in keys. A comment starts with '#' or ';', at the start of a line
+ * or after a blank. Quotes around a value are removed, and protect those two
+ * characters. The file is UTF-8, or UTF-16 with a byte order mark. */
 #pragma once
 
 #include <stdbool.h>
@@ -33,6 +37,22 @@ MUST_CHECK int config_read(const char *path,
                            size_t n_keys,
                            void *target,
                            struct errmsg *msg);
+
+/* A kind of file. All pointers are borrowed. */
+struct config_format {
+    const struct config_key *keys;
+    size_t n_keys;
+    /* The keys that may stand alone, which means "yes". The list ends with
+     * NULL. May be NULL. */
+    const char *const *flags;
+    bool ignores_unknown; /* skip other keys and sections */
+};
+
+/* As config_read(). */
+MUST_CHECK int config_read_format(const char *path,
+                                  const struct config_format *format,
+                                  void *target,
+                                  struct errmsg *msg);
 
 /* The functions below parse the values of files, mount options and flags. They
  * ignore case and surrounding white space. A number may have up to six decimal
@@ -78,6 +98,34 @@ MUST_CHECK int config_parse_uint(const char *text,
 /* Parse "yes", "true", "on", "enabled", "y" or "1", and their opposites.
  * Errors: -EINVAL. */
 MUST_CHECK int config_parse_bool(const char *text, bool *ret_value);
+
+/* The port of a node whose address has none. */
+#define CONFIG_NODE_PORT 7700
+
+/* Parse the address of a node, "HOST[:PORT]", to the form of
+ * common/rpc_address.h. The caller frees it.
+ * Errors: -EINVAL, described in `msg`; -ENOMEM */
+MUST_CHECK int config_parse_address(const char *text,
+                                    char **ret_address,
+                                    struct errmsg *msg);
+
+/* Parse addresses that are separated by commas or blanks, and append them to an
+ * array of `*n` (ARRAY_GROW() in common/array.h). The caller frees the array
+ * and its strings, also after an error. Errors: those of config_parse_address()
+ */
+MUST_CHECK int config_parse_addresses(const char *text,
+                                      char ***addresses,
+                                      size_t *n,
+                                      struct errmsg *msg);
+
+/* Parse an address to listen on, to "host:port": "HOST:PORT", also as an HTTP
+ * URL; "PORT" for loopback; ":PORT" or "*:PORT" for all interfaces; or "HOST"
+ * if `default_port` is not 0. The caller frees it.
+ * Errors: those of config_parse_address() */
+MUST_CHECK int config_parse_listen(const char *text,
+                                   uint16_t default_port,
+                                   char **ret_address,
+                                   struct errmsg *msg);
 
 /* Whether the text is `word`. */
 bool config_is_word(const char *text, const char *word);

@@ -6,6 +6,7 @@ common_sources = files(
   'clock.c',
   'command_line.c',
   'config.c',
+  'config_address.c',
   'config_value.c',
   'crc.c',
   'encoding.c',

@@ -1,5 +1,6 @@
 #include "common/object/policy.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,22 +14,32 @@
 #define SUFFIX    ",encrypted"
 #define ENCRYPTED (1u << (K_BITS + M_BITS))
 
-/* "K+M" */
-static int parse_coding(const char *text, uint64_t *ret_k, uint64_t *ret_m)
+/* Copy the first `length` bytes of `text` in lower case and without blanks. The
+ * copy is empty if it would not fit. */
+static void squeeze(const char *text, size_t length, char *ret_text)
 {
-    char k[8];
-    size_t length = strcspn(text, "+");
+    size_t n = 0;
 
-    if (text[length] != '+' || length >= sizeof k) {
-        return -EINVAL;
+    length = config_trim(&text, length);
+    for (size_t i = 0; i < length && length < POLICY_TEXT_SIZE; i++) {
+        bool joins_digits = n > 0 && isdigit((unsigned char)ret_text[n - 1]) &&
+                            isdigit((unsigned char)text[i + 1]);
+
+        if (text[i] != ' ' || joins_digits) {
+            ret_text[n++] = (char)tolower((unsigned char)text[i]);
+        }
     }
-    memcpy(k, text, length);
-    k[length] = '\0';
-    if (config_parse_uint(k, 1, EC_K_MAX, ret_k) != 0 ||
-        config_parse_uint(text + length + 1, 0, EC_M_MAX, ret_m) != 0) {
-        return -EINVAL;
-    }
-    return 0;
+    ret_text[n] = '\0';
+}
+
+/* "K+M"; the text is modified. */
+static int parse_coding(char *text, uint64_t *ret_k, uint64_t *ret_m)
+{
+    const char *k = strsep(&text, "+");
+
+    return text != NULL && config_parse_uint(k, 1, EC_K_MAX, ret_k) == 0
+               ? config_parse_uint(text, 0, EC_M_MAX, ret_m)
+               : -EINVAL;
 }
 
 int policy_parse(const char *text,
@@ -36,15 +47,18 @@ int policy_parse(const char *text,
                  uint32_t *ret_m,
                  struct errmsg *msg)
 {
+    char plain[POLICY_TEXT_SIZE];
     uint64_t k = 1;
     uint64_t m = 0;
-    int rc = -EINVAL;
+    int rc;
 
-    if (strncmp(text, "ec:", 3) == 0) {
-        rc = parse_coding(text + 3, &k, &m);
-    } else if (strncmp(text, "copies:", 7) == 0) {
-        rc = config_parse_uint(text + 7, 1, EC_M_MAX + 1, &m);
+    squeeze(text, strlen(text), plain);
+    if (strncmp(plain, "copies:", 7) == 0) {
+        rc = config_parse_uint(plain + 7, 1, EC_M_MAX + 1, &m);
         m--;
+    } else {
+        rc = parse_coding(plain + (strncmp(plain, "ec:", 3) == 0 ? 3 : 0), &k,
+                          &m);
     }
     if (rc != 0) {
         errmsg_set(msg,
@@ -69,7 +83,7 @@ int policy_parse_full(const char *text,
 
     *ret_is_encrypted = text[length] != '\0';
     if (length >= sizeof coding ||
-        (*ret_is_encrypted && strcmp(text + length, SUFFIX) != 0)) {
+        (*ret_is_encrypted && !config_is_word(text + length + 1, &SUFFIX[1]))) {
         errmsg_set(msg,
                    "invalid policy '%s': the only allowed suffix is " SUFFIX,
                    text);
@@ -77,7 +91,7 @@ int policy_parse_full(const char *text,
     }
     memcpy(coding, text, length);
     coding[length] = '\0';
-    if (strcmp(coding, "default") == 0) {
+    if (config_is_word(coding, "default")) {
         *ret_k = 0;
         *ret_m = 0;
         return 0;

@@ -14,7 +14,8 @@
 /* Buffer size for any policy text, including the NUL. */
 #define POLICY_TEXT_SIZE 32u
 
-/* Parse the coding of a policy, without a suffix. `*ret_k` is 1..EC_K_MAX and
+/* Parse the coding of a policy, without a suffix. Case and blanks are ignored,
+ * and "K+M" means "ec:K+M". `*ret_k` is 1..EC_K_MAX and
  * `*ret_m` 0..EC_M_MAX.
  * Errors: -EINVAL, with the allowed forms in `msg` */
 MUST_CHECK int policy_parse(const char *text,

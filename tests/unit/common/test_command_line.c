@@ -46,10 +46,12 @@ static const struct {
     { "x -o", "", "-o needs a value" },
     { "x a -fzv", ".(a)f", "unknown option '-fzv': see --help" },
     { "x -c a", "", "unknown option '-c': see --help" },
-    { "x --forc", "", "unknown option '--forc': see --help" },
+    { "x --forc", "",
+      "unknown option '--forc' (did you mean '--force'?): see --help" },
     { "x --conf a", "", "unknown option '--conf': see --help" },
     { "x --conf", "", "unknown option '--conf': see --help" },
-    { "x --force=1", "", "unknown option '--force=1': see --help" },
+    { "x --force=1", "",
+      "unknown option '--force=1' (did you mean '--force'?): see --help" },
 };
 
 static void check_line(size_t i)

@@ -119,7 +119,7 @@ static const struct {
     { "[paint]\nsize=1\n\n[pant]\ncolour=red\n", 5, "unknown section [pant]" },
     { "colour=red\n", 1, "key 'colour' before any [section]" },
     { "[node]\ncolour=red\n", 2, "unknown section [node]" },
-    { "[node ]\ncolour=red\n", 2, "unknown section [node ]" },
+    { "[node ]\ncolour=red\n", 2, "[node] (did you mean '[node N]'?)" },
     { "[nod]\ncolour=red\n", 2, "unknown section [nod]" },
     { "[paint]\ncolour=red\n# x\ncolour=blue\n", 4,
       "key 'colour' is given twice in [paint]" },

@@ -36,10 +36,24 @@ START_TEST(a_policy_is_read_as_it_is_written)
 }
 END_TEST
 
+START_TEST(case_blanks_and_the_prefix_do_not_matter)
+{
+    static const char *const texts[] = { "4+2", "EC:4+2", " ec: 4 + 2\n" };
+
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        uint32_t k = 0;
+        uint32_t m = 0;
+
+        ck_assert_int_eq(policy_parse(texts[i], &k, &m, NULL), 0);
+        ck_assert_uint_eq(policy_pack(k, m), policy_pack(4, 2));
+    }
+}
+END_TEST
+
 static const char *const bad[] = {
     "",         "ec:",     "ec:4",     "ec:4+",           "ec:+2",
-    "ec:0+2",   "ec:17+2", "ec:4+9",   "ec:4+2 ",         "ec:4+-1",
-    "EC:4+2",   "4+2",     "copies:",  "copies:0",        "copies:10",
+    "ec:0+2",   "ec:17+2", "ec:4+9",   "ec:1 2+2",        "ec:4+-1",
+    "4",        "rs:4+2",  "copies:",  "copies:0",        "copies:10",
     "copies:x", "default", "ec:4+2+1", "ec:4294967297+1",
 };
 
@@ -107,6 +121,7 @@ int main(void)
                         sizeof bad / sizeof bad[0]);
     tcase_add_test(tcase, a_choice_may_be_encrypted);
     tcase_add_test(tcase, other_numbers_are_no_policy);
+    tcase_add_test(tcase, case_blanks_and_the_prefix_do_not_matter);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
