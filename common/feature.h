@@ -10,5 +10,8 @@
 #define FEATURE_LEVEL_INTEGRITY   1u /* metadata is checksummed and compared */
 #define FEATURE_LEVEL_WHOLE_FILES 2u /* annotations, Publish; S3 users */
 
+/* Settings that change at run time, node maintenance, eviction of mounts. */
+#define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_WHOLE_FILES

@@ -1,287 +1,24 @@
 #include "ctl/arguments.h"
 
 #include <errno.h>
-#include <grp.h>
-#include <inttypes.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/array.h"
 #include "common/command_line.h"
-#include "common/config.h"
-#include "common/object/policy.h"
-#include "common/rpc_address.h"
+#include "common/suggestion.h"
 #include "common/tls/join_token.h"
+#include "ctl/argument_values.h"
 #include "ctl/join.h"
-#include "proto/validate.h"
+#include "ctl/local_cluster.h"
+#include "proto/cluster_settings.h"
 
-#define DEFAULT_PORT   "7700"
 #define WEIGHT_DEFAULT 100u
 #define WEIGHT_MAX     1000000u
 
-/* ------------------------------------------------------------------- values */
-
-/* Parse the first `length` bytes of `text` as an address, adding the default
- * port if it has none. The caller frees it. `what` labels it in `msg`. */
-static int parse_address(const char *what,
-                         const char *text,
-                         size_t length,
-                         char **ret_address,
-                         struct errmsg *msg)
-{
-    static const char *const ports[] = { "", ":" DEFAULT_PORT };
-    char target[RPC_TARGET_SIZE_MAX];
-    char *address;
-
-    for (size_t i = 0; i < sizeof ports / sizeof *ports; i++) {
-        if (asprintf(&address, "%.*s%s", (int)length, text, ports[i]) < 0) {
-            return -ENOMEM;
-        }
-        if (rpc_address_target(address, target) == 0) {
-            *ret_address = address;
-            return 0;
-        }
-        free(address);
-    }
-    errmsg_set(msg, "%s: invalid address '%.*s': expected HOST[:PORT]", what,
-               (int)length, text);
-    return -EINVAL;
-}
-
-static int add_seed(struct arguments *arguments,
-                    const char *what,
-                    const char *text,
-                    size_t length,
-                    struct errmsg *msg)
-{
-    int rc = ARRAY_GROW(&arguments->seeds, arguments->n_seeds);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = parse_address(what, text, length,
-                       &arguments->seeds[arguments->n_seeds], msg);
-    arguments->n_seeds += rc == 0;
-    return rc;
-}
-
-/* Add "HOST[:PORT][,HOST[:PORT]...]" to the seeds. */
-static int add_seeds(struct arguments *arguments,
-                     const char *list,
-                     struct errmsg *msg)
-{
-    while (true) {
-        size_t length = strcspn(list, ",");
-        int rc = add_seed(arguments, "--cluster", list, length, msg);
-
-        if (rc != 0 || list[length] == '\0') {
-            return rc;
-        }
-        list += length + 1;
-    }
-}
-
-static int parse_number(const char *what,
-                        const char *text,
-                        uint32_t min,
-                        uint32_t max,
-                        uint32_t *ret_number,
-                        struct errmsg *msg)
-{
-    uint64_t number;
-
-    if (config_parse_uint(text, min, max, &number) != 0) {
-        errmsg_set(msg,
-                   "invalid %s '%s': expected a number from %" PRIu32
-                   " to %" PRIu32,
-                   what, text, min, max);
-        return -EINVAL;
-    }
-    *ret_number = (uint32_t)number;
-    return 0;
-}
-
-/* Store the value of --path without redundant slashes. */
-static int parse_subtree(const char *path,
-                         struct arguments *arguments,
-                         struct errmsg *msg)
-{
-    char *subtree = calloc(1, strlen(path) + 2);
-    size_t length = 0;
-
-    if (subtree == NULL) {
-        return -ENOMEM;
-    }
-    free(arguments->subtree);
-    arguments->subtree = subtree;
-    for (const char *name = path; *name != '\0';) {
-        size_t n = strcspn(name, "/");
-
-        if (path[0] != '/' || (n == 1 && name[0] == '.') ||
-            (n == 2 && name[0] == '.' && name[1] == '.')) {
-            errmsg_set(msg,
-                       "invalid --path '%s': expected an absolute path without "
-                       ". or .., such as /home/ann",
-                       path);
-            return -EINVAL;
-        }
-        if (n > 0) {
-            subtree[length++] = '/';
-            memcpy(subtree + length, name, n);
-            length += n;
-        }
-        name += n + (name[n] == '/');
-    }
-    return 0;
-}
-
-/* Parse a numeric id, or look up a user name on this machine. `*ret_gid` is the
- * user's primary group or, for a number, the same number. */
-static bool parse_user(const char *text, uint32_t *ret_uid, uint32_t *ret_gid)
-{
-    const struct passwd *user;
-    uint64_t id;
-
-    if (config_parse_uint(text, 0, UINT32_MAX - 1, &id) == 0) {
-        *ret_uid = *ret_gid = (uint32_t)id;
-        return true;
-    }
-    /* cppcheck-suppress getpwnamCalled */
-    user = getpwnam(text); /* NOLINT: one thread */
-    if (user != NULL) {
-        *ret_uid = user->pw_uid;
-        *ret_gid = user->pw_gid;
-    }
-    return user != NULL;
-}
-
-static bool parse_group(const char *text, uint32_t *ret_gid)
-{
-    const struct group *group;
-    uint64_t id;
-
-    if (config_parse_uint(text, 0, UINT32_MAX - 1, &id) == 0) {
-        *ret_gid = (uint32_t)id;
-        return true;
-    }
-    /* cppcheck-suppress getgrnamCalled */
-    group = getgrnam(text); /* NOLINT: one thread */
-    if (group != NULL) {
-        *ret_gid = group->gr_gid;
-    }
-    return group != NULL;
-}
-
-/* Parse "USER[:GROUP]". */
-static int parse_owner(const char *text,
-                       struct arguments *arguments,
-                       struct errmsg *msg)
-{
-    const char *colon = strchrnul(text, ':');
-    char *user = strndup(text, (size_t)(colon - text));
-
-    if (user == NULL) {
-        return -ENOMEM;
-    }
-    arguments->has_owner =
-        parse_user(user, &arguments->uid, &arguments->gid) &&
-        (*colon == '\0' || parse_group(colon + 1, &arguments->gid));
-    free(user);
-    if (!arguments->has_owner) {
-        errmsg_set(msg,
-                   "invalid --owner '%s': no such user or group on this "
-                   "machine: give numeric ids, such as 1000:1000",
-                   text);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-/* Parse a choice between two words. */
-static int parse_either(const char *option,
-                        const char *text,
-                        const char *first,
-                        const char *second,
-                        bool *ret_is_second,
-                        struct errmsg *msg)
-{
-    *ret_is_second = strcmp(text, second) == 0;
-    if (!*ret_is_second && strcmp(text, first) != 0) {
-        errmsg_set(msg, "invalid %s '%s': expected %s or %s", option, text,
-                   first, second);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int parse_ops(const char *text, uint32_t *ret_ops, struct errmsg *msg)
-{
-    uint64_t ops;
-
-    if (config_parse_uint(text, 0, UINT32_MAX, &ops) != 0 ||
-        (ops != 0 && ops < CLIENT_OPS_MIN)) {
-        errmsg_set(
-            msg, "invalid --ops '%s': expected at least %u, or 0 for no limit",
-            text, CLIENT_OPS_MIN);
-        return -EINVAL;
-    }
-    *ret_ops = (uint32_t)ops;
-    return 0;
-}
-
-static int parse_bytes(const char *text,
-                       uint64_t *ret_bytes,
-                       struct errmsg *msg)
-{
-    uint64_t bytes;
-
-    if (config_parse_size(text, &bytes) != 0 ||
-        (bytes != 0 &&
-         (bytes < CLIENT_BYTES_MIN || bytes > CLIENT_BYTES_MAX))) {
-        errmsg_set(msg,
-                   "invalid --bytes '%s': expected a size from 1M to 1024T, or "
-                   "0 for no limit",
-                   text);
-        return -EINVAL;
-    }
-    *ret_bytes = bytes;
-    return 0;
-}
-
-static int parse_role(const char *text,
-                      struct role *ret_role,
-                      struct errmsg *msg)
-{
-    if (role_parse(text, ret_role) != 0 || ret_role->kind == ROLE_CLIENT) {
-        errmsg_set(msg, "invalid role '%s': expected node/ID or admin/NAME",
-                   text);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int check_name(const char *what, const char *name, struct errmsg *msg)
-{
-    if (!role_is_name(name)) {
-        errmsg_set(msg,
-                   "invalid %s name '%s': use up to %d letters, digits, "
-                   "'-', '_' and '.'",
-                   what, name, ROLE_NAME_SIZE - 1);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-static int check_policy(const char *text, struct errmsg *msg)
-{
-    bool is_encrypted;
-    uint32_t k;
-    uint32_t m;
-
-    return policy_parse_full(text, &k, &m, &is_encrypted, msg);
-}
+/* A longer operand without a dot is not a host name. */
+#define LABEL_LENGTH_MAX 63u
 
 /* ----------------------------------------------------------------- commands */
 
@@ -299,6 +36,11 @@ enum operand {
     ARG_POLICY,    /* optional */
     ARG_ADDRESSES, /* one or more */
     ARG_JOIN,      /* a token and addresses, in any order */
+    /* The command interprets these, as arguments.words. */
+    ARG_NODES,  /* ids or hosts */
+    ARG_MOUNTS, /* ids or hosts */
+    ARG_SETTING,
+    ARG_WORDS, /* any number */
 };
 
 /* For the message that an operand is missing. */
@@ -314,6 +56,9 @@ static const char *const operand_names[] = {
     [ARG_WEIGHT] = "the weight",
     [ARG_ADDRESSES] = "the addresses of all nodes",
     [ARG_JOIN] = "a join token and the address of a node",
+    [ARG_NODES] = "a node id or a host",
+    [ARG_MOUNTS] = "the id or host of a mount, as gabion mounts lists it",
+    [ARG_SETTING] = "a setting and its value",
 };
 
 #define OPERANDS_MAX 2u
@@ -333,6 +78,8 @@ static const struct syntax commands[] = {
     { "", "--version", COMMAND_VERSION, { ARG_NONE } },
     { "", "status", COMMAND_STATUS, { ARG_NONE } },
     { "", "top", COMMAND_TOP, { ARG_NONE } },
+    { "", "dashboard", COMMAND_DASHBOARD, { ARG_NONE } },
+    { "", "mounts", COMMAND_MOUNTS_LIST, { ARG_NONE } },
     { "", "df", COMMAND_DF, { ARG_NONE } },
     { "", "fsck", COMMAND_FSCK, { ARG_NONE } },
     { "", "scrub", COMMAND_SCRUB, { ARG_NONE } },
@@ -346,6 +93,10 @@ static const struct syntax commands[] = {
     { "", "identity", COMMAND_IDENTITY, { ARG_ROLE, ARG_FILE } },
     { "cluster", "create", COMMAND_CLUSTER_CREATE, { ARG_DIR, ARG_ADDRESSES } },
     { "cluster", "spread", COMMAND_CLUSTER_SPREAD, { ARG_NONE } },
+    { "config", "get", COMMAND_CONFIG_GET, { ARG_WORDS, ARG_WORDS } },
+    { "config", "set", COMMAND_CONFIG_SET, { ARG_SETTING, ARG_WORDS } },
+    { "mounts", "list", COMMAND_MOUNTS_LIST, { ARG_NONE } },
+    { "mounts", "evict", COMMAND_MOUNTS_EVICT, { ARG_MOUNTS, ARG_WORDS } },
     { "client", "list", COMMAND_CLIENT_LIST, { ARG_NONE } },
     { "client", "add", COMMAND_CLIENT_ADD, { ARG_CLIENT, ARG_FILE } },
     { "client", "renew", COMMAND_CLIENT_RENEW, { ARG_CLIENT, ARG_FILE } },
@@ -357,6 +108,10 @@ static const struct syntax commands[] = {
     { "node", "add", COMMAND_NODE_ADD, { ARG_ADDRESS } },
     { "node", "dead", COMMAND_NODE_DEAD, { ARG_NODE } },
     { "node", "drain", COMMAND_NODE_DRAIN, { ARG_NODE } },
+    { "node",
+      "maintenance",
+      COMMAND_NODE_MAINTENANCE,
+      { ARG_NODES, ARG_WORDS } },
     { "node", "remove", COMMAND_NODE_REMOVE, { ARG_NODE } },
     { "node", "weight", COMMAND_NODE_WEIGHT, { ARG_NODE, ARG_WEIGHT } },
     { S3_GROUP, "list", COMMAND_S3_USER_LIST, { ARG_NONE } },
@@ -390,35 +145,70 @@ static int count_words(const char *group)
     return (*group != '\0') + (strchr(group, ' ') != NULL);
 }
 
-/* Find the command that the first words of argv name. Returns NULL after an
- * error. */
+/* Suggest a command of the group for `word`. The group "" includes the other
+ * groups and, as in "node drain" for "drain", their commands. */
+static struct suggestion suggest_command(const char *group, const char *word)
+{
+    struct suggestion near = { .word = word };
+    const size_t n = sizeof commands / sizeof *commands;
+
+    for (size_t i = 0; i < n; i++) {
+        if (strcmp(commands[i].group, group) == 0) {
+            suggestion_offer(&near, commands[i].word);
+        } else if (*group == '\0') {
+            suggestion_offer(&near, commands[i].group);
+        }
+    }
+    for (size_t i = 0; i < n && *group == '\0'; i++) {
+        char name[64];
+
+        (void)snprintf(name, sizeof name, "%s %s", commands[i].group,
+                       commands[i].word);
+        if (*commands[i].group != '\0') {
+            suggestion_offer_as(&near, commands[i].word, name);
+        }
+    }
+    return near;
+}
+
+static void describe_unknown(const char *word, struct errmsg *msg)
+{
+    errmsg_set(msg, "unknown command '%s'%s: see gabion --help", word,
+               suggest_command("", word).text);
+}
+
+/* Find the command that the first words of argv name. A group that is also a
+ * command needs no subcommand. Returns NULL after an error. */
 static const struct syntax *parse_command(int argc,
                                           char *const *argv,
                                           struct errmsg *msg)
 {
     const char *group = group_of(argv[1]);
-    const struct syntax *syntax = NULL;
+    const struct syntax *syntax = find_command("", argv[1]);
     int last = count_words(group) + 1;
 
     if (*group == '\0' || strchr(argv[1], ' ') != NULL ||
-        find_command(group, NULL) == NULL) {
-        syntax = find_command("", argv[1]);
+        find_command(group, NULL) == NULL ||
+        (syntax != NULL && (argc == 2 || argv[2][0] == '-'))) {
         if (syntax == NULL) {
-            errmsg_set(msg, "unknown command '%s': see gabion --help", argv[1]);
+            describe_unknown(argv[1], msg);
         }
         return syntax;
     }
     if (last == 3 && argc > 2 && strcmp(argv[2], strchr(group, ' ') + 1) != 0) {
-        last = 2;
-    } else if (argc <= last) {
+        errmsg_set(msg, "unknown subcommand '%s': use gabion %s", argv[2],
+                   group);
+        return NULL;
+    }
+    if (argc <= last) {
         errmsg_set(msg, "missing subcommand: see gabion %s --help", argv[1]);
         return NULL;
-    } else {
-        syntax = find_command(group, argv[last]);
     }
+    syntax = find_command(group, argv[last]);
     if (syntax == NULL) {
-        errmsg_set(msg, "unknown subcommand '%s': see gabion %s --help",
-                   argv[last], argv[1]);
+        errmsg_set(msg, "unknown subcommand '%s'%s: see gabion %s --help",
+                   argv[last], suggest_command(group, argv[last]).text,
+                   argv[1]);
     }
     return syntax;
 }
@@ -442,7 +232,7 @@ static int parse_help(int argc,
         syntax = find_command(group_of(topic), NULL);
     }
     if (syntax == NULL) {
-        errmsg_set(msg, "unknown command '%s': see gabion --help", topic);
+        describe_unknown(topic, msg);
         return -EINVAL;
     }
     arguments->help_topic = syntax->command;
@@ -476,7 +266,7 @@ static const struct {
 } options[] = {
     { "cluster", 'c', true, IN_ALL },
     { "identity", 'i', true, IN_ALL },
-    { "json", 'j', false, IN_ALL & ~(IN(TOP) | IN(BACKUP)) },
+    { "json", 'j', false, IN_ALL & ~(IN(TOP) | IN(DASHBOARD) | IN(BACKUP)) },
     { "authority", 'a', true, NEED_AUTHORITY },
     { "verbose", 'v', false, IN(STATUS) },
     { "once", '1', false, IN(TOP) },
@@ -486,7 +276,8 @@ static const struct {
     { "allow-deletion", 'D', false, IN(SCRUB) },
     { "zone", 'z', true, IN(NODE_ADD) },
     { "weight", 'w', true, IN(NODE_ADD) },
-    { "cancel", 'C', false, IN(NODE_DRAIN) },
+    { "cancel", 'C', false, IN(NODE_DRAIN) | IN(NODE_MAINTENANCE) },
+    { "for", 'f', true, IN(NODE_MAINTENANCE) },
     { "valid", 'V', true, IN(NODE_TOKEN) },
     { "dir", 'd', true, IN(NODE_JOIN) },
     { "path", 'p', true, ADD_CLIENTS },
@@ -495,12 +286,37 @@ static const struct {
     { "squash", 's', true, ADD_CLIENTS },
     { "ops", 'o', true, IN(CLIENT_LIMIT) },
     { "bytes", 'b', true, IN(CLIENT_LIMIT) },
+    { "listen", 'l', true, IN(DASHBOARD) },
+    { "tls-certificate", 'T', true, IN(DASHBOARD) },
+    { "tls-key", 'K', true, IN(DASHBOARD) },
+    { "login", 'L', true, IN(DASHBOARD) },
+    { "history", 'H', true, IN(DASHBOARD) },
 };
 
 #define N_OPTIONS (sizeof options / sizeof *options)
 
-static void take_flag(struct arguments *arguments, int key)
+/* Take an option whose value needs no parsing, or that has none. */
+static void take_plain(struct arguments *arguments, int key, const char *value)
 {
+    const struct {
+        int key;
+        const char **text;
+    } texts[] = {
+        { 'i', &arguments->identity },
+        { 'a', &arguments->authority },
+        { 'd', &arguments->path },
+        { 'l', &arguments->listen },
+        { 'T', &arguments->tls_certificate },
+        { 'K', &arguments->tls_key },
+        { 'L', &arguments->login },
+        { 'H', &arguments->history },
+    };
+
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        if (texts[i].key == key) {
+            *texts[i].text = value;
+        }
+    }
     arguments->json |= key == 'j';
     arguments->verbose |= key == 'v';
     arguments->once |= key == '1';
@@ -517,50 +333,37 @@ static int take_option(struct arguments *arguments,
                        const char *value,
                        struct errmsg *msg)
 {
-    bool is_all;
-    int rc;
-
     switch (key) {
     case 'c':
-        return add_seeds(arguments, value, msg);
-    case 'i':
-        arguments->identity = value;
-        return 0;
-    case 'a':
-        arguments->authority = value;
-        return 0;
+        return argument_add_seeds(arguments, "--cluster", value, msg);
     case 'z':
-        return parse_number("--zone", value, 0, UINT32_MAX, &arguments->zone,
-                            msg);
+        return argument_parse_number("--zone", value, 0, UINT32_MAX,
+                                     &arguments->zone, msg);
     case 'w':
-        return parse_number("--weight", value, 1, WEIGHT_MAX,
-                            &arguments->weight, msg);
+        return argument_parse_number("--weight", value, 1, WEIGHT_MAX,
+                                     &arguments->weight, msg);
     case 'V':
-        return parse_number("--valid", value, 1, JOIN_TOKEN_VALID_S_MAX,
-                            &arguments->valid_s, msg);
-    case 'd':
-        arguments->path = value;
-        return 0;
+        return argument_parse_seconds("--valid", value, JOIN_TOKEN_VALID_S_MAX,
+                                      &arguments->valid_s, msg);
+    case 'f':
+        return argument_parse_seconds("--for", value, CLUSTER_MAINTENANCE_S_MAX,
+                                      &arguments->duration_s, msg);
     case 'p':
-        return parse_subtree(value, arguments, msg);
+        return argument_parse_subtree(value, arguments, msg);
     case 'O':
-        return parse_owner(value, arguments, msg);
+        return argument_parse_owner(value, arguments, msg);
     case 'm':
-        return parse_either("--mode", value, "rw", "ro", &arguments->read_only,
-                            msg);
+        return argument_parse_mode(value, &arguments->read_only, msg);
     case 's':
-        rc = parse_either("--squash", value, "root", "all", &is_all, msg);
-        arguments->squash =
-            is_all ? GABION__SQUASH__SQUASH_ALL : GABION__SQUASH__SQUASH_ROOT;
-        return rc;
+        return argument_parse_squash(value, &arguments->squash, msg);
     case 'o':
         arguments->sets_ops = true;
-        return parse_ops(value, &arguments->ops, msg);
+        return argument_parse_ops(value, &arguments->ops, msg);
     case 'b':
         arguments->sets_bytes = true;
-        return parse_bytes(value, &arguments->bytes, msg);
+        return argument_parse_bytes(value, &arguments->bytes, msg);
     default:
-        take_flag(arguments, key);
+        take_plain(arguments, key, value);
         return 0;
     }
 }
@@ -575,7 +378,40 @@ static enum operand operand_at(const struct syntax *syntax, size_t index)
     if (index < OPERANDS_MAX) {
         return syntax->operands[index];
     }
-    return last == ARG_ADDRESSES || last == ARG_JOIN ? last : ARG_NONE;
+    return last == ARG_ADDRESSES || last == ARG_JOIN || last == ARG_WORDS
+               ? last
+               : ARG_NONE;
+}
+
+/* Take the token of `node join`, or an address. */
+static int take_join_operand(struct arguments *arguments,
+                             const char *word,
+                             struct errmsg *msg)
+{
+    struct join_token token;
+    char *text = NULL;
+    int rc = argument_clean_token(word, &text);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (arguments->token == NULL && strlen(text) > LABEL_LENGTH_MAX &&
+        strpbrk(text, ".:,") == NULL) {
+        arguments->token = text;
+        return join_token_parse(text, &token, msg);
+    }
+    free(text);
+    return argument_add_seeds(arguments, "node join", word, msg);
+}
+
+static int add_word(struct arguments *arguments, const char *word)
+{
+    int rc = ARRAY_GROW(&arguments->words, arguments->n_words);
+
+    if (rc == 0) {
+        arguments->words[arguments->n_words++] = word;
+    }
+    return rc;
 }
 
 static int take_operand(struct arguments *arguments,
@@ -583,8 +419,6 @@ static int take_operand(struct arguments *arguments,
                         const char *word,
                         struct errmsg *msg)
 {
-    struct join_token token;
-
     /* "-" does not stand for standard output here, so do not create it. */
     switch (strcmp(word, "-") != 0 ? operand : ARG_NONE) {
     case ARG_PATH:
@@ -595,30 +429,31 @@ static int take_operand(struct arguments *arguments,
     case ARG_CLIENT:
     case ARG_USER:
         arguments->client = word;
-        return check_name(operand == ARG_USER ? "user" : "client", word, msg);
+        return argument_check_name(operand == ARG_USER ? "user" : "client",
+                                   word, msg);
     case ARG_ROLE:
-        return parse_role(word, &arguments->role, msg);
+        return argument_parse_role(word, &arguments->role, msg);
     case ARG_ADDRESS:
-        return parse_address("node add", word, strlen(word),
-                             &arguments->address, msg);
+        return argument_parse_address("node add", word, &arguments->address,
+                                      msg);
     case ARG_NODE:
-        return parse_number("node id", word, 1, UINT16_MAX, &arguments->node,
-                            msg);
+        return argument_parse_number("node id", word, 1, UINT16_MAX,
+                                     &arguments->node, msg);
     case ARG_WEIGHT:
-        return parse_number("weight", word, 1, WEIGHT_MAX, &arguments->weight,
-                            msg);
+        return argument_parse_number("weight", word, 1, WEIGHT_MAX,
+                                     &arguments->weight, msg);
     case ARG_POLICY:
         arguments->policy = word;
-        return check_policy(word, msg);
+        return argument_check_policy(word, msg);
     case ARG_ADDRESSES:
-        return add_seed(arguments, "cluster create", word, strlen(word), msg);
+        return argument_add_seeds(arguments, "cluster create", word, msg);
     case ARG_JOIN:
-        if (arguments->token == NULL &&
-            join_token_parse(word, &token, NULL) == 0) {
-            arguments->token = word;
-            return 0;
-        }
-        return add_seed(arguments, "node join", word, strlen(word), msg);
+        return take_join_operand(arguments, word, msg);
+    case ARG_NODES:
+    case ARG_MOUNTS:
+    case ARG_SETTING:
+    case ARG_WORDS:
+        return add_word(arguments, word);
     default:
         errmsg_set(msg, "unexpected argument '%s': see --help", word);
         return -EINVAL;
@@ -633,7 +468,7 @@ static bool is_optional(const struct arguments *arguments, enum operand operand)
         return arguments->n_seeds > 0 &&
                (operand == ARG_ADDRESSES || arguments->token != NULL);
     }
-    return operand == ARG_NONE || operand == ARG_POLICY;
+    return operand == ARG_NONE || operand == ARG_POLICY || operand == ARG_WORDS;
 }
 
 /* --------------------------------------------------------- the command line */
@@ -698,6 +533,8 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
         error = "--owner needs --path with a directory to create";
     } else if (arguments->recursive && arguments->policy == NULL) {
         error = "-R needs a policy to set";
+    } else if (arguments->cancel && arguments->duration_s != 0) {
+        error = "--for and --cancel cannot be combined";
     } else {
         return 0;
     }
@@ -705,24 +542,21 @@ static int check_options(const struct arguments *arguments, struct errmsg *msg)
     return -EINVAL;
 }
 
-/* Take the defaults for --cluster and --identity from the environment. */
+/* Take the defaults for --cluster and --identity from the environment, or else
+ * from the files of a node on this machine. */
 static int read_environment(struct arguments *arguments, struct errmsg *msg)
 {
     const char *cluster = getenv("GABION_CLUSTER");   /* NOLINT: one thread */
     const char *identity = getenv("GABION_IDENTITY"); /* NOLINT: one thread */
+    int rc = 0;
 
     if (arguments->identity == NULL && identity != NULL && *identity != '\0') {
         arguments->identity = identity;
     }
-    if (arguments->n_seeds > 0) {
-        return 0;
+    if (arguments->n_seeds == 0 && cluster != NULL && *cluster != '\0') {
+        rc = argument_add_seeds(arguments, "GABION_CLUSTER", cluster, msg);
     }
-    if (cluster == NULL || *cluster == '\0') {
-        errmsg_set(msg, "no cluster specified: give --cluster HOST[:PORT], or "
-                        "set GABION_CLUSTER");
-        return -EINVAL;
-    }
-    return add_seeds(arguments, cluster, msg);
+    return rc != 0 ? rc : local_cluster_complete(arguments, msg);
 }
 
 int arguments_parse(int argc,
@@ -755,6 +589,9 @@ int arguments_parse(int argc,
     n_words = count_words(syntax->group) + 1;
     rc =
         parse_words(syntax, argc - n_words, argv + n_words, ret_arguments, msg);
+    if (is_in(syntax->command, NEED_AUTHORITY)) {
+        local_cluster_find_authority(ret_arguments);
+    }
     if (rc == 0) {
         rc = check_options(ret_arguments, msg);
     }
@@ -775,5 +612,9 @@ void arguments_clear(struct arguments *arguments)
     free(arguments->seeds);
     free(arguments->address);
     free(arguments->subtree);
+    free(arguments->token);
+    free(arguments->words);
+    free(arguments->local_identity);
+    free(arguments->local_authority);
     memset(arguments, 0, sizeof *arguments);
 }

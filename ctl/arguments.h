@@ -13,6 +13,11 @@ enum command {
     COMMAND_VERSION,
     COMMAND_STATUS,
     COMMAND_TOP,
+    COMMAND_DASHBOARD,
+    COMMAND_MOUNTS_LIST,
+    COMMAND_MOUNTS_EVICT,
+    COMMAND_CONFIG_GET,
+    COMMAND_CONFIG_SET,
     COMMAND_DF,
     COMMAND_FSCK,
     COMMAND_SCRUB,
@@ -20,6 +25,7 @@ enum command {
     COMMAND_NODE_ADD,
     COMMAND_NODE_DEAD,
     COMMAND_NODE_DRAIN,
+    COMMAND_NODE_MAINTENANCE,
     COMMAND_NODE_WEIGHT,
     COMMAND_NODE_REMOVE,
     COMMAND_NODE_LIST,
@@ -60,21 +66,32 @@ struct arguments {
     const char *path;
     const char *identity;  /* path of the identity file */
     const char *authority; /* path of authority.pem */
-    const char *token;     /* node join */
+    char *local_identity;  /* owned: `identity`, if it is a default */
+    char *local_authority; /* owned: `authority`, if it is a default */
+    char *token;           /* owned: node join */
     const char *client;    /* client and s3 commands; validated */
     const char *policy;    /* policy; validated; NULL: show it */
     char *address;         /* owned: node add */
     char *subtree;         /* owned: --path; like "/home/ann" */
     struct role role;      /* identity */
 
-    uint64_t bytes;    /* client limit */
-    uint32_t ops;      /* client limit */
-    uint32_t squash;   /* client add, s3 user add: as in cluster.proto */
-    uint32_t uid, gid; /* client add, s3 user add */
-    uint32_t node;     /* node commands other than add and join */
-    uint32_t zone;     /* node add */
-    uint32_t weight;   /* node add, node weight */
-    uint32_t valid_s;  /* node token */
+    /* config, mounts evict, node maintenance: the operands. The array is owned.
+     */
+    const char **words;
+    size_t n_words;
+
+    /* dashboard */
+    const char *listen, *tls_certificate, *tls_key, *login, *history;
+
+    uint64_t bytes;      /* client limit */
+    uint32_t ops;        /* client limit */
+    uint32_t squash;     /* client add, s3 user add: as in cluster.proto */
+    uint32_t uid, gid;   /* client add, s3 user add */
+    uint32_t node;       /* node commands other than add and join */
+    uint32_t zone;       /* node add */
+    uint32_t weight;     /* node add, node weight */
+    uint32_t valid_s;    /* node token */
+    uint32_t duration_s; /* node maintenance; 0: not given */
 
     bool json;                 /* print JSON */
     bool verbose;              /* status: list all shards */
@@ -83,7 +100,7 @@ struct arguments {
     bool allow_deletion;       /* scrub: end mass-deletion alarms */
     bool now;                  /* scrub, repair: start a pass now */
     bool once;                 /* top: print a single time */
-    bool cancel;               /* node drain: cancel the drain */
+    bool cancel;               /* node drain, node maintenance: end it */
     bool recursive;            /* policy: apply recursively */
     bool read_only;            /* client add, s3 user add */
     bool has_owner;            /* uid and gid were given */

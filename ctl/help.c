@@ -5,16 +5,18 @@
 /* clang-format off */
 #define CLUSTER_OPTIONS \
     "  --cluster HOST[:PORT],...\n" \
-    "                   nodes to contact (default: $GABION_CLUSTER; port 7700)\n" \
+    "                   nodes to contact, by default on port 7700 (default:\n" \
+    "                   $GABION_CLUSTER, or the nodes in /etc/gabion/cluster.conf)\n" \
     "  --identity FILE  key and certificate to authenticate with, usually admin.pem\n" \
-    "                   (default: $GABION_IDENTITY)\n"
+    "                   (default: $GABION_IDENTITY, or an identity in /etc/gabion)\n"
 
 #define JSON_OPTION \
     "  --json           print the result as JSON\n"
 
 #define AUTHORITY_OPTION \
     "  --authority FILE\n" \
-    "                   the cluster's certificate authority, authority.pem\n"
+    "                   the cluster's certificate authority (default:\n" \
+    "                   /etc/gabion/authority.pem)\n"
 
 static const char overview[] =
     "gabion COMMAND [OPTIONS]\n"
@@ -25,8 +27,10 @@ static const char overview[] =
     "  status     show the cluster's health\n"
     "  df         show used and available space\n"
     "  top        show the current activity of each node\n"
+    "  mounts     list the mounts and S3 gateways with their load, or evict one\n"
     "\n"
     "Configuration:\n"
+    "  config     show or change the cluster's settings\n"
     "  cluster    create a cluster, or spread its data over hosts\n"
     "  node       list, add, drain and remove storage nodes\n"
     "  client     list, add, limit and remove the clients that may mount\n"
@@ -95,6 +99,64 @@ static const char top_page[] =
     "Example:\n"
     "  gabion top --cluster host1\n";
 
+static const char mounts_page[] =
+    "gabion mounts --cluster HOST [--json]\n"
+    "gabion mounts evict ID|HOST... --cluster HOST [--json]\n"
+    "\n"
+    "List the mounts and S3 gateways with their host, version, identity and load. The\n"
+    "load is that of the last 3 s: requests of programs or S3 clients, and file data.\n"
+    "Mounts of release 92a8e1c report neither version nor load.\n"
+    "\n"
+    "Commands:\n"
+    "  list   list them, which is the default\n"
+    "  evict  disconnect a mount, or all mounts of a host, and wait until their locks\n"
+    "         and leases are released: at most 15 s if they do not respond. Changes\n"
+    "         that they have not committed are discarded, and their programs get\n"
+    "         errors. The host can mount again: gabion client remove prevents that\n"
+    "\n"
+    "States:\n"
+    "  active        it sends heartbeats\n"
+    "  unresponsive  it has missed heartbeats, and expires after 15 s without one\n"
+    "  evicted       it can change nothing, and its locks are about to be released\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion mounts --cluster host1\n"
+    "  gabion mounts evict 42 --cluster host1\n";
+
+static const char config_page[] =
+    "gabion config get [NAME...] --cluster HOST [--json]\n"
+    "gabion config set NAME VALUE --cluster HOST [--json]\n"
+    "\n"
+    "Show or change the settings of the running cluster. A change reaches all nodes\n"
+    "and mounts within seconds, and survives restarts. cluster.conf gives only the\n"
+    "first values: later edits of the file have no effect.\n"
+    "\n"
+    "Settings:\n"
+    "  policy         how new data is stored unless its file has a policy: ec:K+M or\n"
+    "                 copies:N. Existing data stays as it is: gabion policy -R\n"
+    "                 converts it\n"
+    "  dead_after     how long a node may be down before its data is rebuilt\n"
+    "  scrub_period   the time in which each node verifies all its blocks\n"
+    "  repair_limit   how fast each node may receive blocks in a repair or rebalance:\n"
+    "                 at least 1MiB/s, or unlimited\n"
+    "  orphan_after   the age at which blocks that were never committed are deleted\n"
+    "  rewrite_after  the idle time after which a fragmented file is rewritten\n"
+    "\n"
+    "A time is written as 90s, 10min, 2h or 14d, or as never.\n"
+    "\n"
+    "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion config get --cluster host1\n"
+    "  gabion config set dead_after 30min --cluster host1\n"
+    "  gabion config set repair_limit 100MiB/s --cluster host1\n";
+
 static const char df_page[] =
     "gabion df --cluster HOST [--json]\n"
     "\n"
@@ -150,7 +212,7 @@ static const char policy_page[] =
     "  ec:K+M    erasure coding with K data and M parity blocks on K+M nodes;\n"
     "            survives M failures and uses (K+M)/K times the file size\n"
     "  copies:N  replication on N nodes; survives N-1 failures\n"
-    "  default   the policy in cluster.conf\n"
+    "  default   the cluster's policy: see gabion config\n"
     "\n"
     "Append \",encrypted\" to encrypt file contents at rest. File names are not\n"
     "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
@@ -168,7 +230,7 @@ static const char scrub_page[] =
     "gabion scrub --cluster HOST [--now] [--allow-deletion] [--json]\n"
     "\n"
     "Show the progress and results of each node's scrub. Nodes verify the checksums\n"
-    "of all their blocks automatically, once per `scrub_period` of cluster.conf.\n"
+    "of all their blocks automatically, once per `scrub_period` (gabion config).\n"
     "\n"
     "Columns:\n"
     "  damaged  corrupt blocks, which the cluster rebuilds\n"
@@ -198,7 +260,7 @@ static const char repair_page[] =
     "error.\n"
     "\n"
     "If a node is down, the command waits until it returns or is declared dead, by\n"
-    "gabion node dead or after `dead_after` of cluster.conf.\n"
+    "gabion node dead or after `dead_after` (gabion config).\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  --now            first check that the blocks of all objects exist, which is\n"
@@ -363,12 +425,13 @@ static const char backup_page[] =
 static const char node_page[] =
     "gabion node list --cluster HOST [--json]\n"
     "gabion node add ADDRESS [--zone Z] [--weight W] --cluster HOST [--json]\n"
-    "gabion node token ID --authority FILE [--valid SECONDS]\n"
+    "gabion node token ID --authority FILE [--valid TIME]\n"
     "gabion node join TOKEN HOST... [--dir DIR]\n"
     "gabion node weight ID W --cluster HOST [--json]\n"
     "gabion node drain ID [--cancel] --cluster HOST [--json]\n"
     "gabion node remove ID --cluster HOST [--json]\n"
     "gabion node dead ID --cluster HOST [--json]\n"
+    "gabion node maintenance ID|HOST... [--for TIME | --cancel] --cluster HOST\n"
     "\n"
     "Manage the storage nodes while the cluster stays online. Data moves in the\n"
     "background, and gabion rebalance waits for it. Nodes renew their certificates\n"
@@ -386,12 +449,17 @@ static const char node_page[] =
     "  drain   move all data and metadata off a node, which keeps serving meanwhile.\n"
     "          Refused if the other nodes are too few or too full\n"
     "  remove  remove a node that is empty, or dead and replaced. Ids are not reused\n"
-    "  dead    declare a down node dead now, instead of after `dead_after` of\n"
-    "          cluster.conf. If it starts again, it rejoins the cluster\n"
+    "  dead    declare a down node dead now, instead of after `dead_after`\n"
+    "          (gabion config). If it starts again, it rejoins the cluster\n"
+    "  maintenance\n"
+    "          do not declare these nodes, or all nodes of these hosts, dead while\n"
+    "          they are down for a planned reboot, so that nothing is rebuilt\n"
     "\n"
     "Node states:\n"
     "  up        running and reachable\n"
     "  down      unreachable; its data is read from other nodes\n"
+    "  maintenance\n"
+    "            down, and not declared dead before its maintenance ends\n"
     "  dead      declared dead; its data is rebuilt on other nodes\n"
     "  draining  its data is moving to other nodes\n"
     "  empty     drained, and ready to be removed\n"
@@ -402,9 +470,11 @@ static const char node_page[] =
     "                   object go to different zones, if there are enough (default:\n"
     "                   one zone per host)\n"
     "  --weight W       add: the node's weight (default: 100)\n"
-    "  --valid SECONDS  token: its lifetime (default: one day)\n"
+    "  --valid TIME     token: its lifetime (default: 1d)\n"
     "  --dir DIR        join: where to write the node's files (default: /etc/gabion)\n"
-    "  --cancel         drain: stop draining, and move data back to the node\n"
+    "  --cancel         drain: stop draining, and move data back to the node.\n"
+    "                   maintenance: end it now\n"
+    "  --for TIME       maintenance: its time limit, at most 30d (default: 1h)\n"
     "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
@@ -421,6 +491,12 @@ const char *help_text(enum command help_topic)
         return status_page;
     case COMMAND_TOP:
         return top_page;
+    case COMMAND_MOUNTS_LIST:
+    case COMMAND_MOUNTS_EVICT:
+        return mounts_page;
+    case COMMAND_CONFIG_GET:
+    case COMMAND_CONFIG_SET:
+        return config_page;
     case COMMAND_DF:
         return df_page;
     case COMMAND_FSCK:
@@ -452,6 +528,7 @@ const char *help_text(enum command help_topic)
     case COMMAND_NODE_ADD:
     case COMMAND_NODE_DEAD:
     case COMMAND_NODE_DRAIN:
+    case COMMAND_NODE_MAINTENANCE:
     case COMMAND_NODE_WEIGHT:
     case COMMAND_NODE_REMOVE:
     case COMMAND_NODE_LIST:

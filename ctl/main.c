@@ -13,11 +13,14 @@
 #include "ctl/fsck/fsck.h"
 #include "ctl/help.h"
 #include "ctl/join.h"
+#include "ctl/maintenance.h"
+#include "ctl/mounts.h"
 #include "ctl/node.h"
 #include "ctl/node_files.h"
 #include "ctl/path_policy.h"
 #include "ctl/s3_user.h"
 #include "ctl/scrub.h"
+#include "ctl/settings.h"
 #include "ctl/status/df.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/repair_wait.h"
@@ -287,6 +290,25 @@ static int run_client(struct rpc_client *rpc,
     return finish(rc, &msg);
 }
 
+/* Run a command that interprets its own operands. */
+static int run_with_operands(struct rpc_client *rpc,
+                             const struct cluster_map *map,
+                             const struct arguments *arguments)
+{
+    static int (*const runs[])(const struct invocation *, struct errmsg *) = {
+        [COMMAND_MOUNTS_LIST] = mounts_list,
+        [COMMAND_MOUNTS_EVICT] = mounts_evict,
+        [COMMAND_CONFIG_GET] = settings_get,
+        [COMMAND_CONFIG_SET] = settings_set,
+        [COMMAND_NODE_MAINTENANCE] = maintenance_set,
+    };
+    const struct invocation invocation = { rpc, map, arguments, stdout };
+    struct errmsg msg = { "out of memory" };
+    int rc = runs[arguments->command](&invocation, &msg);
+
+    return rc == -EINVAL ? fail(EXIT_USAGE, msg.text) : finish(rc, &msg);
+}
+
 static int run_top(struct rpc_client *rpc, struct cluster_map *map, bool once)
 {
     int rc = top_show(rpc, map, once || isatty(STDOUT_FILENO) != 1, stdout);
@@ -328,6 +350,12 @@ static int run_command(struct rpc_client *rpc,
         return run_status(rpc, map, arguments);
     case COMMAND_TOP:
         return run_top(rpc, map, arguments->once);
+    case COMMAND_MOUNTS_LIST:
+    case COMMAND_MOUNTS_EVICT:
+    case COMMAND_CONFIG_GET:
+    case COMMAND_CONFIG_SET:
+    case COMMAND_NODE_MAINTENANCE:
+        return run_with_operands(rpc, map, arguments);
     case COMMAND_DF:
         return finish(df_show(rpc, map, arguments->json, stdout, &msg), &msg);
     case COMMAND_CLIENT_ADD:

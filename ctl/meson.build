@@ -1,9 +1,13 @@
 ctl_sources = files(
+  'argument_values.c',
   'arguments.c',
   'client.c',
   'create.c',
   'help.c',
   'join.c',
+  'local_cluster.c',
+  'maintenance.c',
+  'mounts.c',
   'node.c',
   'node_files.c',
   'path_policy.c',
@@ -11,6 +15,7 @@ ctl_sources = files(
   's3_user.c',
   'scrub.c',
   'scrub_replicas.c',
+  'settings.c',
 )
 subdir('util')
 subdir('status')

@@ -2,6 +2,7 @@ ctl_sources += files(
   'df.c',
   'repair_wait.c',
   'host_tolerance.c',
+  'mount_list.c',
   'node_list.c',
   'status.c',
   'status_print.c',

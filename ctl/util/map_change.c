@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "proto/cluster_client.h"
 
 #define CALL_MS  15000
@@ -68,9 +69,10 @@ static void await_nodes(struct rpc_client *rpc, const struct cluster_map *map)
     free(versions);
 }
 
-static int change_once(struct leader_call *call,
-                       ProtobufCMessage **ret_reply,
-                       struct errmsg *msg)
+int map_change_call(const struct leader_call *call,
+                    const char *action,
+                    ProtobufCMessage **ret_reply,
+                    struct errmsg *msg)
 {
     const char *detail = "";
     int rc = leader_call_run(call, ret_reply);
@@ -82,8 +84,10 @@ static int change_once(struct leader_call *call,
         return rc;
     }
     if (rc != 0) {
-        errmsg_set(msg, "cannot change the cluster map: metadata shard 0 has "
-                        "no reachable leader: see gabion status");
+        errmsg_set(msg,
+                   "cannot %s: metadata shard 0 has no reachable leader: see "
+                   "gabion status",
+                   action);
         return rc;
     }
     rc = -leader_call_error(*ret_reply, &detail);
@@ -102,13 +106,49 @@ int map_change(struct leader_call *call,
     int rc;
 
     call->deadline_ms = clock_mono_ms() + CALL_MS;
-    rc = change_once(call, ret_reply, msg);
+    rc = map_change_call(call, "change the cluster map", ret_reply, msg);
     while (rc == -EAGAIN && clock_mono_ms() < call->deadline_ms) {
         (void)nanosleep(&pause, NULL);
-        rc = change_once(call, ret_reply, msg);
+        rc = map_change_call(call, "change the cluster map", ret_reply, msg);
     }
     if (rc == 0) {
         await_nodes(call->rpc, call->map);
+    }
+    return rc;
+}
+
+int map_change_check_level(const struct cluster_map *map, struct errmsg *msg)
+{
+    if (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {
+        errmsg_set(msg,
+                   "this command needs feature level %u, which the cluster "
+                   "reaches once all its nodes are upgraded and running",
+                   FEATURE_LEVEL_ADMINISTRATION);
+        return -EOPNOTSUPP;
+    }
+    return 0;
+}
+
+int map_change_administer(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          Gabion__AdministerRequest *request,
+                          struct errmsg *msg)
+{
+    struct leader_call call = { .rpc = rpc,
+                                .map = map,
+                                .method = "/gabion.Cluster/Administer",
+                                .request = &request->base,
+                                .reply_type =
+                                    &gabion__administer_reply__descriptor };
+    ProtobufCMessage *reply = NULL;
+    int rc = map_change_check_level(map, msg);
+
+    request->cluster = map->id;
+    if (rc == 0) {
+        rc = map_change(&call, &reply, msg);
+    }
+    if (rc == 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc;
 }

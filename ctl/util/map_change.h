@@ -3,6 +3,15 @@
 
 #include "common/err.h"
 #include "proto/leader_call.h"
+#include "proto/metadata.pb-c.h"
+
+/* Make one call to the leader of shard 0 as an administrator. `action`, such as
+ * "list the mounts", is for messages. The reply and the errors are as in
+ * map_change(). */
+MUST_CHECK int map_change_call(const struct leader_call *call,
+                               const char *action,
+                               ProtobufCMessage **ret_reply,
+                               struct errmsg *msg);
 
 /* Call the leader of shard 0, which stores the cluster map, and wait a few
  * seconds at most until all reachable nodes have the new map. Retries after
@@ -14,3 +23,15 @@
 MUST_CHECK int map_change(struct leader_call *call,
                           ProtobufCMessage **ret_reply,
                           struct errmsg *msg);
+
+/* Check that all nodes support Administer and ListMounts.
+ * Errors: -EOPNOTSUPP, described in `msg` */
+MUST_CHECK int map_change_check_level(const struct cluster_map *map,
+                                      struct errmsg *msg);
+
+/* Send the request with map_change(), after setting its cluster.
+ * Errors: those of map_change_check_level() and map_change() */
+MUST_CHECK int map_change_administer(struct rpc_client *rpc,
+                                     const struct cluster_map *map,
+                                     Gabion__AdministerRequest *request,
+                                     struct errmsg *msg);

@@ -393,6 +393,7 @@ int main(void)
     TCase *tcase = tcase_create("arguments");
 
     (void)unsetenv("GABION_CLUSTER");
+    (void)setenv("GABION_CONFIG_DIR", "/nonexistent", 1);
     tcase_add_loop_test(tcase, good_command_lines_are_understood, 0, N(good));
     tcase_add_loop_test(tcase, help_is_about_what_was_asked, 0, N(topics));
     tcase_add_test(tcase, cluster_is_that_of_the_environment);

@@ -1,0 +1,285 @@
+#include "ctl/argument_values.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <inttypes.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/config.h"
+#include "common/object/policy.h"
+#include "proto/validate.h"
+
+int argument_parse_address(const char *what,
+                           const char *text,
+                           char **ret_address,
+                           struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+    int rc = config_parse_address(text, ret_address, &why);
+
+    if (rc != 0) {
+        errmsg_set(msg, "%s: %s", what, why.text);
+    }
+    return rc;
+}
+
+int argument_add_seeds(struct arguments *arguments,
+                       const char *what,
+                       const char *list,
+                       struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+    int rc = config_parse_addresses(list, &arguments->seeds,
+                                    &arguments->n_seeds, &why);
+
+    if (rc != 0) {
+        errmsg_set(msg, "%s: %s", what, why.text);
+    }
+    return rc;
+}
+
+int argument_parse_seconds(const char *what,
+                           const char *text,
+                           uint32_t max_s,
+                           uint32_t *ret_seconds,
+                           struct errmsg *msg)
+{
+    if (config_parse_seconds(text, 1, max_s, ret_seconds) != 0) {
+        errmsg_set(msg,
+                   "invalid %s '%s': expected a time from 1s to %s, such as "
+                   "30min or 2h",
+                   what, text, config_print_seconds(max_s).text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int argument_parse_number(const char *what,
+                          const char *text,
+                          uint32_t min,
+                          uint32_t max,
+                          uint32_t *ret_number,
+                          struct errmsg *msg)
+{
+    uint64_t number;
+
+    if (config_parse_uint(text, min, max, &number) != 0) {
+        errmsg_set(msg,
+                   "invalid %s '%s': expected a number from %" PRIu32
+                   " to %" PRIu32,
+                   what, text, min, max);
+        return -EINVAL;
+    }
+    *ret_number = (uint32_t)number;
+    return 0;
+}
+
+int argument_parse_subtree(const char *path,
+                           struct arguments *arguments,
+                           struct errmsg *msg)
+{
+    char *subtree = calloc(1, strlen(path) + 2);
+    size_t length = 0;
+
+    if (subtree == NULL) {
+        return -ENOMEM;
+    }
+    free(arguments->subtree);
+    arguments->subtree = subtree;
+    for (const char *name = path; *name != '\0';) {
+        size_t n = strcspn(name, "/");
+
+        if (path[0] != '/' || (n == 1 && name[0] == '.') ||
+            (n == 2 && name[0] == '.' && name[1] == '.')) {
+            errmsg_set(msg,
+                       "invalid --path '%s': expected an absolute path without "
+                       ". or .., such as /home/ann",
+                       path);
+            return -EINVAL;
+        }
+        if (n > 0) {
+            subtree[length++] = '/';
+            memcpy(subtree + length, name, n);
+            length += n;
+        }
+        name += n + (name[n] == '/');
+    }
+    return 0;
+}
+
+/* Parse a numeric id, or look up a user name on this machine. `*ret_gid` is the
+ * user's primary group or, for a number, the same number. */
+static bool parse_user(const char *text, uint32_t *ret_uid, uint32_t *ret_gid)
+{
+    const struct passwd *user;
+    uint64_t id;
+
+    if (config_parse_uint(text, 0, UINT32_MAX - 1, &id) == 0) {
+        *ret_uid = *ret_gid = (uint32_t)id;
+        return true;
+    }
+    /* cppcheck-suppress getpwnamCalled */
+    user = getpwnam(text); /* NOLINT: one thread */
+    if (user != NULL) {
+        *ret_uid = user->pw_uid;
+        *ret_gid = user->pw_gid;
+    }
+    return user != NULL;
+}
+
+static bool parse_group(const char *text, uint32_t *ret_gid)
+{
+    const struct group *group;
+    uint64_t id;
+
+    if (config_parse_uint(text, 0, UINT32_MAX - 1, &id) == 0) {
+        *ret_gid = (uint32_t)id;
+        return true;
+    }
+    /* cppcheck-suppress getgrnamCalled */
+    group = getgrnam(text); /* NOLINT: one thread */
+    if (group != NULL) {
+        *ret_gid = group->gr_gid;
+    }
+    return group != NULL;
+}
+
+int argument_parse_owner(const char *text,
+                         struct arguments *arguments,
+                         struct errmsg *msg)
+{
+    const char *colon = strchrnul(text, ':');
+    char *user = strndup(text, (size_t)(colon - text));
+
+    if (user == NULL) {
+        return -ENOMEM;
+    }
+    arguments->has_owner =
+        parse_user(user, &arguments->uid, &arguments->gid) &&
+        (*colon == '\0' || parse_group(colon + 1, &arguments->gid));
+    free(user);
+    if (!arguments->has_owner) {
+        errmsg_set(msg,
+                   "invalid --owner '%s': no such user or group on this "
+                   "machine: give numeric ids, such as 1000:1000",
+                   text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int argument_parse_mode(const char *text,
+                        bool *ret_is_read_only,
+                        struct errmsg *msg)
+{
+    *ret_is_read_only = config_is_word(text, "ro");
+    if (!*ret_is_read_only && !config_is_word(text, "rw")) {
+        errmsg_set(msg, "invalid --mode '%s': expected rw or ro", text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int argument_parse_squash(const char *text,
+                          uint32_t *ret_squash,
+                          struct errmsg *msg)
+{
+    if (config_is_word(text, "root")) {
+        *ret_squash = GABION__SQUASH__SQUASH_ROOT;
+    } else if (config_is_word(text, "all")) {
+        *ret_squash = GABION__SQUASH__SQUASH_ALL;
+    } else if (config_is_off(text)) {
+        *ret_squash = GABION__SQUASH__SQUASH_NONE;
+    } else {
+        errmsg_set(msg, "invalid --squash '%s': expected root, all or none",
+                   text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int argument_parse_ops(const char *text, uint32_t *ret_ops, struct errmsg *msg)
+{
+    uint64_t ops = 0;
+
+    if (!config_is_off(text) && !config_is_word(text, "unlimited") &&
+        config_parse_uint(text, CLIENT_OPS_MIN, UINT32_MAX, &ops) != 0) {
+        errmsg_set(
+            msg, "invalid --ops '%s': expected at least %u, or 0 for no limit",
+            text, CLIENT_OPS_MIN);
+        return -EINVAL;
+    }
+    *ret_ops = (uint32_t)ops;
+    return 0;
+}
+
+int argument_parse_bytes(const char *text,
+                         uint64_t *ret_bytes,
+                         struct errmsg *msg)
+{
+    uint64_t bytes;
+
+    if (config_parse_rate(text, &bytes) != 0 ||
+        (bytes != 0 &&
+         (bytes < CLIENT_BYTES_MIN || bytes > CLIENT_BYTES_MAX))) {
+        errmsg_set(msg,
+                   "invalid --bytes '%s': expected a size from 1M to 1024T, or "
+                   "0 for no limit",
+                   text);
+        return -EINVAL;
+    }
+    *ret_bytes = bytes;
+    return 0;
+}
+
+int argument_parse_role(const char *text,
+                        struct role *ret_role,
+                        struct errmsg *msg)
+{
+    if (role_parse(text, ret_role) != 0 || ret_role->kind == ROLE_CLIENT) {
+        errmsg_set(msg, "invalid role '%s': expected node/ID or admin/NAME",
+                   text);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int argument_check_name(const char *what, const char *name, struct errmsg *msg)
+{
+    if (!role_is_name(name)) {
+        errmsg_set(msg,
+                   "invalid %s name '%s': use up to %d letters, digits, "
+                   "'-', '_' and '.'",
+                   what, name, ROLE_NAME_SIZE - 1);
+        return -EINVAL;
+    }
+    return 0;
+}
+
+int argument_check_policy(const char *text, struct errmsg *msg)
+{
+    bool is_encrypted;
+    uint32_t k;
+    uint32_t m;
+
+    return policy_parse_full(text, &k, &m, &is_encrypted, msg);
+}
+
+int argument_clean_token(const char *text, char **ret_token)
+{
+    char *token = calloc(1, strlen(text) + 1);
+    size_t n = 0;
+
+    if (token == NULL) {
+        return -ENOMEM;
+    }
+    for (; config_trim(&text, SIZE_MAX) > 0; text++) {
+        if (strchr("\"'`", *text) == NULL) {
+            token[n++] = *text;
+        }
+    }
+    *ret_token = token;
+    return 0;
+}

@@ -1,0 +1,152 @@
+#include "ctl/local_cluster.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/config.h"
+#include "ctl/node_files.h"
+
+/* The addresses in cluster.conf. */
+struct addresses {
+    char **list; /* owned, with its strings */
+    size_t n;
+};
+
+static const char *config_dir(void)
+{
+    const char *dir = getenv("GABION_CONFIG_DIR"); /* NOLINT: one thread */
+
+    return dir != NULL && *dir != '\0' ? dir : NODE_FILES_DIR;
+}
+
+/* Return the path of a readable file in the directory, which the caller frees,
+ * or NULL. */
+static char *find_file(const char *name)
+{
+    char *path;
+
+    if (asprintf(&path, "%s/%s", config_dir(), name) < 0) {
+        return NULL;
+    }
+    if (access(path, R_OK) != 0) {
+        free(path);
+        return NULL;
+    }
+    return path;
+}
+
+/* Like find_file(), for the node identity that was issued or renewed last: an
+ * older one may belong to a node that has been removed. */
+static char *find_node_identity(void)
+{
+    DIR *dir = opendir(config_dir());
+    const struct dirent *entry;
+    time_t newest_time = 0;
+    char *newest = NULL;
+
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
+    while (dir != NULL && (entry = readdir(dir)) != NULL) {
+        char *path = fnmatch("node-*.pem", entry->d_name, 0) == 0
+                         ? find_file(entry->d_name)
+                         : NULL;
+        struct stat st;
+
+        if (path != NULL && stat(path, &st) == 0 &&
+            st.st_mtime >= newest_time) {
+            free(newest);
+            newest = path;
+            newest_time = st.st_mtime;
+        } else {
+            free(path);
+        }
+    }
+    if (dir != NULL) {
+        (void)closedir(dir);
+    }
+    return newest;
+}
+
+/* config_key.set */
+static int add_address(void *target,
+                       const char *suffix,
+                       const char *value,
+                       struct errmsg *msg)
+{
+    struct addresses *addresses = target;
+
+    (void)suffix;
+    return config_parse_addresses(value, &addresses->list, &addresses->n, msg);
+}
+
+static int read_addresses(struct addresses *addresses, struct errmsg *msg)
+{
+    static const struct config_key key = { "node ", "address", add_address };
+    static const struct config_format format = { .keys = &key,
+                                                 .n_keys = 1,
+                                                 .ignores_unknown = true };
+    char path[NODE_FILES_PATH_SIZE];
+    int rc = node_files_path(config_dir(), "cluster.conf", path, msg);
+
+    if (rc == 0) {
+        rc = config_read_format(path, &format, addresses, msg);
+    }
+    if (rc == -ENOENT || (rc == 0 && addresses->n == 0)) {
+        errmsg_set(msg, "no cluster specified: give --cluster HOST[:PORT], set "
+                        "GABION_CLUSTER, or run this on a node");
+        return -EINVAL;
+    }
+    return rc == 0 || rc == -ENOMEM ? rc : -EINVAL;
+}
+
+static bool has_seed(const struct arguments *arguments,
+                     const struct addresses *addresses)
+{
+    for (size_t i = 0; i < arguments->n_seeds; i++) {
+        for (size_t j = 0; j < addresses->n; j++) {
+            if (strcasecmp(arguments->seeds[i], addresses->list[j]) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+int local_cluster_complete(struct arguments *arguments, struct errmsg *msg)
+{
+    struct addresses addresses = { 0 };
+    bool has_seeds = arguments->n_seeds > 0;
+    int rc = read_addresses(&addresses, has_seeds ? NULL : msg);
+
+    if (rc == 0 && arguments->identity == NULL &&
+        (!has_seeds || has_seed(arguments, &addresses))) {
+        arguments->local_identity = find_file("admin.pem");
+        if (arguments->local_identity == NULL) {
+            arguments->local_identity = find_node_identity();
+        }
+        arguments->identity = arguments->local_identity;
+    }
+    if (!has_seeds) {
+        arguments->seeds = addresses.list;
+        arguments->n_seeds = addresses.n;
+        return rc;
+    }
+    for (size_t i = 0; i < addresses.n; i++) {
+        free(addresses.list[i]);
+    }
+    free(addresses.list);
+    return 0;
+}
+
+void local_cluster_find_authority(struct arguments *arguments)
+{
+    if (arguments->authority == NULL) {
+        arguments->local_authority = find_file("authority.pem");
+        arguments->authority = arguments->local_authority;
+    }
+}

@@ -1,0 +1,123 @@
+#include "ctl/maintenance.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/config.h"
+#include "common/rpc_address.h"
+#include "ctl/util/json.h"
+#include "ctl/util/map_change.h"
+
+#define DURATION_S_DEFAULT 3600u
+
+/* Whether the word is the node's id, its address or its host. */
+static bool names_node(const char *word, const struct cluster_node *node)
+{
+    char address[RPC_TARGET_SIZE_MAX];
+    uint64_t id;
+
+    if (config_parse_uint(word, 0, UINT64_MAX, &id) == 0) {
+        return id == node->id;
+    }
+    (void)snprintf(
+        address, sizeof address,
+        strchr(word, ':') != NULL && word[0] != '[' ? "[%s]:1" : "%s:1", word);
+    return strcasecmp(word, node->address) == 0 ||
+           rpc_address_host_key(address) == rpc_address_host_key(node->address);
+}
+
+/* Mark the nodes that the word names, by their index in the map. */
+static int choose(const struct cluster_map *map,
+                  const char *word,
+                  bool *is_chosen,
+                  struct errmsg *msg)
+{
+    size_t n_named = 0;
+    size_t n_dead = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (names_node(word, &map->nodes[i])) {
+            is_chosen[i] = !map->nodes[i].is_dead;
+            n_dead += map->nodes[i].is_dead;
+            n_named++;
+        }
+    }
+    if (n_named == 0) {
+        errmsg_set(msg,
+                   "the cluster has no node or host '%s': see gabion node list",
+                   word);
+    } else if (n_dead == n_named) {
+        errmsg_set(msg,
+                   "'%s' is already declared dead, and its data is rebuilt on "
+                   "other nodes: it rejoins when it starts",
+                   word);
+    }
+    return n_dead < n_named ? 0 : -ENOENT;
+}
+
+static void print_json(const Gabion__SetMaintenance *change, FILE *file)
+{
+    json_t *nodes = json_array();
+
+    for (size_t i = 0; i < change->n_node; i++) {
+        json_append(&nodes, json_uint(change->node[i]));
+    }
+    json_print(json_pack("{s:o, s:o}", "nodes", nodes, "maintenance_s",
+                         json_uint(change->duration_s)),
+               file);
+}
+
+static void print_text(const Gabion__SetMaintenance *change, FILE *file)
+{
+    bool is_one = change->n_node == 1;
+
+    (void)fputs(is_one ? "node" : "nodes", file);
+    for (size_t i = 0; i < change->n_node; i++) {
+        (void)fprintf(file, "%s %" PRIu32, i > 0 ? "," : "", change->node[i]);
+    }
+    if (change->duration_s == 0) {
+        (void)fprintf(file, " %s not in maintenance.\n", is_one ? "is" : "are");
+        return;
+    }
+    (void)fprintf(file,
+                  " %s in maintenance for %s.\nUntil then, nothing is rebuilt "
+                  "while %s down. --cancel ends the maintenance.\n",
+                  is_one ? "is" : "are",
+                  config_print_seconds(change->duration_s).text,
+                  is_one ? "it is" : "they are");
+}
+
+int maintenance_set(const struct invocation *invocation, struct errmsg *msg)
+{
+    const struct arguments *arguments = invocation->arguments;
+    const struct cluster_map *map = invocation->map;
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__SetMaintenance change = GABION__SET_MAINTENANCE__INIT;
+    bool is_chosen[PLACEMENT_NODES_MAX] = { false };
+    uint32_t nodes[PLACEMENT_NODES_MAX];
+    int rc = 0;
+
+    for (size_t i = 0; i < arguments->n_words && rc == 0; i++) {
+        rc = choose(map, arguments->words[i], is_chosen, msg);
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (is_chosen[i]) {
+            nodes[change.n_node++] = map->nodes[i].id;
+        }
+    }
+    change.node = nodes;
+    change.duration_s = arguments->cancel || arguments->duration_s != 0
+                            ? arguments->duration_s
+                            : DURATION_S_DEFAULT;
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_MAINTENANCE;
+    request.maintenance = &change;
+    if (rc == 0) {
+        rc = map_change_administer(invocation->rpc, map, &request, msg);
+    }
+    if (rc == 0) {
+        (arguments->json ? print_json : print_text)(&change, invocation->file);
+    }
+    return rc;
+}
