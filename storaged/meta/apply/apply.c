@@ -139,9 +139,23 @@ static bool has_whole_step(Gabion__TxnStep *const *steps, size_t n_steps)
     return has;
 }
 
+static bool has_cuts(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < op->n_file && !has; i++) {
+        has = op->file[i]->n_hole > 0 || op->file[i]->sets_size;
+    }
+    return has;
+}
+
 static bool is_whole(const Gabion__Op *op)
 {
     switch (op->body_case) {
+    case GABION__OP__BODY_TAKE_LEASE:
+        return op->take_lease->is_file_lease;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return has_cuts(op->commit_writes);
     case GABION__OP__BODY_CREATE_DRAFT:
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:

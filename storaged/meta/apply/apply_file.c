@@ -304,6 +304,12 @@ static int check_file(struct apply *apply,
         }
         end = extent->offset + extent->length;
     }
+    for (size_t i = 0; i < file->n_hole; i++) {
+        if (file->hole[i]->offset > FILE_SIZE_MAX ||
+            file->hole[i]->length > FILE_SIZE_MAX - file->hole[i]->offset) {
+            return -EINVAL;
+        }
+    }
     rc = apply_get_inode(apply, file->ino, &inode);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
@@ -471,6 +477,34 @@ static int note_rewrite(struct apply *apply,
     return rc;
 }
 
+/* Punch the holes and set the size, unless that was done before: is_past(). */
+static int cut(struct apply *apply,
+               const Gabion__CommitWrites *op,
+               const Gabion__FileWrite *file,
+               struct meta_inode *inode)
+{
+    int rc = 0;
+
+    if (file->n_hole == 0 && !file->sets_size) {
+        return 0;
+    }
+    for (size_t i = 0; i < file->n_extent; i++) {
+        if (is_past(apply, op, file->extent[i])) {
+            return 0;
+        }
+    }
+    for (size_t i = 0; rc == 0 && i < file->n_hole; i++) {
+        const Gabion__ByteRange *hole = file->hole[i];
+
+        rc = trim(apply, inode, hole->offset, hole->offset + hole->length);
+    }
+    if (rc == 0 && file->sets_size) {
+        rc = trim(apply, inode, file->end, inode->size);
+        inode->size = file->end;
+    }
+    return rc;
+}
+
 /* Write the data and raise the versions. */
 static int write_data(struct apply *apply,
                       const Gabion__CommitWrites *op,
@@ -478,8 +512,11 @@ static int write_data(struct apply *apply,
                       struct meta_inode *inode)
 {
     uint64_t version = inode->data_version;
-    int rc = write_extents(apply, op, file, inode);
+    int rc = cut(apply, op, file, inode);
 
+    if (rc == 0) {
+        rc = write_extents(apply, op, file, inode);
+    }
     inode->data_version++;
     if (rc != 0 || !file->is_copy || file->end != 0) {
         return rc;
@@ -498,7 +535,8 @@ static int commit_file(struct apply *apply,
     if (rc == -ENOENT) {
         return apply_add_attr(apply, NULL);
     }
-    if (rc == 0 && (file->n_extent > 0 || file->end > inode.size)) {
+    if (rc == 0 && (file->n_extent > 0 || file->end > inode.size ||
+                    file->n_hole > 0 || file->sets_size)) {
         rc = write_data(apply, op, file, &inode);
     }
     if (rc == 0) {

@@ -129,6 +129,9 @@ int apply_lock_file(struct apply *apply, const Gabion__LockFile *op)
         /* The inode may be gone before the last lock on it. */
         return rc != 0 && rc != -ENOENT ? rc : clear(apply, op);
     }
+    if (rc == 0 && !meta_inode_is_directory(&inode)) {
+        rc = apply_check_lease(apply, &inode);
+    }
     if (rc == 0) {
         rc = check_lease(apply, op->ino);
     }
@@ -163,6 +166,19 @@ int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
         rc = -EBUSY; /* others have locked some of it */
     }
     return rc;
+}
+
+int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
+{
+    uint64_t other;
+    int rc = meta_db_integer(
+        apply->db, META_FILE_LOCK_FOREIGN,
+        (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session }, 2, &other);
+
+    if (rc == 0) {
+        return -EBUSY;
+    }
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int apply_release_file_locks(struct apply *apply, uint64_t ino)

@@ -234,6 +234,9 @@ MUST_CHECK int apply_release_file_locks(struct apply *apply, uint64_t ino);
 /* Release the file locks of a session that ends. */
 MUST_CHECK int apply_end_file_locks(struct apply *apply, uint64_t session);
 
+/* Errors: -EBUSY another session has locked the file or leased its locks */
+MUST_CHECK int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino);
+
 /* Handlers (apply_map.c). */
 MUST_CHECK int apply_set_map(struct apply *apply, const Gabion__SetMap *op);
 

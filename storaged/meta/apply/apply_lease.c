@@ -1,11 +1,12 @@
-/* Exclusive leases on directories. Only the holder may read or change the
+/* Exclusive leases on inodes. Only the holder may read or change a leased
  * directory's names and attributes. Inodes created in it during the lease are
- * therefore unknown to other sessions. Inodes that existed before are not
- * covered.
+ * therefore unknown to other sessions. An inode that existed before needs a
+ * lease of its own: a *file lease* covers the attributes, xattrs, data and link
+ * count of anything but a directory.
  *
  * A lease is replicated state. It survives leader changes, and ends when it is
- * released, when the directory is removed, or with the session. It is a column
- * of the inode, which every op on the directory reads anyway. An op that
+ * released, when the directory is removed or the file freed, or with the
+ * session. It is a column of the inode, which every op reads anyway. An op that
  * conflicts with a lease is rejected and retried, as for a transaction's lock,
  * while the leader recalls the lease (recall.h). */
 #include <errno.h>
@@ -15,7 +16,9 @@
 
 int apply_check_lease(struct apply *apply, const struct meta_inode *inode)
 {
-    if (inode->lease == 0 || inode->lease == apply->op->session) {
+    if (inode->lease == 0 || inode->lease == apply->op->session ||
+        (inode->lease == apply->op->overrides &&
+         !meta_inode_is_directory(inode))) {
         return 0;
     }
     apply->result->leased = inode->ino;
@@ -36,6 +39,49 @@ static int check_free(const struct apply *apply,
                : 0;
 }
 
+/* Errors: -ENOTDIR, -ENOENT, -EBUSY, -EINPROGRESS */
+static int check_directory(const struct apply *apply,
+                           const Gabion__TakeLease *op,
+                           const struct meta_inode *inode)
+{
+    int rc;
+
+    if (!meta_inode_is_directory(inode) || inode->nlink == 0) {
+        return meta_inode_is_directory(inode) ? -ENOENT : -ENOTDIR;
+    }
+    rc = check_free(apply, op, inode);
+    if (rc == 0 && meta_lock_below(apply->db, op->ino, NULL)) {
+        rc = -EINPROGRESS; /* a transaction changes a name in it */
+    }
+    return rc;
+}
+
+/* A session with locks may have appended data that it has not committed.
+ * Errors: -EISDIR, -ENOENT, -EBUSY */
+static int check_file(struct apply *apply,
+                      const Gabion__TakeLease *op,
+                      const struct meta_inode *inode)
+{
+    int rc;
+
+    if (meta_inode_is_directory(inode) || inode->nlink == 0) {
+        return meta_inode_is_directory(inode) ? -EISDIR : -ENOENT;
+    }
+    rc = check_free(apply, op, inode);
+    return rc != 0 ? rc : apply_check_no_foreign_locks(apply, op->ino);
+}
+
+static int take_locks(struct apply *apply,
+                      const Gabion__TakeLease *op,
+                      const struct meta_inode *inode)
+{
+    int rc = inode->lease == 0 || inode->lease == apply->op->session
+                 ? apply_lease_file_locks(apply, op)
+                 : -EBUSY;
+
+    return rc != 0 ? rc : apply_add_attr(apply, inode);
+}
+
 int apply_take_lease(struct apply *apply, const Gabion__TakeLease *op)
 {
     struct meta_inode inode;
@@ -44,35 +90,26 @@ int apply_take_lease(struct apply *apply, const Gabion__TakeLease *op)
     if (rc != 0) {
         return rc;
     }
-    if (S_ISREG(inode.mode)) {
-        rc = apply_lease_file_locks(apply, op);
-        return rc != 0 ? rc : apply_add_attr(apply, &inode);
+    if (S_ISREG(inode.mode) && !op->is_file_lease) {
+        return take_locks(apply, op, &inode);
     }
-    if (!meta_inode_is_directory(&inode) || inode.nlink == 0) {
-        return meta_inode_is_directory(&inode) ? -ENOENT : -ENOTDIR;
-    }
-    rc = check_free(apply, op, &inode);
-    if (rc == 0 && meta_lock_below(apply->db, op->ino, NULL)) {
-        rc = -EINPROGRESS; /* a transaction changes a name in it */
-    }
+    rc = op->is_file_lease ? check_file(apply, op, &inode)
+                           : check_directory(apply, op, &inode);
     if (rc == 0 && inode.lease == 0) {
         rc = meta_inode_lease(apply->db, &inode, apply->op->session);
     }
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }
 
-/* A file may be gone before its locks are given back. */
-static int give(struct apply *apply, uint64_t ino)
+static int give_inode(struct apply *apply, uint64_t ino)
 {
     struct meta_inode inode;
     int rc = meta_inode_get(apply->db, ino, &inode);
 
-    if (rc == -ENOENT || (rc == 0 && !meta_inode_is_directory(&inode))) {
-        return apply_release_file_locks(apply, ino);
+    if (rc == 0 && inode.lease == apply->op->session) {
+        rc = meta_inode_lease(apply->db, &inode, 0);
     }
-    return rc == 0 && inode.lease == apply->op->session
-               ? meta_inode_lease(apply->db, &inode, 0)
-               : rc;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
@@ -80,7 +117,12 @@ int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < op->n_ino; i++) {
-        rc = give(apply, op->ino[i]);
+        if (op->kinds != GABION__LEASE_KINDS__LEASES_OF_LOCKS) {
+            rc = give_inode(apply, op->ino[i]);
+        }
+        if (rc == 0 && op->kinds != GABION__LEASE_KINDS__LEASES_OF_INODES) {
+            rc = apply_release_file_locks(apply, op->ino[i]);
+        }
     }
     return rc;
 }

@@ -317,7 +317,7 @@ int apply_put_dropped(struct apply *apply, struct meta_inode *inode)
     if (inode->nlink > 0) {
         return meta_inode_put(apply->db, inode);
     }
-    if (inode->lease != 0) {
+    if (inode->lease != 0 && meta_inode_is_directory(inode)) {
         rc = meta_inode_lease(apply->db, inode, 0);
     }
     return rc != 0 ? rc : apply_release(apply, inode);

@@ -7,7 +7,7 @@
  *   counter                one row: struct meta_counters
  *   inode(ino, ...)        one row per inode, unlinked ones included; lease:
  *                          the session with an exclusive lease on a directory,
- *                          with a partial index of the leased directories
+ *                          with a partial index of the leased inodes
  *   dentry(parent, name)   names; an index by (parent, cookie) for readdir
  *   symlink(ino), xattr(ino, name)
  *   inode_extra(ino)       annotation, content version and draft state, from
@@ -58,7 +58,7 @@
  *      shard's own transactions has its record
  *   I7 a live object with missing blocks has a repair row; a repair row belongs
  *      to an object
- *   I8 only directories that have a name are leased, to sessions that are open;
+ *   I8 leases are held by open sessions, and a leased directory has a name;
  *      never the root
  *   I9 file locks belong to open sessions; where two of one kind overlap, both
  *      are shared and have different owners; a file whose locks are leased has
@@ -161,6 +161,7 @@ enum meta_statement {
     META_FILE_LOCK_LEASE,
     META_FILE_LOCK_OTHER,
     META_FILE_LOCK_COUNT,
+    META_FILE_LOCK_FOREIGN,
     META_FILE_LOCK_SPLIT,
     META_FILE_LOCK_CUT,
     META_FILE_LOCK_DELETE,

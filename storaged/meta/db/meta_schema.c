@@ -223,6 +223,8 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     /* ?1..?8 are the columns of the table, here and in the next ones. */
     [META_FILE_LOCK_OTHER] = META_FILE_LOCK_CONFLICT,
     [META_FILE_LOCK_COUNT] = "SELECT count(*) FROM file_lock WHERE ino = ?1",
+    [META_FILE_LOCK_FOREIGN] = "SELECT session FROM file_lock"
+                               " WHERE ino = ?1 AND session <> ?2 LIMIT 1",
     [META_FILE_LOCK_SPLIT] =
         "INSERT INTO file_lock SELECT ino, kind, session, owner, ?6 + 1, last,"
         " type, pid FROM file_lock WHERE " OWN_FILE_LOCK

@@ -167,8 +167,8 @@ static const char *const rules[] = {
     "SELECT printf('inode %d: mode %o nlink %d, leased to session %x', ino,"
     " mode, nlink, lease)"
     " FROM inode"
-    " WHERE lease <> 0 AND (ino = " ROOT " OR NOT " META_IS_DIRECTORY("mode")
-    " OR nlink = 0 OR lease NOT IN (SELECT id FROM session))",
+    " WHERE lease <> 0 AND (ino = " ROOT " OR (" META_IS_DIRECTORY("mode")
+    " AND nlink = 0) OR lease NOT IN (SELECT id FROM session))",
     "SELECT printf('inode %d: locked by session %x, which is not open', ino,"
     " session)"
     " FROM file_lock"

@@ -29,7 +29,7 @@ static int set_attr(Gabion__Attr **attr, const struct meta_inode *inode)
 
 /* -------------------------------------------------------------- attributes */
 
-/* Set the attributes of a lookup result. For a directory that another session
+/* Set the attributes of a lookup result. For an inode that another session
  * has leased, only the number and type are current. */
 static int set_found(Gabion__Attr **attr,
                      const struct meta_inode *inode,
@@ -619,6 +619,9 @@ static int fill_layout(struct meta_reader *reader,
     if (rc == 0 && !S_ISREG(inode.mode)) {
         rc = meta_inode_is_directory(&inode) ? -EISDIR : -EINVAL;
     }
+    if (rc == 0 && request->session != 0) { /* jobs want the committed data */
+        rc = meta_reader_check_lease(reader, &inode, request->session);
+    }
     return rc != 0 ? rc
                    : meta_reader_layout(reader, request, &inode, reply_ptr);
 }
@@ -653,6 +656,7 @@ static int read_layout(struct meta_reader *reader,
 /* Add the layout of another file, if it is short and readable. Returns its size
  * in bytes. */
 static size_t add_also(struct meta_reader *reader,
+                       uint64_t session,
                        uint64_t ino,
                        Gabion__GetLayoutReply *reply)
 {
@@ -662,9 +666,11 @@ static size_t add_also(struct meta_reader *reader,
 
     request.ino = ino;
     request.limit = ALSO_EXTENTS_MAX;
+    request.session = session;
     if (read_layout(reader, &request, &other) != 0) {
         return 0;
     }
+    (void)meta_reader_take_conflict(reader); /* not worth a recall */
     if (other->error == 0 && other->end) {
         packed.data = malloc(gabion__get_layout_reply__get_packed_size(other));
     }
@@ -693,7 +699,7 @@ int meta_read_layout(struct meta_reader *reader,
     for (size_t i = 0;
          reply->also != NULL && i < request->n_also && size < LAYOUT_INLINE_MAX;
          i++) {
-        size += add_also(reader, request->also[i], reply);
+        size += add_also(reader, request->session, request->also[i], reply);
     }
     *ret_reply = reply;
     return 0;

@@ -37,8 +37,9 @@ MUST_CHECK int meta_read_stats(struct meta_reader *reader,
 
 /* A lease that has blocked a read, whose reply has the error EINPROGRESS. */
 struct meta_lease_conflict {
-    uint64_t ino;    /* of the directory; 0: none */
+    uint64_t ino;    /* 0: none */
     uint64_t holder; /* session */
+    uint64_t waiter; /* the session of a blocked op; 0 for a read */
 };
 
 /* The lease that has blocked a read on this reader since the previous call. */

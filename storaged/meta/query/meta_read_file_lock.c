@@ -34,7 +34,7 @@ static int check_lease(struct meta_reader *reader,
                                  2, &holder);
 
     if (rc == 0) {
-        reader->leased = (struct meta_lease_conflict){ ino, holder };
+        reader->leased = (struct meta_lease_conflict){ ino, holder, 0 };
         return -EINPROGRESS;
     }
     return rc == -ENOENT ? 0 : rc;

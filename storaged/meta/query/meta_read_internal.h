@@ -149,7 +149,7 @@ MUST_CHECK int meta_reader_check(struct meta_reader *reader,
 MUST_CHECK int meta_reader_check_inode(struct meta_reader *reader,
                                        uint64_t ino);
 
-/* Whether a session other than `session` has leased the directory. */
+/* Whether a session other than `session` has leased the inode. */
 bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session);
 
 /* Check for a lease that blocks the session. Errors: -EINPROGRESS; the lease is

@@ -147,7 +147,8 @@ static int inspect_inode(struct meta_reader *reader,
         rc = meta_reader_check_lease(reader, &inode, session);
     }
     (void)sqlite3_reset(row);
-    return rc == 0 && query->n_extents > 0 && S_ISREG(inode.mode)
+    return rc == 0 && query->n_extents > 0 && S_ISREG(inode.mode) &&
+                   is_complete(info)
                ? add_layout(reader, query, &inode, info)
                : rc;
 }

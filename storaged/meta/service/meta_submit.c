@@ -355,14 +355,18 @@ static void submit_done(struct shard_request *request)
 /* ------------------------------------------------------------------ serving */
 
 /* Set the fields that the leader decides: each op waits for the previous one,
- * and a contended lease is not granted. */
+ * a contended lease is not granted, and a deadlock between leases ends. */
 static void complete(struct meta_submit *submit,
                      const Gabion__SubmitRequest *request)
 {
+    uint64_t overrides =
+        recall_break_deadlock(submit->config.recall, request->op[0]->session);
+
     for (size_t i = 0; i < request->n_op; i++) {
         Gabion__Op *op = request->op[i];
 
         op->follows = i > 0;
+        op->overrides = overrides;
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted =
                 recall_is_contended(submit->config.recall, op->take_lease->ino);

@@ -9,9 +9,10 @@
 #include "common/container.h"
 #include "common/hash_table.h"
 #include "proto/metadata.pb-c.h"
+#include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/shard/meta_reply.h"
 
-/* Maximum number of directories in one reply; the next reply has the rest. */
+/* Maximum number of inodes in one reply; the next reply has the rest. */
 #define INOS_MAX 512u
 
 /* A lease that has blocked a request. */
@@ -40,6 +41,7 @@ struct recall {
     TAILQ_HEAD(, conflict) by_age; /* the same, oldest first */
     size_t n_pending;              /* conflicts that are not notified */
     LIST_HEAD(, held) helds;       /* newest first */
+    struct lease_waits waits;
 };
 
 /* ---------------------------------------------------------------- conflicts */
@@ -237,6 +239,10 @@ void recall_report_conflict(struct recall *recall,
     (void)pthread_mutex_lock(&recall->lock);
     if (recall->is_leading) {
         note_locked(recall, leased);
+        if (leased->waiter != 0) {
+            lease_waits_add(&recall->waits, leased->waiter, leased->holder,
+                            clock_mono_ms());
+        }
         notify_locked(recall, leased->holder, &answer);
     }
     (void)pthread_mutex_unlock(&recall->lock);
@@ -254,6 +260,16 @@ bool recall_is_contended(struct recall *recall, uint64_t ino)
                 clock_mono_ms() - conflict->last_ms < RECALL_COOLDOWN_MS;
     (void)pthread_mutex_unlock(&recall->lock);
     return is_wanted;
+}
+
+uint64_t recall_break_deadlock(struct recall *recall, uint64_t session)
+{
+    uint64_t holder;
+
+    (void)pthread_mutex_lock(&recall->lock);
+    holder = lease_waits_break(&recall->waits, session, clock_mono_ms());
+    (void)pthread_mutex_unlock(&recall->lock);
+    return holder;
 }
 
 void recall_lead(struct recall *recall, bool leads)

@@ -1,12 +1,12 @@
 /* Recall of exclusive leases. A request that a lease blocks reports the
  * conflict here, and the holding session is notified through "AwaitRecall".
  *
- *     op, read ─► lease conflict ───► recall_report_conflict() ─► AwaitRecall's
- * reply ▲                                                      │ └──── retry
- * ◄──── lease released ◄─ GiveLeases ◄── the holder
+ *     op, read ─► conflict ─► recall_report_conflict() ─► AwaitRecall's reply
+ *        ▲                                                        │
+ *        └─ retry ◄─ lease released ◄─ GiveLeases ◄─ the holder ◄─┘
  *
  * Each retry of a blocked request notifies the holder again, so a lost reply is
- * harmless. A contended directory is not leased for a while; the competing
+ * harmless. A contended inode is not leased for a while; the competing
  * mounts then send their ops to the shard concurrently.
  *
  * The state is only in the leader's memory; the retries rebuild it on the next
@@ -21,7 +21,7 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/txn/txn_runner.h"
 
-/* How long a directory is not leased after a conflict with its lease. */
+/* How long an inode is not leased after a conflict with its lease. */
 #define RECALL_COOLDOWN_MS 3000
 
 /* Maximum time for which an AwaitRecall request is held. */
@@ -44,9 +44,13 @@ void recall_lead(struct recall *recall, bool leads);
 void recall_report_conflict(struct recall *recall,
                             const struct meta_lease_conflict *leased);
 
-/* Whether the directory's lease has blocked a request within
+/* Whether the inode's lease has blocked a request within
  * RECALL_COOLDOWN_MS. */
 bool recall_is_contended(struct recall *recall, uint64_t ino);
+
+/* The value for Op.overrides of the session's next request; see lease_waits.h.
+ */
+uint64_t recall_break_deadlock(struct recall *recall, uint64_t session);
 
 /* Serve and consume an AwaitRecall request of a live session. `txns` provides
  * the timer. */

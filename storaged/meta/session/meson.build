@@ -2,5 +2,6 @@ storaged_sources += files(
   'session_limits.c',
   'sessions.c',
   'lease_rules.c',
+  'lease_waits.c',
   'shared_leases.c',
 )

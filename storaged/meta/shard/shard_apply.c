@@ -215,11 +215,13 @@ static bool wants_keeping(struct shard *shard)
 
 /* Report the leases that have blocked ops. */
 static void tell_leased(struct shard *shard,
+                        const Gabion__Batch *batch,
                         const struct apply_results *results)
 {
     for (size_t i = 0; i < results->n; i++) {
         const Gabion__OpResult *result = results->results[i];
-        struct meta_lease_conflict leased = { result->leased, result->holder };
+        struct meta_lease_conflict leased = { result->leased, result->holder,
+                                              batch->op[i]->session };
 
         if (leased.ino != 0 && shard->config.leased != NULL) {
             shard->config.leased(shard->config.context, &leased);
@@ -241,7 +243,7 @@ static void finish(struct shard *shard, struct applied *applied, size_t n)
         if (shard->config.applied != NULL) {
             shard->config.applied(shard->config.context, applied[i].batch);
         }
-        tell_leased(shard, &applied[i].results);
+        tell_leased(shard, applied[i].batch, &applied[i].results);
         shard_end_applied(shard, applied[i].entry.index, applied[i].entry.term,
                           applied[i].results.results);
     }
