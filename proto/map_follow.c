@@ -6,7 +6,6 @@
 #include "common/log.h"
 #include "proto/cluster_client.h"
 
-#define SLICE_MS 200  /* how often a wait checks for cancellation */
 #define GRACE_MS 5000 /* allowance for the reply to arrive */
 
 /* The backoff after failures, and the delay after a node has replied at once
@@ -35,26 +34,6 @@ static const struct cluster_node *find_node(struct map_follow *follow,
         }
     }
     return NULL;
-}
-
-/* Like rpc_call_sync(), but can be cancelled (-ECANCELED). */
-static int wait_for(struct map_follow *follow,
-                    struct rpc_peer *peer,
-                    struct rpc_call *call)
-{
-    struct rpc_queue *queue = rpc_client_thread_queue(follow->rpc);
-
-    if (queue == NULL) {
-        return -ENOMEM;
-    }
-    rpc_call_start(queue, peer, call);
-    while (!call->is_finished) {
-        if (rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS) != 0 &&
-            follow->should_abort(follow->context)) {
-            rpc_call_cancel(call);
-        }
-    }
-    return call->rc;
 }
 
 /* Errors: as map_follow_step() */
@@ -109,7 +88,8 @@ static int ask(struct map_follow *follow,
     request.cluster = known->id;
     request.known = known->version;
     request.wait_ms = MAP_FOLLOW_WAIT_MS;
-    rc = wait_for(follow, peer, &call);
+    rc = rpc_call_long_poll(follow->rpc, peer, &call, follow->should_abort,
+                            follow->context);
     if (rc == 0) {
         rc = take_reply((const Gabion__GetMapReply *)call.reply, known,
                         ret_newer);

@@ -635,6 +635,7 @@ int node_start(struct node *node, struct errmsg *msg)
         rc = rpc_server_start(node->server);
     }
     if (rc == 0) {
+        rpc_server_run_long_polls(node->server, node->rpc);
         rc = map_tracker_start(node->maps);
     }
     if (rc == 0) {

@@ -4,6 +4,7 @@ common_sources += files(
   'rpc_caller.c',
   'rpc_client.c',
   'rpc_credentials.c',
+  'rpc_long_poll.c',
   'rpc_message.c',
   'rpc_metrics.c',
   'rpc_peer.c',

@@ -13,6 +13,7 @@
 #include "common/metrics.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client_internal.h"
+#include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
@@ -26,7 +27,8 @@ struct rpc_client {
     pthread_key_t thread_queue;  /* struct rpc_queue, owned by its thread */
     grpc_completion_queue *idle; /* owned: polled by `poller`; may be NULL */
     struct worker poller;
-    struct metric_table *calls; /* owned */
+    grpc_completion_queue *server_cq; /* borrowed; may be NULL */
+    struct metric_table *calls;       /* owned */
     uint64_t waits; /* atomic: threads in rpc_queue_wait() now (low half) and
                        how often it was entered (high half) */
     uint64_t last_waits;           /* `waits` at the poller's previous step */
@@ -101,6 +103,17 @@ static void stop_poller(struct rpc_client *client)
 bool rpc_client_polls(const struct rpc_client *client)
 {
     return client->idle != NULL;
+}
+
+void rpc_client_set_server_cq(struct rpc_client *client,
+                              grpc_completion_queue *cq)
+{
+    client->server_cq = cq;
+}
+
+grpc_completion_queue *rpc_client_server_cq(const struct rpc_client *client)
+{
+    return client->server_cq;
 }
 
 void rpc_client_begin_wait(struct rpc_client *client)

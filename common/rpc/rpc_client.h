@@ -167,3 +167,13 @@ int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms);
 MUST_CHECK int rpc_call_sync(struct rpc_client *client,
                              struct rpc_peer *peer,
                              struct rpc_call *call);
+
+/* Like rpc_call_sync(), for a call that the peer holds for a long time. `done`
+ * must be NULL. `should_abort` is called several times a second, and cancels
+ * the call by returning true. See also rpc_server_run_long_polls(). */
+typedef bool rpc_should_abort(void *context);
+MUST_CHECK int rpc_call_long_poll(struct rpc_client *client,
+                                  struct rpc_peer *peer,
+                                  struct rpc_call *call,
+                                  rpc_should_abort *should_abort,
+                                  void *context);

@@ -23,3 +23,10 @@ struct rpc_event {
 MUST_CHECK int rpc_queue_new_on(struct rpc_client *client,
                                 struct grpc_completion_queue *cq,
                                 struct rpc_queue **ret_queue);
+
+/* The server's queue on which the client's long polls run; NULL if there is
+ * none. */
+void rpc_client_set_server_cq(struct rpc_client *client,
+                              struct grpc_completion_queue *cq);
+struct grpc_completion_queue *rpc_client_server_cq(
+    const struct rpc_client *client);

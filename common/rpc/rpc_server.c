@@ -382,6 +382,12 @@ int rpc_server_queue(struct rpc_server *server,
     return rpc_queue_new_on(client, server->pollers[0].cq, ret_queue);
 }
 
+void rpc_server_run_long_polls(struct rpc_server *server,
+                               struct rpc_client *client)
+{
+    rpc_client_set_server_cq(client, server->pollers[0].cq);
+}
+
 /* Wait until gRPC has shut down, `deadline_ms` at most. */
 static void await_shut_down(struct rpc_server *server, int64_t deadline_ms)
 {

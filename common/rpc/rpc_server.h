@@ -127,6 +127,12 @@ MUST_CHECK int rpc_server_queue(struct rpc_server *server,
                                 struct rpc_client *client,
                                 struct rpc_queue **ret_queue);
 
+/* Run the client's long polls (rpc_call_long_poll()) on this server's poller,
+ * so that their threads do not intercept its events. Call this before the first
+ * of them. The server must be running throughout each. */
+void rpc_server_run_long_polls(struct rpc_server *server,
+                               struct rpc_client *client);
+
 /* Stop accepting calls, close the streams, wait up to `grace_ms` for the calls
  * being served, and cancel the rest. Then wait until the owner of every request
  * has replied, and stop the pollers. Must not be called from a handler. */

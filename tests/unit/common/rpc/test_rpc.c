@@ -360,6 +360,46 @@ START_TEST(freeing_a_pollers_queue_ends_its_calls)
 }
 END_TEST
 
+static bool abort_at_once(void *context)
+{
+    (void)context;
+    return true;
+}
+
+static bool never_abort(void *context)
+{
+    (void)context;
+    return false;
+}
+
+static int long_poll(uint64_t order, rpc_should_abort *should_abort)
+{
+    Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
+    struct rpc_call call = {
+        .method = "/gabion.Block/SyncBlocks",
+        .request = &request.base,
+        .reply_type = &gabion__sync_blocks_reply__descriptor,
+        .deadline_ms = clock_mono_ms() + SOON_MS,
+    };
+    int rc;
+
+    request.cluster = order;
+    rc = rpc_call_long_poll(client, peer, &call, should_abort, NULL);
+    ck_assert((rc == 0) == (call.reply != NULL));
+    rpc_call_clear(&call);
+    return rc;
+}
+
+START_TEST(a_long_poll_gets_its_reply_or_is_aborted)
+{
+    if (_i == 1) {
+        rpc_server_run_long_polls(world.server, client);
+    }
+    ck_assert_int_eq(long_poll(ORDER_DEFER, never_abort), 0);
+    ck_assert_int_eq(long_poll(ORDER_HOLD, abort_at_once), -ECANCELED);
+}
+END_TEST
+
 START_TEST(a_post_that_cannot_start_is_told_at_once)
 {
     struct rpc_queue *shared;
@@ -509,6 +549,7 @@ static Suite *suite(void)
     tcase_add_test(tc, any_4_of_6_servers_are_enough);
     tcase_add_test(tc, a_poller_runs_what_any_thread_posts);
     tcase_add_test(tc, freeing_a_pollers_queue_ends_its_calls);
+    tcase_add_loop_test(tc, a_long_poll_gets_its_reply_or_is_aborted, 0, 2);
     tcase_add_test(tc, a_post_that_cannot_start_is_told_at_once);
     tcase_add_test(tc, a_port_in_use_is_told);
     tcase_add_test(tc, bad_arguments_are_EINVAL);
