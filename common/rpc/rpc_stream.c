@@ -347,23 +347,28 @@ static void on_ended(struct rpc_stream *stream, bool is_ok)
     finish_batch(stream);
 }
 
+/* Handle one completed batch. Returns false if there is none by `deadline_ms`,
+ * which costs a poll of the sockets even if that time has passed. */
+static bool collect_one(struct rpc_streams *streams, int64_t deadline_ms)
+{
+    grpc_event event = grpc_completion_queue_next(
+        streams->cq, rpc_deadline(deadline_ms), NULL);
+    struct stream_event *tag = event.tag;
+
+    if (event.type != GRPC_OP_COMPLETE) {
+        return false;
+    }
+    (void)pthread_mutex_lock(&streams->lock);
+    tag->handle(tag->stream, event.success != 0);
+    (void)pthread_mutex_unlock(&streams->lock);
+    return true;
+}
+
 /* Handle completed batches, waiting for the first until `deadline_ms`. */
 static void collect(struct rpc_streams *streams, int64_t deadline_ms)
 {
-    gpr_timespec deadline = rpc_deadline(deadline_ms);
-
-    for (;;) {
-        grpc_event event =
-            grpc_completion_queue_next(streams->cq, deadline, NULL);
-        struct stream_event *tag = event.tag;
-
-        if (event.type != GRPC_OP_COMPLETE) {
-            return;
-        }
-        (void)pthread_mutex_lock(&streams->lock);
-        tag->handle(tag->stream, event.success != 0);
-        (void)pthread_mutex_unlock(&streams->lock);
-        deadline = gpr_time_from_millis(0, GPR_CLOCK_MONOTONIC);
+    while (collect_one(streams, deadline_ms)) {
+        deadline_ms = 0;
     }
 }
 
@@ -559,9 +564,9 @@ int rpc_stream_send(struct rpc_stream *stream, struct buf *frame)
 
     (void)pthread_mutex_lock(&streams->lock);
     if (frame->size <= RPC_STREAM_FRAME_MAX) {
-        if (!can_write(stream)) {
+        for (bool has_more = true; has_more && !can_write(stream);) {
             (void)pthread_mutex_unlock(&streams->lock);
-            collect(streams, 0);
+            has_more = collect_one(streams, 0);
             (void)pthread_mutex_lock(&streams->lock);
         }
         rc = send_locked(stream, frame);
