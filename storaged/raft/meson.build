@@ -1,5 +1,6 @@
 storaged_sources += files(
   'entry_list.c',
+  'raft_batch.c',
   'raft_change.c',
   'raft_group.c',
   'raft_lag.c',

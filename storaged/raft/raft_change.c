@@ -196,7 +196,8 @@ int raft_group_transfer(struct raft_group *group,
         return rc;
     }
     event.transfer.server_id = replica;
-    return group_leave(group, group_step(group, &event, true));
+    rc = group_batch_flush(group); /* the successor needs the whole log */
+    return group_leave(group, rc == 0 ? group_step(group, &event, true) : rc);
 }
 
 bool raft_group_is_transferring(const struct raft_group *group)

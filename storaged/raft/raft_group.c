@@ -280,7 +280,8 @@ int raft_group_submit(struct raft_group *group,
     return group_leave(group, rc);
 }
 
-uint64_t raft_group_timeout_ms(const struct raft_group *group)
+/* When libraft needs a RAFT_TIMEOUT event. */
+static uint64_t step_due_ms(const struct raft_group *group)
 {
     uint64_t timeout = raft_timeout(&group->raft);
 
@@ -288,6 +289,14 @@ uint64_t raft_group_timeout_ms(const struct raft_group *group)
         timeout = group->ticked_ms + group->config.heartbeat_ms;
     }
     return timeout;
+}
+
+uint64_t raft_group_timeout_ms(const struct raft_group *group)
+{
+    uint64_t step_ms = step_due_ms(group);
+    uint64_t batch_ms = raft_group_batch_due_ms(group);
+
+    return batch_ms < step_ms ? batch_ms : step_ms;
 }
 
 /* G13: a non-voter cannot start an election when its election timeout expires.
@@ -329,7 +338,10 @@ int raft_group_tick(struct raft_group *group, uint64_t now_ms)
     if (rc != 0) {
         return rc;
     }
-    if (group->now_ms >= raft_group_timeout_ms(group)) {
+    if (group->now_ms >= raft_group_batch_due_ms(group)) {
+        rc = group_batch_flush(group);
+    }
+    if (rc == 0 && group->now_ms >= step_due_ms(group)) {
         group->ticked_ms = group->now_ms;
         if (was_follower) {
             enter_next_term(group);
@@ -466,8 +478,11 @@ static int take_snapshot(struct raft_group *group, uint64_t index)
     struct raft_snapshot_metadata *metadata = &event.snapshot.metadata;
     struct raft_write write = { .serial = group->serial + 1 };
     struct raft_snapshot_ref pointer;
-    int rc = make_pointer(group, index, &pointer);
+    int rc = group_batch_flush(group); /* its entries may be trimmed */
 
+    if (rc == 0) {
+        rc = make_pointer(group, index, &pointer);
+    }
     if (rc == 0) {
         rc = raft_message_members(&pointer.members, &metadata->configuration);
     }

@@ -93,6 +93,9 @@ struct raft_group_config {
     /* Maximum bytes of data per message, unless a single entry is larger.
      * 0: 1 MiB */
     uint64_t message_bytes;
+    /* How long a leader collects new entries for a follower that commits do not
+     * wait for (raft_batch.c). 0: all followers get each entry at once. */
+    unsigned batch_ms;
     const struct raft_group_ops *ops; /* borrowed for the group's life */
     void *context;                    /* borrowed, for ops */
 };
@@ -145,6 +148,11 @@ MUST_CHECK int raft_group_persisted(struct raft_group *group,
  * early tick does nothing. */
 uint64_t raft_group_timeout_ms(const struct raft_group *group);
 MUST_CHECK int raft_group_tick(struct raft_group *group, uint64_t now_ms);
+
+/* Return when batched entries must be sent, or UINT64_MAX if there are none.
+ * raft_group_timeout_ms() is never later. A caller that rounds timeouts must
+ * not round this one, because a commit may be waiting for it. */
+uint64_t raft_group_batch_due_ms(const struct raft_group *group);
 
 /* Record a snapshot at `index`, up to which the state machine is durable, and
  * compact the log.

@@ -96,6 +96,16 @@ struct lagging_follower {
     uint64_t replied_ms; /* when it last replied */
 };
 
+/* The entries that the leader has not sent to a follower yet (raft_batch.c). */
+struct follower_batch {
+    uint64_t replica; /* 0: the slot is free */
+    char address[RAFT_ADDRESS_MAX];
+    bool missed_commit; /* the last commit did not wait for the follower */
+    uint64_t sent_ms;   /* when it was last sent entries */
+    struct raft_append_entries append; /* n_entries 0: nothing is waiting */
+    uint64_t bytes;                    /* of the data of those entries */
+};
+
 struct raft_group {
     struct raft raft; /* libraft's */
     struct raft_group_config config;
@@ -118,6 +128,11 @@ struct raft_group {
     struct lagging_follower
         lagging[RAFT_MEMBERS_MAX]; /* of the present leadership */
     uint64_t catch_up_index;       /* as in struct raft_group_status */
+
+    /* of the present leadership */
+    struct follower_batch batches[RAFT_MEMBERS_MAX];
+    /* as leader: since when the next commit has been awaited */
+    uint64_t waiting_since_ms;
 
     /* libraft knows that changes up to here are committed */
     uint64_t committed_change;
@@ -166,6 +181,10 @@ MUST_CHECK int group_append(struct raft_group *group,
                             enum entry_kind kind,
                             struct buf *data);
 
+/* Encode one of libraft's messages and pass it to `send`, or hold it (G19). */
+MUST_CHECK int group_send(struct raft_group *group,
+                          struct raft_message *message);
+
 /* Pass to `send` the held messages whose term and vote are now durable. */
 void group_release_held(struct raft_group *group);
 
@@ -180,6 +199,20 @@ bool group_is_sole_voter(const struct raft_group *group,
  * snapshot. */
 void group_members(const struct raft_group *group,
                    struct raft_members *ret_members);
+
+/* ---- raft_batch.c ---- */
+
+/* Record the commit and the role change of a step, before its messages are
+ * sent. A role change drops all batches. */
+void group_batch_update(struct raft_group *group,
+                        const struct raft_update *update);
+
+/* Like group_send(), but new entries may wait in the follower's batch. */
+MUST_CHECK int group_batch_message(struct raft_group *group,
+                                   struct raft_message *message);
+
+/* Send all entries that wait in batches. */
+MUST_CHECK int group_batch_flush(struct raft_group *group);
 
 /* ---- raft_lag.c ---- */
 

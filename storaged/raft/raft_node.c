@@ -25,7 +25,7 @@ void node_input_init(struct node_input *input)
 
 void node_wake_locked(struct raft_node *node)
 {
-    if (node->inbox.is_waiting) {
+    if (node->inbox.is_waiting && !node->inbox.is_claimed) {
         node->inbox.is_waiting = false;
         (void)pthread_cond_signal(&node->inbox.wake);
     }
@@ -360,13 +360,13 @@ int raft_node_start(struct raft_node *node)
     if (rc == 0) {
         (void)pthread_mutex_lock(&node->inbox.lock);
         assert(node->inbox.state == NODE_NEW);
-        node->inbox.state = NODE_RUNNING;
-        (void)pthread_mutex_unlock(&node->inbox.lock);
         node->next_due_ms = 0; /* process the added replicas immediately */
-        if (pthread_create(&node->thread, NULL, node_raft_thread, node) != 0) {
-            node->inbox.state = NODE_NEW;
+        if (pthread_create(&node->thread, NULL, node_raft_thread, node) == 0) {
+            node->inbox.state = NODE_RUNNING;
+        } else {
             rc = -EAGAIN;
         }
+        (void)pthread_mutex_unlock(&node->inbox.lock);
     }
     if (rc != 0) {
         worker_stop(&node->restarter.worker);

@@ -9,6 +9,11 @@
  * queued input, steps the groups, passes their writes to the log thread, and
  * sends each peer its messages in one batch.
  *
+ * Waking a thread costs more than a turn. So a thread that brings input may
+ * *claim* the next turn and run it in place of the raft thread, as the pollers
+ * and the log thread do. Turns never overlap, and "the raft thread" in these
+ * files includes any thread while it runs a turn.
+ *
  * A replica that fails (a full disk, a database that cannot apply entries) is
  * stopped, and the failure is logged once. It is restarted from the disk every
  * RAFT_NODE_RESTART_MS until that succeeds, while the other replicas continue.
@@ -134,6 +139,14 @@ MUST_CHECK int raft_node_add(struct raft_node *node,
 MUST_CHECK int raft_node_remove(struct raft_node *node,
                                 uint32_t group,
                                 bool forget);
+
+/* Claim the next turn, so that input does not wake the raft thread. Returns
+ * false if a turn is running or claimed, or if the node is not running.
+ * Otherwise the caller enqueues its input, without blocking, and then calls
+ * raft_node_run_turn(). Any callback of the node may run inside that call, so
+ * the caller must not hold a lock that one of them takes. */
+bool raft_node_claim_turn(struct raft_node *node);
+void raft_node_run_turn(struct raft_node *node);
 
 /* Enqueue a peer's frame, validated by raft_frame_unpack(), and take ownership
  * of it. Messages for groups without a local replica are dropped. Callable from

@@ -189,6 +189,8 @@ struct node_inbox {
     pthread_cond_t wake;  /* wakes the raft thread */
     pthread_cond_t done;  /* wakes threads that wait for jobs */
     bool is_waiting;      /* the raft thread is waiting on `wake` */
+    int64_t wait_end_ms;  /* when that wait ends */
+    bool is_claimed;      /* a thread runs a turn, or is about to */
     enum node_state state;
     struct node_input input;
 };
@@ -221,8 +223,9 @@ struct raft_node {
     size_t n_replicas;
     size_t replicas_capacity;
 
-    /* Only the raft thread uses the members below. */
-    pthread_t thread;
+    pthread_t thread; /* the raft thread */
+
+    /* Only the thread that runs a turn uses the members below. */
     uint64_t now_ms;
     uint64_t next_due_ms; /* lower bound of all replicas' due_ms */
     uint64_t next_start_id;
@@ -256,7 +259,8 @@ void node_post_job(struct raft_node *node, struct node_job *job);
 /* Complete a job with `rc`. Its waiter is notified at the end of the turn. Raft
  * thread only. */
 void node_job_done(struct raft_node *node, struct node_job *job, int rc);
-/* Wake the raft thread, if it waits. inbox.lock is held. */
+/* Wake the raft thread if it waits, unless a claimed turn is yet to end.
+ * inbox.lock is held. */
 void node_wake_locked(struct raft_node *node);
 /* Notify the raft thread that the log has failed. The caller holds log_lock, so
  * the notification arrives before the log is reopened. */

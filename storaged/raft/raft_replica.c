@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 
 #define TRAILING_BYTES      (16u << 20)
 #define RETAINED_BYTES_MAX  ((uint64_t)2 << 30)
+#define BATCH_MS            20u
 #define COMPLAINT_PERIOD_MS 60000
 
 struct node_replica *node_find(struct raft_node *node, uint32_t group)
@@ -268,6 +270,7 @@ int replica_begin(struct node_replica *replica,
         .trailing = node->config.trailing,
         .trailing_bytes = TRAILING_BYTES,
         .retained_bytes = retained_bytes(),
+        .batch_ms = BATCH_MS,
         .ops = &group_ops,
         .context = replica,
     };
@@ -313,7 +316,8 @@ void replica_after(struct node_replica *replica, int rc)
     grid = raft_group_is_leader(replica->raft) ? node->leader_grid_ms
                                                : node->grid_ms;
     replica->due_ms =
-        (raft_group_timeout_ms(replica->raft) + grid - 1) / grid * grid;
+        MIN((raft_group_timeout_ms(replica->raft) + grid - 1) / grid * grid,
+            raft_group_batch_due_ms(replica->raft));
     replica->is_touched = true;
     node_note_due(replica);
 }

@@ -170,7 +170,7 @@ static int send_entries(struct raft_group *group,
     return 0;
 }
 
-static int send_one(struct raft_group *group, struct raft_message *message)
+int group_send(struct raft_group *group, struct raft_message *message)
 {
     if (message->type == RAFT_APPEND_ENTRIES &&
         message->append_entries.n_entries > 0) {
@@ -365,10 +365,11 @@ static int handle_update(struct raft_group *group, struct raft_update *update)
         rc = group_fail(group, -EBADMSG,
                         "the last log index differs from libraft's");
     }
+    group_batch_update(group, update);
     for (unsigned i = 0; rc == 0 && i < update->messages.n &&
                          (update->flags & (RAFT_UPDATE_MESSAGES)) != 0;
          i++) {
-        rc = send_one(group, &update->messages.batch[i]);
+        rc = group_batch_message(group, &update->messages.batch[i]);
     }
     if (rc == 0 && (update->flags & (RAFT_UPDATE_STATE)) != 0) {
         change_role(group);

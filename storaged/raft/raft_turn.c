@@ -424,25 +424,77 @@ static bool is_empty(const struct node_input *input)
            !input->log_failed;
 }
 
-/* Wait for input or a timer. Returns false when the thread must stop. */
-static bool wait_for_input(struct raft_node *node, struct node_input *ret_input)
+/* When the next timer is due. No turn may be running on another thread. */
+static int64_t timer_ms(const struct raft_node *node)
+{
+    return node->next_due_ms < INT64_MAX ? (int64_t)node->next_due_ms
+                                         : INT64_MAX;
+}
+
+bool raft_node_claim_turn(struct raft_node *node)
 {
     struct node_inbox *inbox = &node->inbox;
-    int64_t due_ms =
-        node->next_due_ms < INT64_MAX ? (int64_t)node->next_due_ms : INT64_MAX;
-    bool is_due = false;
+    bool is_free;
+
+    (void)pthread_mutex_lock(&inbox->lock);
+    is_free = inbox->state == NODE_RUNNING && !inbox->is_claimed;
+    if (is_free) {
+        inbox->is_claimed = true;
+    }
+    (void)pthread_mutex_unlock(&inbox->lock);
+    return is_free;
+}
+
+/* Input that arrives during the turn is left to the raft thread, so that the
+ * caller returns to its own work. */
+void raft_node_run_turn(struct raft_node *node)
+{
+    struct node_inbox *inbox = &node->inbox;
+    struct node_input input;
+
+    (void)pthread_mutex_lock(&inbox->lock);
+    assert(inbox->is_claimed);
+    input = inbox->input;
+    node_input_init(&inbox->input);
+    (void)pthread_mutex_unlock(&inbox->lock);
+
+    do_turn(node, &input);
+
+    (void)pthread_mutex_lock(&inbox->lock);
+    inbox->is_claimed = false;
+    if (!is_empty(&inbox->input) || inbox->state != NODE_RUNNING ||
+        timer_ms(node) < inbox->wait_end_ms) {
+        node_wake_locked(node);
+    }
+    (void)pthread_mutex_unlock(&inbox->lock);
+}
+
+static bool has_work_locked(const struct raft_node *node)
+{
+    const struct node_inbox *inbox = &node->inbox;
+
+    return !inbox->is_claimed &&
+           (inbox->state != NODE_RUNNING || !is_empty(&inbox->input) ||
+            timer_ms(node) <= clock_mono_ms());
+}
+
+/* Wait for input or a timer, and claim the turn. Returns false when the thread
+ * must stop. */
+static bool wait_for_turn(struct raft_node *node)
+{
+    struct node_inbox *inbox = &node->inbox;
     bool goes_on;
 
     (void)pthread_mutex_lock(&inbox->lock);
-    while (inbox->state == NODE_RUNNING && is_empty(&inbox->input) && !is_due) {
+    while (!has_work_locked(node)) {
         inbox->is_waiting = true;
-        is_due = !clock_cond_wait(&inbox->wake, &inbox->lock, due_ms);
+        inbox->wait_end_ms = inbox->is_claimed ? INT64_MAX : timer_ms(node);
+        (void)clock_cond_wait(&inbox->wake, &inbox->lock, inbox->wait_end_ms);
     }
     inbox->is_waiting = false;
     goes_on = inbox->state == NODE_RUNNING;
     if (goes_on) {
-        *ret_input = inbox->input;
-        node_input_init(&inbox->input);
+        inbox->is_claimed = true;
     } else {
         inbox->state = NODE_STOPPED;
     }
@@ -453,10 +505,10 @@ static bool wait_for_input(struct raft_node *node, struct node_input *ret_input)
 void *node_raft_thread(void *arg)
 {
     struct raft_node *node = arg;
-    struct node_input input;
 
-    while (wait_for_input(node, &input)) {
-        do_turn(node, &input);
+    (void)pthread_setname_np(pthread_self(), "raft");
+    while (wait_for_turn(node)) {
+        raft_node_run_turn(node);
     }
     return NULL;
 }

@@ -190,6 +190,20 @@ const struct metric_calls *raft_node_syncs(const struct raft_node *node)
     return &node->writer.syncs;
 }
 
+/* Report the finished batch, in a turn on this thread if possible. */
+static void report_batch(struct raft_node *node)
+{
+    bool has_turn = raft_node_claim_turn(node);
+
+    (void)pthread_mutex_lock(&node->inbox.lock);
+    node->inbox.input.has_batch = true;
+    node_wake_locked(node);
+    (void)pthread_mutex_unlock(&node->inbox.lock);
+    if (has_turn) {
+        raft_node_run_turn(node);
+    }
+}
+
 static void do_turn(struct raft_node *node)
 {
     struct log_writer *writer = &node->writer;
@@ -208,10 +222,7 @@ static void do_turn(struct raft_node *node)
     (void)pthread_cond_signal(&writer->idle);
     (void)pthread_mutex_unlock(&writer->lock);
 
-    (void)pthread_mutex_lock(&node->inbox.lock);
-    node->inbox.input.has_batch = true;
-    node_wake_locked(node);
-    (void)pthread_mutex_unlock(&node->inbox.lock);
+    report_batch(node);
 
     (void)pthread_mutex_lock(&node->log_lock);
     if (node->log != NULL && raft_log_checkpoint(node->log) != 0) {

@@ -32,11 +32,16 @@ static struct raft_node *raft_get(struct metadata *metadata)
 static void receive(void *context, Gabion__RaftFrame *frame)
 {
     struct raft_node *raft = raft_get(context);
+    bool has_turn;
 
-    if (raft != NULL) {
-        raft_node_receive(raft, frame);
-    } else {
+    if (raft == NULL) {
         gabion__raft_frame__free_unpacked(frame, NULL);
+        return;
+    }
+    has_turn = raft_node_claim_turn(raft);
+    raft_node_receive(raft, frame);
+    if (has_turn) {
+        raft_node_run_turn(raft);
     }
 }
 

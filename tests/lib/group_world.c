@@ -268,10 +268,17 @@ void wait_for_timeout(void)
 
 void elect(void)
 {
+    uint64_t last = SELF + status().members.n / 2;
+    uint64_t term = raft_group_term(group) + 1;
+
     wait_for_timeout();
-    vote(12, raft_group_term(group) + 1, true);
+    for (uint64_t from = SELF + 1; from <= last; from++) {
+        vote(from, term, true);
+    }
     persist();
-    vote(12, raft_group_term(group), false);
+    for (uint64_t from = SELF + 1; from <= last; from++) {
+        vote(from, term, false);
+    }
     ck_assert(raft_group_is_leader(group));
 }
 

@@ -79,7 +79,8 @@ void append(uint64_t from, struct append head, const char *kinds);
  */
 
 void wait_for_timeout(void);
-/* Let it be elected by 12; nothing is persisted behind the vote. */
+/* Let a bare majority from 12 on elect it; nothing is persisted behind the
+ * vote. */
 void elect(void);
 /* Leader of three, all of whose log is committed. */
 void lead(void);

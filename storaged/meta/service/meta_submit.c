@@ -396,7 +396,7 @@ static void begin(struct meta_submit *submit,
         txn_shard_is_cross_shard(submit->txns, request->op[0])) {
         txn_shard_start(submit->txns, request->op[0], 0, submission);
     } else {
-        shard_submit(submit->config.shard, &submission->request);
+        shard_submit_here(submit->config.shard, &submission->request);
     }
 }
 

@@ -175,6 +175,11 @@ void shard_free(struct shard *shard);
  * thread. */
 void shard_submit(struct shard *shard, struct shard_request *request);
 
+/* Like shard_submit(), but runs the Raft node's next turn on this thread if it
+ * can, which saves a wake-up. Callbacks of any shard and request may run in
+ * that turn, so the caller must not hold a lock that one of them takes. */
+void shard_submit_here(struct shard *shard, struct shard_request *request);
+
 /* Submit one op and wait until it is applied. `*ret_error` is the op's result,
  * 0 or a positive errno. Errors: those of struct shard_request.rc */
 MUST_CHECK int shard_run(struct shard *shard, Gabion__Op *op, int *ret_error);

@@ -297,7 +297,9 @@ static int pack(struct shard_request *request)
     return 0;
 }
 
-void shard_submit(struct shard *shard, struct shard_request *request)
+/* Queue the request, or complete it with an error. Returns whether there is
+ * room for another entry in flight. */
+static bool enqueue(struct shard *shard, struct shard_request *request)
 {
     bool may_propose;
     int rc;
@@ -321,8 +323,28 @@ void shard_submit(struct shard *shard, struct shard_request *request)
     if (rc != 0) {
         end_one(request, rc);
     }
-    if (may_propose) {
+    return may_propose;
+}
+
+void shard_submit(struct shard *shard, struct shard_request *request)
+{
+    if (enqueue(shard, request)) {
         shard_propose(shard);
+    }
+}
+
+void shard_submit_here(struct shard *shard, struct shard_request *request)
+{
+    struct raft_node *raft = shard->config.host->raft;
+    bool has_turn;
+
+    if (!enqueue(shard, request)) {
+        return;
+    }
+    has_turn = raft_node_claim_turn(raft);
+    shard_propose(shard);
+    if (has_turn) {
+        raft_node_run_turn(raft);
     }
 }
 

@@ -30,6 +30,7 @@ struct sim_options {
     unsigned n_voters;     /* at first: 1..5 */
     uint64_t faults_ms;    /* how long there are faults */
     unsigned worlds;       /* SIM_* in any case; else of one seed in four */
+    unsigned batch_ms;     /* as in struct raft_group_config */
     unsigned group_plants; /* RAFT_PLANT_* */
     unsigned plants;       /* SIM_PLANT_* */
     const char *log_path;  /* not NULL: keep real Raft logs here, too, in a new

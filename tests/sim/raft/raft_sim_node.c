@@ -471,6 +471,7 @@ void sim_node_boot(struct sim_node *node)
         .trailing = sim_below(world, 30),
         .trailing_bytes = sim_one_in(world, 2) ? 200 : 0,
         .message_bytes = sim_one_in(world, 2) ? 60 : 0,
+        .batch_ms = world->options.batch_ms,
         .ops = &group_ops,
         .context = node,
     };

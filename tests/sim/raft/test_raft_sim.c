@@ -118,6 +118,7 @@ START_TEST(no_seed_violates_anything)
         struct sim_options options = options_of(first + done);
         struct sim_result result;
 
+        options.batch_ms = (unsigned)(options.seed % 4) * 20;
         options.worlds = (unsigned)number_from("RAFT_SIM_WORLDS", 0);
         options.group_plants = (unsigned)number_from("RAFT_SIM_PLANTS", 0);
         sim_run(&options, &result);

@@ -59,6 +59,7 @@ struct sim_options {
     unsigned n_shards;           /* 1..SIM_SHARDS_MAX */
     unsigned n_nodes;            /* each with a voter of each shard: 1..5 */
     unsigned n_calls;            /* that all clients make together */
+    unsigned batch_ms;           /* as in struct raft_group_config */
     unsigned plants;             /* SIM_PLANT_* */
     unsigned coordinator_plants; /* TXN_PLANT_* */
     const char *folder; /* borrowed: for databases; is empty afterwards */

@@ -469,6 +469,7 @@ static int new_group(struct sim_replica *replica,
         .seed = (unsigned)sim_below(world, 1u << 30) + 1,
         .trailing = sim_below(world, 30),
         .trailing_bytes = sim_one_in(world, 2) ? 2000 : 0,
+        .batch_ms = world->options.batch_ms,
         .ops = &group_ops,
         .context = replica,
     };
@@ -545,6 +546,19 @@ void raft_node_submit(struct raft_node *raft,
     }
     submission->next = NULL;
     *end = submission;
+}
+
+/* Turns are events of the simulation, which no caller can claim. */
+bool raft_node_claim_turn(struct raft_node *raft)
+{
+    (void)raft;
+    return false;
+}
+
+void raft_node_run_turn(struct raft_node *raft)
+{
+    (void)raft;
+    abort();
 }
 
 int raft_node_view(struct raft_node *raft,

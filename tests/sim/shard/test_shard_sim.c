@@ -120,6 +120,7 @@ START_TEST(no_seed_violates_anything)
         struct sim_result result;
 
         options.has_whole_ops = _i == 1;
+        options.batch_ms = (unsigned)(options.seed % 3) * 20;
         sim_run(&options, &result);
         add(&sum, &result);
         done++;

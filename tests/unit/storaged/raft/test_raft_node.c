@@ -79,6 +79,44 @@ START_TEST(a_lone_voter_works)
 }
 END_TEST
 
+/* The thread that has run note_thread(). */
+static pthread_t submitting_thread;
+
+static void note_thread(struct raft_submission *submission)
+{
+    ck_assert_int_eq(submission->rc, 0);
+    submitting_thread = pthread_self();
+}
+
+static bool has_claimed(struct fake_world *in, uint32_t number, uint64_t unused)
+{
+    (void)unused;
+    return raft_node_claim_turn(in->node[number].raft);
+}
+
+START_TEST(a_claimed_turn_runs_on_the_callers_thread)
+{
+    const uint64_t value = 2;
+    struct raft_submission submission = { .group = 1,
+                                          .data = buf_new(sizeof value),
+                                          .done = note_thread };
+
+    memcpy(submission.data->data, &value, sizeof value);
+    fake_open(&world, 1, 1, 1);
+    fake_commit(&world, 1, 1);
+    fake_wait(&world, has_claimed, 1, 0, "claimed");
+    ck_assert(!raft_node_claim_turn(raft_of(1)));
+    raft_node_submit(raft_of(1), &submission);
+    raft_node_run_turn(raft_of(1));
+    ck_assert(pthread_equal(submitting_thread, pthread_self()));
+    wait_applied(1, value);
+    raft_node_stop(raft_of(1));
+    ck_assert(!raft_node_claim_turn(raft_of(1)));
+    buf_unref(submission.data);
+    fake_close(&world);
+}
+END_TEST
+
 START_TEST(commits_survive_a_lossy_network)
 {
     fake_open(&world, 3, 1, 3);
@@ -651,6 +689,7 @@ int main(void)
     tcase_set_timeout(tcase, 100);
     tcase_add_test(tcase, three_replicas_elect_commit_and_apply);
     tcase_add_test(tcase, a_lone_voter_works);
+    tcase_add_test(tcase, a_claimed_turn_runs_on_the_callers_thread);
     tcase_add_test(tcase, commits_survive_a_lossy_network);
     tcase_add_test(tcase, a_stopped_leader_is_replaced);
     tcase_add_test(tcase, all_nodes_continue_from_their_disks);
