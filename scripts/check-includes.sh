@@ -14,7 +14,7 @@ gateway=(gateway/{http,protocol,auth,store,access,object,bucket,multipart} gatew
 node=(storaged/{sql,state,access,block/segment,block,block/service,raft,membership,scrub}
     storaged/meta/{db,apply,query,shard,session,txn,jobs,planner,service}
     storaged/{join,replicas,health,extract,backup} storaged)
-tool=(ctl/{util,status,fsck} ctl)
+tool=(ctl/{util,host,status,fsck,dashboard} ctl)
 
 sources() {
     git ls-files -co --exclude-standard '*.c' '*.h'
@@ -66,7 +66,7 @@ home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^common/checksum\.c'
 home 'ini\.h' '^common/config\.c'
 home 'jansson' '^(ctl|gateway/(auth|access)|tests)/'
-home 'microhttpd' '^(common/metrics_http\.c|gateway/http/)'
+home 'microhttpd' '^(common/metrics_http\.c|gateway/http/|ctl/dashboard/web_server\.c)'
 home 'expat' '^gateway/protocol/xml_reader\.c'
 home 'systemd' '^storaged/(journal|notify)\.c'
 home 'fuse' '^fusefs/'
