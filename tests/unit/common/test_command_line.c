@@ -48,8 +48,10 @@ static const struct {
     { "x -c a", "", "unknown option '-c': see --help" },
     { "x --forc", "",
       "unknown option '--forc' (did you mean '--force'?): see --help" },
-    { "x --conf a", "", "unknown option '--conf': see --help" },
-    { "x --conf", "", "unknown option '--conf': see --help" },
+    { "x --conf a", "",
+      "unknown option '--conf' (did you mean '--config'?): see --help" },
+    { "x --conf", "",
+      "unknown option '--conf' (did you mean '--config'?): see --help" },
     { "x --force=1", "",
       "unknown option '--force=1' (did you mean '--force'?): see --help" },
 };
