@@ -1,4 +1,5 @@
 storaged_sources += files(
+  'admin_change.c',
   'announce.c',
   'client_change.c',
   'group_step.c',

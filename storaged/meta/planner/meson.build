@@ -1,6 +1,7 @@
 storaged_sources += files(
   'admission.c',
   'planner.c',
+  'planner_admin.c',
   'planner_feature.c',
   'planner_nodes.c',
   'planner_weights.c',

@@ -43,6 +43,7 @@ static const ProtobufCMessageDescriptor *const reply_types[] = {
     [PLANNER_CHANGE_CLIENT] = &gabion__change_client_reply__descriptor,
     [PLANNER_ADMIT_JOIN] = &gabion__admit_join_reply__descriptor,
     [PLANNER_ADMIT_POLICY] = &gabion__admit_policy_reply__descriptor,
+    [PLANNER_ADMINISTER] = &gabion__administer_reply__descriptor,
     [PLANNER_RECLAIM] = &gabion__reclaim_reply__descriptor,
 };
 
@@ -259,7 +260,7 @@ static int record_seen(struct planner *planner, const struct cluster_map *map)
 }
 
 /* Declare dead the nodes that have been unreachable for too long, except those
- * that were added but never started. */
+ * in maintenance and those that were added but never started. */
 static void declare_unresponsive_dead(struct planner *planner,
                                       const struct cluster_map *map)
 {
@@ -270,6 +271,7 @@ static void declare_unresponsive_dead(struct planner *planner,
         const struct cluster_node *node = &map->nodes[i];
 
         if (node->incarnation != 0 && !node->is_dead &&
+            node->maintenance_until_ms == 0 &&
             now_ms - last_seen(planner, node->id, now_ms) > limit_ms) {
             struct errmsg msg = { "" };
             int rc = planner_nodes_mark_dead(planner, node->id, &msg);
@@ -326,8 +328,10 @@ static int64_t maintain(struct planner *planner)
     if (record_seen(planner, map) == 0) {
         declare_unresponsive_dead(planner, map);
     }
+    planner_admin_end_maintenance(planner, map);
     update_placement(planner, map);
     planner_feature_raise(planner, map);
+    planner_weights_measure(planner, map);
     cluster_map_unref(map);
     return POLL_MS;
 }
@@ -358,6 +362,7 @@ static void run_job(struct planner *planner, const struct job *job)
         [PLANNER_CHANGE_CLIENT] = admission_change_client,
         [PLANNER_ADMIT_JOIN] = admission_admit_join,
         [PLANNER_ADMIT_POLICY] = serve_admit_policy,
+        [PLANNER_ADMINISTER] = planner_admin_serve,
         [PLANNER_RECLAIM] = planner_nodes_reclaim,
     };
 

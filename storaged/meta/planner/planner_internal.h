@@ -71,6 +71,11 @@ void planner_feature_raise(struct planner *planner,
 void planner_weights_measure(struct planner *planner,
                              const struct cluster_map *map);
 
+/* End the maintenance of nodes whose time is up. The caller retries
+ * periodically, so failures are not reported. */
+void planner_admin_end_maintenance(struct planner *planner,
+                                   const struct cluster_map *map);
+
 /* Request handlers. Each one serves and consumes its request. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);
 void planner_nodes_add(struct planner *planner, struct rpc_request *rpc);
@@ -78,5 +83,6 @@ void planner_nodes_declare_dead(struct planner *planner,
                                 struct rpc_request *rpc);
 void planner_nodes_change(struct planner *planner, struct rpc_request *rpc);
 void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc);
+void planner_admin_serve(struct planner *planner, struct rpc_request *rpc);
 void admission_change_client(struct planner *planner, struct rpc_request *rpc);
 void admission_admit_join(struct planner *planner, struct rpc_request *rpc);

@@ -6,6 +6,7 @@ storaged_sources += files(
   'meta_read_find.c',
   'meta_read_verdict.c',
   'meta_read_map.c',
+  'meta_read_mounts.c',
   'meta_read_repair.c',
   'meta_read_rewrite.c',
   'meta_read_shard.c',

@@ -1,6 +1,7 @@
 storaged_sources += files(
   'checker.c',
   'meta_heartbeat.c',
+  'meta_mounts.c',
   'meta_verdict.c',
   'meta_pause.c',
   'meta_reads.c',

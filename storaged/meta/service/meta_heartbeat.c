@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/service/meta_mounts.h"
 
 /* Send `reply` with the orphans added. Errors: -ENOMEM nothing was sent */
 static int reply_orphans(Gabion__HeartbeatReply reply,
@@ -64,6 +65,9 @@ int meta_heartbeat_serve(struct shard *shard,
         return rc;
     }
     sessions_replace(sessions, request->session, request->replaces);
+    if (shard_number(shard) == 0) {
+        meta_mounts_record(sessions, rpc);
+    }
     orphans = malloc(META_ORPHANS_MAX * sizeof *orphans);
     rc = orphans == NULL ? -ENOMEM : shard_reader_take(shard, &reader);
     if (rc == 0) {

@@ -17,6 +17,8 @@ struct session {
     uint64_t orphans_seen; /* as of the last heartbeat */
     uint64_t *held;        /* owned: inodes open, as of the last heartbeat */
     size_t n_held;
+    uint8_t *note; /* owned: see sessions_set_note() */
+    size_t note_size;
     uint64_t room;      /* see sessions_set_quota() */
     int64_t recount_ms; /* no recount before this time */
     size_t n_ops;       /* submitted since `ops_since_ms` */
@@ -63,13 +65,19 @@ int sessions_new(int64_t expiry_ms,
     return 0;
 }
 
+static void clear_session(struct session *session)
+{
+    free(session->held);
+    free(session->note);
+}
+
 void sessions_free(struct sessions *sessions)
 {
     if (sessions == NULL) {
         return;
     }
     for (size_t i = 0; i < sessions->n; i++) {
-        free(sessions->entries[i].held);
+        clear_session(&sessions->entries[i]);
     }
     free(sessions->entries);
     free(sessions->graces);
@@ -131,7 +139,7 @@ void sessions_clear(struct sessions *sessions)
 {
     (void)pthread_mutex_lock(&sessions->lock);
     for (size_t i = 0; i < sessions->n; i++) {
-        free(sessions->entries[i].held);
+        clear_session(&sessions->entries[i]);
     }
     sessions->n = 0;
     sessions->n_graces = 0;
@@ -148,7 +156,7 @@ void sessions_remove(struct sessions *sessions, uint64_t id)
     if (session != NULL) {
         size_t index = (size_t)(session - sessions->entries);
 
-        free(session->held);
+        clear_session(session);
         sessions->n--;
         memmove(session, session + 1, (sessions->n - index) * sizeof *session);
     }
@@ -282,6 +290,46 @@ int sessions_heartbeat(struct sessions *sessions,
     (void)pthread_mutex_unlock(&sessions->lock);
     free(copy);
     return session != NULL ? 0 : -ESTALE;
+}
+
+void sessions_set_note(struct sessions *sessions,
+                       uint64_t id,
+                       const uint8_t *bytes,
+                       size_t size)
+{
+    struct session *session;
+    uint8_t *note;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    note = session != NULL ? realloc(session->note, size + 1) : NULL;
+    if (note != NULL) {
+        session->note = memcpy(note, bytes, size);
+        session->note_size = size;
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+int sessions_get_note(struct sessions *sessions,
+                      uint64_t id,
+                      struct sessions_note *ret_note)
+{
+    const struct session *session;
+    int rc = -ESTALE;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    session = find_locked(sessions, id);
+    if (session != NULL) {
+        ret_note->idle_ms = sessions->mono_ms() - session->heard_ms;
+        ret_note->size = session->note_size;
+        ret_note->bytes = malloc(session->note_size + 1);
+        rc = ret_note->bytes != NULL ? 0 : -ENOMEM;
+    }
+    if (rc == 0 && session->note != NULL) {
+        memcpy(ret_note->bytes, session->note, session->note_size);
+    }
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return rc;
 }
 
 int64_t sessions_detect_stall(struct sessions *sessions, int64_t gap_ms)

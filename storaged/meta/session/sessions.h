@@ -80,6 +80,26 @@ MUST_CHECK int sessions_heartbeat(struct sessions *sessions,
                                   const uint64_t *held,
                                   size_t n_held);
 
+/* A session's note is opaque bytes that describe its mount. */
+struct sessions_note {
+    uint8_t *bytes; /* owned */
+    size_t size;
+    int64_t idle_ms; /* since the session's last activity */
+};
+
+/* Replace the note with a copy of `bytes`. Does nothing if the session is
+ * unknown, or out of memory. */
+void sessions_set_note(struct sessions *sessions,
+                       uint64_t id,
+                       const uint8_t *bytes,
+                       size_t size);
+
+/* Copy the note, which is empty at first. The caller frees its bytes.
+ * Errors: -ESTALE the session is unknown; -ENOMEM */
+MUST_CHECK int sessions_get_note(struct sessions *sessions,
+                                 uint64_t id,
+                                 struct sessions_note *ret_note);
+
 /* Stall detection; call it before expiring sessions. If the previous call was
  * more than `gap_ms` ago, this process may have been stalled and unable to
  * receive heartbeats. All live sessions then count as active now, and the

@@ -1,0 +1,222 @@
+#include "storaged/membership/admin_change.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/feature.h"
+#include "common/object/policy.h"
+#include "proto/cluster_settings.h"
+#include "storaged/membership/map_place.h"
+
+/* ----------------------------------------------------------------- settings */
+
+/* With 2m+1 replicas, metadata tolerates as many failures as data. */
+static uint32_t replicas_for(uint32_t m)
+{
+    return MIN(2 * m + 1, REPLICAS_MAX);
+}
+
+/* Data of the old policy stays, so the number of assigned nodes never falls. */
+static int set_policy(Gabion__ClusterMap *map,
+                      uint32_t policy,
+                      struct errmsg *msg)
+{
+    Gabion__Policy *current = map->policy;
+    struct objio_policy wanted = { .unit = current->unit };
+    int rc;
+
+    if (policy == policy_pack(current->k, current->m)) {
+        return -EALREADY;
+    }
+    map->homes = cluster_map_count_assigned(map);
+    rc = map_place_add_policy(map, policy, msg);
+    if (rc != 0 && rc != -EALREADY) {
+        return rc;
+    }
+    wanted = policy_to_objio(policy, &wanted);
+    if (wanted.k + wanted.m > map_place_count_usable(map)) {
+        errmsg_set(
+            msg, "the policy needs %" PRIu32 " nodes, but only %zu are usable",
+            wanted.k + wanted.m, map_place_count_usable(map));
+        return -ENOSPC;
+    }
+    if (map->replicas >= replicas_for(current->m)) {
+        map->replicas = MAX(map->replicas, replicas_for(wanted.m));
+    }
+    current->k = wanted.k;
+    current->m = wanted.m;
+    current->min_write = wanted.min_write;
+    rc = map_rearrange(map);
+    return rc == -EALREADY ? 0 : rc;
+}
+
+static int set_seconds(uint32_t *seconds, uint64_t value)
+{
+    bool is_new = *seconds != value;
+
+    *seconds = (uint32_t)value;
+    return is_new ? 0 : -EALREADY;
+}
+
+static int set_setting(Gabion__ClusterMap *map,
+                       const Gabion__SetSetting *change,
+                       struct errmsg *msg)
+{
+    if (!cluster_setting_is_valid(change->setting, change->value)) {
+        errmsg_set(msg, "this node does not support the setting or its value");
+        return -EINVAL;
+    }
+    switch (change->setting) {
+    case GABION__SETTING__SETTING_POLICY:
+        return set_policy(map, (uint32_t)change->value, msg);
+    case GABION__SETTING__SETTING_DEAD_AFTER:
+        return set_seconds(&map->dead_after_s, change->value);
+    case GABION__SETTING__SETTING_SCRUB_PERIOD:
+        return set_seconds(&map->scrub_period_s, change->value);
+    case GABION__SETTING__SETTING_ORPHAN_AFTER:
+        return set_seconds(&map->orphan_after_s, change->value);
+    case GABION__SETTING__SETTING_REWRITE_AFTER:
+        return set_seconds(&map->rewrite_after_s, change->value);
+    default:
+        if (map->repair_bytes_per_s == change->value) {
+            return -EALREADY;
+        }
+        map->repair_bytes_per_s = change->value;
+        return 0;
+    }
+}
+
+/* -------------------------------------------------------------- maintenance */
+
+static int set_maintenance(Gabion__ClusterMap *map,
+                           const Gabion__SetMaintenance *change,
+                           uint64_t now_ms,
+                           struct errmsg *msg)
+{
+    uint64_t until_ms = change->duration_s > 0
+                            ? now_ms + change->duration_s * UINT64_C(1000)
+                            : 0;
+    int rc = -EALREADY;
+
+    if (change->duration_s > CLUSTER_MAINTENANCE_S_MAX ||
+        change->n_node > PLACEMENT_NODES_MAX) {
+        errmsg_set(msg, "the maintenance is too long or lists too many nodes");
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < change->n_node; i++) {
+        size_t j = 0;
+
+        while (j < map->n_node && map->node[j]->id != change->node[i]) {
+            j++;
+        }
+        if (j == map->n_node) {
+            errmsg_set(msg, "the cluster has no node %" PRIu32,
+                       change->node[i]);
+            return -ENOENT;
+        }
+        if (!map->node[j]->dead &&
+            map->node[j]->maintenance_until_ms != until_ms) {
+            map->node[j]->maintenance_until_ms = until_ms;
+            rc = 0;
+        }
+    }
+    return rc;
+}
+
+int admin_change_end_maintenance(Gabion__ClusterMap *map, uint64_t now_ms)
+{
+    int rc = -EALREADY;
+
+    for (size_t i = 0; i < map->n_node; i++) {
+        Gabion__Node *node = map->node[i];
+
+        if (node->maintenance_until_ms != 0 &&
+            (node->dead || node->maintenance_until_ms <= now_ms)) {
+            node->maintenance_until_ms = 0;
+            rc = 0;
+        }
+    }
+    map->version += rc == 0;
+    return rc;
+}
+
+/* ----------------------------------------------------------------- eviction */
+
+/* Append a session, dropping the oldest if the list is full. The list has room
+ * for CLUSTER_EVICTED_MAX. Returns false if the session is listed already. */
+static bool add_evicted(Gabion__ClusterMap *map, uint64_t session)
+{
+    for (size_t i = 0; i < map->n_evicted; i++) {
+        if (map->evicted[i] == session) {
+            return false;
+        }
+    }
+    if (map->n_evicted == CLUSTER_EVICTED_MAX) {
+        memmove(map->evicted, map->evicted + 1,
+                --map->n_evicted * sizeof *map->evicted);
+    }
+    map->evicted[map->n_evicted++] = session;
+    return true;
+}
+
+static int evict(Gabion__ClusterMap *map,
+                 const Gabion__EvictSessions *change,
+                 struct errmsg *msg)
+{
+    bool is_valid = change->n_session <= CLUSTER_EVICTED_MAX;
+    uint64_t *evicted;
+    int rc = -EALREADY;
+
+    for (size_t i = 0; i < change->n_session; i++) {
+        is_valid = is_valid && change->session[i] != 0;
+    }
+    if (!is_valid) {
+        errmsg_set(msg, "too many sessions to evict, or session 0");
+        return -EINVAL;
+    }
+    evicted = reallocarray(map->evicted, CLUSTER_EVICTED_MAX, sizeof *evicted);
+    if (evicted == NULL) {
+        return -ENOMEM;
+    }
+    map->evicted = evicted;
+    for (size_t i = 0; i < change->n_session; i++) {
+        rc = add_evicted(map, change->session[i]) ? 0 : rc;
+    }
+    return rc;
+}
+
+int admin_change_apply(Gabion__ClusterMap *map,
+                       const Gabion__AdministerRequest *request,
+                       uint64_t now_ms,
+                       struct errmsg *msg)
+{
+    uint64_t version = map->version + 1;
+    int rc;
+
+    if (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {
+        errmsg_set(msg, "the cluster's feature level is too low; it rises once "
+                        "all nodes are upgraded and running");
+        return -EOPNOTSUPP;
+    }
+    switch (request->body_case) {
+    case GABION__ADMINISTER_REQUEST__BODY_SETTING:
+        rc = set_setting(map, request->setting, msg);
+        break;
+    case GABION__ADMINISTER_REQUEST__BODY_MAINTENANCE:
+        rc = set_maintenance(map, request->maintenance, now_ms, msg);
+        break;
+    case GABION__ADMINISTER_REQUEST__BODY_EVICT:
+        rc = evict(map, request->evict, msg);
+        break;
+    default:
+        errmsg_set(msg, "this node does not support the change: upgrade it");
+        return -EINVAL;
+    }
+    if (rc == 0) {
+        map->version = version;
+    }
+    return rc;
+}

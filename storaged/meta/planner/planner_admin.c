@@ -1,0 +1,86 @@
+/* Serves "/gabion.Cluster/Administer", and ends maintenance at its time limit.
+ */
+#include <inttypes.h>
+
+#include "common/log.h"
+#include "proto/cluster_settings.h"
+#include "storaged/membership/admin_change.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+static uint64_t real_ms(const struct planner *planner)
+{
+    return (uint64_t)(planner->config.real_ns() / 1000000);
+}
+
+/* planner_edit; the context is the request. */
+static int edit_request(struct planner *planner,
+                        Gabion__ClusterMap *map,
+                        const void *context,
+                        struct errmsg *msg)
+{
+    return admin_change_apply(map, context, real_ms(planner), msg);
+}
+
+static void log_change(const Gabion__AdministerRequest *request)
+{
+    if (request->body_case == GABION__ADMINISTER_REQUEST__BODY_SETTING) {
+        const Gabion__SetSetting *change = request->setting;
+
+        log_info("setting changed %s=%s", cluster_setting_name(change->setting),
+                 cluster_setting_print(change->setting, change->value).text);
+    } else if (request->body_case == GABION__ADMINISTER_REQUEST__BODY_EVICT) {
+        for (size_t i = 0; i < request->evict->n_session; i++) {
+            log_warn("mount evicted session=%" PRIx64,
+                     request->evict->session[i]);
+        }
+    } else {
+        const Gabion__SetMaintenance *change = request->maintenance;
+
+        for (size_t i = 0; i < change->n_node; i++) {
+            log_info("maintenance %s node=%" PRIu32 " seconds=%" PRIu32,
+                     change->duration_s > 0 ? "started" : "cancelled",
+                     change->node[i], change->duration_s);
+        }
+    }
+}
+
+void planner_admin_serve(struct planner *planner, struct rpc_request *rpc)
+{
+    const Gabion__AdministerRequest *request =
+        (const Gabion__AdministerRequest *)rpc_request_message(rpc);
+    struct errmsg msg = { "" };
+    int rc = planner_change(planner, edit_request, request, &msg);
+
+    if (rc == 0) {
+        log_change(request);
+    }
+    planner_reply(rpc, PLANNER_ADMINISTER, rc, &msg);
+}
+
+/* planner_edit */
+static int edit_maintenance(struct planner *planner,
+                            Gabion__ClusterMap *map,
+                            const void *context,
+                            struct errmsg *msg)
+{
+    (void)context;
+    (void)msg;
+    return admin_change_end_maintenance(map, real_ms(planner));
+}
+
+void planner_admin_end_maintenance(struct planner *planner,
+                                   const struct cluster_map *map)
+{
+    uint64_t now_ms = real_ms(planner);
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+        struct errmsg msg = { "" };
+
+        if (node->maintenance_until_ms != 0 &&
+            (node->is_dead || node->maintenance_until_ms <= now_ms) &&
+            planner_change(planner, edit_maintenance, NULL, &msg) == 0) {
+            log_info("maintenance ended node=%" PRIu32, node->id);
+        }
+    }
+}

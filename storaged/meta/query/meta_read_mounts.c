@@ -1,0 +1,29 @@
+#include "storaged/meta/query/meta_read_mounts.h"
+
+#include <errno.h>
+
+#include "storaged/meta/query/meta_read_internal.h"
+
+/* The query is rare, so readers do not keep it prepared. */
+int meta_read_mounts(struct meta_reader *reader,
+                     meta_mount_cb *take,
+                     void *context)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = sqlite3_prepare_v2(
+        reader->sql.handle,
+        "SELECT id, CAST(host AS TEXT), opened_ns FROM session ORDER BY id", -1,
+        &rows, NULL);
+
+    if (rc != SQLITE_OK) {
+        return meta_sql_fail(reader->sql.handle, rc);
+    }
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        const char *host = (const char *)sqlite3_column_text(rows, 1);
+
+        rc = take(context, (uint64_t)sqlite3_column_int64(rows, 0),
+                  host != NULL ? host : "", sqlite3_column_int64(rows, 2));
+    }
+    (void)sqlite3_finalize(rows);
+    return rc == -ENOENT ? 0 : rc;
+}

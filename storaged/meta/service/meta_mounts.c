@@ -1,0 +1,178 @@
+#include "storaged/meta/service/meta_mounts.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/array.h"
+#include "common/rpc/rpc_caller.h"
+#include "storaged/meta/query/meta_read_mounts.h"
+#include "storaged/meta/shard/meta_reply.h"
+
+#define TEXT_SIZE 256u /* of a text in a report */
+
+/* --------------------------------------------------------------------- list */
+
+/* gRPC calls an address "ipv4:10.0.0.7:51234". */
+static char *without_scheme(char *address)
+{
+    return strncmp(address, "ipv", 3) == 0 ? address + strlen("ipv4:")
+                                           : address;
+}
+
+void meta_mounts_record(struct sessions *sessions,
+                        const struct rpc_request *rpc)
+{
+    const Gabion__HeartbeatRequest *request =
+        (const Gabion__HeartbeatRequest *)rpc_request_message(rpc);
+    Gabion__MountInfo info;
+    char address[RPC_CALLER_ADDRESS_SIZE];
+    char identity[ROLE_TEXT_SIZE] = "";
+    char location[TEXT_SIZE];
+    char version[TEXT_SIZE];
+    Gabion__MountReport report;
+    struct rpc_caller caller;
+    uint8_t packed[4 * TEXT_SIZE];
+
+    if (rpc_request_caller(rpc, &caller) == 0) {
+        role_print(&caller.role, identity);
+        if (caller.role.kind == ROLE_CLIENT) {
+            *strrchr(identity, '/') = '\0'; /* its name is unique */
+        }
+    }
+    rpc_caller_address(&caller, address);
+    gabion__mount_info__init(&info);
+    info.identity = identity;
+    info.address = without_scheme(address);
+    if (request->report != NULL) {
+        report = *request->report;
+        report.base.n_unknown_fields = 0;
+        (void)snprintf(location, sizeof location, "%s", report.location);
+        (void)snprintf(version, sizeof version, "%s", report.version);
+        report.location = location;
+        report.version = version;
+        info.report = &report;
+    }
+    if (gabion__mount_info__get_packed_size(&info) <= sizeof packed) {
+        sessions_set_note(sessions, request->session, packed,
+                          gabion__mount_info__pack(&info, packed));
+    }
+}
+
+struct listing {
+    struct sessions *sessions;     /* borrowed */
+    struct cluster_map *map;       /* counted; may be NULL */
+    Gabion__ListMountsReply reply; /* owns its mounts */
+};
+
+/* meta_mount_cb */
+static int add_mount(void *context,
+                     uint64_t session,
+                     const char *host,
+                     int64_t opened_ns)
+{
+    struct listing *listing = context;
+    struct sessions_note note;
+    Gabion__MountInfo *info;
+    int rc = ARRAY_GROW(&listing->reply.mount, listing->reply.n_mount);
+
+    if (rc == 0) {
+        rc = sessions_get_note(listing->sessions, session, &note);
+    }
+    if (rc != 0) {
+        return rc == -ESTALE ? 0 : rc; /* being opened or closed */
+    }
+    info = gabion__mount_info__unpack(NULL, note.size, note.bytes);
+    free(note.bytes);
+    if (info == NULL) {
+        return -ENOMEM;
+    }
+    listing->reply.mount[listing->reply.n_mount++] = info;
+    info->session = session;
+    info->opened_ns = opened_ns;
+    info->idle_ms = (uint64_t)note.idle_ms;
+    info->evicted =
+        listing->map != NULL && cluster_map_is_evicted(listing->map, session);
+    info->host = strdup(host);
+    return info->host != NULL ? 0 : -ENOMEM;
+}
+
+void meta_mounts_serve(struct shard *shard,
+                       struct sessions *sessions,
+                       const struct cluster_view *view,
+                       struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type =
+        &gabion__list_mounts_reply__descriptor;
+    struct listing listing = {
+        .sessions = sessions,
+        .map = view != NULL ? view->map(view->context) : NULL,
+    };
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    gabion__list_mounts_reply__init(&listing.reply);
+    if (rc == 0) {
+        rc = meta_read_mounts(reader, add_mount, &listing);
+        shard_reader_release(shard, reader);
+    }
+    if (rc == 0) {
+        rpc_reply(rpc, &listing.reply.base, NULL, 0, 0);
+    } else if (rc == -EREMCHG) {
+        meta_reply_not_leader(rpc, type, shard_leader_node(shard));
+    } else {
+        meta_reply_error(rpc, type, -rc, NULL);
+    }
+    for (size_t i = 0; i < listing.reply.n_mount; i++) {
+        gabion__mount_info__free_unpacked(listing.reply.mount[i], NULL);
+    }
+    free(listing.reply.mount);
+    cluster_map_unref(listing.map);
+}
+
+/* ----------------------------------------------------------------- eviction */
+
+/* The session on whose behalf the request is made; 0 if it has none or only
+ * closes it. All ops of a valid request have the same session. */
+static uint64_t find_session(const ProtobufCMessage *message)
+{
+    const ProtobufCFieldDescriptor *field;
+    uint64_t session = 0;
+
+    if (message->descriptor == &gabion__submit_request__descriptor) {
+        const Gabion__SubmitRequest *request =
+            (const Gabion__SubmitRequest *)message;
+
+        for (size_t i = 0; i < request->n_op && session == 0; i++) {
+            if (request->op[i]->body_case != GABION__OP__BODY_CLOSE_SESSION) {
+                session = request->op[i]->session;
+            }
+        }
+        return session;
+    }
+    field = protobuf_c_message_descriptor_get_field_by_name(message->descriptor,
+                                                            "session");
+    if (field != NULL && field->type == PROTOBUF_C_TYPE_FIXED64 &&
+        field->label != PROTOBUF_C_LABEL_REPEATED) {
+        memcpy(&session, (const char *)message + field->offset, sizeof session);
+    }
+    return session;
+}
+
+bool meta_mounts_admit(const struct cluster_view *view,
+                       struct rpc_request *rpc,
+                       const ProtobufCMessageDescriptor *reply_type)
+{
+    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    bool is_evicted =
+        map != NULL && map->n_evicted > 0 &&
+        cluster_map_is_evicted(map, find_session(rpc_request_message(rpc)));
+
+    cluster_map_unref(map);
+    if (is_evicted) {
+        meta_reply_error(rpc, reply_type, EACCES,
+                         "an administrator has evicted this mount");
+    }
+    return !is_evicted;
+}
