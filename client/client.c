@@ -112,6 +112,10 @@ static void refused(void *context, const Gabion__Op *op, int rc)
     struct client *client = context;
 
     leases_op_rejected(client->leases, op, rc);
+    if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+        file_store_commit_rejected(client->files,
+                                   op->commit_writes->file[0]->ino);
+    }
 }
 
 /* session_config.arrived */

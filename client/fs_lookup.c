@@ -70,7 +70,7 @@ static int try_leases(struct lookup *lookup)
     struct client *client = lookup->client;
     inode_stamp when;
     uint64_t ino;
-    int rc = leases_find(client->leases, lookup->parent, lookup->name, &ino);
+    int rc = leases_resolve(client->leases, lookup->parent, lookup->name, &ino);
 
     if (rc != -EREMOTE) {
         return rc != 0 ? rc : set_inode(lookup, ino, lookup->stamp, false);
@@ -118,6 +118,28 @@ static int try_cached_pages(struct lookup *lookup)
     }
     rc = try_page(lookup, page, false);
     dir_page_unref(page);
+    return rc;
+}
+
+/* The names of a large leased directory are known without their attributes. */
+static int try_leased_listing(struct lookup *lookup)
+{
+    struct client *client = lookup->client;
+    uint64_t cookie =
+        lookup->inode != NULL && !lookup->is_directory
+            ? leases_note_stat(client->leases, lookup->parent, lookup->name)
+            : 0;
+    struct dir_page *page;
+    int rc;
+
+    if (cookie == 0) {
+        return 0;
+    }
+    rc = fs_fetch_dir_page(client, lookup->parent, cookie - 1, &page);
+    if (rc == 0) {
+        rc = try_page(lookup, page, true);
+        dir_page_unref(page);
+    }
     return rc;
 }
 
@@ -199,7 +221,7 @@ static int query_attr(struct lookup *lookup)
 static int look_up_once(struct lookup *lookup)
 {
     static int (*const cheapest_first[])(struct lookup *) = {
-        try_leases, try_cached_pages,  try_parent_listing,
+        try_leases, try_cached_pages,  try_leased_listing, try_parent_listing,
         query_name, try_child_listing, query_attr,
     };
     int rc = 0;

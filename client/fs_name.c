@@ -165,6 +165,10 @@ static int create_name(struct client *client,
     Gabion__Op op = GABION__OP__INIT;
     int rc = leases_create(client->leases, body, name, ret_attr);
 
+    if (rc == -EREMOTE) {
+        rc = leases_prepare(client->leases, body->parent, name);
+        rc = rc != 0 ? rc : leases_create(client->leases, body, name, ret_attr);
+    }
     if (rc == 0) {
         cache_name(client, body->parent, name, body->ino);
     }
@@ -318,7 +322,13 @@ static int submit_link(struct client *client,
     body.name = wire_text(name);
     op.body_case = GABION__OP__BODY_LINK;
     op.link = &body;
-    return rc != 0 ? rc : submit_name(client, &op, parent, name, ino, ret_attr);
+    if (rc == 0) {
+        rc = submit_name(client, &op, parent, name, ino, ret_attr);
+    }
+    if (rc == 0) {
+        leases_note_change(client->leases, parent);
+    }
+    return rc;
 }
 
 int fs_link(struct client *client,
@@ -341,6 +351,11 @@ int fs_link(struct client *client,
         return rc;
     }
     rc = leases_link(client->leases, ino, parent, name, &attr);
+    if (rc == -EREMOTE) {
+        rc = leases_prepare(client->leases, parent, name);
+        rc = rc != 0 ? rc
+                     : leases_link(client->leases, ino, parent, name, &attr);
+    }
     if (rc == 0) {
         cache_name(client, parent, name, ino);
     } else if (rc == -EREMOTE) {
@@ -369,8 +384,9 @@ static int remove_locally(struct client *client,
     if (is_directory) {
         leases_note_rmdir(leases);
     }
-    if (rc == -EREMOTE && leases_acquire_early(leases, parent)) {
-        rc = leases_remove(leases, parent, name, is_directory);
+    if (rc == -EREMOTE) {
+        rc = leases_prepare(leases, parent, name);
+        rc = rc != 0 ? rc : leases_remove(leases, parent, name, is_directory);
     }
     if (rc == -EREMOTE && is_directory &&
         leases_find(leases, parent, name, &ino) == 0 &&

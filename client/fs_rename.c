@@ -5,7 +5,11 @@
  * data, never to a file without its data. So the data of a file that replaces
  * another is made durable first. A rename to an unused name need not wait for
  * that. Unless the cache shows that the new name exists, the rename is first
- * tried with RENAME_NOREPLACE. */
+ * tried with RENAME_NOREPLACE.
+ *
+ * Under leases, a new file's blocks are made durable at once, but their commit
+ * is deferred with the rename. The shard refuses the rename unless the file has
+ * the data version that this commit gives it. */
 #include <inttypes.h>
 
 #include "common/clock.h"
@@ -25,6 +29,13 @@ struct rename {
     uint64_t source;      /* cached inode of the name; 0: unknown */
     uint64_t target;      /* cached inode of the new name; 0: none or unknown */
 };
+
+static void resolve_cached(struct client *client, struct rename *rename)
+{
+    rename->source = fs_cached_ino(client, rename->parent, rename->name);
+    rename->target =
+        fs_cached_ino(client, rename->new_parent, rename->new_name);
+}
 
 static void invalidate_names(struct client *client, const struct rename *rename)
 {
@@ -172,19 +183,27 @@ static int submit_rename(struct client *client,
     return rc;
 }
 
-/* Make the data of the renamed file durable. */
-static int sync_source(struct client *client, uint64_t ino)
+/* Make the data of the renamed file durable, with file_prepare_replace() if
+ * `ret_version` is not NULL. */
+static int sync_source(struct client *client,
+                       uint64_t ino,
+                       uint64_t *ret_version)
 {
     struct inode *inode;
     struct file *file;
-    int rc = inode_get(client->inodes, ino, &inode);
+    /* An earlier rename may have deferred its commit. */
+    int rc = ret_version == NULL ? leases_flush_inode(client->leases, ino) : 0;
 
+    if (rc == 0) {
+        rc = inode_get(client->inodes, ino, &inode);
+    }
     if (rc != 0) {
         return rc;
     }
     rc = inode_open(inode, true, &file);
     if (rc == 0) {
-        rc = file_sync_to_replace(file);
+        rc = ret_version != NULL ? file_prepare_replace(file, ret_version)
+                                 : file_sync_to_replace(file);
         file_compact(file, true);
         inode_close(inode);
     }
@@ -239,7 +258,7 @@ static int rename_and_replace(struct client *client, struct rename *rename)
         rc = 0;
     }
     if (is_regular) {
-        rc = sync_source(client, rename->source);
+        rc = sync_source(client, rename->source, NULL);
     }
     return rc != 0 ? rc : submit_rename(client, rename, 0);
 }
@@ -258,11 +277,83 @@ static int exchange(struct client *client, struct rename *rename)
 
         rc = find_source(client, both[i], &is_regular);
         if (rc == 0 && is_regular) {
-            rc = sync_source(client, both[i]->source);
+            rc = sync_source(client, both[i]->source, NULL);
         }
     }
     rename->target = back.source;
     return rc != 0 ? rc : submit_rename(client, rename, RENAME_EXCHANGE);
+}
+
+/* Errors: as leases_replace() and file_prepare_replace() */
+static int replace_locally(struct client *client, struct rename *rename)
+{
+    struct leases_replacement replacement = { .parent = rename->parent,
+                                              .name = rename->name,
+                                              .new_parent = rename->new_parent,
+                                              .new_name = rename->new_name,
+                                              .ino = rename->source };
+    bool is_regular = false;
+    int rc = leases_can_replace(client->leases, &replacement)
+                 ? find_source(client, rename, &is_regular)
+                 : -EREMOTE;
+
+    if (rc == 0 && is_regular) {
+        rc = sync_source(client, replacement.ino, &replacement.data_version);
+    }
+    return rc != 0 ? rc : leases_replace(client->leases, &replacement);
+}
+
+/* Rename under leases, taking them first if that is likely to pay off.
+ * Errors: -EREMOTE the shard must do it; those of rename(2) */
+static int rename_locally(struct client *client,
+                          struct rename *rename,
+                          unsigned flags)
+{
+    struct leases *leases = client->leases;
+    int rc = leases_prepare(leases, rename->parent, rename->name);
+
+    if (rc == 0) {
+        rc = leases_prepare(leases, rename->new_parent, rename->new_name);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    resolve_cached(client, rename);
+    inode_move_name(client->inodes, rename->source, rename->parent,
+                    rename->new_parent);
+    rc = flags == 0 && rename->target != 0
+             ? replace_locally(client, rename)
+             : leases_rename(leases, rename->parent, rename->name,
+                             rename->new_parent, rename->new_name);
+    if (rc == 0) { /* a hint of 0 also means "unknown" */
+        inode_stamp now = inode_table_now(client->inodes);
+
+        name_hints_set(client->hints, rename->parent, rename->name, 0, now);
+        name_hints_set(client->hints, rename->new_parent, rename->new_name, 0,
+                       now);
+    }
+    return rc;
+}
+
+static int rename_at_shard(struct client *client,
+                           struct rename *rename,
+                           unsigned flags)
+{
+    int rc;
+
+    resolve_cached(client, rename);
+    if (flags == RENAME_EXCHANGE) {
+        return exchange(client, rename);
+    }
+    rc = flags == 0 ? rename_and_replace(client, rename)
+                    : submit_rename(client, rename, flags);
+    if (rc == 0) {
+        leases_note_change(client->leases, rename->parent);
+    }
+    if (rc == 0 && rename->new_parent != rename->parent) {
+        leases_note_change(client->leases, rename->new_parent);
+    }
+    return rc;
 }
 
 static int move_name(struct client *client,
@@ -283,31 +374,9 @@ static int move_name(struct client *client,
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* applications copy, as between filesystems */
     }
-    inode_move_name(client->inodes,
-                    fs_cached_ino(client, rename->parent, rename->name),
-                    rename->parent, rename->new_parent);
-    rc = flags <= RENAME_NOREPLACE
-             ? leases_rename(client->leases, rename->parent, rename->name,
-                             rename->new_parent, rename->new_name)
-             : -EREMOTE;
-    if (rc == 0) { /* a hint of 0 also means "unknown" */
-        inode_stamp now = inode_table_now(client->inodes);
-
-        name_hints_set(client->hints, rename->parent, rename->name, 0, now);
-        name_hints_set(client->hints, rename->new_parent, rename->new_name, 0,
-                       now);
-    }
-    if (rc != -EREMOTE) {
-        return rc;
-    }
-    rename->target =
-        fs_cached_ino(client, rename->new_parent, rename->new_name);
-    rename->source = fs_cached_ino(client, rename->parent, rename->name);
-    if (flags == 0) {
-        return rename_and_replace(client, rename);
-    }
-    return flags == RENAME_EXCHANGE ? exchange(client, rename)
-                                    : submit_rename(client, rename, flags);
+    rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)
+                                  : -EREMOTE;
+    return rc == -EREMOTE ? rename_at_shard(client, rename, flags) : rc;
 }
 
 /* overlayfs requests RENAME_WHITEOUT when it moves a name that its lower layers

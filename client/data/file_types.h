@@ -87,7 +87,10 @@ struct file_commit {
     const struct file_write *writes;
     size_t n_writes;
     uint64_t op_position; /* namespace changes up to this one are sent first */
-    uint64_t session;     /* send only under this session; 0: the current one */
+    /* Only queue the commit, after `op_position`, and predict its result. For
+     * one file that has never been committed. -EAGAIN if that is impossible. */
+    bool is_deferred;
+    uint64_t session; /* send only under this session; 0: the current one */
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
      * have been applied (commit_ticket.h). */
     struct commit_ticket **ret_ticket;

@@ -173,6 +173,15 @@ MUST_CHECK int file_fsync(struct file *file);
  * lost, even if that has been reported. */
 MUST_CHECK int file_sync_to_replace(struct file *file);
 
+/* As file_sync_to_replace(), for a rename that will be deferred. If the file is
+ * new and no other mount can access it, the commit of its data is deferred too.
+ * The rename must be conditional on the data version in `*ret_version`. */
+MUST_CHECK int file_prepare_replace(struct file *file, uint64_t *ret_version);
+
+/* The shard has rejected a deferred commit of the inode. Its data is lost,
+ * which is reported like any other commit error. Does not wait. */
+void file_store_commit_rejected(struct file_store *store, uint64_t ino);
+
 /* Whether written data has been lost since the last call with this counter, so
  * that each descriptor's fsync(2) can report it. Updates `*n_seen`. */
 bool file_check_losses(struct file *file, uint64_t *n_seen);

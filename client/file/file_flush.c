@@ -391,3 +391,57 @@ int file_sync_to_replace(struct file *file)
     return rc != 0 ? rc
                    : unsynced_sync_strict(file->store->unsynced, file->ino);
 }
+
+/* Store and sync the blocks of a new file, and defer their commit. On success,
+ * data that could not be committed in this way is still pending. */
+static int defer_commit(struct file *file)
+{
+    struct flush_item item = { .file = file };
+    bool is_new;
+
+    (void)pthread_mutex_lock(&file->flush_lock);
+    (void)pthread_mutex_lock(&file->lock);
+    is_new = file->is_new;
+    (void)pthread_mutex_unlock(&file->lock);
+    if (is_new) {
+        run(file->store, &item, 1, FLUSH_DEFER);
+    }
+    (void)pthread_mutex_unlock(&file->flush_lock);
+    if (item.is_clean) {
+        file_put(file);
+    }
+    return item.rc == -ERESTART ||
+                   objio_must_retry(file->store->config.objio, item.rc)
+               ? 0
+               : user_error(item.rc);
+}
+
+int file_prepare_replace(struct file *file, uint64_t *ret_version)
+{
+    int rc = defer_commit(file);
+
+    if (rc == 0) {
+        rc = file_sync_to_replace(file);
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    *ret_version = file->attr_known ? file->attr.data_version : 0;
+    (void)pthread_mutex_unlock(&file->lock);
+    return rc;
+}
+
+void file_store_commit_rejected(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+
+    if (file == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    file_discarded_locked(file, file->attr.allocated,
+                          "the shard rejected the deferred commit");
+    file->lost_error = -EIO;
+    file->attr_known = false;
+    file_drop_layout_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    file_put(file);
+}

@@ -51,6 +51,7 @@ enum flush_how {
     FLUSH_COMMIT, /* the data is visible to other mounts */
     FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
     FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_compact.c */
+    FLUSH_DEFER,  /* as FLUSH_SYNC, with file_commit.is_deferred */
 };
 
 struct file {

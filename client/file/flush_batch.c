@@ -541,6 +541,7 @@ static int call_commit(struct flush *flush,
                                    .writes = writes,
                                    .n_writes = n,
                                    .op_position = flush->op_position,
+                                   .is_deferred = flush->how == FLUSH_DEFER,
                                    .session = flush->session,
                                    .ret_ticket = &flush->ticket },
             attrs);
@@ -579,6 +580,7 @@ static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
     if (rc == -EINVAL && has_object_of_lost_session(flush)) {
         rc = -EBUSY;
     }
+    is_restart = is_restart || (rc == -EAGAIN && flush->how == FLUSH_DEFER);
     item->rc = is_restart ? -ERESTART : rc;
     if (flush->ticket != NULL) {
         item->file->ticket = commit_ticket_ref(flush->ticket);
@@ -716,7 +718,11 @@ void flush_batch_run(struct file_store *store,
         take(flush, i);
         is_any_taken = is_any_taken || items[i].is_taken;
     }
-    flush->op_position = is_any_taken ? file_order_position(items, n, now) : 0;
+    if (is_any_taken) {
+        flush->op_position = how == FLUSH_DEFER
+                                 ? file_since(items[0].file)
+                                 : file_order_position(items, n, now);
+    }
     for (size_t i = 0; i < flush->n_items; i++) {
         list_objects(flush, i);
     }

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/crypto/inline_cipher.h"
 #include "proto/ino.h"
@@ -525,6 +527,78 @@ static int submit_commit(struct file_meta_rpc *meta,
     return rc;
 }
 
+/* Apply the first write of an empty file to its attributes, as the shard will.
+ */
+static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
+{
+    const struct file_set *set = &write->set;
+
+    attr->data_version += write->n_extents > 0 || write->end > attr->size;
+    attr->size = MAX(attr->size, write->end);
+    for (size_t i = 0; i < write->n_extents; i++) {
+        attr->allocated += write->extents[i].length;
+    }
+    if ((set->valid & FILE_SET_MODE) != 0) {
+        attr->mode = (attr->mode & S_IFMT) | set->mode;
+    }
+    attr->uid = (set->valid & FILE_SET_UID) != 0 ? set->uid : attr->uid;
+    attr->gid = (set->valid & FILE_SET_GID) != 0 ? set->gid : attr->gid;
+    attr->atime_ns =
+        (set->valid & FILE_SET_ATIME) != 0 ? set->atime_ns : attr->atime_ns;
+    attr->mtime_ns = write->mtime_ns != 0 ? write->mtime_ns : attr->mtime_ns;
+    attr->ctime_ns = MAX(attr->ctime_ns, set->ctime_ns);
+}
+
+/* Queue the commit like a namespace change. It is late from the start, because
+ * it is sent again if the session is lost. Errors: -EAGAIN, -ENOMEM */
+static int queue_commit(const struct file_meta_rpc *meta,
+                        struct commit *commit,
+                        uint64_t op_position)
+{
+    const uint64_t *ino = &commit->files[0].ino;
+    Gabion__Op op = GABION__OP__INIT;
+    int rc = inode_defer(meta->inodes, ino, 1);
+
+    if (rc != 0) {
+        return rc;
+    }
+    commit->files[0].is_late = true;
+    op.body_case = GABION__OP__BODY_COMMIT_WRITES;
+    op.commit_writes = &commit->body;
+    rc = session_defer_after(meta->session, &op, ino, 1, op_position);
+    if (rc != 0) {
+        inode_deferred_done(meta->inodes, ino, 1);
+        return rc;
+    }
+    inode_deferred(meta->inodes, ino, 1, session_last_deferred(meta->session));
+    return 0;
+}
+
+static int defer_commit(const struct file_meta_rpc *meta,
+                        struct commit *commit,
+                        const struct file_commit *what,
+                        struct file_attr *ret_attr)
+{
+    const struct file_write *write = &what->writes[0];
+    struct inode_change *change = &commit->changes[0];
+    Gabion__Attr attr;
+    int rc = -EAGAIN;
+
+    inode_change_begin_before(meta->inodes, write->ino, UINT64_MAX, change);
+    change->has_extents = write->n_extents > 0;
+    if (change->inode != NULL && !write->basis.is_late &&
+        inode_is_owned(change->inode) && inode_attr(change->inode, &attr) &&
+        attr.data_version == write->basis.data_version && attr.allocated == 0) {
+        rc = queue_commit(meta, commit, what->op_position);
+    }
+    if (rc == 0) {
+        predict_attr(write, &attr);
+        to_file_attr(&attr, ret_attr);
+    }
+    inode_change_end(change, rc == 0 ? &attr : NULL);
+    return rc;
+}
+
 static int commit(struct file_meta *base,
                   const struct file_commit *what,
                   struct file_attr *ret_attrs)
@@ -533,7 +607,9 @@ static int commit(struct file_meta *base,
     int rc = encode_commit(of(base), what, &commit);
 
     if (rc == 0 && what->n_writes > 0) {
-        rc = submit_commit(of(base), &commit, what, ret_attrs);
+        rc = what->is_deferred
+                 ? defer_commit(of(base), &commit, what, ret_attrs)
+                 : submit_commit(of(base), &commit, what, ret_attrs);
     }
     commit_free(&commit);
     return rc;

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "proto/wire.h"
 
 #include "client/lease/leases_internal.h"
@@ -65,7 +66,7 @@ int leases_link(struct leases *leases,
 {
     int rc = -EREMOTE;
 
-    if (leases_are_valid(leases) && lease_is_same_shard(leases, parent, ino)) {
+    if (leases_are_valid(leases)) {
         leased_dirs_lock(leases->dirs);
         rc = link_locked(leases, ino, parent, name, ret_attr);
         leased_dirs_unlock(leases->dirs);
@@ -95,14 +96,18 @@ static int check_victim(const struct leases *leases,
     if (is_directory != S_ISDIR(victim->type)) {
         return is_directory ? -ENOTDIR : -EISDIR;
     }
-    if (!lease_is_same_shard(leases, parent, victim->ino) ||
-        (is_directory ? !leased_dirs_has(leases->dirs, victim->ino)
-                      : is_seen_elsewhere(leases, victim->ino))) {
+    if (!lease_can_defer(leases, (const uint64_t[]){ parent, victim->ino },
+                         2)) {
         return -EREMOTE;
     }
-    return is_directory && leased_dirs_count(leases->dirs, victim->ino) > 0
-               ? -ENOTEMPTY
-               : 0;
+    if (!is_directory) {
+        return is_seen_elsewhere(leases, victim->ino) ? -EREMOTE : 0;
+    }
+    if (leased_dirs_has(leases->dirs, victim->ino) &&
+        leased_dirs_count(leases->dirs, victim->ino) > 0) {
+        return -ENOTEMPTY;
+    }
+    return leased_dirs_is_complete(leases->dirs, victim->ino) ? 0 : -EREMOTE;
 }
 
 /* The inode has lost a name. Update its cached attributes, if any. */
@@ -191,50 +196,173 @@ static void set_ctime(Gabion__Attr *attr, const void *context)
     attr->ctime_ns = *(const int64_t *)context;
 }
 
-static int rename_locked(struct leases *leases,
-                         Gabion__Rename *body,
-                         const char *name,
-                         const char *new_name)
-{
-    Gabion__Op op = GABION__OP__INIT;
-    struct leased_name what;
-    struct leased_name old;
-    int rc = leased_dirs_find(leases->dirs, body->parent, name, &what);
+/* What the two names of a rename refer to. */
+struct rename_ends {
+    struct leased_name moved;
+    struct leased_name victim;            /* inode 0: the new name is unused */
+    uint64_t inos[SESSION_OP_INODES_MAX]; /* all that the rename affects */
+    size_t n_inos;
+};
 
-    if (rc == 0) {
-        rc = leased_dirs_find(leases->dirs, body->new_parent, new_name, &old);
-        rc = rc == -ENOENT ? 0 : -EREMOTE;
+/* Whether the rename changes nothing that other mounts can see. Only a shard
+ * can rule out that a directory becomes its own descendant. */
+static bool may_move(const struct leases *leases,
+                     const struct leases_replacement *rename,
+                     const struct leased_name *moved)
+{
+    return S_ISDIR(moved->type) ? rename->parent == rename->new_parent &&
+                                      leased_dirs_has(leases->dirs, moved->ino)
+                                : !is_seen_elsewhere(leases, moved->ino);
+}
+
+/* Only a shard that holds all the inodes can check the data version. */
+static bool may_replace(const struct leases *leases,
+                        const struct leases_replacement *rename,
+                        const struct rename_ends *ends)
+{
+    uint32_t shard = meta_client_shard(leases->config.meta, rename->parent);
+    bool may = ends->moved.ino == rename->ino &&
+               ends->victim.ino != rename->ino && !S_ISDIR(ends->moved.type) &&
+               !S_ISDIR(ends->victim.type) &&
+               !is_seen_elsewhere(leases, ends->victim.ino);
+
+    for (size_t i = 1; i < ends->n_inos; i++) {
+        may = may && lease_is_same_shard(leases, rename->parent, ends->inos[i]);
     }
+    return may && session_feature_level(leases->config.session, shard) >=
+                      FEATURE_LEVEL_WHOLE_FILES;
+}
+
+/* Resolve the names. An existing name is replaced only if `rename->ino` is set.
+ * Errors: -ENOENT, -EREMOTE */
+static int find_ends_locked(const struct leases *leases,
+                            const struct leases_replacement *rename,
+                            struct rename_ends *ret_ends)
+{
+    struct rename_ends ends = { .inos = { rename->parent, rename->new_parent },
+                                .n_inos = 2 };
+    int rc = leased_dirs_find(leases->dirs, rename->parent, rename->name,
+                              &ends.moved);
+
     if (rc != 0) {
         return rc;
     }
-    if (!lease_is_same_shard(leases, body->parent, body->new_parent) ||
-        !lease_is_same_shard(leases, body->parent, what.ino) ||
-        (!S_ISDIR(what.type) && is_seen_elsewhere(leases, what.ino)) ||
-        (S_ISDIR(what.type) && (body->parent != body->new_parent ||
-                                !leased_dirs_has(leases->dirs, what.ino)))) {
+    ends.inos[ends.n_inos++] = ends.moved.ino;
+    rc = leased_dirs_find(leases->dirs, rename->new_parent, rename->new_name,
+                          &ends.victim);
+    if (rc == 0) {
+        ends.inos[ends.n_inos++] = ends.victim.ino;
+    }
+    if (rc == -EREMOTE || (rc == 0 && !may_replace(leases, rename, &ends)) ||
+        !may_move(leases, rename, &ends.moved) ||
+        !lease_can_defer(leases, ends.inos, ends.n_inos)) {
         return -EREMOTE;
     }
-    body->ino = what.ino;
-    body->flags = FLAG_NOREPLACE;
-    op.now_ns = clock_real_ns();
-    op.body_case = GABION__OP__BODY_RENAME;
-    op.rename = body;
-    rc = leased_dirs_put(leases->dirs, body->new_parent, new_name, &what);
-    if (rc == 0) {
-        rc = lease_defer(
-            leases, &op,
-            (const uint64_t[]){ body->parent, body->new_parent, what.ino }, 3);
+    *ret_ends = ends;
+    return 0;
+}
+
+static int defer_rename(const struct leases *leases,
+                        const struct leases_replacement *rename,
+                        const struct rename_ends *ends,
+                        int64_t now_ns)
+{
+    Gabion__Rename body = GABION__RENAME__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+
+    body.parent = rename->parent;
+    body.name = wire_text(rename->name);
+    body.new_parent = rename->new_parent;
+    body.new_name = wire_text(rename->new_name);
+    body.ino = ends->moved.ino;
+    if (ends->victim.ino != 0) {
+        body.replaces = ends->victim.ino;
+        body.data_version = rename->data_version;
+        op.held_open =
+            inode_is_referenced(leases->config.inodes, ends->victim.ino);
+    } else {
+        body.flags = FLAG_NOREPLACE;
     }
+    op.now_ns = now_ns;
+    op.body_case = GABION__OP__BODY_RENAME;
+    op.rename = &body;
+    return lease_defer(leases, &op, ends->inos, ends->n_inos);
+}
+
+/* Undo leased_dirs_put(). `old` has inode 0 if the name did not exist. */
+static void restore_name(struct leases *leases,
+                         uint64_t parent,
+                         const char *name,
+                         const struct leased_name *old)
+{
+    if (old->ino == 0) {
+        leased_dirs_unlink(leases->dirs, parent, name);
+    } else if (leased_dirs_put(leases->dirs, parent, name, old) != 0) {
+        leases_forget_locked(leases, parent);
+    }
+}
+
+/* The victim keeps its pending data, because it survives if the shard rejects
+ * the rename. */
+static int rename_locked(struct leases *leases,
+                         const struct leases_replacement *rename)
+{
+    struct inode_change victim = { .inode = NULL };
+    int64_t now_ns = clock_real_ns();
+    struct rename_ends ends;
+    int rc = find_ends_locked(leases, rename, &ends);
+
     if (rc != 0) {
-        leased_dirs_unlink(leases->dirs, body->new_parent, new_name);
         return rc;
     }
-    leased_dirs_unlink(leases->dirs, body->parent, name);
-    lease_count_entry(leases, body->parent, what.type, -1, op.now_ns);
-    lease_count_entry(leases, body->new_parent, what.type, 1, op.now_ns);
-    lease_edit(leases, what.ino, set_ctime, &op.now_ns);
+    if (ends.victim.ino != 0) {
+        inode_removal_begin(leases->config.inodes, ends.victim.ino, &victim);
+    }
+    rc = leased_dirs_put(leases->dirs, rename->new_parent, rename->new_name,
+                         &ends.moved);
+    if (rc == 0) {
+        rc = defer_rename(leases, rename, &ends, now_ns);
+    }
+    if (rc != 0) {
+        inode_change_end(&victim, NULL);
+        restore_name(leases, rename->new_parent, rename->new_name,
+                     &ends.victim);
+        return rc;
+    }
+    end_victim(&victim, now_ns);
+    leased_dirs_unlink(leases->dirs, rename->parent, rename->name);
+    lease_count_entry(leases, rename->parent, ends.moved.type, -1, now_ns);
+    lease_count_entry(leases, rename->new_parent, ends.moved.type,
+                      ends.victim.ino == 0, now_ns);
+    lease_edit(leases, ends.moved.ino, set_ctime, &now_ns);
     return 0;
+}
+
+int leases_replace(struct leases *leases,
+                   const struct leases_replacement *replacement)
+{
+    int rc = -EREMOTE;
+
+    if (leases_are_valid(leases)) {
+        leased_dirs_lock(leases->dirs);
+        rc = rename_locked(leases, replacement);
+        leased_dirs_unlock(leases->dirs);
+    }
+    return rc;
+}
+
+bool leases_can_replace(struct leases *leases,
+                        const struct leases_replacement *replacement)
+{
+    struct rename_ends ends;
+    bool can = leases_are_valid(leases);
+
+    if (can) {
+        leased_dirs_lock(leases->dirs);
+        can = find_ends_locked(leases, replacement, &ends) == 0;
+        leased_dirs_unlock(leases->dirs);
+    }
+    return can;
 }
 
 int leases_rename(struct leases *leases,
@@ -243,18 +371,10 @@ int leases_rename(struct leases *leases,
                   uint64_t new_parent,
                   const char *new_name)
 {
-    Gabion__Rename body = GABION__RENAME__INIT;
-    int rc;
+    const struct leases_replacement rename = { .parent = parent,
+                                               .name = name,
+                                               .new_parent = new_parent,
+                                               .new_name = new_name };
 
-    if (!leases_are_valid(leases)) {
-        return -EREMOTE;
-    }
-    body.parent = parent;
-    body.name = wire_text(name);
-    body.new_parent = new_parent;
-    body.new_name = wire_text(new_name);
-    leased_dirs_lock(leases->dirs);
-    rc = rename_locked(leases, &body, name, new_name);
-    leased_dirs_unlock(leases->dirs);
-    return rc;
+    return leases_replace(leases, &rename);
 }

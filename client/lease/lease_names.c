@@ -1,98 +1,35 @@
-/* Fetching the names of leased directories. */
+/* Fetching the names of leased directories: the first page with the lease, and
+ * one more whenever a name is not known. That name would have cost an RPC
+ * anyway, so a short stay in a large directory fetches little, and a long one
+ * needs one RPC per page. */
 #include <errno.h>
-#include <string.h>
-#include <sys/stat.h>
 
 #include "client/lease/leases_internal.h"
 
-/* Directories with more names are not leased. */
-#define NAMES_MAX 4096u
+/* The most that ReadDir returns. */
+#define PAGE_ENTRIES 4096u
 
-/* The names of a directory, being fetched. */
-struct names {
-    struct dir_page *pages[NAMES_MAX / 1024 + 2]; /* counted */
-    size_t n_pages;
-};
-
-static void free_names(struct names *names)
-{
-    for (size_t i = 0; i < names->n_pages; i++) {
-        dir_page_unref(names->pages[i]);
-    }
-}
-
-/* During a recursive removal, the listing is usually cached. */
+/* The request first sends the ops that are deferred for the directory. During a
+ * recursive removal, the listing is usually cached. */
 static int get_page(const struct leases *leases,
-                    const Gabion__ReadDirRequest *query,
+                    uint64_t ino,
+                    uint64_t after,
                     struct dir_page **ret_page)
 {
     struct dir_cache *listings = leases->config.listings;
+    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
     Gabion__ReadDirReply *reply;
     int rc;
 
-    *ret_page = listings != NULL
-                    ? dir_cache_read(listings, query->ino, query->after)
-                    : NULL;
+    *ret_page = listings != NULL ? dir_cache_read(listings, ino, after) : NULL;
     if (*ret_page != NULL) {
         return 0;
     }
-    rc = meta_client_read_dir(leases->config.meta, query, &reply);
-    return rc != 0 ? rc : dir_page_new(query, reply, 0, ret_page);
-}
-
-/* Errors: -EFBIG too many; those of meta_client_read_dir() */
-static int fetch_names(const struct leases *leases,
-                       uint64_t ino,
-                       struct names *names)
-{
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
-    bool is_end = false;
-
     query.ino = ino;
-    query.limit = 1024;
-    while (!is_end) {
-        const Gabion__ReadDirReply *page;
-        int rc;
-
-        if (names->n_pages == sizeof names->pages / sizeof names->pages[0]) {
-            return -EFBIG;
-        }
-        rc = get_page(leases, &query, &names->pages[names->n_pages]);
-        if (rc != 0) {
-            return rc;
-        }
-        page = names->pages[names->n_pages++]->reply;
-        is_end = page->end;
-        if (page->n_entry > 0) {
-            query.after = page->entry[page->n_entry - 1]->cookie;
-        }
-    }
-    return 0;
-}
-
-static int put_names_locked(const struct leases *leases,
-                            uint64_t ino,
-                            const struct names *names)
-{
-    int rc = leased_dirs_add(leases->dirs, ino);
-
-    for (size_t i = 0; i < names->n_pages && rc == 0; i++) {
-        const Gabion__ReadDirReply *page = names->pages[i]->reply;
-
-        for (size_t j = 0; j < page->n_entry && rc == 0; j++) {
-            const Gabion__DirEntry *entry = page->entry[j];
-            const struct leased_name what = {
-                entry->ino,
-                entry->mode & S_IFMT,
-            };
-            char name[NAME_LENGTH_MAX + 1];
-
-            memcpy(name, entry->name.data, entry->name.len);
-            name[entry->name.len] = '\0';
-            rc = leased_dirs_put(leases->dirs, ino, name, &what);
-        }
-    }
-    return rc;
+    query.after = after;
+    query.limit = PAGE_ENTRIES;
+    rc = meta_client_read_dir(leases->config.meta, &query, &reply);
+    return rc != 0 ? rc : dir_page_new(&query, reply, 0, ret_page);
 }
 
 bool lease_grant_is_valid(const struct leases *leases,
@@ -103,13 +40,14 @@ bool lease_grant_is_valid(const struct leases *leases,
                               grant->request_stamp);
 }
 
-/* Add the directory to leased_dirs and mark it as owned.
- * Errors: -EAGAIN the grant is no longer valid; -ENOMEM */
+/* Add the directory to leased_dirs and mark it as owned. `first` is NULL if it
+ * is empty. Errors: -EAGAIN the grant is no longer valid; -ENOMEM */
 static int own_directory(const struct leases *leases,
                          const struct lease_grant *grant,
-                         const struct names *names)
+                         const struct dir_page *first)
 {
     uint64_t ino = grant->attr.ino;
+    struct leased_scan scan;
     struct inode *inode;
     int rc = inode_get(leases->config.inodes, ino, &inode);
 
@@ -118,9 +56,12 @@ static int own_directory(const struct leases *leases,
     }
     leased_dirs_lock(leases->dirs);
     rc = lease_grant_is_valid(leases, grant)
-             ? put_names_locked(leases, ino, names)
+             ? leased_dirs_add_unscanned(leases->dirs, ino, grant->attr.size)
              : -EAGAIN;
     if (rc == 0) {
+        if (first != NULL && leased_dirs_plan_scan(leases->dirs, ino, &scan)) {
+            leased_dirs_add_page(leases->dirs, &scan, first->reply);
+        }
         inode_own(inode, &grant->attr);
     } else {
         (void)leased_dirs_remove(leases->dirs, ino, NULL, NULL);
@@ -132,15 +73,64 @@ static int own_directory(const struct leases *leases,
 
 int lease_names_load(struct leases *leases, const struct lease_grant *grant)
 {
-    struct names names = { .n_pages = 0 };
-    int rc = grant->attr.size > NAMES_MAX ? -EFBIG : 0;
+    struct dir_page *first = NULL;
+    int rc =
+        grant->attr.size > 0 ? get_page(leases, grant->attr.ino, 0, &first) : 0;
 
-    if (rc == 0 && grant->attr.size > 0) {
-        rc = fetch_names(leases, grant->attr.ino, &names);
-    }
     if (rc == 0) {
-        rc = own_directory(leases, grant, &names);
+        rc = own_directory(leases, grant, first);
     }
-    free_names(&names);
+    dir_page_unref(first);
     return rc;
+}
+
+int leases_resolve(struct leases *leases,
+                   uint64_t parent,
+                   const char *name,
+                   uint64_t *ret_ino)
+{
+    struct leased_scan scan;
+    struct dir_page *page;
+    bool has_more;
+    int rc = leases_find(leases, parent, name, ret_ino);
+
+    if (rc != -EREMOTE || !leases_are_valid(leases)) {
+        return rc;
+    }
+    leased_dirs_lock(leases->dirs);
+    has_more = leased_dirs_plan_scan(leases->dirs, parent, &scan);
+    leased_dirs_unlock(leases->dirs);
+    rc = has_more ? get_page(leases, parent, scan.after, &page) : -EREMOTE;
+    if (rc != 0) {
+        return file_error_is_transient(rc) ? rc : -EREMOTE;
+    }
+    leased_dirs_lock(leases->dirs);
+    leased_dirs_add_page(leases->dirs, &scan, page->reply);
+    leased_dirs_unlock(leases->dirs);
+    dir_page_unref(page);
+    return leases_find(leases, parent, name, ret_ino);
+}
+
+uint64_t leases_note_stat(struct leases *leases,
+                          uint64_t parent,
+                          const char *name)
+{
+    uint64_t cookie = 0;
+
+    if (leases != NULL) {
+        leased_dirs_lock(leases->dirs);
+        cookie = leased_dirs_note_stat(leases->dirs, parent, name);
+        leased_dirs_unlock(leases->dirs);
+    }
+    return cookie;
+}
+
+int leases_prepare(struct leases *leases, uint64_t parent, const char *name)
+{
+    uint64_t ino;
+    int rc;
+
+    (void)leases_acquire_early(leases, parent);
+    rc = leases_resolve(leases, parent, name, &ino);
+    return rc == -ENOENT ? 0 : rc;
 }

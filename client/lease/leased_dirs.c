@@ -7,10 +7,24 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "proto/validate.h"
+
+#include "client/lease/name_filter.h"
+
+/* The cookie after all entries. */
+#define COOKIE_END UINT64_MAX
+
+/* Approximate memory of a name in the table. */
+#define ENTRY_SIZE 128u
+
+/* Entries whose cookies differ by at most this much count as neighbours. */
+#define COOKIES_NEAR 64u
 
 struct leased_dir;
 
@@ -19,7 +33,8 @@ struct entry {
     LIST_ENTRY(entry) dir_link;
     struct leased_dir *dir; /* borrowed */
     struct leased_name what;
-    char name[]; /* NUL-terminated */
+    uint64_t cookie; /* 0 unless it was loaded */
+    char name[];     /* NUL-terminated */
 };
 
 struct leased_dir {
@@ -29,6 +44,13 @@ struct leased_dir {
     size_t n_names;
     uint64_t ino;
     int64_t used_ms; /* time of the last lookup */
+    uint64_t loaded; /* cookies: see leased_dirs.h */
+    uint64_t scanned;
+    uint64_t n_initial; /* names at the shard when the lease was taken */
+    struct name_filter filter;
+    uint64_t version; /* changes when a name is removed */
+    uint64_t first_version;
+    uint64_t last_stat; /* see leased_dirs_note_stat() */
 };
 
 struct leased_dirs {
@@ -36,6 +58,8 @@ struct leased_dirs {
     struct hash_table names; /* by directory and name */
     struct hash_table by_ino;
     TAILQ_HEAD(, leased_dir) by_age; /* owned, oldest first */
+    size_t filters_size;             /* bytes of all filters */
+    uint64_t last_version;
 };
 
 /* ------------------------------------------------------------------ tables */
@@ -75,7 +99,20 @@ static void remove_entry(struct leased_dirs *dirs, struct entry *entry)
 
 /* ------------------------------------------------------------- directories */
 
+static void drop_filter(struct leased_dirs *dirs, struct leased_dir *dir)
+{
+    dirs->filters_size -= dir->filter.size;
+    name_filter_close(&dir->filter);
+}
+
 int leased_dirs_add(struct leased_dirs *dirs, uint64_t ino)
+{
+    return leased_dirs_add_unscanned(dirs, ino, 0);
+}
+
+int leased_dirs_add_unscanned(struct leased_dirs *dirs,
+                              uint64_t ino,
+                              uint64_t n_names)
 {
     struct leased_dir *dir;
 
@@ -87,6 +124,11 @@ int leased_dirs_add(struct leased_dirs *dirs, uint64_t ino)
         return -ENOMEM;
     }
     dir->ino = ino;
+    dir->loaded = n_names > 0 ? 0 : COOKIE_END;
+    dir->scanned = dir->loaded;
+    dir->n_initial = n_names;
+    dir->version = ++dirs->last_version;
+    dir->first_version = dir->version;
     dir->used_ms = clock_mono_ms();
     hash_table_insert(&dirs->by_ino, &dir->link, hash_u64(ino));
     TAILQ_INSERT_TAIL(&dirs->by_age, dir, age_link);
@@ -112,6 +154,7 @@ bool leased_dirs_remove(struct leased_dirs *dirs,
         }
         remove_entry(dirs, entry);
     }
+    drop_filter(dirs, dir);
     hash_table_remove(&dirs->by_ino, &dir->link);
     TAILQ_REMOVE(&dirs->by_age, dir, age_link);
     free(dir);
@@ -168,7 +211,14 @@ size_t leased_dirs_count(const struct leased_dirs *dirs, uint64_t ino)
 
 size_t leased_dirs_total(const struct leased_dirs *dirs)
 {
-    return dirs->names.n_entries;
+    return dirs->names.n_entries + dirs->filters_size / ENTRY_SIZE;
+}
+
+bool leased_dirs_is_complete(const struct leased_dirs *dirs, uint64_t ino)
+{
+    const struct leased_dir *dir = find_dir(dirs, ino);
+
+    return dir != NULL && dir->loaded == COOKIE_END;
 }
 
 /* ------------------------------------------------------------------- names */
@@ -187,7 +237,10 @@ int leased_dirs_find(const struct leased_dirs *dirs,
     dir->used_ms = clock_mono_ms();
     entry = find_entry(dirs, parent, name);
     if (entry == NULL) {
-        return -ENOENT;
+        return dir->scanned == COOKIE_END &&
+                       !name_filter_may_have(&dir->filter, name)
+                   ? -ENOENT
+                   : -EREMOTE;
     }
     *ret_name = entry->what;
     return 0;
@@ -223,10 +276,115 @@ void leased_dirs_unlink(struct leased_dirs *dirs,
                         uint64_t parent,
                         const char *name)
 {
+    struct leased_dir *dir = find_dir(dirs, parent);
     struct entry *entry = find_entry(dirs, parent, name);
 
+    if (dir != NULL) {
+        dir->version = ++dirs->last_version;
+    }
     if (entry != NULL) {
         remove_entry(dirs, entry);
+    }
+}
+
+uint64_t leased_dirs_note_stat(struct leased_dirs *dirs,
+                               uint64_t parent,
+                               const char *name)
+{
+    const struct entry *entry = find_entry(dirs, parent, name);
+    uint64_t last;
+
+    if (entry == NULL || entry->cookie == 0) {
+        return 0;
+    }
+    last = entry->dir->last_stat;
+    entry->dir->last_stat = entry->cookie;
+    return last != 0 && last < entry->cookie &&
+                   entry->cookie - last <= COOKIES_NEAR
+               ? entry->cookie
+               : 0;
+}
+
+/* ---------------------------------------------------------------- scanning */
+
+bool leased_dirs_plan_scan(const struct leased_dirs *dirs,
+                           uint64_t ino,
+                           struct leased_scan *ret_scan)
+{
+    const struct leased_dir *dir = find_dir(dirs, ino);
+
+    if (dir == NULL) {
+        return false;
+    }
+    *ret_scan = (struct leased_scan){
+        .ino = ino,
+        .after =
+            dir->n_names < LEASED_DIR_NAMES_MAX ? dir->loaded : dir->scanned,
+        .version = dir->version,
+    };
+    return ret_scan->after != COOKIE_END;
+}
+
+/* Add the entry to the table (`is_loaded`) or to the filter, unless the table
+ * has its name, which is then at least as recent. Errors: -ENOMEM */
+static int add_scanned(struct leased_dirs *dirs,
+                       struct leased_dir *dir,
+                       const Gabion__DirEntry *entry,
+                       bool is_loaded)
+{
+    const struct leased_name what = { entry->ino, entry->mode & S_IFMT };
+    char name[NAME_LENGTH_MAX + 1];
+
+    memcpy(name, entry->name.data, entry->name.len);
+    name[entry->name.len] = '\0';
+    if (find_entry(dirs, dir->ino, name) != NULL) {
+        return 0;
+    }
+    if (is_loaded) {
+        int rc = leased_dirs_put(dirs, dir->ino, name, &what);
+
+        if (rc == 0) {
+            find_entry(dirs, dir->ino, name)->cookie = entry->cookie;
+        }
+        return rc;
+    }
+    if (dir->filter.bits == NULL) {
+        if (name_filter_init(&dir->filter, dir->n_initial) != 0) {
+            return -ENOMEM;
+        }
+        dirs->filters_size += dir->filter.size;
+    }
+    name_filter_add(&dir->filter, name);
+    return 0;
+}
+
+/* A page must not bring back a name that was removed after it was read. That
+ * does no harm in the filter, which needs only the same lease. */
+void leased_dirs_add_page(struct leased_dirs *dirs,
+                          const struct leased_scan *scan,
+                          const Gabion__ReadDirReply *page)
+{
+    struct leased_dir *dir = find_dir(dirs, scan->ino);
+    uint64_t last = page->n_entry > 0 ? page->entry[page->n_entry - 1]->cookie
+                                      : scan->after;
+    bool is_loaded;
+
+    if (dir == NULL || scan->version < dir->first_version ||
+        dir->loaded == COOKIE_END) {
+        return;
+    }
+    is_loaded = scan->version == dir->version && scan->after == dir->loaded &&
+                dir->n_names < LEASED_DIR_NAMES_MAX;
+    for (size_t i = 0; i < page->n_entry; i++) {
+        if (add_scanned(dirs, dir, page->entry[i], is_loaded) != 0) {
+            return;
+        }
+    }
+    last = page->end ? COOKIE_END : last;
+    dir->scanned = MAX(dir->scanned, last);
+    dir->loaded = is_loaded ? last : dir->loaded;
+    if (dir->loaded == COOKIE_END) {
+        drop_filter(dirs, dir);
     }
 }
 

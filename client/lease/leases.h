@@ -107,11 +107,34 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc);
 
 /* ------------------------------------------------------------------- names */
 
-/* Look up a name in a leased directory. Errors: -ENOENT, -EREMOTE */
+/* Look up a name in a leased directory, without an RPC.
+ * Errors: -ENOENT, -EREMOTE */
 MUST_CHECK int leases_find(struct leases *leases,
                            uint64_t parent,
                            const char *name,
                            uint64_t *ret_ino);
+
+/* As leases_find(). If the directory is leased but the name is not known, fetch
+ * another page of its names first.
+ * Additional errors: those that file_error_is_transient() matches */
+MUST_CHECK int leases_resolve(struct leases *leases,
+                              uint64_t parent,
+                              const char *name,
+                              uint64_t *ret_ino);
+
+/* Call when a change of the name has returned -EREMOTE: lease its directory if
+ * that is likely to pay off, and resolve the name. Returns 0 if the change is
+ * worth another attempt. Errors: those of leases_resolve(), except -ENOENT */
+MUST_CHECK int leases_prepare(struct leases *leases,
+                              uint64_t parent,
+                              const char *name);
+
+/* Record that the attributes of a name's inode are not cached. If a program
+ * seems to walk a leased directory in the order of its listing, returns the
+ * name's cookie, from which the listing is worth fetching; otherwise 0. */
+uint64_t leases_note_stat(struct leases *leases,
+                          uint64_t parent,
+                          const char *name);
 
 /* The number of directories currently leased. */
 size_t leases_count(struct leases *leases);
@@ -148,6 +171,24 @@ MUST_CHECK int leases_rename(struct leases *leases,
                              const char *name,
                              uint64_t new_parent,
                              const char *new_name);
+
+/* A rename(2) over an existing name. Neither inode is a directory. */
+struct leases_replacement {
+    uint64_t parent;
+    const char *name; /* borrowed */
+    uint64_t new_parent;
+    const char *new_name;  /* borrowed */
+    uint64_t ino;          /* that `name` refers to */
+    uint64_t data_version; /* from file_prepare_replace(); 0: it has no data */
+};
+
+/* Whether leases_replace() would succeed now. Ignores `data_version`. */
+bool leases_can_replace(struct leases *leases,
+                        const struct leases_replacement *replacement);
+
+/* Errors: -EREMOTE, -ENOMEM */
+MUST_CHECK int leases_replace(struct leases *leases,
+                              const struct leases_replacement *replacement);
 
 /* chmod(2), chown(2) or utimensat(2) of an owned inode. Errors: -EREMOTE */
 MUST_CHECK int leases_set_attr(struct leases *leases,
@@ -187,10 +228,10 @@ MUST_CHECK int leases_expose(struct leases *leases,
  * happens often, lease the directory. */
 void leases_note_change(struct leases *leases, uint64_t directory);
 
-/* Call before the shard removes a name from the directory. A recursive removal
- * opens and empties one directory after another. So the directory is leased in
- * advance if it is open, or if a lease was just useful and none has been
- * recalled since. Returns whether the lease was taken. */
+/* Call before the shard changes a name in the directory. Programs such as rsync
+ * and `rm -r` work through one directory after another. So the directory is
+ * leased in advance if it is open, or if a lease was just useful and none has
+ * been recalled since. Returns whether the lease was taken. */
 bool leases_acquire_early(struct leases *leases, uint64_t directory);
 
 /* Call before a directory is removed. For a short time, lease requests then

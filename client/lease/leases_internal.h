@@ -145,7 +145,7 @@ bool lease_grant_is_valid(const struct leases *leases,
                           const struct lease_grant *grant);
 
 /* Add a newly leased directory to leased_dirs, and mark it as owned.
- * Errors: -EFBIG too many names; -EAGAIN the grant is no longer valid; those of
+ * Errors: -EAGAIN the grant is no longer valid; those of
  * meta_client_read_dir() */
 MUST_CHECK int lease_names_load(struct leases *leases,
                                 const struct lease_grant *grant);

@@ -9,4 +9,5 @@ client_sources += files(
   'lease_writeback.c',
   'leased_dirs.c',
   'leases.c',
+  'name_filter.c',
 )

@@ -174,9 +174,9 @@ MUST_CHECK int session_defer(struct session *session,
                              const uint64_t *inos,
                              size_t n_inos);
 
-/* As session_defer(), but the op precedes those that were deferred after
- * `last` (session_last_deferred()). Additional cause of -EAGAIN: such ops exist
- * and may be in flight. */
+/* As session_defer(), but the op counts as deferred at the earlier position
+ * `last` (session_last_deferred()), so it precedes the ops deferred since.
+ * Additional causes of -EAGAIN: those may be in flight; `last` is 0. */
 MUST_CHECK int session_defer_after(struct session *session,
                                    const Gabion__Op *op,
                                    const uint64_t *inos,

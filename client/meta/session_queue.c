@@ -210,13 +210,13 @@ static int enqueue_locked(struct session *session,
         next = before;
         before = TAILQ_PREV(before, deferred_queue, link);
     }
-    if (shard->n_deferred >= deferred_max(session) ||
+    if (last == 0 || shard->n_deferred >= deferred_max(session) ||
         session_queue_is_stuck_locked(shard) ||
         (next != NULL && (shard->is_sending || next->op->sequence != 0))) {
         return -EAGAIN;
     }
     insert_locked(session, shard, before, deferred);
-    deferred->order = next != NULL ? next->order : ++session->last_order;
+    deferred->order = last != UINT64_MAX ? last : ++session->last_order;
     return 0;
 }
 

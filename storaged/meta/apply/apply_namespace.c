@@ -620,6 +620,33 @@ static int rename_ends(struct apply *apply,
                                           : rc;
 }
 
+/* The op's rename has been overwritten by a later one: see Rename.is_repeated.
+ */
+static int drop_source(struct apply *apply, const Gabion__Rename *op)
+{
+    Gabion__Unlink unlink = GABION__UNLINK__INIT;
+
+    unlink.parent = op->parent;
+    unlink.name = op->name;
+    return apply_unlink(apply, &unlink);
+}
+
+/* Rename if the conditions of a deferred rename hold. */
+static int rename_if_expected(struct apply *apply,
+                              const Gabion__Rename *op,
+                              struct rename_end *from,
+                              struct rename_end *to)
+{
+    if (from->exists && to->exists && op->replaces != 0 &&
+        to->inode.ino != op->replaces) {
+        return op->is_repeated ? drop_source(apply, op) : -EEXIST;
+    }
+    if (from->exists && from->inode.data_version < op->data_version) {
+        return -EUCLEAN;
+    }
+    return rename_ends(apply, op->flags, from, to);
+}
+
 int apply_rename(struct apply *apply, const Gabion__Rename *op)
 {
     struct meta_inode directories[2];
@@ -649,5 +676,5 @@ int apply_rename(struct apply *apply, const Gabion__Rename *op)
     if (rc == 0) {
         rc = get_end(apply, &to);
     }
-    return rc != 0 ? rc : rename_ends(apply, op->flags, &from, &to);
+    return rc != 0 ? rc : rename_if_expected(apply, op, &from, &to);
 }

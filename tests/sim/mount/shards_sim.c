@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/err.h"
+#include "common/feature.h"
 #include "proto/ino.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/query/meta_check.h"
@@ -413,6 +414,7 @@ static int beat(uint32_t shard,
     }
     gabion__heartbeat_reply__init(reply);
     reply->expiry_ms = EXPIRY_MS;
+    reply->feature_level = FEATURE_LEVEL_MAX;
     reply->orphan = calloc(HELD_MAX, sizeof *reply->orphan);
     thread_sim_stay(true);
     (void)!meta_read_orphans(service.reader, request->orphans_seen, HELD_MAX,

@@ -34,6 +34,7 @@ static uint64_t exposed;              /* file whose bytes others may see now */
 static bool lacks_nodes;              /* bytes cannot be stored */
 static int64_t timeout_ms = 5000;     /* of calls */
 static size_t n_shards = 1;
+static int listing_error;
 
 /* ----------------------------------------------------------- in their place */
 
@@ -98,6 +99,9 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
     (void)query;
     if (when_listing != NULL) {
         when_listing();
+    }
+    if (listing_error != 0) {
+        return listing_error;
     }
     gabion__read_dir_reply__init(&reply);
     for (unsigned i = 0; i < 2; i++) {
@@ -292,8 +296,10 @@ START_TEST(the_next_directory_is_leased_ahead_until_one_makes_trouble)
     ck_assert_msg(!leases_acquire_early(leases, 1), "the root of the mount");
     ck_assert(leases_acquire_early(leases, DIR + 1));
     ck_assert(leases_has(leases, DIR + 1));
-    fake.leased_size = LEASED_NAMES_MAX;
+    fake.leased_size = 2;
+    listing_error = -EIO;
     ck_assert(!leases_acquire_early(leases, DIR + 2));
+    listing_error = 0;
     fake.leased_size = 0;
     ck_assert(!leases_acquire_early(leases, DIR + 3));
     ck_assert_int_eq(inode_get(inodes, DIR + 3, &inode), 0);
