@@ -3,6 +3,7 @@ storaged_sources += files(
   'raft_batch.c',
   'raft_change.c',
   'raft_group.c',
+  'raft_idle.c',
   'raft_lag.c',
   'raft_log.c',
   'raft_log_load.c',

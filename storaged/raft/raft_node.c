@@ -146,7 +146,8 @@ static bool run_call(struct raft_node *node, struct node_job *job)
         job->rc = -ENOENT;
         return true;
     }
-    job->rc = call->function(replica->raft, node->now_ms, call->context);
+    job->rc =
+        call->function(replica->raft, replica_now_ms(replica), call->context);
     replica_after(replica, 0);
     return true;
 }

@@ -24,6 +24,7 @@
 #include "common/metrics.h"
 #include "common/thread/worker.h"
 #include "storaged/raft/raft_group.h"
+#include "storaged/raft/raft_idle.h"
 #include "storaged/raft/raft_log.h"
 #include "storaged/raft/raft_node.h"
 
@@ -112,6 +113,7 @@ struct node_replica {
     void *context;                      /* borrowed, for machine */
     enum replica_state state;
     struct raft_group *raft; /* owned; when it runs */
+    struct raft_idle idle;   /* the clock of `raft` */
     uint64_t start_id;       /* id of this start; unique on the node */
     /* running: time of the next tick; failed: of the restart */
     uint64_t due_ms;
@@ -296,6 +298,9 @@ MUST_CHECK int replica_begin(struct node_replica *replica,
 /* Call after each raft_group call, with its result. An errno that is not a
  * refusal (raft_group.h) fails the replica. */
 void replica_after(struct node_replica *replica, int rc);
+
+/* The time to pass to the replica's group. */
+uint64_t replica_now_ms(const struct node_replica *replica);
 /* Publish the view and deliver the queued callbacks to the state machine. */
 void replica_deliver(struct node_replica *replica);
 /* Stop the replica after a failure. It will be restarted. */

@@ -43,6 +43,7 @@ static void on_persist(void *context, const struct raft_write *write)
 {
     struct node_replica *replica = context;
 
+    raft_idle_wake(&replica->idle, replica->node->now_ms);
     if (replica->broken == 0) {
         replica->broken = writer_add(replica, write);
     }
@@ -52,6 +53,8 @@ static void on_send(void *context, uint32_t node, Gabion__RaftMessage *message)
 {
     struct node_replica *replica = context;
 
+    raft_idle_send(&replica->idle, replica->node->now_ms,
+                   replica->view.members.n, message);
     node_queue_message(replica->node, node, message);
 }
 
@@ -279,6 +282,7 @@ int replica_begin(struct node_replica *replica,
     replica->start_id = ++node->next_start_id;
     replica->stored = replica->persisted = 0;
     replica->broken = 0;
+    raft_idle_init(&replica->idle, node->leader_grid_ms, node->now_ms);
     rc = raft_group_new(&config, saved, applied, node->now_ms, &replica->raft);
     if (rc == 0 && replica->broken != 0) {
         rc = replica->broken;
@@ -297,10 +301,17 @@ int replica_begin(struct node_replica *replica,
     return 0;
 }
 
+uint64_t replica_now_ms(const struct node_replica *replica)
+{
+    return raft_idle_group_ms(&replica->idle, replica->node->now_ms);
+}
+
 void replica_after(struct node_replica *replica, int rc)
 {
     struct raft_node *node = replica->node;
     const char *why = raft_group_error(replica->raft);
+    uint64_t timeout_ms;
+    uint64_t batch_ms;
     uint64_t grid;
 
     if (rc == 0) {
@@ -315,9 +326,11 @@ void replica_after(struct node_replica *replica, int rc)
     }
     grid = raft_group_is_leader(replica->raft) ? node->leader_grid_ms
                                                : node->grid_ms;
-    replica->due_ms =
-        MIN((raft_group_timeout_ms(replica->raft) + grid - 1) / grid * grid,
-            raft_group_batch_due_ms(replica->raft));
+    timeout_ms =
+        raft_idle_real_ms(&replica->idle, raft_group_timeout_ms(replica->raft));
+    batch_ms = raft_idle_real_ms(&replica->idle,
+                                 raft_group_batch_due_ms(replica->raft));
+    replica->due_ms = MIN((timeout_ms + grid - 1) / grid * grid, batch_ms);
     replica->is_touched = true;
     node_note_due(replica);
 }

@@ -111,9 +111,11 @@ static void do_messages(struct raft_node *node, struct node_frame *frames)
             struct node_replica *replica = node_find(node, message->group);
 
             if (replica != NULL && replica->state == REPLICA_RUNNING) {
-                replica_after(
-                    replica,
-                    raft_group_receive(replica->raft, node->now_ms, message));
+                raft_idle_receive(&replica->idle, node->now_ms,
+                                  replica->view.committed, message);
+                replica_after(replica, raft_group_receive(
+                                           replica->raft,
+                                           replica_now_ms(replica), message));
             }
         }
         gabion__raft_frame__free_unpacked(item->frame, NULL);
@@ -132,9 +134,9 @@ static void submit(struct raft_node *node, struct raft_submission *submission)
     }
     /* Earlier role changes must not affect this submission. */
     replica_deliver(replica);
-    submission->rc =
-        raft_group_submit(replica->raft, node->now_ms, submission->data,
-                          &submission->index, &submission->term);
+    submission->rc = raft_group_submit(replica->raft, replica_now_ms(replica),
+                                       submission->data, &submission->index,
+                                       &submission->term);
     if (submission->rc == -EAGAIN) {
         submission->rc = -EREMCHG;
     }
@@ -255,9 +257,9 @@ static void node_finish_batch(struct raft_node *node)
         if (replica->state == REPLICA_RUNNING &&
             replica->stored > replica->persisted) {
             replica->persisted = replica->stored;
-            replica_after(replica,
-                          raft_group_persisted(replica->raft, node->now_ms,
-                                               replica->persisted));
+            replica_after(replica, raft_group_persisted(replica->raft,
+                                                        replica_now_ms(replica),
+                                                        replica->persisted));
         }
     }
 }
@@ -282,7 +284,8 @@ static void fire(struct node_replica *replica)
     struct raft_node *node = replica->node;
 
     if (replica->state == REPLICA_RUNNING) {
-        replica_after(replica, raft_group_tick(replica->raft, node->now_ms));
+        replica_after(replica,
+                      raft_group_tick(replica->raft, replica_now_ms(replica)));
     } else if (replica->state == REPLICA_FAILED) {
         if (node->log_failed ||
             (node->is_writing && replica->barrier == node->n_batches)) {

@@ -151,6 +151,49 @@ START_TEST(a_stopped_leader_is_replaced)
 }
 END_TEST
 
+static uint64_t count_frames(void)
+{
+    uint64_t n;
+
+    (void)pthread_mutex_lock(&world.lock);
+    n = world.n_frames;
+    (void)pthread_mutex_unlock(&world.lock);
+    return n;
+}
+
+/* A fake_condition: three nodes exchange the frames of at most three heartbeats
+ * in the time of 16, and the group keeps its leader. */
+static bool is_idle(struct fake_world *at, uint32_t number, uint64_t value)
+{
+    uint32_t leader = fake_leader(at, 1, 0);
+    uint64_t n_before = count_frames();
+
+    (void)number;
+    (void)value;
+    (void)usleep(16 * HEARTBEAT_MS * 1000);
+    return count_frames() - n_before <= 12 && fake_leader(at, 1, 0) == leader;
+}
+
+START_TEST(an_idle_group_sends_little_and_still_commits_and_elects)
+{
+    uint32_t leader;
+
+    fake_open(&world, 3, 1, 3);
+    fake_commit(&world, 1, 1);
+    fake_wait(&world, is_idle, 0, 0, "fewer heartbeats");
+    fake_commit(&world, 1, 2);
+    fake_wait(&world, is_idle, 0, 0, "fewer heartbeats again");
+    leader = fake_leader(&world, 1, 0);
+    fake_cut(&world, leader, true);
+    ck_assert_uint_ne(fake_leader(&world, 1, leader), leader);
+    fake_cut(&world, leader, false);
+    fake_commit(&world, 1, 3);
+    wait_applied(leader, 3);
+    fake_check(&world, 1);
+    fake_close(&world);
+}
+END_TEST
+
 START_TEST(all_nodes_continue_from_their_disks)
 {
     fake_open(&world, 3, 2, 3);
@@ -692,6 +735,8 @@ int main(void)
     tcase_add_test(tcase, a_claimed_turn_runs_on_the_callers_thread);
     tcase_add_test(tcase, commits_survive_a_lossy_network);
     tcase_add_test(tcase, a_stopped_leader_is_replaced);
+    tcase_add_test(tcase,
+                   an_idle_group_sends_little_and_still_commits_and_elects);
     tcase_add_test(tcase, all_nodes_continue_from_their_disks);
     tcase_add_test(tcase, who_does_not_lead_says_so);
     tcase_add_test(tcase, an_isolated_leader_finds_no_majority_for_its_term);
