@@ -15,6 +15,7 @@
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/thread/job_local.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
 
@@ -24,8 +25,8 @@
 #define RECONNECT_MS   1000
 
 struct rpc_client {
-    pthread_key_t thread_queue;  /* struct rpc_queue, owned by its thread */
-    grpc_completion_queue *idle; /* owned: polled by `poller`; may be NULL */
+    struct job_local thread_queue; /* struct rpc_queue, owned by its thread */
+    grpc_completion_queue *idle;   /* owned: polled by `poller`; may be NULL */
     struct worker poller;
     grpc_completion_queue *server_cq; /* borrowed; may be NULL */
     struct metric_table *calls;       /* owned */
@@ -141,7 +142,7 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     if (client == NULL) {
         return -ENOMEM;
     }
-    if (pthread_key_create(&client->thread_queue, free_thread_queue) != 0) {
+    if (job_local_init(&client->thread_queue, free_thread_queue) != 0) {
         free(client);
         return -ENOMEM;
     }
@@ -199,7 +200,7 @@ void rpc_client_free(struct rpc_client *client)
     if (client == NULL) {
         return;
     }
-    rpc_queue_free(pthread_getspecific(client->thread_queue));
+    rpc_queue_free(job_local_get(&client->thread_queue));
     (void)pthread_mutex_lock(&client->lock);
     assert(client->n_queues == 0);
     (void)pthread_mutex_unlock(&client->lock);
@@ -209,7 +210,7 @@ void rpc_client_free(struct rpc_client *client)
     }
     stop_poller(client);
     (void)pthread_mutex_destroy(&client->lock);
-    (void)pthread_key_delete(client->thread_queue);
+    job_local_close(&client->thread_queue);
     rpc_grpc_unref();
     identity_unref(client->identity);
     metric_table_free(client->calls);
@@ -261,10 +262,10 @@ void rpc_client_remove_queue(struct rpc_client *client)
 
 struct rpc_queue *rpc_client_thread_queue(struct rpc_client *client)
 {
-    struct rpc_queue *queue = pthread_getspecific(client->thread_queue);
+    struct rpc_queue *queue = job_local_get(&client->thread_queue);
 
     if (queue == NULL && rpc_queue_new(client, &queue) == 0 &&
-        pthread_setspecific(client->thread_queue, queue) != 0) {
+        job_local_set(&client->thread_queue, queue) != 0) {
         rpc_queue_free(queue);
         queue = NULL;
     }

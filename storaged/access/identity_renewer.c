@@ -235,9 +235,9 @@ void identity_renewer_free(struct identity_renewer *renewer)
 
 int identity_renewer_start(struct identity_renewer *renewer)
 {
-    return renewer != NULL
-               ? worker_start(&renewer->worker, "identity", step, renewer, 0)
-               : 0;
+    return renewer != NULL ? worker_start_shared(&renewer->worker, "identity",
+                                                 step, renewer, 0)
+                           : 0;
 }
 
 void identity_renewer_stop(struct identity_renewer *renewer)

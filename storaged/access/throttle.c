@@ -192,7 +192,8 @@ int throttle_new(struct throttle **ret_throttle)
 
 int throttle_start(struct throttle *throttle)
 {
-    return worker_start(&throttle->worker, "throttle", serve_due, throttle, 0);
+    return worker_start_shared(&throttle->worker, "throttle", serve_due,
+                               throttle, 0);
 }
 
 void throttle_stop(struct throttle *throttle)

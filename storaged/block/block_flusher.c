@@ -68,5 +68,6 @@ static int64_t step(void *context)
 
 int block_flusher_start(struct block_store *store)
 {
-    return worker_start(&store->flusher.worker, "block-flush", step, store, 0);
+    return worker_start_shared(&store->flusher.worker, "block-flush", step,
+                               store, 0);
 }

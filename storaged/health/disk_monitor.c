@@ -65,7 +65,8 @@ int disk_monitor_new(const struct disk_monitor_config *config,
         return -ENOMEM;
     }
     monitor->config = *config;
-    rc = worker_start(&monitor->worker, "disk-monitor", run_check, monitor, 0);
+    rc = worker_start_shared(&monitor->worker, "disk-monitor", run_check,
+                             monitor, 0);
     if (rc != 0) {
         free(monitor);
         return rc;

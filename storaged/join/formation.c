@@ -662,8 +662,8 @@ void formation_free(struct formation *formation)
 int formation_start(struct formation *formation)
 {
     return formation->state == FORMATION_WAITING
-               ? worker_start(&formation->worker, "formation", run_round,
-                              formation, BACKOFF_MIN_MS)
+               ? worker_start_shared(&formation->worker, "formation", run_round,
+                                     formation, BACKOFF_MIN_MS)
                : 0;
 }
 

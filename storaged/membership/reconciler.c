@@ -177,8 +177,8 @@ int reconciler_new(const struct reconciler_config *config,
         return -ENOMEM;
     }
     reconciler->config = *config;
-    rc = worker_start(&reconciler->worker, "reconciler", reconcile_all,
-                      reconciler, BUSY_MS);
+    rc = worker_start_shared(&reconciler->worker, "reconciler", reconcile_all,
+                             reconciler, BUSY_MS);
     if (rc != 0) {
         free(reconciler);
         return rc;

@@ -210,8 +210,8 @@ int replica_manager_new(const struct replica_manager_config *config,
     manager->config = *config;
     manager->config.announce.should_abort = should_abort;
     manager->config.announce.context = manager;
-    rc = worker_start(&manager->worker, "replicas", reconcile_all, manager,
-                      REST_MS);
+    rc = worker_start_shared(&manager->worker, "replicas", reconcile_all,
+                             manager, REST_MS);
     if (rc != 0) {
         free(manager);
         return rc;

@@ -429,6 +429,6 @@ static int64_t restart_next(void *context)
 
 int restarter_start(struct raft_node *node)
 {
-    return worker_start(&node->restarter.worker, "raft_restart", restart_next,
-                        node, 0);
+    return worker_start_shared(&node->restarter.worker, "raft_restart",
+                               restart_next, node, 0);
 }

@@ -345,8 +345,8 @@ int leader_balance_new(const struct leader_balance_config *config,
 
 int leader_balance_start(struct leader_balance *balance)
 {
-    return worker_start(&balance->worker, "leader-balance", balance_step,
-                        balance, RETRY_MS);
+    return worker_start_shared(&balance->worker, "leader-balance", balance_step,
+                               balance, RETRY_MS);
 }
 
 void leader_balance_stop(struct leader_balance *balance)

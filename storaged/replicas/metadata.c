@@ -201,11 +201,12 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
         rc = thread_pool_new("apply", APPLIERS, &metadata->appliers);
     }
     if (rc == 0) {
-        rc = thread_pool_new("checkpoint", CHECKPOINTERS,
-                             &metadata->checkpointers);
+        rc = thread_pool_new_shared("checkpoint", CHECKPOINTERS,
+                                    &metadata->checkpointers);
     }
     if (rc == 0) {
-        rc = thread_pool_new("install", INSTALLERS, &metadata->installers);
+        rc = thread_pool_new_shared("install", INSTALLERS,
+                                    &metadata->installers);
     }
     return rc;
 }

@@ -179,7 +179,8 @@ int db_scrubber_start(struct db_scrubber *scrubber,
     atomic_store(&scrubber->needs_restart, false);
     scrubber->view = view;
     start_pass(scrubber);
-    return worker_start(&scrubber->worker, "db-scrub", step, scrubber, 0);
+    return worker_start_shared(&scrubber->worker, "db-scrub", step, scrubber,
+                               0);
 }
 
 void db_scrubber_stop(struct db_scrubber *scrubber)

@@ -544,8 +544,8 @@ void inventory_free(struct inventory *inventory)
 
 int inventory_start(struct inventory *inventory)
 {
-    return worker_start(&inventory->worker, "inventory", inventory_step,
-                        inventory, STEP_PAUSE_MS);
+    return worker_start_shared(&inventory->worker, "inventory", inventory_step,
+                               inventory, STEP_PAUSE_MS);
 }
 
 void inventory_stop(struct inventory *inventory)

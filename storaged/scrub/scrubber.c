@@ -308,7 +308,8 @@ void scrubber_free(struct scrubber *scrubber)
 
 int scrubber_start(struct scrubber *scrubber)
 {
-    return worker_start(&scrubber->worker, "scrub", scrubber_step, scrubber, 0);
+    return worker_start_shared(&scrubber->worker, "scrub", scrubber_step,
+                               scrubber, 0);
 }
 
 void scrubber_stop(struct scrubber *scrubber)

@@ -344,8 +344,8 @@ void map_tracker_listen(struct map_tracker *tracker,
 
 int map_tracker_start(struct map_tracker *tracker)
 {
-    int rc = worker_start(&tracker->publisher, "map-publish", publish, tracker,
-                          PUBLISH_REST_MS);
+    int rc = worker_start_shared(&tracker->publisher, "map-publish", publish,
+                                 tracker, PUBLISH_REST_MS);
 
     if (rc == 0) {
         rc = worker_start(&tracker->follower, "map-follow", follow, tracker, 0);

@@ -697,7 +697,7 @@ int block_service_new(const struct block_service_options *options,
         rc = thread_pool_new("block-sync", 1, &service->syncs);
     }
     if (rc == 0) {
-        rc = thread_pool_new("block-admin", 1, &service->admin);
+        rc = thread_pool_new_shared("block-admin", 1, &service->admin);
     }
     if (rc < 0) {
         block_service_free(service);

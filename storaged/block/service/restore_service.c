@@ -386,10 +386,11 @@ int restore_service_new(const struct restore_options *options,
                              on_restore, service };
     rc = make_objio(service);
     if (rc == 0) {
-        rc = thread_pool_new("repair-check", 1, &service->checks);
+        rc = thread_pool_new_shared("repair-check", 1, &service->checks);
     }
     if (rc == 0) {
-        rc = thread_pool_new("repair", RESTORE_THREADS, &service->restores);
+        rc = thread_pool_new_shared("repair", RESTORE_THREADS,
+                                    &service->restores);
     }
     if (rc != 0) {
         restore_service_free(service);

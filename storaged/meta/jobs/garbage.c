@@ -582,8 +582,8 @@ void garbage_free(struct garbage *garbage)
 
 int garbage_start(struct garbage *garbage)
 {
-    return worker_start(&garbage->worker, "garbage", garbage_step, garbage,
-                        GARBAGE_PERIOD_MS);
+    return worker_start_shared(&garbage->worker, "garbage", garbage_step,
+                               garbage, GARBAGE_PERIOD_MS);
 }
 
 void garbage_stop(struct garbage *garbage)

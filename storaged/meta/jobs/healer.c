@@ -742,8 +742,8 @@ void healer_free(struct healer *healer)
 
 int healer_start(struct healer *healer)
 {
-    return worker_start(&healer->worker, "healer", healer_step, healer,
-                        PERIOD_MS);
+    return worker_start_shared(&healer->worker, "healer", healer_step, healer,
+                               PERIOD_MS);
 }
 
 void healer_stop(struct healer *healer)

@@ -250,8 +250,8 @@ void reaper_free(struct reaper *reaper)
 
 int reaper_start(struct reaper *reaper)
 {
-    return worker_start(&reaper->worker, "reaper", reaper_step, reaper,
-                        REAPER_PERIOD_MS);
+    return worker_start_shared(&reaper->worker, "reaper", reaper_step, reaper,
+                               REAPER_PERIOD_MS);
 }
 
 void reaper_stop(struct reaper *reaper)

@@ -433,7 +433,8 @@ void replica_compare_free(struct replica_compare *compare)
 
 int replica_compare_start(struct replica_compare *compare)
 {
-    return worker_start(&compare->worker, "replica_compare", step, compare, 0);
+    return worker_start_shared(&compare->worker, "replica_compare", step,
+                               compare, 0);
 }
 
 void replica_compare_stop(struct replica_compare *compare)

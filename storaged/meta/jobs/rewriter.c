@@ -580,8 +580,8 @@ void rewriter_free(struct rewriter *rewriter)
 
 int rewriter_start(struct rewriter *rewriter)
 {
-    return worker_start(&rewriter->worker, "rewriter", rewriter_step, rewriter,
-                        PERIOD_MS);
+    return worker_start_shared(&rewriter->worker, "rewriter", rewriter_step,
+                               rewriter, PERIOD_MS);
 }
 
 void rewriter_stop(struct rewriter *rewriter)

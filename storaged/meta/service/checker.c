@@ -305,7 +305,7 @@ void checker_free(struct checker *checker)
 
 int checker_start(struct checker *checker)
 {
-    return worker_start(&checker->worker, "checker", run, checker, 0);
+    return worker_start_shared(&checker->worker, "checker", run, checker, 0);
 }
 
 void checker_stop(struct checker *checker)

@@ -562,7 +562,7 @@ int copy_source_start(struct copy_source *source)
     int rc;
 
     (void)pthread_mutex_lock(&source->lock);
-    rc = worker_start(&source->worker, "copy_source", run, source, 0);
+    rc = worker_start_shared(&source->worker, "copy_source", run, source, 0);
     source->is_running = rc == 0;
     (void)pthread_mutex_unlock(&source->lock);
     return rc;
