@@ -17,6 +17,8 @@ install_data('systemd/gabion.tmpfiles', rename: 'gabion.conf',
 install_data('examples/cluster.conf', 'examples/storaged-1.conf', 'examples/client.conf',
   'examples/s3.conf', 'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
   install_dir: get_option('datadir') / 'doc/gabion/examples')
+install_data('monitoring/alerts.yml', 'monitoring/grafana.json',
+  install_dir: get_option('datadir') / 'gabion/monitoring')
 
 # The manual, laid out as in the source tree so that its links work.
 install_data('../README.md', '../ARCHITECTURE.md', install_dir: get_option('datadir') / 'doc/gabion')

@@ -1,0 +1,136 @@
+# Prometheus alerting rules for Gabion. See docs/monitoring.md.
+#
+# The names of the scrape jobs must begin with "gabion". To watch several clusters with one
+# Prometheus, give their targets a label "cluster".
+groups:
+  - name: gabion-data
+    rules:
+      - alert: GabionObjectsLost
+        expr: sum by (cluster) (gabion_shard_lost_objects) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} objects have lost too many blocks to be read"
+          description: >-
+            Bring back any node that still has its disk. "gabion fsck" lists the affected files.
+      - alert: GabionObjectsEndangered
+        expr: sum by (cluster) (gabion_shard_endangered_objects - gabion_shard_lost_objects) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} objects cannot lose another block"
+          description: Bring the missing nodes back, and stop no other node. See "gabion status".
+      - alert: GabionRepairStalled
+        expr: >-
+          sum by (cluster) (gabion_shard_repair_objects - gabion_shard_lost_objects) > 0
+          and sum by (cluster) (increase(gabion_repair_restored_bytes_total[15m])) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} objects await repair, which makes no progress"
+          description: The cluster may have too few nodes or too little space. See "gabion status".
+      - alert: GabionDegradedWrites
+        expr: sum by (cluster) (increase(gabion_mount_degraded_writes_total[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: New data is stored with reduced redundancy
+          description: A node is down, full or unreachable from a client. See "gabion status".
+      - alert: GabionMassDeletionAlarm
+        expr: gabion_orphan_blocks_held > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The metadata has no record of {{ $value }} blocks on {{ $labels.instance }}"
+          description: Metadata may be lost. The blocks are kept. See "gabion scrub --help".
+
+  - name: gabion-metadata
+    rules:
+      - alert: GabionShardWithoutLeader
+        expr: count by (cluster) (max by (cluster, shard) (gabion_raft_leader) == 0)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} metadata shards have no leader, so their files are unavailable"
+          description: Bring the missing nodes back, and check the network between the nodes.
+      - alert: GabionFrequentElections
+        expr: max by (cluster) (changes(gabion_raft_term[30m])) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: A metadata shard keeps changing its leader
+          description: Look for a node with a slow disk, too little CPU or an unreliable network.
+
+  - name: gabion-nodes
+    rules:
+      - alert: GabionTargetDown
+        expr: up{job=~"gabion.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} ({{ $labels.job }}) does not reply"
+          description: Check its host, read its log and start it. See "gabion status".
+      - alert: GabionDiskFull
+        expr: gabion_space_available_bytes == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} accepts no more blocks"
+          description: Delete files, or add disks.
+      - alert: GabionDiskNearlyFull
+        expr: gabion_space_available_bytes / gabion_space_total_bytes > 0 < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk free"
+          description: Delete files, or add disks.
+      - alert: GabionDiskFillingUp
+        expr: >-
+          predict_linear(gabion_space_available_bytes[1d], 7 * 86400) < 0
+          and gabion_space_available_bytes / gabion_space_total_bytes < 0.4
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, {{ $labels.instance }} is full within a week"
+          description: Delete files, or add disks.
+      - alert: GabionDiskSlow
+        expr: >-
+          histogram_quantile(0.9, rate(gabion_block_sync_seconds_bucket[10m])) > 1
+          or histogram_quantile(0.9, rate(gabion_raft_log_sync_seconds_bucket[10m])) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A tenth of the syncs on {{ $labels.instance }} take more than a second"
+          description: The disk is overloaded or failing. Read the kernel's log on its host.
+      - alert: GabionDamagedBlocks
+        expr: increase(gabion_scrub_damaged_blocks_total[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The scrub has found damaged blocks on {{ $labels.instance }}"
+          description: They are rebuilt automatically. Replace the disk if the damage recurs.
+
+  - name: gabion-clients
+    rules:
+      - alert: GabionClientDisconnected
+        expr: gabion_mount_session_alive == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no session with the cluster"
+          description: Check "gabion status", and the network between this client and the nodes.
+      - alert: GabionMountIOErrors
+        # A series of errors begins with the first error, which increase() alone would miss.
+        expr: >-
+          sum without (operation, error) (
+            increase(gabion_fuse_request_errors_total{error="EIO"}[10m]) > 0
+            or (gabion_fuse_request_errors_total{error="EIO"}
+                unless gabion_fuse_request_errors_total{error="EIO"} offset 10m))
+        labels: {severity: critical}
+        annotations:
+          summary: "Programs get I/O errors from the mount {{ $labels.instance }}"
+          description: Read the mount's log, and see "gabion status".
+      - alert: GabionGatewayUnhealthy
+        expr: gabion_s3_healthy == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The S3 gateway {{ $labels.instance }} cannot reach the cluster"
+          description: Read the gateway's log, and see "gabion status".

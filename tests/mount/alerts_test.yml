@@ -1,0 +1,74 @@
+# For `promtool test rules`: a healthy cluster raises no alert, and each fault raises its own.
+rule_files: [../../packaging/monitoring/alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: a healthy, busy cluster
+    interval: 1m
+    input_series:
+      - {series: 'up{job="gabion-node", instance="a"}', values: 1x120}
+      - {series: 'up{job="other", instance="z"}', values: 0x120}
+      - {series: 'gabion_raft_leader{instance="a", shard="0"}', values: 1x120}
+      - {series: 'gabion_raft_leader{instance="b", shard="0"}', values: 0x120}
+      - {series: 'gabion_raft_term{instance="a", shard="0"}', values: 3x100 4x20}
+      - {series: 'gabion_shard_repair_objects{instance="a", shard="0"}', values: 500-1x120}
+      - {series: 'gabion_shard_endangered_objects{instance="a", shard="0"}', values: 0x120}
+      - {series: 'gabion_shard_lost_objects{instance="a", shard="0"}', values: 0x120}
+      - {series: 'gabion_repair_restored_bytes_total{instance="a"}', values: 0+1000x120}
+      - {series: 'gabion_space_total_bytes{instance="a"}', values: 1000x120}
+      - {series: 'gabion_space_available_bytes{instance="a"}', values: 900-1x120}
+      - {series: 'gabion_block_sync_seconds_bucket{instance="a", le="1"}', values: 0+99x120}
+      - {series: 'gabion_block_sync_seconds_bucket{instance="a", le="5"}', values: 0+100x120}
+      - {series: 'gabion_block_sync_seconds_bucket{instance="a", le="+Inf"}', values: 0+100x120}
+      - {series: 'gabion_scrub_damaged_blocks_total{instance="a"}', values: 0x120}
+      - {series: 'gabion_orphan_blocks_held{instance="a"}', values: 0x120}
+      - {series: 'gabion_mount_degraded_writes_total{instance="m"}', values: 7x120}
+      - {series: 'gabion_mount_session_alive{instance="m"}', values: 1x120}
+      - {series: 'gabion_fuse_request_errors_total{instance="m", error="ENOENT"}', values: 0+9x120}
+      - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: 2x120}
+      - {series: 'gabion_s3_healthy{instance="s"}', values: 1x120}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 120m, exp_samples: []}
+
+  - name: every fault
+    interval: 1m
+    input_series:
+      - {series: 'up{job="gabion-node", instance="a"}', values: 0x120}
+      - {series: 'gabion_raft_leader{instance="b", shard="0"}', values: 0x120}
+      - {series: 'gabion_raft_term{instance="b", shard="0"}', values: 3+1x120}
+      - {series: 'gabion_shard_repair_objects{instance="b", shard="1"}', values: 500x120}
+      - {series: 'gabion_shard_endangered_objects{instance="b", shard="1"}', values: 5x120}
+      - {series: 'gabion_shard_lost_objects{instance="b", shard="1"}', values: 1x120}
+      - {series: 'gabion_repair_restored_bytes_total{instance="b"}', values: 1000x120}
+      - {series: 'gabion_space_total_bytes{instance="b"}', values: 1000x120}
+      - {series: 'gabion_space_available_bytes{instance="b"}', values: 170-1x120}
+      - {series: 'gabion_space_total_bytes{instance="c"}', values: 1000x120}
+      - {series: 'gabion_space_available_bytes{instance="c"}', values: 0x120}
+      - {series: 'gabion_block_sync_seconds_bucket{instance="b", le="1"}', values: 0+50x120}
+      - {series: 'gabion_block_sync_seconds_bucket{instance="b", le="5"}', values: 0+100x120}
+      - {series: 'gabion_block_sync_seconds_bucket{instance="b", le="+Inf"}', values: 0+100x120}
+      - {series: 'gabion_scrub_damaged_blocks_total{instance="b"}', values: 0x60 1x60}
+      - {series: 'gabion_orphan_blocks_held{instance="b"}', values: 900x120}
+      - {series: 'gabion_mount_degraded_writes_total{instance="m"}', values: 0+1x120}
+      - {series: 'gabion_mount_session_alive{instance="m"}', values: 0x120}
+      - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: _x115 1x5}
+      - {series: 'gabion_s3_healthy{instance="s"}', values: 0x120}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 120m
+        exp_samples:
+          - {labels: '{alertname="GabionObjectsLost"}', value: 1}
+          - {labels: '{alertname="GabionObjectsEndangered"}', value: 1}
+          - {labels: '{alertname="GabionRepairStalled"}', value: 1}
+          - {labels: '{alertname="GabionDegradedWrites"}', value: 1}
+          - {labels: '{alertname="GabionMassDeletionAlarm", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionShardWithoutLeader"}', value: 1}
+          - {labels: '{alertname="GabionFrequentElections"}', value: 1}
+          - {labels: '{alertname="GabionTargetDown", instance="a"}', value: 1}
+          - {labels: '{alertname="GabionDiskFull", instance="c"}', value: 1}
+          - {labels: '{alertname="GabionDiskNearlyFull", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionDiskFillingUp", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionDiskSlow", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionDamagedBlocks", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionClientDisconnected", instance="m"}', value: 1}
+          - {labels: '{alertname="GabionMountIOErrors", instance="m"}', value: 1}
+          - {labels: '{alertname="GabionGatewayUnhealthy", instance="s"}', value: 1}
