@@ -45,11 +45,11 @@ static int flush_all(struct leases *leases)
 }
 
 /* Whether there are deferred ops, or data that close(2) would have committed
- * without a lease. */
+ * without a lease. Such data may turn into a deferred op meanwhile. */
 static bool has_unflushed(struct leases *leases)
 {
-    return leases != NULL && (session_n_deferred(leases->config.session) > 0 ||
-                              file_store_has_closed(leases->config.files));
+    return leases != NULL && (file_store_has_closed(leases->config.files) ||
+                              session_n_deferred(leases->config.session) > 0);
 }
 
 int leases_flush(struct leases *leases)
@@ -257,6 +257,8 @@ static uint64_t subject_of(const Gabion__Op *op)
         return op->unlink->ino;
     case GABION__OP__BODY_RENAME:
         return op->rename->new_parent;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return op->commit_writes->file[0]->ino;
     default:
         return 0;
     }
@@ -296,6 +298,10 @@ void leases_op_rejected(struct leases *leases, const Gabion__Op *op, int rc)
     leased_dirs_lock(leases->dirs);
     leases_forget_locked(leases, directory);
     leases_forget_locked(leases, subject);
+    if (op->body_case == GABION__OP__BODY_RENAME && op->rename->replaces != 0) {
+        leases_forget_locked(leases, op->rename->replaces);
+        inode_recall(leases->config.inodes, op->rename->replaces);
+    }
     leased_dirs_unlock(leases->dirs);
     lease_back_off(leases, directory);
 }
