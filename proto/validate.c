@@ -665,6 +665,9 @@ int validate_op(const Gabion__Op *op, struct errmsg *msg)
         return -EINVAL;
     }
     rc = validate_body(op, msg);
+    if (rc == 0 && op->cross_shard != NULL) {
+        rc = validate_cross_shard(op, msg);
+    }
     return rc != 0 ? rc : validate_realms(op, msg);
 }
 

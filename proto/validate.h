@@ -48,9 +48,16 @@
 #define LIST_BOUND_SIZE_MAX (NAME_LENGTH_MAX + 1) /* of `from` and `prefix` */
 
 /* Maximum parts per transaction, steps per part, and attributes per result. */
-#define TXN_PARTS_MAX   8u
+#define TXN_PARTS_MAX   16u
 #define TXN_STEPS_MAX   8u
 #define TXN_RESULTS_MAX 4u
+
+/* Maximum ops and steps of a transaction that is a batch. */
+#define TXN_BATCH_OPS_MAX   256u
+#define TXN_BATCH_STEPS_MAX 1024u
+
+/* Maximum number of inodes in GetAttrRequest.also. */
+#define ATTRS_ALSO_MAX 4096u
 
 /* Kinds of TxnStep, as metadata.proto numbers them. */
 enum txn_step {

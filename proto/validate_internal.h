@@ -73,6 +73,7 @@ MUST_CHECK int validate_range(uint64_t offset,
 /* Validation of cross-shard transaction ops (validate_txn.c). */
 bool validate_is_txn(const Gabion__Op *op);
 MUST_CHECK int validate_txn_body(const Gabion__Op *op, struct errmsg *msg);
+MUST_CHECK int validate_cross_shard(const Gabion__Op *op, struct errmsg *msg);
 
 /* Validation of whole-file ops and their parts (validate_whole.c). `condition`
  * may be NULL. */

@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <sys/stat.h>
 
+#include "proto/ino.h"
 #include "proto/validate_internal.h"
 
 static int validate_new_inode(const Gabion__TxnInode *inode, struct errmsg *msg)
@@ -33,9 +34,6 @@ static int validate_name_step(const Gabion__TxnStep *step, struct errmsg *msg)
         rc = REQUIRE(step->new_ino == 0 || (validate_is_type(step->new_type) &&
                                             (step->new_type & 07777u) == 0),
                      msg, "invalid file type %#o", step->new_type);
-    }
-    if (rc == 0) {
-        rc = validate_errno(step->mismatch, msg);
     }
     return rc != 0 ? rc : validate_errno(step->refuse, msg);
 }
@@ -68,6 +66,9 @@ static int validate_step(const Gabion__TxnStep *step, struct errmsg *msg)
                                                  : validate_is_inode(step->ino),
                     msg, "inode number is out of range");
     }
+    if (rc == 0) {
+        rc = validate_errno(step->mismatch, msg);
+    }
     if (rc == 0 && step->kind == TXN_STEP_NAME) {
         rc = validate_name_step(step, msg);
     }
@@ -92,11 +93,19 @@ static int validate_steps(Gabion__TxnStep *const *steps,
                           size_t n_steps,
                           struct errmsg *msg)
 {
-    int rc = REQUIRE(n_steps <= TXN_STEPS_MAX, msg,
-                     "too many transaction steps: %zu", n_steps);
+    bool is_batch = n_steps > 0 && steps[0]->op != 0;
+    int rc =
+        REQUIRE(n_steps <= (is_batch ? TXN_BATCH_STEPS_MAX : TXN_STEPS_MAX),
+                msg, "too many transaction steps: %zu", n_steps);
 
     for (size_t i = 0; i < n_steps && rc == 0; i++) {
-        rc = validate_step(steps[i], msg);
+        rc = REQUIRE(steps[i]->op <= (is_batch ? TXN_BATCH_OPS_MAX : 0) &&
+                         (i == 0 || steps[i]->op >= steps[i - 1]->op),
+                     msg, "transaction step of op %" PRIu32 " is out of order",
+                     steps[i]->op);
+        if (rc == 0) {
+            rc = validate_step(steps[i], msg);
+        }
     }
     return rc;
 }
@@ -106,7 +115,7 @@ static int validate_begin(const Gabion__TxnBegin *op, struct errmsg *msg)
     int rc = validate_errno(op->error, msg);
 
     if (rc == 0) {
-        rc = REQUIRE(op->error != 0 ||
+        rc = REQUIRE(op->error != 0 || op->is_spare ||
                          (op->n_shard >= 1 && op->n_shard <= TXN_PARTS_MAX &&
                           op->last < op->n_shard),
                      msg, "invalid number of transaction participants");
@@ -181,14 +190,57 @@ bool validate_is_txn(const Gabion__Op *op)
            op->body_case <= GABION__OP__BODY_TXN_FORGET;
 }
 
+static bool is_inode_beside(uint64_t ino, uint64_t directory)
+{
+    return validate_is_inode(ino) && ino != directory &&
+           ino_realm(ino) == ino_realm(directory);
+}
+
+static bool is_type_bits(uint32_t type)
+{
+    return validate_is_type(type) && (type & 07777u) == 0;
+}
+
+static bool is_plain_rename(const Gabion__Rename *op,
+                            const Gabion__CrossShard *cross)
+{
+    if (!is_type_bits(cross->type) || !is_inode_beside(op->ino, op->parent) ||
+        op->flags > 1 || op->data_version != 0) {
+        return false;
+    }
+    if (S_ISDIR(cross->type)) {
+        return op->parent == op->new_parent && op->replaces == 0;
+    }
+    return op->replaces == 0 || (op->replaces != op->ino &&
+                                 is_inode_beside(op->replaces, op->new_parent));
+}
+
+int validate_cross_shard(const Gabion__Op *op, struct errmsg *msg)
+{
+    const Gabion__CrossShard *cross = op->cross_shard;
+    bool is_valid = false;
+
+    if (op->body_case == GABION__OP__BODY_LINK) {
+        is_valid = is_type_bits(cross->type) && !S_ISDIR(cross->type);
+    } else if (op->body_case == GABION__OP__BODY_UNLINK) {
+        is_valid = is_inode_beside(op->unlink->ino, op->unlink->parent);
+    } else if (op->body_case == GABION__OP__BODY_RENAME) {
+        is_valid = is_plain_rename(op->rename, cross);
+    }
+    return REQUIRE(is_valid, msg,
+                   "op of type %d cannot cross shards without planning",
+                   (int)op->body_case);
+}
+
 int validate_txn_request(const Gabion__TxnRequest *request, struct errmsg *msg)
 {
     int rc;
 
     switch (request->body_case) {
     case GABION__TXN_REQUEST__BODY_OP:
-        rc = REQUIRE(request->op != NULL && validate_is_txn(request->op), msg,
-                     "op is not a transaction op");
+        rc = REQUIRE(request->op != NULL && validate_is_txn(request->op) &&
+                         request->n_more == 0,
+                     msg, "op is not a transaction op");
         return rc != 0 ? rc : validate_op(request->op, msg);
     case GABION__TXN_REQUEST__BODY_PEEK:
         if (request->peek == NULL || request->peek->ino > INT64_MAX) {

@@ -415,9 +415,10 @@ int shard_copies_add(struct shard_copies *copies,
  */
 
 /* Whether the coordinator has committed the transaction. A transaction that it
- * has no record of is aborted. */
+ * has no record of is aborted. `*ret_n_ops`: as in TxnFinish. */
 static bool is_committed(struct shard_copies *copies,
-                         const struct txn_intent *intent)
+                         const struct txn_intent *intent,
+                         uint32_t *ret_n_ops)
 {
     struct txn_records records = { 0 };
     bool is = false;
@@ -430,8 +431,10 @@ static bool is_committed(struct shard_copies *copies,
         return false;
     }
     for (size_t i = 0; i < records.n_txns; i++) {
-        is = is || (records.txns[i].number == intent->number &&
-                    records.txns[i].state == STATE_COMMITTED);
+        if (records.txns[i].number == intent->number) {
+            is = records.txns[i].state == STATE_COMMITTED;
+            *ret_n_ops = records.txns[i].parts->n_ops;
+        }
     }
     txn_records_close(&records);
     return is;
@@ -439,7 +442,8 @@ static bool is_committed(struct shard_copies *copies,
 
 static int finish_part(struct meta_db *db,
                        const struct txn_intent *part,
-                       bool is_committed)
+                       bool is_committed,
+                       uint32_t n_ops)
 {
     Gabion__TxnFinish body = GABION__TXN_FINISH__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -448,6 +452,7 @@ static int finish_part(struct meta_db *db,
     body.number = part->number;
     body.part = part->part;
     body.commit = is_committed;
+    body.n_ops = n_ops;
     op.body_case = GABION__OP__BODY_TXN_FINISH;
     op.txn_finish = &body;
     return apply_op(db, &op);
@@ -460,8 +465,10 @@ static int finish_intents(struct shard_copies *copies, struct shard_copy *copy)
     int rc = meta_read_txns(copy->reader, &records);
 
     for (size_t i = 0; i < records.n_intents && rc == 0; i++) {
-        rc = finish_part(copy->db, &records.intents[i],
-                         is_committed(copies, &records.intents[i]));
+        uint32_t n_ops = 0;
+        bool is_done = is_committed(copies, &records.intents[i], &n_ops);
+
+        rc = finish_part(copy->db, &records.intents[i], is_done, n_ops);
     }
     txn_records_close(&records);
     return rc;
@@ -485,8 +492,9 @@ static int finish_own(struct shard_copy *copy)
         body.number = txn->number;
         op.body_case = GABION__OP__BODY_TXN_ABORT;
         op.txn_abort = &body;
-        rc = txn->state == STATE_COMMITTED ? finish_part(copy->db, &last, true)
-                                           : apply_op(copy->db, &op);
+        rc = txn->state == STATE_COMMITTED
+                 ? finish_part(copy->db, &last, true, 0)
+                 : apply_op(copy->db, &op);
     }
     txn_records_close(&records);
     return rc;

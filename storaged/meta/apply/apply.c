@@ -133,7 +133,7 @@ static bool has_whole_step(Gabion__TxnStep *const *steps, size_t n_steps)
         const Gabion__TxnStep *step = steps[i];
 
         has = step->kind == TXN_STEP_PUBLISH || step->mismatch != 0 ||
-              step->condition != NULL ||
+              step->condition != NULL || step->op != 0 ||
               (step->inode != NULL && step->inode->annotation.len > 0);
     }
     return has;
@@ -151,6 +151,9 @@ static bool has_cuts(const Gabion__CommitWrites *op)
 
 static bool is_whole(const Gabion__Op *op)
 {
+    if (op->cross_shard != NULL) {
+        return true;
+    }
     switch (op->body_case) {
     case GABION__OP__BODY_TAKE_LEASE:
         return op->take_lease->is_file_lease;
@@ -160,13 +163,18 @@ static bool is_whole(const Gabion__Op *op)
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:
     case GABION__OP__BODY_ANNOTATE:
+    case GABION__OP__BODY_TXN_APPLY:
         return true;
     case GABION__OP__BODY_CREATE:
         return op->create->presets != NULL;
+    case GABION__OP__BODY_RENAME:
+        return op->rename->replaces != 0 || op->rename->data_version != 0 ||
+               op->rename->is_repeated;
     case GABION__OP__BODY_CLONE:
         return op->clone->source_version != 0;
     case GABION__OP__BODY_TXN_BEGIN:
-        return has_whole_step(op->txn_begin->step, op->txn_begin->n_step) ||
+        return op->txn_begin->is_spare ||
+               has_whole_step(op->txn_begin->step, op->txn_begin->n_step) ||
                (op->txn_begin->create != NULL &&
                 op->txn_begin->create->presets != NULL);
     case GABION__OP__BODY_TXN_PREPARE:
@@ -207,6 +215,9 @@ static int dispatch(struct apply *apply)
 {
     const Gabion__Op *op = apply->op;
 
+    if (op->cross_shard != NULL) {
+        return -EREMOTE; /* it comes back as a TxnApply */
+    }
     switch (op->body_case) {
     case GABION__OP__BODY_CREATE:
         return apply_create(apply, op->create);
@@ -236,6 +247,8 @@ static int dispatch(struct apply *apply)
         return apply_reserve_inodes(apply, op->reserve_inodes);
     case GABION__OP__BODY_TXN_BEGIN:
         return apply_txn_begin(apply, op->txn_begin);
+    case GABION__OP__BODY_TXN_APPLY:
+        return apply_txn_apply(apply, op->txn_apply);
     case GABION__OP__BODY_TAKE_LEASE:
         return apply_take_lease(apply, op->take_lease);
     case GABION__OP__BODY_GIVE_LEASES:
@@ -289,6 +302,8 @@ static int dispatch_own(struct apply *apply)
         return meta_migrate(apply->db, op->migrate->feature_level);
     case GABION__OP__BODY_COMMIT_WRITES: /* see inline_copy.h */
         return apply_commit_writes(apply, op->commit_writes);
+    case GABION__OP__BODY_TXN_BEGIN: /* a spare */
+        return apply_txn_begin(apply, op->txn_begin);
     case GABION__OP__BODY_TXN_PREPARE:
         return apply_txn_prepare(apply, op->txn_prepare);
     case GABION__OP__BODY_TXN_COMMIT:

@@ -185,6 +185,7 @@ MUST_CHECK int apply_annotate(struct apply *apply, const Gabion__Annotate *op);
 MUST_CHECK int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op);
 MUST_CHECK int apply_txn_prepare(struct apply *apply,
                                  const Gabion__TxnPrepare *op);
+MUST_CHECK int apply_txn_apply(struct apply *apply, const Gabion__TxnApply *op);
 MUST_CHECK int apply_txn_commit(struct apply *apply,
                                 const Gabion__TxnCommit *op);
 MUST_CHECK int apply_txn_abort(struct apply *apply, const Gabion__TxnAbort *op);

@@ -19,9 +19,11 @@ struct work_inode {
 struct work {
     struct apply *apply; /* borrowed */
     struct meta_part_id id;
-    bool is_execution; /* locks and conditions hold; write */
-    struct work_inode inodes[TXN_STEPS_MAX];
+    bool is_execution;         /* locks and conditions hold; write */
+    struct work_inode *inodes; /* owned: room for one per step */
     size_t n;
+    Gabion__TxnStep *const *steps; /* borrowed */
+    size_t n_earlier; /* steps of the batch's ops before the current one */
 };
 
 /* ------------------------------------------------------------------ inodes */
@@ -128,10 +130,37 @@ static int write_entry(struct work *work,
     return meta_dentry_insert(db, dentry);
 }
 
+static bool is_same_name(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
+{
+    return a->kind == TXN_STEP_NAME && b->kind == TXN_STEP_NAME &&
+           a->ino == b->ino && a->name.len == b->name.len &&
+           memcmp(a->name.data, b->name.data, a->name.len) == 0;
+}
+
+/* The step's entry as the earlier ops of a batch leave it. If there is none,
+ * `ret_dentry->ino` is 0. */
+static int get_entry(const struct work *work,
+                     const Gabion__TxnStep *step,
+                     struct meta_dentry *ret_dentry)
+{
+    int rc;
+
+    *ret_dentry = (struct meta_dentry){ .ino = 0 };
+    for (size_t i = work->n_earlier; i-- > 0;) {
+        if (is_same_name(work->steps[i], step)) {
+            ret_dentry->ino = work->steps[i]->new_ino;
+            ret_dentry->type = work->steps[i]->new_type;
+            return 0;
+        }
+    }
+    rc = meta_dentry_get(work->apply->db, step->ino, &step->name, ret_dentry);
+    return rc == -ENOENT ? 0 : rc;
+}
+
 static int do_name(struct work *work, const Gabion__TxnStep *step)
 {
     struct apply *apply = work->apply;
-    struct meta_dentry dentry = { .ino = 0 };
+    struct meta_dentry dentry;
     struct work_inode *directory;
     uint32_t old_type;
     int rc = get(work, step->ino, &directory);
@@ -146,14 +175,16 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
         meta_lock_on_name(apply->db, step->ino, &step->name, &work->id)) {
         rc = -EINPROGRESS;
     }
+    if (rc == 0) {
+        rc = get_entry(work, step, &dentry);
+    }
     if (rc != 0) {
         return rc;
     }
-    rc = meta_dentry_get(apply->db, step->ino, &step->name, &dentry);
-    if (rc != 0 && rc != -ENOENT) {
-        return rc;
-    }
     if (dentry.ino != step->old_ino) {
+        if (step->mismatch == EEXIST && dentry.ino == step->new_ino) {
+            apply->result->ino = dentry.ino; /* the op was applied before */
+        }
         return -EAGAIN;
     }
     if (step->refuse != 0 || step->old_ino == step->new_ino) {
@@ -311,25 +342,13 @@ static int do_publish(struct work *work, const Gabion__TxnStep *step)
                : 0;
 }
 
-/* With `mismatch`, the step was planned without reading the name or its
- * directory, so their absence is the op's result. */
-static int do_expected_name(struct work *work, const Gabion__TxnStep *step)
-{
-    int rc = do_name(work, step);
-
-    return step->mismatch != 0 &&
-                   (rc == -EAGAIN || rc == -ENOENT || rc == -ENOTDIR)
-               ? -(int)step->mismatch
-               : rc;
-}
-
-static int do_step(struct work *work, const Gabion__TxnStep *step)
+static int do_kind(struct work *work, const Gabion__TxnStep *step)
 {
     struct work_inode *inode;
 
     switch (step->kind) {
     case TXN_STEP_NAME:
-        return do_expected_name(work, step);
+        return do_name(work, step);
     case TXN_STEP_INSERT:
         return do_insert(work, step);
     case TXN_STEP_LINK:
@@ -350,6 +369,37 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
     }
 }
 
+/* The type comes from a client, and other steps write it to entries. */
+static int check_type(struct work *work, const Gabion__TxnStep *step)
+{
+    struct work_inode *inode;
+    int rc = get(work, step->ino, &inode);
+    uint32_t type = rc == 0 ? inode->inode.mode & S_IFMT : 0;
+
+    if (rc != 0 || type == step->new_type ||
+        (step->new_type == 0 && !S_ISDIR(type))) {
+        return rc;
+    }
+    return -ENOENT;
+}
+
+/* With `mismatch`, the step was planned without reading its name, directory or
+ * inode, so their absence is the op's result. */
+static int do_step(struct work *work, const Gabion__TxnStep *step)
+{
+    int rc = step->mismatch != 0 && step->kind != TXN_STEP_NAME
+                 ? check_type(work, step)
+                 : 0;
+
+    if (rc == 0) {
+        rc = do_kind(work, step);
+    }
+    return step->mismatch != 0 &&
+                   (rc == -EAGAIN || rc == -ENOENT || rc == -ENOTDIR)
+               ? -(int)step->mismatch
+               : rc;
+}
+
 /* ------------------------------------------------------------------ parts */
 
 static struct meta_part_id id_of(const Gabion__TxnPrepare *prepare)
@@ -361,17 +411,18 @@ static struct meta_part_id id_of(const Gabion__TxnPrepare *prepare)
 
 static void answer(struct work *work,
                    const Gabion__TxnPrepare *prepare,
+                   size_t first,
+                   size_t end,
                    struct part_attrs *ret_answers)
 {
     bool is_own = prepare->coordinator == work->apply->db->id.shard;
 
-    memset(ret_answers, 0, sizeof *ret_answers);
-    for (size_t i = 0; i < prepare->n_step; i++) {
+    for (size_t i = first; i < end; i++) {
         const Gabion__TxnStep *step = prepare->step[i];
-        const struct work_inode *inode = find(work, step->ino);
+        const struct work_inode *inode =
+            step->place != 0 ? find(work, step->ino) : NULL;
 
-        if (step->place == 0 || step->place > TXN_RESULTS_MAX ||
-            inode == NULL) {
+        if (step->place > TXN_RESULTS_MAX || inode == NULL) {
             continue;
         }
         ret_answers->is_set[step->place] = true;
@@ -413,33 +464,78 @@ static int write_inode(struct apply *apply, struct work_inode *work)
                             : meta_inode_put(apply->db, &work->inode);
 }
 
-/* Go through all steps as ops of the client, at its time. */
+/* Go through the steps from `first` to before `end`, which are those of one op.
+ * A check keeps its inodes for the next op, because it writes nothing. */
+static int go_through_op(struct work *work,
+                         const Gabion__TxnPrepare *prepare,
+                         size_t first,
+                         size_t end,
+                         struct part_attrs *ret_answers)
+{
+    int rc = 0;
+
+    work->n = work->is_execution ? 0 : work->n;
+    work->n_earlier = work->is_execution ? 0 : first;
+    for (size_t i = 0; i < work->n; i++) {
+        work->inodes[i].is_changed = false;
+    }
+    for (size_t i = first; rc == 0 && i < end; i++) {
+        rc = do_step(work, prepare->step[i]);
+    }
+    for (size_t i = 0; work->is_execution && rc == 0 && i < work->n; i++) {
+        rc = write_inode(work->apply, &work->inodes[i]);
+    }
+    if (rc == 0) {
+        answer(work, prepare, first, end, ret_answers);
+    }
+    return rc;
+}
+
+size_t part_count_steps(const Gabion__TxnPrepare *prepare, uint32_t n_ops)
+{
+    size_t n = 0;
+
+    while (n < prepare->n_step && prepare->step[n]->op <= n_ops) {
+        n++;
+    }
+    return n;
+}
+
+/* Go through all steps as ops of the client, at their times. `*ret_n_passed` is
+ * the number of steps of the ops that have succeeded. */
 static int go_through(struct apply *apply,
                       const Gabion__TxnPrepare *prepare,
                       bool is_execution,
-                      struct part_attrs *ret_answers)
+                      struct part_attrs *ret_answers,
+                      size_t *ret_n_passed)
 {
-    struct work work = { .apply = apply,
-                         .id = id_of(prepare),
-                         .is_execution = is_execution };
+    struct work work = {
+        .apply = apply,
+        .id = id_of(prepare),
+        .is_execution = is_execution,
+        .inodes = calloc(prepare->n_step + 1, sizeof(struct work_inode)),
+        .steps = prepare->step,
+    };
     const Gabion__Op *op = apply->op;
     Gabion__Op header = GABION__OP__INIT;
-    int rc = prepare->n_step <= TXN_STEPS_MAX ? 0 : -EINVAL;
+    size_t first = 0;
+    int rc = work.inodes != NULL ? 0 : -ENOMEM;
 
+    memset(ret_answers, 0, sizeof *ret_answers);
     header.session = prepare->session;
-    header.now_ns = prepare->now_ns;
-    header.held_open = prepare->held_open;
     apply->op = &header;
-    for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
-        rc = do_step(&work, prepare->step[i]);
-    }
-    for (size_t i = 0; is_execution && rc == 0 && i < work.n; i++) {
-        rc = write_inode(apply, &work.inodes[i]);
-    }
-    if (rc == 0) {
-        answer(&work, prepare, ret_answers);
+    while (rc == 0 && first < prepare->n_step) {
+        const Gabion__TxnStep *step = prepare->step[first];
+        size_t end = part_count_steps(prepare, step->op);
+
+        header.now_ns = step->op != 0 ? step->now_ns : prepare->now_ns;
+        header.held_open = step->op != 0 ? step->held_open : prepare->held_open;
+        rc = go_through_op(&work, prepare, first, end, ret_answers);
+        first = rc == 0 ? end : first;
     }
     apply->op = op;
+    free(work.inodes);
+    *ret_n_passed = first;
     return rc;
 }
 
@@ -464,14 +560,31 @@ int part_check(struct apply *apply,
                const Gabion__TxnPrepare *prepare,
                struct part_attrs *ret_answers)
 {
-    return go_through(apply, prepare, false, ret_answers);
+    size_t n_passed;
+
+    return go_through(apply, prepare, false, ret_answers, &n_passed);
+}
+
+int part_check_prefix(struct apply *apply,
+                      Gabion__TxnPrepare *prepare,
+                      struct part_attrs *ret_answers)
+{
+    size_t n_passed;
+    int rc = go_through(apply, prepare, false, ret_answers, &n_passed);
+
+    if (n_passed == 0 || rc == -EINPROGRESS || apply_is_fatal(rc)) {
+        return rc;
+    }
+    prepare->n_step = n_passed;
+    return 0;
 }
 
 int part_execute(struct apply *apply,
                  const Gabion__TxnPrepare *prepare,
                  struct part_attrs *ret_answers)
 {
-    int rc = go_through(apply, prepare, true, ret_answers);
+    size_t n_passed;
+    int rc = go_through(apply, prepare, true, ret_answers, &n_passed);
 
     return rc == 0 || apply_is_fatal(rc) ? rc : -EBADMSG;
 }
@@ -540,14 +653,11 @@ static int keep_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)
  * to itself has it twice, and changes nothing. */
 static bool is_doubled(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
 {
-    bool is_name = a->kind == TXN_STEP_NAME;
-
-    if (is_name != (b->kind == TXN_STEP_NAME) || a->ino != b->ino) {
-        return false;
+    if (a->kind != TXN_STEP_NAME && b->kind != TXN_STEP_NAME) {
+        return a->ino == b->ino;
     }
-    return !is_name || (a->name.len == b->name.len &&
-                        memcmp(a->name.data, b->name.data, a->name.len) == 0 &&
-                        (a->old_ino != a->new_ino || b->old_ino != b->new_ino));
+    return is_same_name(a, b) &&
+           (a->old_ino != a->new_ino || b->old_ino != b->new_ino);
 }
 
 /* A plan that has something twice, here or in another part, could be checked
@@ -563,7 +673,7 @@ static int check_keys(const struct meta_db *db,
                 : meta_lock_on_inode(db, step->ino, NULL)) {
             return -EINVAL;
         }
-        for (size_t j = 0; j < i; j++) {
+        for (size_t j = i; j-- > 0 && prepare->step[j]->op == step->op;) {
             if (is_doubled(step, prepare->step[j])) {
                 return -EINVAL;
             }

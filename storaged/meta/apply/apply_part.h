@@ -31,6 +31,16 @@ MUST_CHECK int part_check(struct apply *apply,
                           const Gabion__TxnPrepare *prepare,
                           struct part_attrs *ret_answers);
 
+/* As part_check(), but if an op of a batch fails for good and is not the part's
+ * first, cut `*prepare` short before that op and succeed. */
+MUST_CHECK int part_check_prefix(struct apply *apply,
+                                 Gabion__TxnPrepare *prepare,
+                                 struct part_attrs *ret_answers);
+
+/* The number of steps that belong to the first `n_ops` ops of a batch; all
+ * steps if the transaction is not a batch. */
+size_t part_count_steps(const Gabion__TxnPrepare *prepare, uint32_t n_ops);
+
 /* Check an intent just before the commit. Locks preserve all that part_check()
  * has found, except that the objects of a new file may have been refused since.
  * Errors: those of part_check() */

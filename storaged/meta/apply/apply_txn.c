@@ -24,6 +24,16 @@
  * others. Local parts need no tombstones, because the transaction record
  * rejects duplicates.
  *
+ * A *batch* needs fewer entries, and covers many ops:
+ *
+ *   coordinator: spare ─► all prepared ─► Apply, Apply, ..., Commit ─► Forget
+ *
+ * Its record is a *spare* that an earlier entry has made, and has neither a
+ * client nor parts until the Commit. The coordinator's own steps need no locks,
+ * because Apply checks and executes them in the entry that commits. An op takes
+ * effect at its Apply. The first one that fails ends the batch, and the
+ * participants execute only the steps of the ops before it.
+ *
  * Invariants, which meta_check verifies: an intent of this shard's own
  * transactions has a record; each lock has an intent, and each intent a
  * lock. */
@@ -92,12 +102,29 @@ static int work_out(struct apply *apply, const Gabion__Create *op)
     return rc;
 }
 
+/* Store the record of `txn`. Of `parts`, only the shards, `last` and `n_ops`
+ * may be set. */
+static int write_txn(struct meta_db *db,
+                     const struct meta_txn *txn,
+                     const Gabion__TxnBegin *parts)
+{
+    sqlite3_stmt *insert = meta_db_statement(db, META_TXN_INSERT);
+    uint8_t packed[16 * TXN_PARTS_MAX];
+
+    meta_sql_bind(insert,
+                  (int64_t[]){ (int64_t)txn->number, txn->state,
+                               (int64_t)txn->session, (int64_t)txn->sequence,
+                               (int64_t)txn->acked },
+                  5);
+    meta_sql_bind_bytes(insert, 6, packed,
+                        gabion__txn_begin__pack(parts, packed));
+    return meta_sql_run(insert);
+}
+
 static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
 {
     struct meta_db *db = apply->db;
-    sqlite3_stmt *insert = meta_db_statement(db, META_TXN_INSERT);
     Gabion__TxnBegin parts = GABION__TXN_BEGIN__INIT;
-    uint8_t packed[16 * TXN_PARTS_MAX];
     struct meta_txn *txn = meta_db_txn_add(db, db->counters.next_txn);
 
     if (txn == NULL) {
@@ -111,14 +138,12 @@ static int insert_txn(struct apply *apply, const Gabion__TxnBegin *op)
     parts.n_shard = op->n_shard;
     parts.shard = op->shard;
     parts.last = op->last;
-    meta_sql_bind(insert,
-                  (int64_t[]){ (int64_t)txn->number, txn->state,
-                               (int64_t)txn->session, (int64_t)txn->sequence,
-                               (int64_t)txn->acked },
-                  5);
-    meta_sql_bind_bytes(insert, 6, packed,
-                        gabion__txn_begin__pack(&parts, packed));
-    return meta_sql_run(insert);
+    return write_txn(db, txn, &parts);
+}
+
+static bool is_spare(const struct meta_txn *txn)
+{
+    return txn != NULL && txn->state == META_TXN_PREPARING && txn->session == 0;
 }
 
 static int begin(struct apply *apply, const Gabion__TxnBegin *op)
@@ -146,10 +171,11 @@ int apply_txn_begin(struct apply *apply, const Gabion__TxnBegin *op)
         return -(int)op->error;
     }
     if (op->n_shard == 0 || op->n_shard > TXN_PARTS_MAX ||
-        op->last >= op->n_shard || op->shard[0] != apply->db->id.shard) {
+        op->last >= op->n_shard || op->shard[0] != apply->db->id.shard ||
+        (op->is_spare != 0) != (apply->op->session == 0)) {
         return -EINVAL;
     }
-    rc = begin(apply, op);
+    rc = op->is_spare ? insert_txn(apply, op) : begin(apply, op);
     if (rc == 0) {
         apply->result->txn = number;
     } else if (apply->result->inode != NULL) {
@@ -214,6 +240,7 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
 {
     struct meta_part_id id = { op->coordinator, op->part, op->number };
     Gabion__TxnPrepare *intent = NULL;
+    Gabion__TxnPrepare prefix = *op;
     struct part_attrs answers;
     int rc = check_in_time(apply->db, &id);
 
@@ -223,15 +250,19 @@ int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
     rc = part_get(apply->db, &id, &intent);
     if (rc == 0) { /* a duplicate */
         rc = part_check(apply, intent, &answers);
+        prefix.n_step = intent->n_step;
         gabion__txn_prepare__free_unpacked(intent, NULL);
     } else if (rc == -ENOENT) {
-        rc = part_check(apply, op, &answers);
+        rc = part_check_prefix(apply, &prefix, &answers);
         if (rc == 0) {
-            rc = part_prepare(apply, op);
+            rc = part_prepare(apply, &prefix);
         }
         if (rc == 0 && op->coordinator != apply->db->id.shard) {
             rc = raise_mark(apply->db, op->coordinator, op->low);
         }
+    }
+    if (rc == 0 && prefix.n_step < op->n_step) {
+        apply->result->length = op->step[prefix.n_step]->op;
     }
     return rc != 0 ? rc : part_add_attrs(apply, &answers, true);
 }
@@ -267,10 +298,12 @@ static int get_parts(struct meta_db *db,
     return *ret_parts != NULL ? 0 : -EBADMSG;
 }
 
-/* Execute or discard a part. Errors: -ENOENT it has no intent */
+/* Execute or discard a part. `n_ops`: as in TxnFinish. Errors: -ENOENT it has
+ * no intent */
 static int end_part(struct apply *apply,
                     const struct meta_part_id *id,
                     bool is_committed,
+                    uint32_t n_ops,
                     struct part_attrs *ret_answers)
 {
     Gabion__TxnPrepare *intent = NULL;
@@ -280,7 +313,10 @@ static int end_part(struct apply *apply,
         return rc;
     }
     if (is_committed) {
-        rc = part_execute(apply, intent, ret_answers);
+        Gabion__TxnPrepare prefix = *intent;
+
+        prefix.n_step = part_count_steps(intent, n_ops);
+        rc = part_execute(apply, &prefix, ret_answers);
     }
     gabion__txn_prepare__free_unpacked(intent, NULL);
     return rc != 0 ? rc : part_drop(apply->db, id);
@@ -315,7 +351,7 @@ static int end_own_parts(struct apply *apply,
             (is_committed && i > 0 && i == parts->last)) {
             continue;
         }
-        rc = end_part(apply, &id, is_committed, &own);
+        rc = end_part(apply, &id, is_committed, 0, &own);
         if (rc == -ENOENT) {
             rc = is_committed ? -EBADMSG : 0;
         }
@@ -369,6 +405,78 @@ static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
     };
 }
 
+/* Add the attributes that other shards have reported. */
+static void add_answers(struct part_attrs *answers,
+                        Gabion__Attr *const *attrs,
+                        const uint32_t *places,
+                        size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (places[i] <= TXN_RESULTS_MAX) {
+            answers->is_set[places[i]] = true;
+            answers->inodes[places[i]] = inode_from_attr(attrs[i]);
+        }
+    }
+}
+
+/* ENOENT takes precedence, as within one shard: a mount that repeats an op
+ * recognizes by it that the old name is gone. */
+static int refuse(struct apply *apply, const Gabion__TxnApply *op, int own_rc)
+{
+    if (apply_is_fatal(own_rc) || own_rc == -EINPROGRESS || own_rc == -ENOENT) {
+        return own_rc;
+    }
+    apply->result->ino = op->ino;
+    return -(int)op->error;
+}
+
+int apply_txn_apply(struct apply *apply, const Gabion__TxnApply *op)
+{
+    struct meta_txn *txn = meta_db_txn(apply->db, op->number);
+    Gabion__TxnPrepare part =
+        part_of_op(apply, op->number, op->step, op->n_step);
+    struct part_attrs answers;
+    int rc;
+
+    if (!is_spare(txn) || op->op != txn->n_applied + 1) {
+        return -EAGAIN;
+    }
+    rc = part_check(apply, &part, &answers);
+    if (op->error != 0) {
+        return refuse(apply, op, rc);
+    }
+    if (rc == 0) {
+        rc = part_execute(apply, &part, &answers);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    txn->n_applied++;
+    add_answers(&answers, op->attr, op->place,
+                op->n_attr < op->n_place ? op->n_attr : op->n_place);
+    return part_add_attrs(apply, &answers, false);
+}
+
+static int commit_batch(struct apply *apply,
+                        const Gabion__TxnCommit *op,
+                        struct meta_txn *txn)
+{
+    Gabion__TxnBegin parts = GABION__TXN_BEGIN__INIT;
+    int rc;
+
+    if (!is_spare(txn) || op->n_shard == 0 || op->n_shard > TXN_PARTS_MAX) {
+        return -EINVAL;
+    }
+    parts.n_shard = op->n_shard;
+    parts.shard = op->shard;
+    parts.n_ops = txn->n_applied;
+    txn->state = parts.n_ops > 0 ? META_TXN_COMMITTED : META_TXN_ABORTED;
+    apply->result->length = parts.n_ops;
+    rc = meta_db_run(apply->db, META_TXN_DELETE,
+                     (int64_t[]){ (int64_t)txn->number }, 1);
+    return rc != 0 ? rc : write_txn(apply->db, txn, &parts);
+}
+
 static int commit(struct apply *apply,
                   const Gabion__TxnCommit *op,
                   const Gabion__TxnBegin *parts,
@@ -377,12 +485,8 @@ static int commit(struct apply *apply,
     struct part_attrs answers = { .is_set = { false } };
     int rc;
 
-    for (size_t i = 0; i < op->n_attr && i < op->n_place; i++) {
-        if (op->place[i] <= TXN_RESULTS_MAX) {
-            answers.is_set[op->place[i]] = true;
-            answers.inodes[op->place[i]] = inode_from_attr(op->attr[i]);
-        }
-    }
+    add_answers(&answers, op->attr, op->place,
+                op->n_attr < op->n_place ? op->n_attr : op->n_place);
     rc = end_own_parts(apply, parts, txn->number, true, &answers);
     if (rc == 0) {
         rc = put_state(apply->db, txn, META_TXN_COMMITTED);
@@ -403,6 +507,9 @@ int apply_txn_commit(struct apply *apply, const Gabion__TxnCommit *op)
 
     if (txn == NULL || txn->state != META_TXN_PREPARING) {
         return -ESTALE;
+    }
+    if (is_spare(txn) || op->n_shard > 0) {
+        return commit_batch(apply, op, txn);
     }
     rc = get_parts(apply->db, op->number, &parts);
     if (rc != 0) {
@@ -468,7 +575,7 @@ int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
 {
     struct meta_part_id id = { op->coordinator, op->part, op->number };
     struct part_attrs answers;
-    int rc = end_part(apply, &id, op->commit, &answers);
+    int rc = end_part(apply, &id, op->commit, op->n_ops, &answers);
 
     if (rc == -ENOENT) {
         rc = 0; /* a duplicate, or never prepared */
@@ -484,7 +591,7 @@ int apply_txn_forget(struct apply *apply, const Gabion__TxnForget *op)
     struct meta_db *db = apply->db;
     struct meta_txn *txn = meta_db_txn(db, op->number);
 
-    if (txn == NULL || txn->state == META_TXN_PREPARING) {
+    if (txn == NULL || (txn->state == META_TXN_PREPARING && !is_spare(txn))) {
         return -ESTALE;
     }
     meta_db_txn_remove(db, txn);

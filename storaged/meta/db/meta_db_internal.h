@@ -241,6 +241,7 @@ struct meta_txn {
     uint64_t session; /* session, sequence and acked of the client's op */
     uint64_t sequence;
     uint64_t acked;
+    uint32_t n_applied; /* ops of a batch, within the entry that commits it */
 };
 
 #define META_INODE_CACHE_SIZE 1024u

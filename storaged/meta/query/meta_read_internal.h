@@ -57,7 +57,6 @@ enum reader_statement {
     READ_LOCK_INODE,
     READ_LOCK_NAME,
     READ_LOCK_BELOW,
-    READ_TXN_STATE,
     READ_TXNS,
     READ_INTENTS,
     READ_BASE_STATEMENTS,

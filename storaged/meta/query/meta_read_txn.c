@@ -37,6 +37,7 @@ static int fill_seen(struct meta_reader *reader,
         return -ENOMEM;
     }
     gabion__txn_seen__init(reply->seen);
+    reply->seen->feature_level = meta_db_feature_level(reader->db);
     rc = meta_reader_inode(reader, peek->ino, &inode);
     if (rc == -ENOENT) {
         return 0;
@@ -70,14 +71,22 @@ static int check_seen(struct meta_reader *reader,
 
 static int read_state(struct meta_reader *reader,
                       uint64_t number,
-                      uint32_t *ret_state)
+                      Gabion__TxnReply *reply)
 {
-    uint64_t state = META_TXN_NONE;
-    int rc = meta_reader_integer(reader, READ_TXN_STATE,
-                                 (int64_t[]){ (int64_t)number }, 1, &state);
+    struct txn_records records;
+    int rc = meta_read_txns(reader, &records);
 
-    *ret_state = (uint32_t)state;
-    return rc == -ENOENT ? 0 : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < records.n_txns; i++) {
+        if (records.txns[i].number == number) {
+            reply->state = records.txns[i].state;
+            reply->n_ops = records.txns[i].parts->n_ops;
+        }
+    }
+    txn_records_close(&records);
+    return 0;
 }
 
 int meta_read_txn(struct meta_reader *reader,
@@ -97,7 +106,7 @@ int meta_read_txn(struct meta_reader *reader,
                              reply);
         break;
     case GABION__TXN_REQUEST__BODY_STATUS:
-        rc = read_state(reader, request->status->number, &reply->state);
+        rc = read_state(reader, request->status->number, reply);
         break;
     default:
         rc = -EINVAL;

@@ -9,8 +9,8 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 
-/* Serve a peek or a status query from this or another shard. Like every read,
- * it must be linearizable. The caller frees `*ret_reply`. */
+/* Serve a peek or a status query from this or another shard. Unless it is a
+ * hint, it must be linearizable. The caller frees `*ret_reply`. */
 MUST_CHECK int meta_read_txn(struct meta_reader *reader,
                              const Gabion__TxnRequest *request,
                              Gabion__TxnReply **ret_reply);
@@ -21,7 +21,7 @@ struct txn_record {
     uint32_t state; /* as in TxnReply */
     uint64_t session;
     uint64_t sequence;
-    Gabion__TxnBegin *parts; /* owned: its shards and `last` */
+    Gabion__TxnBegin *parts; /* owned: its shards, `last` and `n_ops` */
 };
 
 /* A part that has been prepared here for another shard. */

@@ -122,7 +122,6 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_LOCK_NAME] = "SELECT 1 FROM lock WHERE ino = ?1 AND name = ?2",
     [READ_LOCK_BELOW] =
         "SELECT 1 FROM lock WHERE ino = ?1 AND name > x'' LIMIT 1",
-    [READ_TXN_STATE] = "SELECT state FROM txn WHERE number = ?1",
     [READ_TXNS] = "SELECT number, state, session, sequence, parts FROM txn"
                   " ORDER BY number",
     [READ_INTENTS] = "SELECT coordinator, number, part FROM intent"

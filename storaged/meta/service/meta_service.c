@@ -136,12 +136,14 @@ static void applied(void *context, const Gabion__Batch *batch)
             txn_shard_wake(meta_submit_txns(service->submit));
             break;
         case GABION__OP__BODY_CLOSE_SESSION:
-            txn_shard_wake(meta_submit_txns(service->submit));
+        case GABION__OP__BODY_TXN_FINISH:
+            if (serves(service)) {
+                txn_shard_wake(meta_submit_txns(service->submit));
+            }
             /* fall through */
         case GABION__OP__BODY_UNLINK:
         case GABION__OP__BODY_RENAME:
         case GABION__OP__BODY_TXN_COMMIT:
-        case GABION__OP__BODY_TXN_FINISH:
             reaper_wake(service->reaper);
             garbage_wake(service->garbage);
             break;

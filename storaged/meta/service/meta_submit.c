@@ -288,17 +288,34 @@ static void reply_all(struct submission *submission,
     }
 }
 
-/* Callback: the coordinator has completed the op. */
-static void txn_answer(void *cookie, int rc, const Gabion__OpResult *result)
+/* Keep a copy of the next op's result. Errors: -ENOMEM */
+static int keep_copy(struct submission *submission,
+                     const Gabion__OpResult *result)
+{
+    Gabion__OpResult *copy = meta_reply_copy(&result->base);
+    int rc;
+
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    note_session(submission->submit, submission->request.ops[0], copy);
+    rc = keep_results(submission, &copy, 1);
+    if (rc != 0) {
+        gabion__op_result__free_unpacked(copy, NULL);
+    }
+    return rc;
+}
+
+/* A txn_answer_cb: the coordinator has completed the next ops. */
+static void txn_answer(void *cookie,
+                       int rc,
+                       Gabion__OpResult *const *results,
+                       size_t n)
 {
     struct submission *submission = cookie;
-    Gabion__OpResult *copy = rc == 0 ? meta_reply_copy(&result->base) : NULL;
 
-    if (rc == 0) {
-        rc = copy != NULL ? keep_results(submission, &copy, 1) : -ENOMEM;
-    }
-    if (copy != NULL) {
-        gabion__op_result__free_unpacked(copy, NULL);
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = keep_copy(submission, results[i]);
     }
     if (rc != 0) {
         reply_failure(submission, rc);
@@ -349,7 +366,8 @@ static void submit_done(struct shard_request *request)
         return;
     }
     request->ops[0]->follows = false; /* those before it are done */
-    txn_shard_start(submit->txns, request->ops[0], error, submission);
+    txn_shard_start(submit->txns, request->ops, request->n_ops, error,
+                    submission);
 }
 
 /* ------------------------------------------------------------------ serving */
@@ -392,9 +410,9 @@ static void begin(struct meta_submit *submit,
     submission->request = (struct shard_request){ .ops = request->op,
                                                   .n_ops = request->n_op,
                                                   .done = submit_done };
-    if (request->n_op == 1 &&
-        txn_shard_is_cross_shard(submit->txns, request->op[0])) {
-        txn_shard_start(submit->txns, request->op[0], 0, submission);
+    if (txn_shard_is_cross_shard(submit->txns, request->op, request->n_op)) {
+        txn_shard_start(submit->txns, request->op, request->n_op, 0,
+                        submission);
     } else {
         shard_submit_here(submit->config.shard, &submission->request);
     }

@@ -6,7 +6,8 @@
  * a transaction's lock or a lease blocks (EINPROGRESS), without storing that
  * result. The op then goes to the coordinator, transparently to the mount. The
  * later ops of the same Submit were rejected with it (Op.follows), and go to
- * the log once it has completed. */
+ * the log once it has completed. A Submit that has ops with Op.cross_shard goes
+ * to the coordinator as a whole. */
 #pragma once
 
 #include <stdbool.h>

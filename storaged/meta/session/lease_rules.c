@@ -43,11 +43,13 @@ static void op_changes(void *context, const Gabion__Op *op, uint64_t ino)
 }
 
 /* The results of whole-file ops are not cached, so a lease would only delay the
- * next change by another session. */
+ * next change by another session. Those of transactions have other shards'
+ * inodes. */
 static bool grants_leases(const Gabion__Op *op)
 {
     switch (op->body_case) {
     case GABION__OP__BODY_TXN_BEGIN:
+    case GABION__OP__BODY_TXN_APPLY:
     case GABION__OP__BODY_CREATE_DRAFT:
     case GABION__OP__BODY_PUBLISH:
     case GABION__OP__BODY_REMOVE:

@@ -1,8 +1,10 @@
 storaged_sources += files(
+  'txn_batch.c',
   'txn_op.c',
   'txn_coordinator.c',
   'txn_plan.c',
   'txn_run.c',
   'txn_runner.c',
   'txn_serve.c',
+  'txn_steps.c',
 )

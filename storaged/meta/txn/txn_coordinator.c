@@ -15,14 +15,21 @@
 static bool is_known(const struct txn_coordinator *c,
                      const struct txn_record *record)
 {
+    bool is_spare = record->session == 0 && record->state == META_TXN_PREPARING;
+
+    /* Its Begin may just not have been answered yet. */
     for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
-        if (txn->number == record->number) {
+        if (txn->number == record->number ||
+            (is_spare && txn->state == TXN_BATCH_COMMIT &&
+             txn->number < record->number)) {
             return true;
         }
     }
-    /* Its Begin may just not have been answered yet. */
     for (const struct txn_op *client_op = c->client_ops; client_op != NULL;
          client_op = client_op->next) {
+        if (is_spare && client_op->state == TXN_OP_SPARE) {
+            return true;
+        }
         if (client_op->state == TXN_OP_BEGIN && client_op->tag != 0 &&
             client_op->op->session == record->session &&
             client_op->op->sequence == record->sequence) {
@@ -57,8 +64,7 @@ static void note_intent(struct txn_coordinator *c,
             return; /* the next scan finds it again */
         }
         orphan = &c->orphans[c->n_orphans++];
-        *orphan = (struct txn_orphan){ .intent = *intent,
-                                       .due_ms = now_ms + TXN_ORPHAN_MS };
+        *orphan = (struct txn_orphan){ .intent = *intent, .since_ms = now_ms };
     }
     orphan->is_seen = true;
 }
@@ -84,8 +90,7 @@ static void note_intents(struct txn_coordinator *c,
     for (size_t i = 0; i < n; i++) {
         struct txn_orphan *orphan = &c->orphans[i];
 
-        if (now_ms >= orphan->due_ms) {
-            orphan->due_ms = now_ms + TXN_ORPHAN_MS;
+        if (now_ms >= orphan->since_ms + TXN_SCAN_MS) {
             txn_call_status(c, &orphan->tag, orphan->intent.coordinator,
                             orphan->intent.number);
         }
@@ -93,9 +98,11 @@ static void note_intents(struct txn_coordinator *c,
 }
 
 /* Handle the coordinator's reply about a prepared part. An unknown transaction
- * has been aborted. */
+ * has been aborted. A committed one is left to its coordinator for a while,
+ * which may be waiting for the recall of shared leases. */
 static void orphan_reply(struct txn_coordinator *c,
                          struct txn_orphan *orphan,
+                         int64_t now_ms,
                          int rc,
                          const Gabion__TxnReply *reply)
 {
@@ -103,13 +110,16 @@ static void orphan_reply(struct txn_coordinator *c,
     uint64_t tag; /* the next scan shows whether it worked */
 
     orphan->tag = 0;
-    if (rc != 0 || reply->error != 0 || reply->state == META_TXN_PREPARING) {
+    if (rc != 0 || reply->error != 0 || reply->state == META_TXN_PREPARING ||
+        (reply->state == META_TXN_COMMITTED &&
+         now_ms < orphan->since_ms + TXN_ORPHAN_MS)) {
         return;
     }
     finish.coordinator = orphan->intent.coordinator;
     finish.number = orphan->intent.number;
     finish.part = orphan->intent.part;
     finish.commit = reply->state == META_TXN_COMMITTED;
+    finish.n_ops = reply->n_ops;
     txn_call_own(c, &tag, c->shard, GABION__OP__BODY_TXN_FINISH, &finish);
 }
 
@@ -180,36 +190,78 @@ void txn_coordinator_resign(struct txn_coordinator *c)
     c->is_leading = false;
     drop_txns(c);
     while (c->client_ops != NULL) {
-        txn_op_complete(c, c->client_ops, -EREMCHG, NULL);
+        txn_op_complete(c, c->client_ops, -EREMCHG, NULL, 0);
     }
 }
 
-bool txn_coordinator_is_cross_shard(const struct txn_coordinator *c,
-                                    const Gabion__Op *op)
+static bool has_stated(Gabion__Op *const *ops, size_t n_ops)
 {
-    return txn_is_remote(op, &c->map);
+    for (size_t i = 0; i < n_ops; i++) {
+        if (ops[i]->cross_shard != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool txn_coordinator_is_cross_shard(const struct txn_coordinator *c,
+                                    Gabion__Op *const *ops,
+                                    size_t n_ops)
+{
+    return has_stated(ops, n_ops) ||
+           (n_ops == 1 && txn_is_remote(ops[0], &c->map));
+}
+
+/* Let a retry take the place of its request in progress, if any. Two batches
+ * for the same ops would block each other. */
+static bool take_over(struct txn_coordinator *c,
+                      Gabion__Op *const *ops,
+                      size_t n_ops,
+                      void *cookie)
+{
+    for (struct txn_op *old = c->client_ops; old != NULL; old = old->next) {
+        if (old->is_stated && old->op->session == ops[0]->session &&
+            old->op->sequence == ops[0]->sequence &&
+            old->request->n_op <= n_ops &&
+            old->request->op[old->request->n_op - 1]->sequence ==
+                ops[old->request->n_op - 1]->sequence) {
+            c->host->answer(c->context, old->cookie, -ETIMEDOUT, NULL, 0);
+            old->cookie = cookie;
+            return true;
+        }
+    }
+    return false;
 }
 
 int txn_coordinator_start(struct txn_coordinator *c,
                           int64_t now_ms,
-                          const Gabion__Op *op,
+                          Gabion__Op **ops,
+                          size_t n_ops,
                           int was_refused,
                           void *cookie)
 {
+    Gabion__Batch request = GABION__BATCH__INIT;
     struct txn_op *client_op;
 
     if (!c->is_leading) {
         return -EREMCHG;
     }
+    if (take_over(c, ops, n_ops, cookie)) {
+        return 0;
+    }
     client_op = calloc(1, sizeof *client_op);
     if (client_op == NULL) {
         return -ENOMEM;
     }
-    client_op->op = meta_reply_copy(&op->base);
-    if (client_op->op == NULL) {
+    client_op->is_stated = has_stated(ops, was_refused == EREMOTE ? 1 : n_ops);
+    request.n_op = client_op->is_stated ? n_ops : 1;
+    request.op = ops;
+    client_op->request = meta_reply_copy(&request.base);
+    if (client_op->request == NULL) {
         free(client_op);
         return -ENOMEM;
     }
+    client_op->op = client_op->request->op[0];
     client_op->cookie = cookie;
     client_op->deadline_ms = now_ms + TXN_TIMEOUT_MS;
     client_op->is_remote =
@@ -246,14 +298,14 @@ static void dispatch(struct txn_coordinator *c,
         }
         for (size_t i = 0; i < txn->n_parts; i++) {
             if (txn->part_tags[i] == tag) {
-                txn_part_reply(c, txn, i, now_ms, txn_reply_error(rc, reply));
+                txn_part_reply(c, txn, i, now_ms, rc, reply);
                 return;
             }
         }
     }
     for (size_t i = 0; i < c->n_orphans; i++) {
         if (c->orphans[i].tag == tag) {
-            orphan_reply(c, &c->orphans[i], rc, reply);
+            orphan_reply(c, &c->orphans[i], now_ms, rc, reply);
             return;
         }
     }
@@ -266,6 +318,10 @@ void txn_coordinator_reply(struct txn_coordinator *c,
                            const Gabion__TxnReply *reply)
 {
     if (c->is_leading && tag != 0) {
+        /* After a failure, a scan finds the records again. */
+        for (struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
+            txn->state = txn->forget_tag == tag ? TXN_GONE : txn->state;
+        }
         dispatch(c, now_ms, tag, rc, reply);
         txn_drop_gone(c);
     }

@@ -8,6 +8,10 @@
  *     transaction: PREPARE (one part after another, in between WALK) ─► COMMIT
  *                  ─► FINISH ─► FORGET; or ABORT ─► FINISH ─► FORGET
  *
+ * From feature level 2, most ops skip BEGIN and run as a *batch* (txn_batch.c),
+ * whose parts are prepared in parallel. Ops with Op.cross_shard skip PEEK too,
+ * and those of one request share one batch.
+ *
  * The coordinator has no threads, network or clock. Events enter through the
  * functions below, each with the current time, and actions leave through struct
  * txn_host. One thread at a time may call a coordinator, and never from inside
@@ -29,7 +33,8 @@
 #define TXN_PREPARE_MS 10000 /* abort a transaction not yet prepared */
 #define TXN_TIMEOUT_MS 20000 /* fail an op with -ETIMEDOUT */
 #define TXN_SCAN_MS    1000  /* interval between database scans */
-#define TXN_ORPHAN_MS  10000 /* a prepared part queries its status */
+#define TXN_ORPHAN_MS  10000 /* a committed part finishes itself */
+#define TXN_LINGER_MS  1000  /* a record waits for an entry to be removed by */
 
 struct txn_host {
     /* Send a request to the leader of a shard, which may be this shard. The
@@ -42,14 +47,15 @@ struct txn_host {
                  uint32_t shard,
                  const Gabion__TxnRequest *request);
 
-    /* Completion callback, called once for each op with its cookie. With `rc`
-     * 0, `result` is borrowed until the callback returns. With -EREMCHG
-     * (leadership was lost) or -ETIMEDOUT, the op may or may not have been
-     * applied. */
+    /* Completion callback, called once for each request with its cookie. With
+     * `rc` 0, `results` are those of its first `n` ops, at least one, and are
+     * borrowed until the callback returns. With -EREMCHG (leadership was lost)
+     * or -ETIMEDOUT, the ops may or may not have been applied. */
     void (*answer)(void *context,
                    void *cookie,
                    int rc,
-                   const Gabion__OpResult *result);
+                   Gabion__OpResult *const *results,
+                   size_t n);
 
     /* List the transactions in the database, using meta_read_txns(). The read
      * need not be linearizable. */
@@ -75,17 +81,21 @@ void txn_coordinator_free(struct txn_coordinator *coordinator);
 void txn_coordinator_lead(struct txn_coordinator *coordinator, int64_t now_ms);
 void txn_coordinator_resign(struct txn_coordinator *coordinator);
 
-/* Whether the op must go to txn_coordinator_start() instead of the log. Ops
- * that apply rejects with EREMOTE or EINPROGRESS must also go there. */
+/* Whether a request's ops must go to txn_coordinator_start() instead of the
+ * log. If apply rejects an op with EREMOTE or EINPROGRESS, it must also go
+ * there, with those after it. */
 bool txn_coordinator_is_cross_shard(const struct txn_coordinator *coordinator,
-                                    const Gabion__Op *op);
+                                    Gabion__Op *const *ops,
+                                    size_t n_ops);
 
-/* Start executing a validated op, which is copied. `was_refused` is the errno
- * with which apply has rejected it, or 0. Errors, after which the host's
+/* Start executing validated ops of one request, which are copied. `was_refused`
+ * is the errno with which apply has rejected the first, or 0. The caller
+ * submits those that get no result to the log. Errors, after which the host's
  * `answer` is not called: -EREMCHG this replica is not the leader; -ENOMEM */
 MUST_CHECK int txn_coordinator_start(struct txn_coordinator *coordinator,
                                      int64_t now_ms,
-                                     const Gabion__Op *op,
+                                     Gabion__Op **ops,
+                                     size_t n_ops,
                                      int was_refused,
                                      void *cookie);
 

@@ -4,11 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/feature.h"
 #include "storaged/meta/txn/txn_internal.h"
+#include "storaged/meta/txn/txn_steps.h"
 
-/* Bounds of the exponential backoff between attempts. */
-#define WAIT_MS_MIN 2
-#define WAIT_MS_MAX 64
+/* Bounds of the exponential backoff between attempts. Those of a batch cost log
+ * entries, and not only peeks. */
+#define WAIT_MS_MIN       2
+#define WAIT_MS_MAX       64
+#define BATCH_WAIT_MS_MAX 512
 
 /* ------------------------------------------------------------------ calls */
 
@@ -48,13 +52,47 @@ static void begin(struct txn_coordinator *c, struct txn_op *client_op)
     txn_call_op(c, &client_op->tag, c->shard, &begin);
 }
 
-static void plan_op(struct txn_coordinator *c, struct txn_op *client_op)
+/* Hints may be out of date. Steps check what they expect, but an error without
+ * steps must come from linearizable peeks. */
+static enum txn_need make_plan(const struct txn_coordinator *c,
+                               struct txn_op *client_op,
+                               Gabion__TxnPeek *ret_peek)
+{
+    for (;;) {
+        enum txn_need need = txn_plan(client_op->op, &c->map, &client_op->peeks,
+                                      ret_peek, &client_op->plan);
+
+        if (client_op->plan.error == 0 || client_op->is_careful) {
+            return need;
+        }
+        client_op->is_careful = true;
+        memset(&client_op->peeks, 0, sizeof client_op->peeks);
+    }
+}
+
+static void run_plan(struct txn_coordinator *c,
+                     struct txn_op *client_op,
+                     int64_t now_ms)
+{
+    if (!client_op->is_careful &&
+        client_op->feature_level >= FEATURE_LEVEL_WHOLE_FILES &&
+        txn_steps_can_follow(&client_op->plan)) {
+        txn_batch_run(c, client_op, now_ms);
+    } else {
+        client_op->is_careful = true; /* if there is another attempt */
+        begin(c, client_op);
+    }
+}
+
+static void plan_op(struct txn_coordinator *c,
+                    struct txn_op *client_op,
+                    int64_t now_ms)
 {
     Gabion__TxnPeek peek;
 
-    switch (txn_plan(client_op->op, &c->map, &client_op->peeks, &peek,
-                     &client_op->plan)) {
+    switch (make_plan(c, client_op, &peek)) {
     case TXN_NEEDS_PEEK:
+        peek.is_hint = !client_op->is_careful;
         peek.session = client_op->op->session;
         client_op->state = TXN_OP_PEEK;
         txn_call_peek(c, &client_op->tag, &peek);
@@ -64,7 +102,7 @@ static void plan_op(struct txn_coordinator *c, struct txn_op *client_op)
         try_locally(c, client_op);
         break;
     case TXN_IS_PLANNED:
-        begin(c, client_op);
+        run_plan(c, client_op, now_ms);
         break;
     }
 }
@@ -74,9 +112,11 @@ void txn_op_attempt(struct txn_coordinator *c,
                     int64_t now_ms)
 {
     client_op->due_ms = now_ms + TXN_RESEND_MS;
-    if (client_op->is_remote) {
+    if (client_op->is_stated) {
+        txn_batch_run(c, client_op, now_ms);
+    } else if (client_op->is_remote) {
         memset(&client_op->peeks, 0, sizeof client_op->peeks);
-        plan_op(c, client_op);
+        plan_op(c, client_op, now_ms);
     } else {
         try_locally(c, client_op);
     }
@@ -87,10 +127,10 @@ void txn_op_back_off(struct txn_coordinator *c,
                      struct txn_op *client_op,
                      int64_t now_ms)
 {
+    int64_t max_ms = client_op->is_stated ? BATCH_WAIT_MS_MAX : WAIT_MS_MAX;
     int64_t wait_ms = WAIT_MS_MIN;
 
-    for (unsigned i = 0; i < client_op->attempts && wait_ms < WAIT_MS_MAX;
-         i++) {
+    for (unsigned i = 0; i < client_op->attempts && wait_ms < max_ms; i++) {
         wait_ms *= 2;
     }
     client_op->attempts++;
@@ -104,7 +144,8 @@ void txn_op_back_off(struct txn_coordinator *c,
 void txn_op_complete(struct txn_coordinator *c,
                      struct txn_op *client_op,
                      int rc,
-                     const Gabion__OpResult *result)
+                     Gabion__OpResult *const *results,
+                     size_t n)
 {
     struct txn_op **link = &c->client_ops;
 
@@ -112,8 +153,8 @@ void txn_op_complete(struct txn_coordinator *c,
         link = &(*link)->next;
     }
     *link = client_op->next;
-    c->host->answer(c->context, client_op->cookie, rc, result);
-    gabion__op__free_unpacked(client_op->op, NULL);
+    c->host->answer(c->context, client_op->cookie, rc, results, n);
+    gabion__batch__free_unpacked(client_op->request, NULL);
     free(client_op);
 }
 
@@ -122,7 +163,7 @@ void txn_op_complete(struct txn_coordinator *c,
 static void tried(struct txn_coordinator *c,
                   struct txn_op *client_op,
                   int64_t now_ms,
-                  const Gabion__OpResult *result)
+                  Gabion__OpResult *result)
 {
     switch (result->error) {
     case EREMOTE:
@@ -134,7 +175,7 @@ static void tried(struct txn_coordinator *c,
         txn_op_back_off(c, client_op, now_ms);
         break;
     default:
-        txn_op_complete(c, client_op, 0, result);
+        txn_op_complete(c, client_op, 0, &result, 1);
     }
 }
 
@@ -145,6 +186,9 @@ static void peeked(struct txn_coordinator *c,
 {
     struct txn_peek_result *peeked_inode = txn_peeks_next(&client_op->peeks);
 
+    if (peeked_inode == &client_op->peeks.here) {
+        client_op->feature_level = seen->feature_level;
+    }
     *peeked_inode = (struct txn_peek_result){ .is_known = true };
     if (seen->attr != NULL) {
         peeked_inode->exists = true;
@@ -154,13 +198,13 @@ static void peeked(struct txn_coordinator *c,
         peeked_inode->entry_type = seen->entry_type;
     }
     client_op->due_ms = now_ms + TXN_RESEND_MS;
-    plan_op(c, client_op);
+    plan_op(c, client_op, now_ms);
 }
 
 static void begun(struct txn_coordinator *c,
                   struct txn_op *client_op,
                   int64_t now_ms,
-                  const Gabion__OpResult *result)
+                  Gabion__OpResult *result)
 {
     if (result->txn != 0) {
         txn_run(c, client_op, now_ms, result);
@@ -168,7 +212,8 @@ static void begun(struct txn_coordinator *c,
                result->error == EREMOTE) {
         txn_op_back_off(c, client_op, now_ms);
     } else {
-        txn_op_complete(c, client_op, 0, result); /* refused, or done before */
+        /* refused, or done before */
+        txn_op_complete(c, client_op, 0, &result, 1);
     }
 }
 
@@ -187,8 +232,12 @@ void txn_op_reply(struct txn_coordinator *c,
         txn_op_back_off(c, client_op, now_ms);
     } else if (client_op->state == TXN_OP_TRY) {
         tried(c, client_op, now_ms, reply->result);
-    } else {
+    } else if (client_op->state == TXN_OP_BEGIN) {
         begun(c, client_op, now_ms, reply->result);
+    } else if (txn_batch_add_spare(c, reply->result, now_ms)) {
+        txn_batch_run(c, client_op, now_ms);
+    } else {
+        txn_op_back_off(c, client_op, now_ms);
     }
 }
 
@@ -198,7 +247,7 @@ void txn_op_tick(struct txn_coordinator *c,
 {
     if (now_ms >= client_op->deadline_ms) {
         txn_detach_op(c, client_op, now_ms);
-        txn_op_complete(c, client_op, -ETIMEDOUT, NULL);
+        txn_op_complete(c, client_op, -ETIMEDOUT, NULL, 0);
     } else if (client_op->state != TXN_OP_TXN && now_ms >= client_op->due_ms) {
         txn_op_attempt(c, client_op, now_ms);
     }

@@ -8,10 +8,8 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
 
-/* The delays before a walk retries a locked directory, and before a failed call
- * is retried. */
+/* The delay before a walk retries a locked directory. */
 #define WALK_WAIT_MS 5
-#define FAIL_WAIT_MS 50
 
 /* ------------------------------------------------------------------ calls */
 
@@ -36,6 +34,20 @@ void txn_call_op(struct txn_coordinator *c,
     request.body_case = GABION__TXN_REQUEST__BODY_OP;
     request.op = op;
     txn_call(c, tag, shard, &request);
+}
+
+void txn_call_ops(struct txn_coordinator *c,
+                  uint64_t *tag,
+                  Gabion__Op **ops,
+                  size_t n)
+{
+    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
+
+    request.body_case = GABION__TXN_REQUEST__BODY_OP;
+    request.op = ops[0];
+    request.n_more = n - 1;
+    request.more = ops + 1;
+    txn_call(c, tag, c->shard, &request);
 }
 
 void txn_call_peek(struct txn_coordinator *c,
@@ -84,8 +96,7 @@ int txn_reply_error(int rc, const Gabion__TxnReply *reply)
     return reply->result->error;
 }
 
-/* All transactions below this number have ended. */
-static uint64_t low_mark(const struct txn_coordinator *c)
+uint64_t txn_low_mark(const struct txn_coordinator *c)
 {
     uint64_t low = UINT64_MAX;
 
@@ -106,7 +117,7 @@ static void send_prepare(struct txn_coordinator *c, struct txn *txn)
     prepare.coordinator = c->shard;
     prepare.number = txn->number;
     prepare.part = (uint32_t)txn->next_part;
-    prepare.low = low_mark(c);
+    prepare.low = txn_low_mark(c);
     prepare.session = op->session;
     prepare.now_ns = op->now_ns;
     prepare.held_open = op->held_open;
@@ -121,6 +132,21 @@ static void send_prepare(struct txn_coordinator *c, struct txn *txn)
                  &prepare);
 }
 
+size_t txn_list_attrs(const struct txn *txn,
+                      Gabion__Attr *ret_attrs[TXN_RESULTS_MAX],
+                      uint32_t ret_places[TXN_RESULTS_MAX])
+{
+    size_t n = 0;
+
+    for (uint32_t i = 1; i <= TXN_RESULTS_MAX; i++) {
+        if (txn->attrs[i] != NULL) {
+            ret_attrs[n] = txn->attrs[i];
+            ret_places[n++] = i;
+        }
+    }
+    return n;
+}
+
 static void send_commit(struct txn_coordinator *c, struct txn *txn)
 {
     Gabion__Attr *attrs[TXN_RESULTS_MAX];
@@ -130,12 +156,8 @@ static void send_commit(struct txn_coordinator *c, struct txn *txn)
     commit.number = txn->number;
     commit.attr = attrs;
     commit.place = places;
-    for (uint32_t i = 1; i <= TXN_RESULTS_MAX; i++) {
-        if (txn->attrs[i] != NULL) {
-            attrs[commit.n_attr++] = txn->attrs[i];
-            places[commit.n_place++] = i;
-        }
-    }
+    commit.n_attr = txn_list_attrs(txn, attrs, places);
+    commit.n_place = commit.n_attr;
     txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_COMMIT, &commit);
 }
 
@@ -148,12 +170,46 @@ static void send_abort(struct txn_coordinator *c, struct txn *txn)
     txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_ABORT, &abort);
 }
 
-static void send_forget(struct txn_coordinator *c, struct txn *txn)
+size_t txn_take_forgets(struct txn_coordinator *c,
+                        int64_t now_ms,
+                        struct txn_forgets *space,
+                        Gabion__Op *ret_ops[TXN_FORGETS_MAX])
 {
-    Gabion__TxnForget forget = GABION__TXN_FORGET__INIT;
+    size_t n = 0;
 
-    forget.number = txn->number;
-    txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_FORGET, &forget);
+    for (struct txn *txn = c->txns; txn != NULL && n < TXN_FORGETS_MAX;
+         txn = txn->next) {
+        if (txn->state != TXN_FORGET &&
+            (txn->state != TXN_SPARE || now_ms < txn->due_ms)) {
+            continue;
+        }
+        txn->state = TXN_FORGETTING;
+        txn->forget_tag = c->last_tag + 1;
+        txn->due_ms = now_ms + TXN_PREPARE_MS;
+        gabion__txn_forget__init(&space->bodies[n]);
+        space->bodies[n].number = txn->number;
+        gabion__op__init(&space->ops[n]);
+        space->ops[n].body_case = GABION__OP__BODY_TXN_FORGET;
+        space->ops[n].txn_forget = &space->bodies[n];
+        ret_ops[n] = &space->ops[n];
+        n++;
+    }
+    return n;
+}
+
+/* No batch has come to forget the transaction. Others go with it. */
+static void send_forgets(struct txn_coordinator *c,
+                         const struct txn *txn,
+                         int64_t now_ms)
+{
+    while (txn->state == TXN_FORGET) {
+        Gabion__Op *ops[TXN_FORGETS_MAX];
+        struct txn_forgets space;
+        size_t n = txn_take_forgets(c, now_ms, &space, ops);
+        uint64_t tag;
+
+        txn_call_ops(c, &tag, ops, n);
+    }
 }
 
 static void send_finish(struct txn_coordinator *c, struct txn *txn, size_t i)
@@ -163,8 +219,9 @@ static void send_finish(struct txn_coordinator *c, struct txn *txn, size_t i)
     finish.coordinator = c->shard;
     finish.number = txn->number;
     finish.part = (uint32_t)i;
-    finish.low = low_mark(c);
+    finish.low = txn_low_mark(c);
     finish.commit = txn->is_committed;
+    finish.n_ops = txn->n_ops;
     txn_call_own(c, &txn->part_tags[i], txn->shards[i],
                  GABION__OP__BODY_TXN_FINISH, &finish);
 }
@@ -224,9 +281,16 @@ static void send(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
     case TXN_FINISH:
         send_finishes(c, txn);
         break;
+    case TXN_FORGETTING: /* the reply may have been lost */
     case TXN_FORGET:
-        send_forget(c, txn);
+    case TXN_SPARE:
+        txn->state = TXN_FORGET;
+        send_forgets(c, txn, now_ms);
         break;
+    case TXN_BATCH_PREPARE:
+        txn_batch_prepare(c, txn, now_ms);
+        break;
+    case TXN_BATCH_COMMIT: /* txn_tick() aborts it */
     case TXN_GONE:
         break;
     }
@@ -239,7 +303,12 @@ static void enter(struct txn_coordinator *c,
 {
     txn->state = state;
     txn->tag = 0;
-    send(c, txn, now_ms);
+    memset(txn->part_tags, 0, sizeof txn->part_tags);
+    if (state == TXN_FORGET) {
+        txn->due_ms = now_ms + TXN_LINGER_MS;
+    } else {
+        send(c, txn, now_ms);
+    }
 }
 
 /* --------------------------------------------------------------- decisions */
@@ -255,12 +324,10 @@ static void retry_client_op(struct txn_coordinator *c,
     }
 }
 
-/* Send the decision to all parts. The Commit or Abort itself has finished the
- * local ones. */
-static void finish(struct txn_coordinator *c,
-                   struct txn *txn,
-                   bool is_committed,
-                   int64_t now_ms)
+void txn_finish(struct txn_coordinator *c,
+                struct txn *txn,
+                bool is_committed,
+                int64_t now_ms)
 {
     bool is_all = true;
 
@@ -276,10 +343,10 @@ static void finish(struct txn_coordinator *c,
     enter(c, txn, is_all ? TXN_FORGET : TXN_FINISH, now_ms);
 }
 
-static void abort_txn(struct txn_coordinator *c,
-                      struct txn *txn,
-                      int error,
-                      int64_t now_ms)
+void txn_abort(struct txn_coordinator *c,
+               struct txn *txn,
+               int error,
+               int64_t now_ms)
 {
     txn->error = error;
     enter(c, txn, TXN_ABORT, now_ms);
@@ -288,13 +355,13 @@ static void abort_txn(struct txn_coordinator *c,
 static void committed(struct txn_coordinator *c,
                       struct txn *txn,
                       int64_t now_ms,
-                      const Gabion__OpResult *result)
+                      Gabion__OpResult *result)
 {
     if (txn->client_op != NULL) {
-        txn_op_complete(c, txn->client_op, 0, result);
+        txn_op_complete(c, txn->client_op, 0, &result, 1);
         txn->client_op = NULL;
     }
-    finish(c, txn, true, now_ms);
+    txn_finish(c, txn, true, now_ms);
 }
 
 static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
@@ -304,11 +371,12 @@ static void aborted(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
     if (txn->client_op != NULL && txn->error != 0) {
         gabion__op_result__init(&result);
         result.error = txn->error;
-        txn_op_complete(c, txn->client_op, 0, &result);
+        txn_op_complete(c, txn->client_op, 0, (Gabion__OpResult *[]){ &result },
+                        1);
         txn->client_op = NULL;
     }
     retry_client_op(c, txn, now_ms);
-    finish(c, txn, false, now_ms);
+    txn_finish(c, txn, false, now_ms);
 }
 
 /* Go on with preparing: the next part, or a walk, or the commit. */
@@ -327,7 +395,7 @@ static void go_on(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
         return;
     }
     if (txn->walk_ino == plan->walks[txn->next_walk].sought) {
-        abort_txn(c, txn, EINVAL, now_ms);
+        txn_abort(c, txn, EINVAL, now_ms);
     } else if (txn->walk_ino == META_ROOT_INO) {
         txn->next_walk++;
         go_on(c, txn, now_ms);
@@ -338,7 +406,7 @@ static void go_on(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 
 /* ------------------------------------------------------------------ replies */
 
-static void take_attrs(struct txn *txn, const Gabion__OpResult *result)
+void txn_take_attrs(struct txn *txn, const Gabion__OpResult *result)
 {
     for (size_t i = 0; i < result->n_attr && i < result->n_place; i++) {
         uint32_t place = result->place[i];
@@ -358,17 +426,17 @@ static void prepared(struct txn_coordinator *c,
 {
     switch (error) {
     case 0:
-        take_attrs(txn, reply->result);
+        txn_take_attrs(txn, reply->result);
         txn->next_part++;
         go_on(c, txn, now_ms);
         break;
     case EINPROGRESS:
     case EAGAIN:
     case ESTALE:
-        abort_txn(c, txn, 0, now_ms);
+        txn_abort(c, txn, 0, now_ms);
         break;
     default:
-        abort_txn(c, txn, error, now_ms);
+        txn_abort(c, txn, error, now_ms);
     }
 }
 
@@ -385,12 +453,12 @@ static void walked(struct txn_coordinator *c,
         return;
     }
     if (reply->seen->attr == NULL || reply->seen->attr->nlink == 0) {
-        abort_txn(c, txn, 0, now_ms); /* it has gone meanwhile */
+        txn_abort(c, txn, 0, now_ms); /* it has gone meanwhile */
         return;
     }
     txn->walk_ino = reply->seen->attr->parent;
     if (txn->walk_ino == walk->sought) {
-        abort_txn(c, txn, EINVAL, now_ms);
+        txn_abort(c, txn, EINVAL, now_ms);
     } else if (txn->walk_ino == META_ROOT_INO) {
         txn->next_walk++;
         go_on(c, txn, now_ms);
@@ -410,7 +478,7 @@ static void learned(struct txn_coordinator *c,
     }
     retry_client_op(c, txn, now_ms);
     if (state == META_TXN_COMMITTED || state == META_TXN_ABORTED) {
-        finish(c, txn, state == META_TXN_COMMITTED, now_ms);
+        txn_finish(c, txn, state == META_TXN_COMMITTED, now_ms);
     } else {
         txn->state = TXN_GONE;
     }
@@ -425,10 +493,9 @@ static void abort_answered(struct txn_coordinator *c,
     case 0:
         aborted(c, txn, now_ms);
         break;
-    case EBUSY: /* it has been committed */
-        retry_client_op(c, txn, now_ms);
-        finish(c, txn, true, now_ms);
-        break;
+    case EBUSY: /* committed: a scan resumes it with the parts in its record */
+        c->scan_ms = now_ms;
+        /* fall through */
     default:
         retry_client_op(c, txn, now_ms);
         txn->state = TXN_GONE;
@@ -449,15 +516,19 @@ void txn_reply(struct txn_coordinator *c,
         walked(c, txn, now_ms, rc, reply);
         return;
     }
+    if (txn->state == TXN_BATCH_COMMIT) {
+        txn_batch_committed(c, txn, now_ms, rc, reply);
+        return;
+    }
     if (txn->state == TXN_LEARN) {
-        txn->due_ms = now_ms + FAIL_WAIT_MS;
+        txn->due_ms = now_ms + TXN_FAIL_WAIT_MS;
         if (rc == 0 && reply->error == 0) {
             learned(c, txn, now_ms, reply->state);
         }
         return;
     }
     if (error == TXN_UNKNOWN) {
-        txn->due_ms = now_ms + FAIL_WAIT_MS;
+        txn->due_ms = now_ms + TXN_FAIL_WAIT_MS;
         if (txn->state == TXN_COMMIT) {
             txn->state = TXN_LEARN;
         }
@@ -471,16 +542,13 @@ void txn_reply(struct txn_coordinator *c,
         if (error == 0) {
             committed(c, txn, now_ms, reply->result);
         } else if (error == EINVAL) {
-            abort_txn(c, txn, 0, now_ms);
+            txn_abort(c, txn, 0, now_ms);
         } else {
             enter(c, txn, TXN_LEARN, now_ms);
         }
         break;
-    case TXN_ABORT:
+    default: /* TXN_ABORT */
         abort_answered(c, txn, now_ms, error);
-        break;
-    default: /* TXN_FORGET */
-        txn->state = TXN_GONE;
     }
 }
 
@@ -488,11 +556,18 @@ void txn_part_reply(struct txn_coordinator *c,
                     struct txn *txn,
                     size_t i,
                     int64_t now_ms,
-                    int error)
+                    int rc,
+                    const Gabion__TxnReply *reply)
 {
+    int error = txn_reply_error(rc, reply);
+
     txn->part_tags[i] = 0;
+    if (txn->state == TXN_BATCH_PREPARE && error != TXN_UNKNOWN) {
+        txn_batch_voted(c, txn, i, now_ms, reply->result);
+        return;
+    }
     if (error != 0) {
-        txn->due_ms = now_ms + FAIL_WAIT_MS;
+        txn->due_ms = now_ms + TXN_FAIL_WAIT_MS;
         return;
     }
     txn->is_finished[i] = true;
@@ -518,6 +593,7 @@ static void txn_free(struct txn *txn)
     if (txn->insert != NULL) {
         gabion__txn_inode__free_unpacked(txn->insert, NULL);
     }
+    txn_batch_free(txn->batch);
     free(txn);
 }
 
@@ -537,9 +613,7 @@ void txn_drop_gone(struct txn_coordinator *c)
     }
 }
 
-static struct txn *add_txn(struct txn_coordinator *c,
-                           uint64_t number,
-                           size_t n_parts)
+struct txn *txn_add(struct txn_coordinator *c, uint64_t number, size_t n_parts)
 {
     struct txn *txn = calloc(1, sizeof *txn);
 
@@ -558,7 +632,7 @@ void txn_run(struct txn_coordinator *c,
              const Gabion__OpResult *begun)
 {
     const struct txn_plan *plan = &client_op->plan;
-    struct txn *txn = add_txn(c, begun->txn, plan->n_parts);
+    struct txn *txn = txn_add(c, begun->txn, plan->n_parts);
 
     if (txn == NULL) {
         txn_op_back_off(c, client_op, now_ms); /* the next scan aborts it */
@@ -577,10 +651,16 @@ void txn_run(struct txn_coordinator *c,
             begun->inode != NULL ? meta_reply_copy(&begun->inode->base) : NULL;
     }
     if (plan->insert != 0 && txn->insert == NULL) {
-        abort_txn(c, txn, 0, now_ms);
+        txn_abort(c, txn, 0, now_ms);
         return;
     }
     go_on(c, txn, now_ms);
+}
+
+static bool is_preparing(const struct txn *txn)
+{
+    return txn->state == TXN_PREPARE || txn->state == TXN_WALK ||
+           txn->state == TXN_BATCH_PREPARE;
 }
 
 void txn_detach_op(struct txn_coordinator *c,
@@ -592,8 +672,8 @@ void txn_detach_op(struct txn_coordinator *c,
             continue;
         }
         txn->client_op = NULL;
-        if (txn->state == TXN_PREPARE || txn->state == TXN_WALK) {
-            abort_txn(c, txn, 0, now_ms);
+        if (is_preparing(txn)) {
+            txn_abort(c, txn, 0, now_ms);
         }
     }
 }
@@ -608,7 +688,7 @@ void txn_resume(struct txn_coordinator *c,
     if (parts->n_shard > TXN_PARTS_MAX) {
         return; /* rejected by apply */
     }
-    txn = add_txn(c, record->number, parts->n_shard);
+    txn = txn_add(c, record->number, parts->n_shard);
     if (txn == NULL) {
         return; /* the next scan retries */
     }
@@ -616,20 +696,20 @@ void txn_resume(struct txn_coordinator *c,
         txn->shards[i] = parts->shard[i];
     }
     txn->last = parts->last;
+    txn->n_ops = parts->n_ops;
     txn->next_part = txn->n_parts; /* any may have been prepared */
     if (record->state == META_TXN_PREPARING) {
-        abort_txn(c, txn, 0, now_ms);
+        txn_abort(c, txn, 0, now_ms);
     } else {
-        finish(c, txn, record->state == META_TXN_COMMITTED, now_ms);
+        txn_finish(c, txn, record->state == META_TXN_COMMITTED, now_ms);
     }
 }
 
 void txn_tick(struct txn_coordinator *c, struct txn *txn, int64_t now_ms)
 {
-    bool is_preparing = txn->state == TXN_PREPARE || txn->state == TXN_WALK;
-
-    if (is_preparing && now_ms >= txn->abort_ms) {
-        abort_txn(c, txn, 0, now_ms);
+    if ((is_preparing(txn) && now_ms >= txn->abort_ms) ||
+        (txn->state == TXN_BATCH_COMMIT && now_ms >= txn->due_ms)) {
+        txn_abort(c, txn, 0, now_ms);
     } else if (now_ms >= txn->due_ms) {
         if (txn->state == TXN_COMMIT) {
             txn->state = TXN_LEARN; /* the reply may have been lost */

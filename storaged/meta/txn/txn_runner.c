@@ -23,7 +23,7 @@
 
 enum event_kind {
     EVENT_ADD,    /* a new shard */
-    EVENT_START,  /* an op for its coordinator */
+    EVENT_START,  /* ops for its coordinator */
     EVENT_REPLY,  /* the reply to a coordinator's call */
     EVENT_LEAD,   /* leadership was gained or lost */
     EVENT_LATER,  /* a timer to schedule */
@@ -37,7 +37,8 @@ struct event {
     enum event_kind kind;
     struct txn_shard *shard; /* borrowed */
     STAILQ_ENTRY(event) link;
-    const Gabion__Op *op;    /* START: borrowed */
+    Gabion__Op **ops;        /* START: borrowed */
+    size_t n_ops;            /* START */
     int was_refused;         /* START */
     void *cookie;            /* START */
     uint64_t tag;            /* REPLY */
@@ -52,7 +53,7 @@ struct txn_shard {
     struct shard *shard;                 /* borrowed */
     struct shared_leases *shared_leases; /* borrowed */
     struct txn_coordinator *coordinator; /* owned; the thread's, when it runs */
-    void (*answer)(void *cookie, int rc, const Gabion__OpResult *result);
+    txn_answer_cb *answer;
     LIST_ENTRY(txn_shard) link; /* in the runner's list */
     size_t n_calls;  /* under lock: the coordinator's calls in flight */
     bool is_removed; /* under lock: unlinked by the thread */
@@ -105,13 +106,15 @@ static void push(struct txn_runner *runner, const struct event *event)
 }
 
 void txn_shard_start(struct txn_shard *shard,
-                     const Gabion__Op *op,
+                     Gabion__Op **ops,
+                     size_t n_ops,
                      int was_refused,
                      void *cookie)
 {
     push(shard->runner, &(struct event){ .kind = EVENT_START,
                                          .shard = shard,
-                                         .op = op,
+                                         .ops = ops,
+                                         .n_ops = n_ops,
                                          .was_refused = was_refused,
                                          .cookie = cookie });
 }
@@ -346,11 +349,12 @@ static void host_call(void *context,
 static void host_answer(void *context,
                         void *cookie,
                         int rc,
-                        const Gabion__OpResult *result)
+                        Gabion__OpResult *const *results,
+                        size_t n)
 {
     const struct txn_shard *shard = context;
 
-    shard->answer(cookie, rc, result);
+    shard->answer(cookie, rc, results, n);
 }
 
 static int host_list(void *context, struct txn_records *ret_records)
@@ -393,11 +397,11 @@ static void do_start(const struct event *event)
 {
     struct txn_shard *shard = event->shard;
     int rc =
-        txn_coordinator_start(shard->coordinator, clock_mono_ms(), event->op,
-                              event->was_refused, event->cookie);
+        txn_coordinator_start(shard->coordinator, clock_mono_ms(), event->ops,
+                              event->n_ops, event->was_refused, event->cookie);
 
     if (rc != 0) {
-        shard->answer(event->cookie, rc, NULL);
+        shard->answer(event->cookie, rc, NULL, 0);
     }
 }
 
@@ -614,9 +618,7 @@ void txn_runner_stop(struct txn_runner *runner)
 int txn_runner_add(struct txn_runner *runner,
                    struct shard *shard,
                    struct shared_leases *shared_leases,
-                   void (*answer)(void *cookie,
-                                  int rc,
-                                  const Gabion__OpResult *result),
+                   txn_answer_cb *answer,
                    struct txn_shard **ret_shard)
 {
     struct txn_shard *added = calloc(1, sizeof *added);
@@ -661,7 +663,8 @@ void txn_runner_remove(struct txn_shard *shard)
 }
 
 bool txn_shard_is_cross_shard(const struct txn_shard *shard,
-                              const Gabion__Op *op)
+                              Gabion__Op *const *ops,
+                              size_t n_ops)
 {
-    return txn_coordinator_is_cross_shard(shard->coordinator, op);
+    return txn_coordinator_is_cross_shard(shard->coordinator, ops, n_ops);
 }

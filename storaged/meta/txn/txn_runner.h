@@ -54,17 +54,21 @@ void txn_runner_set_map(struct txn_runner *runner, struct cluster_map *map);
  * it before rpc_server_stop(). Does nothing if the runner was not started. */
 void txn_runner_stop(struct txn_runner *runner);
 
+/* Called on the runner's thread, once for each call of txn_shard_start(). `rc`
+ * is 0, with the borrowed results of the first `n` ops, at least one; -EREMCHG
+ * (leadership was lost) or -ETIMEDOUT, in which case the ops may or may not
+ * have been applied; or -ENOMEM. */
+typedef void txn_answer_cb(void *cookie,
+                           int rc,
+                           Gabion__OpResult *const *results,
+                           size_t n);
+
 /* Add a coordinator for `shard`. `shard` and `shared_leases` are borrowed.
- * `answer` is called on the runner's thread, once for each op passed to
- * txn_shard_start(). Its `rc` is 0, with the op's borrowed result; -EREMCHG
- * (leadership was lost) or -ETIMEDOUT, in which case the op may or may not have
- * been applied; or -ENOMEM. Errors: -ENOMEM */
+ * Errors: -ENOMEM */
 MUST_CHECK int txn_runner_add(struct txn_runner *runner,
                               struct shard *shard,
                               struct shared_leases *shared_leases,
-                              void (*answer)(void *cookie,
-                                             int rc,
-                                             const Gabion__OpResult *result),
+                              txn_answer_cb *answer,
                               struct txn_shard **ret_shard);
 
 /* Remove a shard. On return all its requests have completed, including those
@@ -76,20 +80,22 @@ void txn_runner_remove(struct txn_shard *shard);
  * that it has lost the leadership. Any thread. */
 void txn_shard_lead(struct txn_shard *shard, bool leads);
 
-/* Whether the op, which has not been applied yet, involves other shards and
+/* Whether the ops, which have not been applied yet, involve other shards and
  * must go to txn_shard_start() instead of the log. Any thread. */
 bool txn_shard_is_cross_shard(const struct txn_shard *shard,
-                              const Gabion__Op *op);
+                              Gabion__Op *const *ops,
+                              size_t n_ops);
 
-/* Queue an op for execution. `was_refused` is the errno with which apply has
- * rejected it (EREMOTE or EINPROGRESS), or 0. The op is borrowed until the
- * `answer` callback runs. Any thread. */
+/* Queue ops for execution. `was_refused` is the errno with which apply has
+ * rejected the first (EREMOTE or EINPROGRESS), or 0. They are borrowed until
+ * the `answer` callback runs. Any thread. */
 void txn_shard_start(struct txn_shard *shard,
-                     const Gabion__Op *op,
+                     Gabion__Op **ops,
+                     size_t n_ops,
                      int was_refused,
                      void *cookie);
 
-/* Report that a lease of the shard has ended: requests that wait for a lease
+/* Report that a lease or a lock of the shard has ended: requests that wait
  * are retried at once. Any thread. */
 void txn_shard_wake(struct txn_shard *shard);
 

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 
 #include "common/container.h"
 #include "storaged/meta/query/meta_read_txn.h"
@@ -21,13 +22,38 @@ static void op_done(struct shard_request *request)
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, request);
     Gabion__TxnReply reply;
 
+    if (request->ops != &job->op) {
+        free(request->ops);
+    }
     if (request->rc != 0) {
         end(job, request->rc);
         return;
     }
     gabion__txn_reply__init(&reply);
     reply.result = request->results[0];
+    reply.n_more = request->n_ops - 1;
+    reply.more = request->results + 1;
     job->done(job, &reply);
+}
+
+static void submit(struct txn_job *job)
+{
+    const Gabion__TxnRequest *message = job->message;
+    size_t n = 1 + message->n_more;
+    Gabion__Op **ops = n > 1 ? calloc(n, sizeof(Gabion__Op *)) : &job->op;
+
+    job->op = message->op;
+    if (ops == NULL) {
+        end(job, -ENOMEM);
+        return;
+    }
+    ops[0] = message->op;
+    for (size_t i = 1; i < n; i++) {
+        ops[i] = message->more[i - 1];
+    }
+    job->request =
+        (struct shard_request){ .ops = ops, .n_ops = n, .done = op_done };
+    shard_submit(job->shard, &job->request);
 }
 
 static void read_ready(struct shard_read *read, int rc)
@@ -55,11 +81,10 @@ void txn_serve(struct shard *shard, struct txn_job *job)
 {
     job->shard = shard;
     if (job->message->body_case == GABION__TXN_REQUEST__BODY_OP) {
-        job->op = job->message->op;
-        job->request = (struct shard_request){ .ops = &job->op,
-                                               .n_ops = 1,
-                                               .done = op_done };
-        shard_submit(shard, &job->request);
+        submit(job);
+    } else if (job->message->body_case == GABION__TXN_REQUEST__BODY_PEEK &&
+               job->message->peek->is_hint) {
+        read_ready(&job->read, 0);
     } else {
         assert(job->message->body_case != GABION__TXN_REQUEST__BODY__NOT_SET);
         job->read = (struct shard_read){ .ready = read_ready };

@@ -1,7 +1,7 @@
 /* Serves one transaction request (TxnRequest in proto/metadata.proto) on a
  * shard's replica, for a local or remote coordinator. An op is submitted to the
  * log, and the reply follows once it is applied. A peek or a query for the
- * state of a transaction is a linearizable read. */
+ * state of a transaction is a linearizable read, unless it is a hint. */
 #pragma once
 
 #include "common/err.h"
@@ -19,7 +19,7 @@ struct txn_job {
     void (*done)(struct txn_job *job, const Gabion__TxnReply *reply);
 
     struct shard *shard; /* private, like all fields below */
-    Gabion__Op *op;      /* borrowed from the message */
+    Gabion__Op *op;      /* borrowed from the message: its first */
     struct shard_request request;
     struct shard_read read;
 };

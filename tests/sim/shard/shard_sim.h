@@ -51,6 +51,7 @@
 #define TXN_PLANT_EARLY_ANSWER  1u /* reply before the commit */
 #define TXN_PLANT_NO_MOVES_LOCK 2u /* move directories without the lock */
 #define TXN_PLANT_NO_WALK       4u /* move them without the cycle check */
+#define TXN_PLANT_WHOLE_BATCH   8u /* finish also the ops that have failed */
 
 #define SIM_SHARDS_MAX 3u
 
@@ -65,8 +66,9 @@ struct sim_options {
     const char *folder; /* borrowed: for databases; is empty afterwards */
     bool is_verbose;    /* tell what happens */
     /* The shards migrate, each at its own time, and clients then also send
-     * whole-file ops. */
+     * whole-file ops, or requests whose ops state their inodes. */
     bool has_whole_ops;
+    bool has_stated_ops;
 };
 
 struct sim_result {
@@ -79,7 +81,9 @@ struct sim_result {
     uint64_t n_reads;   /* answered */
     uint64_t n_txns;    /* committed */
     uint64_t n_aborts;
-    uint64_t n_published; /* successful Publish ops */
+    uint64_t n_batches;      /* committed */
+    uint64_t n_long_batches; /* of them, with several ops */
+    uint64_t n_published;    /* successful Publish ops */
     uint64_t n_leaders;
     uint64_t n_overlaps; /* of them, elected while another still led */
     uint64_t n_crashes;

@@ -11,7 +11,7 @@
 #include "storaged/meta/query/meta_read.h"
 #include "tests/sim/shard/shard_sim_ops.h"
 
-#define OPS_MAX    3u /* of a call */
+#define OPS_MAX    3u /* of a call, with one shard */
 #define INOS       24u
 #define NOBODY     UINT64_MAX
 #define REAPED_MAX 8u
@@ -112,7 +112,7 @@ static void submit(struct sim_client *client,
 {
     struct sim_world *world = client->world;
     Gabion__SubmitRequest request;
-    Gabion__Op *ops[OPS_MAX];
+    Gabion__Op *ops[SIM_OPS];
     uint64_t acked = acked_of(client, shard);
     struct sim_call *call = new_call(client, shard, SIM_SUBMIT);
 
@@ -137,7 +137,9 @@ static void submit(struct sim_client *client,
     call->n_ops = n;
     call->is_close = is_close;
     call->data = sim_pack(&request.base);
-    sim_check_sent(world, call, ops[0]);
+    for (size_t i = 0; i < n; i++) {
+        sim_check_sent(world, call, ops[i]);
+    }
     send(client, call);
 }
 
@@ -205,6 +207,32 @@ static void change(struct sim_client *client)
         drafts[i].op.sequence = client->seats[shard].sequence + 1 + i;
     }
     if (client->seats[shard].is_open) {
+        submit(client, shard, drafts, n, false);
+    }
+}
+
+/* As a mount sends its deferred ops: those that state their inodes, to any
+ * shard, and others of that shard between them. */
+static void change_many(struct sim_client *client, uint32_t shard)
+{
+    struct sim_world *world = client->world;
+    struct sim_draft drafts[SIM_OPS];
+    size_t n = 0;
+
+    for (size_t i = 0; i < SIM_OPS; i++) {
+        struct sim_draft *draft = &drafts[n];
+
+        sim_draft_init(world, draft, client->session,
+                       client->seats[shard].sequence + 1 + n);
+        if (sim_one_in(world, 4)) {
+            sim_draft_change(client, draft);
+            n += sim_shard_for(world, &draft->op) == shard;
+        } else {
+            n += sim_draft_stated(world, n > 0 ? &drafts[n - 1].op : NULL,
+                                  draft);
+        }
+    }
+    if (n > 0) {
         submit(client, shard, drafts, n, false);
     }
 }
@@ -284,6 +312,10 @@ static void act(struct sim_client *client)
         close_session(client, shard);
     } else if (sim_one_in(world, 3)) {
         look(client);
+    } else if (world->options.has_stated_ops && world->options.n_shards > 1 &&
+               sim_check_model(world)->shards[shard].is_migrated &&
+               sim_one_in(world, 3)) {
+        change_many(client, shard);
     } else {
         change(client);
     }
@@ -587,7 +619,8 @@ void sim_client_reap(struct sim_world *world)
     struct sim_replica *leader = sim_find_leader(
         world, (uint32_t)sim_below(world, world->options.n_shards));
 
-    if (world->options.has_whole_ops && !migrate(world)) {
+    if ((world->options.has_whole_ops || world->options.has_stated_ops) &&
+        !migrate(world)) {
         sim_push(world, 200, &(struct sim_event){ .kind = EV_REAP });
         return;
     }

@@ -8,6 +8,7 @@
 #include "common/container.h"
 #include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/shard/shard_sim_world.h"
 
 #define TIMEOUT_MS READ_CHECK_TIMEOUT_MS
@@ -261,16 +262,21 @@ void sim_host_end_reads(struct sim_node *node)
 struct served {
     struct sim_replica *replica; /* borrowed */
     uint64_t client, call;
-    Gabion__SubmitRequest *submit; /* owned, or */
-    Gabion__GetAttrRequest *attr;  /* owned, or */
-    Gabion__LookupRequest *lookup; /* owned, or */
-    Gabion__ReadDirRequest *dir;   /* owned */
-    struct shard_request request;
+    Gabion__SubmitRequest *submit;      /* owned, or */
+    Gabion__GetAttrRequest *attr;       /* owned, or */
+    Gabion__LookupRequest *lookup;      /* owned, or */
+    Gabion__ReadDirRequest *dir;        /* owned */
+    struct shard_request request;       /* the ops that are not done */
+    Gabion__OpResult *results[SIM_OPS]; /* owned: n_done */
+    size_t n_done;
     struct shard_read read;
 };
 
 static void served_free(struct served *served)
 {
+    for (size_t i = 0; i < served->n_done; i++) {
+        gabion__op_result__free_unpacked(served->results[i], NULL);
+    }
     if (served->submit != NULL) {
         gabion__submit_request__free_unpacked(served->submit, NULL);
     }
@@ -312,7 +318,7 @@ static void answer_submit(struct served *served,
     gabion__submit_reply__init(&reply);
     reply.error = -rc;
     if (rc == 0) {
-        reply.n_result = served->request.n_ops;
+        reply.n_result = served->submit->n_op;
         reply.result = results;
     } else if (rc == -EREMCHG) {
         reply.leader = shard_leader_node(served->replica->shard);
@@ -320,17 +326,34 @@ static void answer_submit(struct served *served,
     answer(served, &reply.base, 0);
 }
 
-void sim_host_answer(void *cookie, int rc, const Gabion__OpResult *result)
+static void keep_results(struct served *served,
+                         Gabion__OpResult *const *results,
+                         size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        served->results[served->n_done++] =
+            sim_checked(meta_reply_copy(&results[i]->base));
+    }
+    served->request.ops += n;
+    served->request.n_ops -= n;
+    if (served->request.n_ops > 0) {
+        served->request.ops[0]->follows = false;
+    }
+}
+
+void sim_host_answer(void *cookie,
+                     int rc,
+                     Gabion__OpResult *const *results,
+                     size_t n)
 {
     struct served *served = cookie;
-    Gabion__OpResult copy;
-    Gabion__OpResult *results = &copy;
 
-    served->request.n_ops = 1;
-    if (rc == 0) {
-        copy = *result;
+    keep_results(served, results, n);
+    if (rc == 0 && served->request.n_ops > 0) {
+        shard_submit(served->replica->shard, &served->request);
+        return;
     }
-    answer_submit(served, rc == 0 ? 0 : -EREMCHG, &results);
+    answer_submit(served, rc == 0 ? 0 : -EREMCHG, served->results);
     served_free(served);
 }
 
@@ -338,31 +361,34 @@ void sim_host_answer(void *cookie, int rc, const Gabion__OpResult *result)
 static void coordinate(struct served *served, int was_refused)
 {
     struct sim_replica *replica = served->replica;
-    int rc = txn_coordinator_start(replica->coordinator,
-                                   (int64_t)sim_node_now(replica->node),
-                                   served->submit->op[0], was_refused, served);
+    int rc = txn_coordinator_start(
+        replica->coordinator, (int64_t)sim_node_now(replica->node),
+        served->request.ops, served->request.n_ops, was_refused, served);
 
     if (rc != 0) {
-        sim_host_answer(served, rc, NULL);
+        sim_host_answer(served, rc, NULL, 0);
     }
 }
 
 static void submit_done(struct shard_request *request)
 {
     struct served *served = request->context;
-    int error = request->rc == 0 && request->n_ops == 1
-                    ? request->results[0]->error
-                    : 0;
+    size_t n = request->rc == 0 ? request->n_ops : 0;
 
-    if (served->client < SIM_CLIENTS &&
-        (error == EREMOTE || error == EINPROGRESS)) {
-        coordinate(served, error);
-        return;
+    for (size_t i = 0; i < n && served->client < SIM_CLIENTS; i++) {
+        int error = request->results[i]->error;
+
+        if (error == EREMOTE || error == EINPROGRESS) {
+            keep_results(served, request->results, i);
+            coordinate(served, error);
+            return;
+        }
     }
+    keep_results(served, request->results, n);
     if (request->rc != -ECANCELED &&
         (served->replica->node->world->options.plants &
          SIM_PLANT_EARLY_ANSWER) == 0) {
-        answer_submit(served, request->rc, request->results);
+        answer_submit(served, request->rc, served->results);
     }
     served_free(served);
 }
@@ -408,9 +434,12 @@ static void serve_submit(struct served *served)
         shard->leads) {
         answer_early(served);
     }
-    if (served->submit->n_op == 1 &&
-        txn_coordinator_is_cross_shard(served->replica->coordinator,
-                                       served->submit->op[0])) {
+    for (size_t i = 0; i < served->submit->n_op; i++) {
+        served->submit->op[i]->follows = i > 0;
+    }
+    if (txn_coordinator_is_cross_shard(served->replica->coordinator,
+                                       served->submit->op,
+                                       served->submit->n_op)) {
         coordinate(served, 0);
     } else {
         shard_submit(shard, &served->request);

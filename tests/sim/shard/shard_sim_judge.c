@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "tests/sim/shard/shard_sim_ops.h"
 #include "tests/sim/shard/shard_sim_witness.h"
 
 /* ------------------------------------------------------------------ comparing
@@ -172,7 +173,14 @@ static bool is_change(const Gabion__Op *op)
             op->body_case <= GABION__OP__BODY_SET_ATTR) ||
            (op->body_case >= GABION__OP__BODY_CREATE_DRAFT &&
             op->body_case <= GABION__OP__BODY_ANNOTATE) ||
-           op->body_case == GABION__OP__BODY_TXN_BEGIN;
+           op->body_case == GABION__OP__BODY_TXN_BEGIN ||
+           op->body_case == GABION__OP__BODY_TXN_APPLY;
+}
+
+static uint64_t errors_of(struct model *model, const Gabion__Op *op)
+{
+    return op->cross_shard != NULL ? sim_stated_errors(model, op)
+                                   : model_errors(model, op);
 }
 
 void sim_check_sent(struct sim_world *world,
@@ -192,7 +200,7 @@ void sim_check_sent(struct sim_world *world,
     *sent = (struct sent_op){ .shard = call->shard };
     sent->op =
         sim_checked(gabion__op__unpack(NULL, packed->size, packed->data));
-    sent->errors = model_errors(checker->model, op);
+    sent->errors = errors_of(checker->model, op);
     buf_unref(packed);
 }
 
@@ -239,11 +247,13 @@ static void happen(struct sim_world *world,
 {
     struct sim_checker *checker = world->checker;
     const Gabion__Op *op = sent->op;
+    bool is_stated = op->cross_shard != NULL;
+    bool same = !is_stated || sim_stated_errors(checker->model, op) == 0;
     struct model_result expected;
-    bool same;
 
     run_model(checker, op, &expected);
-    same = expected.error == 0 && real->n_attr == expected.n_attr &&
+    expected.n_attr = is_stated ? 0 : expected.n_attr;
+    same = same && expected.error == 0 && real->n_attr == expected.n_attr &&
            (real->existed != 0) == expected.existed;
     for (size_t i = 0; same && i < expected.n_attr; i++) {
         same = is_told(checker, real, i, &expected.attr[i]);
@@ -259,7 +269,7 @@ static void happen(struct sim_world *world,
         struct sent_op *other = &checker->sent[i];
 
         if (!other->is_over) {
-            other->errors |= model_errors(checker->model, other->op);
+            other->errors |= errors_of(checker->model, other->op);
         }
     }
 }
@@ -295,27 +305,6 @@ static void settle(struct sim_world *world,
     take_real(real, &result);
     keep(world->checker, sent->shard, sent->op, &result);
     world->result->n_ops++;
-}
-
-/* Locks and other shards may send an op away, to come again. */
-static void judge_change(struct sim_world *world,
-                         uint32_t shard,
-                         const Gabion__Op *op,
-                         const Gabion__OpResult *real)
-{
-    struct sim_checker *checker = world->checker;
-    size_t i = find_sent(checker, shard, op);
-
-    if (real->txn != 0) {
-        checker->txns =
-            sim_grow(checker->txns, checker->n_txns, sizeof *checker->txns);
-        checker->txns[checker->n_txns++] = (struct witness_txn){
-            .shard = shard, .number = real->txn, .op = i
-        };
-    } else if (real->error != EINPROGRESS && real->error != EREMOTE &&
-               real->error != EAGAIN) {
-        settle(world, &checker->sent[i], real);
-    }
 }
 
 /* The transaction, or NULL. */
@@ -355,6 +344,48 @@ static bool moves_directory(struct model *model, const Gabion__Op *op)
            leads_to_directory(model, rename->parent, &rename->name);
 }
 
+static void add_txn(struct sim_checker *checker, const struct witness_txn *txn)
+{
+    checker->txns = sim_grow(checker->txns, checker->n_txns, sizeof *txn);
+    checker->txns[checker->n_txns++] = *txn;
+}
+
+/* An op of a batch takes effect only after all that are numbered before it. */
+static void judge_apply(struct sim_world *world,
+                        uint32_t shard,
+                        const Gabion__TxnApply *apply)
+{
+    struct witness_txn *txn = find_txn(world->checker, shard, apply->number);
+
+    if (txn == NULL || txn->is_over || apply->op != ++txn->n_ops) {
+        sim_violate(world,
+                    "op %u of transaction %" PRIu64
+                    " of shard %u is applied out of turn",
+                    apply->op, apply->number, shard);
+    }
+}
+
+/* Locks and other shards may send an op away, to come again. */
+static void judge_change(struct sim_world *world,
+                         uint32_t shard,
+                         const Gabion__Op *op,
+                         const Gabion__OpResult *real)
+{
+    struct sim_checker *checker = world->checker;
+    size_t i = find_sent(checker, shard, op);
+
+    if (op->body_case == GABION__OP__BODY_TXN_APPLY && real->error == 0) {
+        judge_apply(world, shard, op->txn_apply);
+    }
+    if (real->txn != 0) {
+        add_txn(checker, &(struct witness_txn){
+                             .shard = shard, .number = real->txn, .op = i });
+    } else if (real->error != EINPROGRESS && real->error != EREMOTE &&
+               real->error != EAGAIN) {
+        settle(world, &checker->sent[i], real);
+    }
+}
+
 static void judge_commit(struct sim_world *world,
                          uint32_t shard,
                          const Gabion__TxnCommit *commit,
@@ -366,6 +397,12 @@ static void judge_commit(struct sim_world *world,
     if (txn == NULL || txn->is_over) {
         sim_violate(world, "shard %u commits what is not being prepared",
                     shard);
+        return;
+    }
+    if (txn->is_batch) {
+        txn->is_over = true;
+        world->result->n_batches += txn->n_ops > 0;
+        world->result->n_long_batches += txn->n_ops > 1;
         return;
     }
     if (!txn->has_moves_lock &&
@@ -457,6 +494,11 @@ static void judge_own(struct sim_world *world,
         return;
     }
     switch (op->body_case) {
+    case GABION__OP__BODY_TXN_BEGIN:
+        add_txn(world->checker, &(struct witness_txn){ .shard = shard,
+                                                       .number = real->txn,
+                                                       .is_batch = true });
+        break;
     case GABION__OP__BODY_TXN_PREPARE:
         judge_prepare(world, op->txn_prepare);
         break;

@@ -25,6 +25,7 @@ struct sim_draft {
         Gabion__Remove remove;
         Gabion__Annotate annotate;
     } body;
+    Gabion__CrossShard cross_shard;
     Gabion__Condition condition;
     Gabion__FileProperties properties;
     Gabion__DirectoryPresets presets;
@@ -56,6 +57,17 @@ ProtobufCBinaryData sim_random_name(struct sim_world *world, char name[8]);
 ProtobufCBinaryData sim_random_entry(struct sim_world *world,
                                      uint64_t *ret_parent,
                                      char name[8]);
+
+/* shard_sim_stated.c */
+
+/* Make an op with Op.cross_shard. It may borrow from `before`, the previous op
+ * of its request or NULL. Returns false if it has found nothing to change. */
+bool sim_draft_stated(struct sim_world *world,
+                      const Gabion__Op *before,
+                      struct sim_draft *draft);
+
+/* As model_errors(), for such an op. */
+uint64_t sim_stated_errors(struct model *model, const Gabion__Op *op);
 
 /* shard_sim_whole.c */
 

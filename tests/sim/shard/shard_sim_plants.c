@@ -54,7 +54,10 @@ void __wrap_txn_run(struct txn_coordinator *c,
                     const Gabion__OpResult *begun)
 {
     if (is_planted(TXN_PLANT_EARLY_ANSWER)) {
-        c->host->answer(c->context, client_op->cookie, 0, begun);
+        Gabion__OpResult result = *begun;
+
+        c->host->answer(c->context, client_op->cookie, 0,
+                        (Gabion__OpResult *[]){ &result }, 1);
         client_op->cookie = NULL;
     }
     __real_txn_run(c, client_op, now_ms, begun);

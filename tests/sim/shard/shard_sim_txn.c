@@ -80,6 +80,12 @@ void sim_txn_call(struct sim_node *node, const struct sim_event *event)
         validate_txn_request(served->request, &msg) != 0) {
         sim_violate(node->world, "a coordinator sends nonsense: %s", msg.text);
     }
+    if ((node->world->options.coordinator_plants & TXN_PLANT_WHOLE_BATCH) !=
+            0 &&
+        served->request->body_case == GABION__TXN_REQUEST__BODY_OP &&
+        served->request->op->body_case == GABION__OP__BODY_TXN_FINISH) {
+        served->request->op->txn_finish->n_ops = TXN_BATCH_OPS_MAX;
+    }
     served->replica = &node->replicas[served->request->shard];
     served->answer = (struct sim_event){ .kind = EV_RETURN,
                                          .node = from,
@@ -180,11 +186,12 @@ static void host_call(void *context,
 static void host_answer(void *context,
                         void *cookie,
                         int rc,
-                        const Gabion__OpResult *result)
+                        Gabion__OpResult *const *results,
+                        size_t n)
 {
     (void)context;
     if (cookie != NULL) { /* a planted bug has none */
-        sim_host_answer(cookie, rc, result);
+        sim_host_answer(cookie, rc, results, n);
     }
 }
 

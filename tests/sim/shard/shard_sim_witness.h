@@ -60,7 +60,9 @@ struct sent_op {
 struct witness_txn {
     uint32_t shard;
     uint64_t number;
-    size_t op; /* index of what was sent */
+    bool is_batch;
+    size_t op;      /* unless it is a batch: index of what was sent */
+    uint32_t n_ops; /* of a batch: that have taken effect */
     bool is_over;
     bool has_moves_lock; /* so that no other one moves directories */
     bool is_finished[TXN_PARTS_MAX];

@@ -21,6 +21,7 @@
 #define SIM_CLIENTS    5u
 #define SIM_READER     (SIM_CLIENTS - 1) /* a client that only reads */
 #define SIM_CALLS      3u                /* of a client at a time */
+#define SIM_OPS        6u                /* of a call */
 #define SIM_READS      64u
 #define SIM_CLUSTER    0x5252u
 #define SIM_CREATED_NS 1000
@@ -288,8 +289,11 @@ void sim_host_term(struct sim_node *node, const struct sim_event *event);
 void sim_host_timeout(struct sim_node *node, const struct sim_event *event);
 void sim_host_end_reads(struct sim_node *node);
 void sim_host_request(struct sim_node *node, const struct sim_event *event);
-/* The coordinator's answer to an op that it was given with this cookie. */
-void sim_host_answer(void *cookie, int rc, const Gabion__OpResult *result);
+/* The coordinator's answer to ops that it was given with this cookie. */
+void sim_host_answer(void *cookie,
+                     int rc,
+                     Gabion__OpResult *const *results,
+                     size_t n);
 
 void sim_host_apply_now(struct sim_replica *replica);
 int __real_apply_entry(struct meta_db *db,

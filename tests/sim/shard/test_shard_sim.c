@@ -69,6 +69,8 @@ static void add(struct sim_result *sum, const struct sim_result *result)
     sum->n_reads += result->n_reads;
     sum->n_txns += result->n_txns;
     sum->n_aborts += result->n_aborts;
+    sum->n_batches += result->n_batches;
+    sum->n_long_batches += result->n_long_batches;
     sum->n_published += result->n_published;
     sum->n_leaders += result->n_leaders;
     sum->n_overlaps += result->n_overlaps;
@@ -79,16 +81,17 @@ static void add(struct sim_result *sum, const struct sim_result *result)
 
 static void print(const struct sim_result *sum, uint64_t n)
 {
-    printf("%" PRIu64 " seeds: %" PRIu64 " events, %" PRIu64
-           " entries, %" PRIu64 " ops, %" PRIu64 " repeated, %" PRIu64
-           " answers, %" PRIu64 " reads, %" PRIu64 " transactions (%" PRIu64
-           " aborted), %" PRIu64 " leaders (%" PRIu64
-           " beside another), %" PRIu64 " crashes, %" PRIu64
-           " snapshots, %" PRIu64 " installs, %" PRIu64 " files published\n",
-           n, sum->n_events, sum->n_entries, sum->n_ops, sum->n_repeats,
-           sum->n_answers, sum->n_reads, sum->n_txns, sum->n_aborts,
-           sum->n_leaders, sum->n_overlaps, sum->n_crashes, sum->n_snapshots,
-           sum->n_installs, sum->n_published);
+    printf(
+        "%" PRIu64 " seeds: %" PRIu64 " events, %" PRIu64 " entries, %" PRIu64
+        " ops, %" PRIu64 " repeated, %" PRIu64 " answers, %" PRIu64
+        " reads, %" PRIu64 " transactions (%" PRIu64 " aborted), %" PRIu64
+        " leaders (%" PRIu64 " beside another), %" PRIu64 " crashes, %" PRIu64
+        " snapshots, %" PRIu64 " installs, %" PRIu64
+        " files published, %" PRIu64 " batches (%" PRIu64 " of several ops)\n",
+        n, sum->n_events, sum->n_entries, sum->n_ops, sum->n_repeats,
+        sum->n_answers, sum->n_reads, sum->n_txns, sum->n_aborts,
+        sum->n_leaders, sum->n_overlaps, sum->n_crashes, sum->n_snapshots,
+        sum->n_installs, sum->n_published, sum->n_batches, sum->n_long_batches);
 }
 
 START_TEST(seed_replays_exactly)
@@ -105,10 +108,11 @@ START_TEST(seed_replays_exactly)
 }
 END_TEST
 
-/* Once without whole-file ops, and once with them. */
+/* At the lowest feature level; with whole-file ops; and with ops that state
+ * their inodes, for which only the seeds with several shards are run. */
 START_TEST(no_seed_violates_anything)
 {
-    uint64_t n = number_from("SHARD_SIM_SEEDS", 12);
+    uint64_t n = number_from("SHARD_SIM_SEEDS", _i == 2 ? 6 : 12);
     uint64_t first = number_from("SHARD_SIM_FIRST", 1);
     int64_t end_ms = clock_mono_ms() +
                      (int64_t)number_from("SHARD_SIM_SECONDS", 86400) * 1000;
@@ -116,10 +120,12 @@ START_TEST(no_seed_violates_anything)
     uint64_t done = 0;
 
     while (done < n && clock_mono_ms() < end_ms) {
-        struct sim_options options = options_of(first + done);
+        struct sim_options options =
+            options_of(_i == 2 ? 2 * (first + done) : first + done);
         struct sim_result result;
 
         options.has_whole_ops = _i == 1;
+        options.has_stated_ops = _i == 2;
         options.batch_ms = (unsigned)(options.seed % 3) * 20;
         sim_run(&options, &result);
         add(&sum, &result);
@@ -127,7 +133,7 @@ START_TEST(no_seed_violates_anything)
         if (result.violation[0] != '\0') {
             printf("FAILED: %s\nSHARD_SIM_FIRST=%" PRIu64
                    " SHARD_SIM_SEEDS=1\n",
-                   result.violation, options.seed);
+                   result.violation, first + done);
             (void)fflush(stdout);
             ck_abort_msg("%s", result.violation);
         }
@@ -136,6 +142,7 @@ START_TEST(no_seed_violates_anything)
     ck_assert_uint_gt(sum.n_answers, 0);
     ck_assert_uint_gt(sum.n_reads, 0);
     ck_assert_int_eq(sum.n_published > 0, _i == 1);
+    ck_assert_int_eq(sum.n_long_batches > 0, _i == 2);
 }
 END_TEST
 
@@ -154,7 +161,7 @@ static const struct {
     { "a read that does not wait for applying", SIM_PLANT_NO_APPLIED_WAIT, 0,
       1 },
     { "a database that lies about syncs", SIM_PLANT_LYING_DB_SYNC, 0, 5 },
-    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 58 },
+    { "a compaction beyond the sync", SIM_PLANT_EARLY_COMPACT, 0, 104 },
     { "parts that are prepared after their end", SIM_PLANT_NO_TOMBSTONE, 0, 2 },
     { "a transaction without its commit", SIM_PLANT_NO_COMMIT, 0, 2 },
     { "locks that a new leader forgets", SIM_PLANT_LOST_LOCKS, 0, 8 },
@@ -162,6 +169,7 @@ static const struct {
       2 },
     { "directories moved without the lock", 0, TXN_PLANT_NO_MOVES_LOCK, 2 },
     { "directories moved without a walk", 0, TXN_PLANT_NO_WALK, 8 },
+    { "failed ops of a batch that are finished", 0, TXN_PLANT_WHOLE_BATCH, 2 },
 };
 
 START_TEST(planted_bug_is_caught)
@@ -175,6 +183,8 @@ START_TEST(planted_bug_is_caught)
 
         options.plants = plants[_i].plants;
         options.coordinator_plants = plants[_i].coordinator_plants;
+        options.has_stated_ops =
+            options.coordinator_plants == TXN_PLANT_WHOLE_BATCH;
         sim_run(&options, &result);
         if (result.violation[0] != '\0') {
             printf("%s: %s\n", plants[_i].name, result.violation);
@@ -201,7 +211,7 @@ int main(void)
     TCase *seeds = add_case(suite, "seeds");
 
     tcase_add_test(seeds, seed_replays_exactly);
-    tcase_add_loop_test(seeds, no_seed_violates_anything, 0, 2);
+    tcase_add_loop_test(seeds, no_seed_violates_anything, 0, 3);
     tcase_add_loop_test(add_case(suite, "plants"), planted_bug_is_caught, 0,
                         sizeof plants / sizeof plants[0]);
     return run_suite(suite);

@@ -1,0 +1,214 @@
+#include "storaged/meta/txn/txn_steps.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "storaged/raft/raft_types.h"
+
+/* Steps of one op with Op.cross_shard: two names and two inodes. */
+#define OP_STEPS_MAX (TXN_BATCH_STEPS_MAX / TXN_BATCH_OPS_MAX)
+
+/* Leaves room in the log entry for the steps and the coordinator's own ops. */
+#define BATCH_BYTES_MAX (RAFT_DATA_MAX / 2)
+
+static int init(struct txn_steps *steps, const struct txn_map *map, size_t max)
+{
+    *steps = (struct txn_steps){ .steps = calloc(max, sizeof *steps->steps),
+                                 .parts = calloc(max, sizeof *steps->parts),
+                                 .shards = { map->own },
+                                 .n_parts = 1 };
+    return steps->steps != NULL && steps->parts != NULL ? 0 : -ENOMEM;
+}
+
+void txn_steps_close(struct txn_steps *steps)
+{
+    free(steps->steps);
+    free(steps->parts);
+}
+
+/* Add a step of the op that was numbered last. Returns false if it needs
+ * another part and there is no room for one. */
+static bool add(struct txn_steps *steps,
+                const struct txn_map *map,
+                const Gabion__Op *op,
+                const Gabion__TxnStep *step)
+{
+    uint32_t shard = map->shard_of(map->context, step->ino);
+    Gabion__TxnStep *added = &steps->steps[steps->n];
+    size_t part = 0;
+
+    while (part < steps->n_parts && steps->shards[part] != shard) {
+        part++;
+    }
+    if (part == TXN_PARTS_MAX) {
+        return false;
+    }
+    if (part == steps->n_parts) {
+        steps->shards[steps->n_parts++] = shard;
+    }
+    *added = *step;
+    added->op = steps->n_numbered;
+    added->now_ns = op->now_ns;
+    added->held_open = op->held_open;
+    steps->parts[steps->n++] = (uint8_t)part;
+    return true;
+}
+
+/* ------------------------------------------------------------ a planned op */
+
+bool txn_steps_can_follow(const struct txn_plan *plan)
+{
+    bool can = plan->error == 0 && plan->last == 0 && plan->n_walks == 0 &&
+               plan->insert == 0;
+
+    for (size_t i = 0; i < plan->n_parts; i++) {
+        for (size_t j = 0; j < plan->parts[i].n; j++) {
+            can = can && plan->parts[i].steps[j].refuse == 0;
+        }
+    }
+    return can;
+}
+
+int txn_steps_of_plan(const Gabion__Op *op,
+                      const struct txn_plan *plan,
+                      const struct txn_map *map,
+                      struct txn_steps *ret_steps)
+{
+    int rc = init(ret_steps, map, plan->n_parts * TXN_STEPS_MAX);
+
+    ret_steps->n_covered = 1;
+    ret_steps->n_numbered = 1;
+    for (size_t i = 0; rc == 0 && i < plan->n_parts; i++) {
+        for (size_t j = 0; j < plan->parts[i].n; j++) {
+            /* A batch has no more parts than the plan. */
+            (void)add(ret_steps, map, op, &plan->parts[i].steps[j]);
+        }
+    }
+    return rc;
+}
+
+/* ------------------------------------------- ops that state all their inodes
+ */
+
+static Gabion__TxnStep inode_step(enum txn_step kind,
+                                  uint64_t ino,
+                                  uint32_t type)
+{
+    Gabion__TxnStep step = GABION__TXN_STEP__INIT;
+
+    step.kind = kind;
+    step.ino = ino;
+    step.new_type = type;
+    step.mismatch = ENOENT;
+    return step;
+}
+
+static Gabion__TxnStep old_name_step(uint64_t parent,
+                                     const ProtobufCBinaryData *name,
+                                     uint64_t ino)
+{
+    Gabion__TxnStep step = inode_step(TXN_STEP_NAME, parent, 0);
+
+    step.name = *name;
+    step.old_ino = ino;
+    return step;
+}
+
+static Gabion__TxnStep new_name_step(uint64_t parent,
+                                     const ProtobufCBinaryData *name,
+                                     uint64_t ino,
+                                     uint32_t type)
+{
+    Gabion__TxnStep step = inode_step(TXN_STEP_NAME, parent, type);
+
+    step.name = *name;
+    step.new_ino = ino;
+    step.mismatch = EEXIST;
+    return step;
+}
+
+static size_t list_rename(const Gabion__Rename *op,
+                          uint32_t type,
+                          Gabion__TxnStep ret_steps[OP_STEPS_MAX])
+{
+    ret_steps[0] = old_name_step(op->parent, &op->name, op->ino);
+    ret_steps[1] = inode_step(TXN_STEP_MOVE, op->ino, type);
+    ret_steps[1].parent = op->new_parent;
+    ret_steps[2] = new_name_step(op->new_parent, &op->new_name, op->ino, type);
+    if (op->replaces == 0) {
+        return 3;
+    }
+    ret_steps[2].old_ino = op->replaces;
+    ret_steps[3] = inode_step(TXN_STEP_DROP, op->replaces, 0);
+    ret_steps[3].mismatch = EEXIST;
+    return 4;
+}
+
+static size_t list_steps(const Gabion__Op *op,
+                         Gabion__TxnStep ret_steps[OP_STEPS_MAX])
+{
+    uint32_t type = op->cross_shard->type;
+
+    if (op->body_case == GABION__OP__BODY_RENAME) {
+        return list_rename(op->rename, type, ret_steps);
+    }
+    if (op->body_case == GABION__OP__BODY_LINK) {
+        const Gabion__Link *link = op->link;
+
+        ret_steps[0] = inode_step(TXN_STEP_LINK, link->ino, type);
+        ret_steps[1] =
+            new_name_step(link->parent, &link->name, link->ino, type);
+    } else {
+        const Gabion__Unlink *unlink = op->unlink;
+
+        ret_steps[0] =
+            old_name_step(unlink->parent, &unlink->name, unlink->ino);
+        ret_steps[1] = inode_step(TXN_STEP_DROP, unlink->ino,
+                                  unlink->directory ? S_IFDIR : 0);
+    }
+    return 2;
+}
+
+/* Number the next op of the request and add its steps. Returns false, with
+ * nothing added, if they need too many parts. */
+static bool add_op(struct txn_steps *steps,
+                   const struct txn_map *map,
+                   const Gabion__Op *op)
+{
+    Gabion__TxnStep listed[OP_STEPS_MAX];
+    size_t n = list_steps(op, listed);
+    size_t n_before = steps->n;
+    size_t n_parts_before = steps->n_parts;
+
+    steps->positions[++steps->n_numbered] = steps->n_covered;
+    for (size_t i = 0; i < n; i++) {
+        if (!add(steps, map, op, &listed[i])) {
+            steps->n = n_before;
+            steps->n_parts = n_parts_before;
+            steps->n_numbered--;
+            return false;
+        }
+    }
+    return true;
+}
+
+int txn_steps_of_ops(Gabion__Op *const *ops,
+                     size_t n_ops,
+                     const struct txn_map *map,
+                     struct txn_steps *ret_steps)
+{
+    size_t n = n_ops < TXN_BATCH_OPS_MAX ? n_ops : TXN_BATCH_OPS_MAX;
+    size_t size = 0;
+    int rc = init(ret_steps, map, n * OP_STEPS_MAX);
+
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        size += gabion__op__get_packed_size(ops[i]);
+        if ((i > 0 && size > BATCH_BYTES_MAX) ||
+            (ops[i]->cross_shard != NULL && !add_op(ret_steps, map, ops[i]))) {
+            break;
+        }
+        ret_steps->n_covered++;
+    }
+    return rc;
+}
