@@ -53,7 +53,8 @@ systemd. It is not started before it is configured.
 %autosetup
 
 %build
-%meson -Dtests=false -Dsystemd_unit_dir=%{_unitdir}
+# For charts in the dashboard: --define 'dygraphs_dir DIR', where DIR has dygraph.min.js
+%meson -Dtests=false -Dsystemd_unit_dir=%{_unitdir} -Ddygraphs_dir=%{?dygraphs_dir}
 %meson_build
 
 %install
@@ -92,6 +93,7 @@ getent passwd gabion-s3 >/dev/null ||
 %{_docdir}/gabion/docs/*
 %{_bindir}/gabion
 %{_datadir}/bash-completion/completions/gabion
+%{_datadir}/gabion
 %{_datadir}/zsh/site-functions/_gabion
 %{_mandir}/man1/gabion.1*
 %{_mandir}/man5/gabion-*.5*

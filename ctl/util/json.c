@@ -1,6 +1,6 @@
 /* Jansson can represent neither lone surrogates nor integers above INT64_MAX.
  * Both are stored in strings behind a NUL character, which no real text
- * contains, and json_print() converts them in the serialized output:
+ * contains, and json_format() converts them in the serialized output:
  *
  *     "a\u0000dce9"   becomes  "a\udce9"
  *     "\u0000#123"    becomes  123 */
@@ -104,18 +104,38 @@ static const char *print_next(const char *text, FILE *file)
     return text + length;
 }
 
-void json_print(json_t *value, FILE *file)
+char *json_format(json_t *value)
 {
-    char *text = json_dumps(value, JSON_COMPACT);
+    char *marked = json_dumps(value, JSON_COMPACT);
+    char *text = NULL;
+    size_t size;
+    FILE *file = marked != NULL ? open_memstream(&text, &size) : NULL;
 
     json_decref(value);
+    if (file != NULL) {
+        bool has_failed;
+
+        for (const char *rest = marked; *rest != '\0';) {
+            rest = print_next(rest, file);
+        }
+        has_failed = ferror(file) != 0;
+        if (fclose(file) != 0 || has_failed) {
+            free(text);
+            text = NULL;
+        }
+    }
+    free(marked);
+    return text;
+}
+
+void json_print(json_t *value, FILE *file)
+{
+    char *text = json_format(value);
+
     if (text == NULL) {
         (void)fputs("gabion: out of memory\n", stderr);
         _Exit(2);
     }
-    for (const char *rest = text; *rest != '\0';) {
-        rest = print_next(rest, file);
-    }
-    (void)fputc('\n', file);
+    (void)fprintf(file, "%s\n", text);
     free(text);
 }

@@ -21,6 +21,10 @@ json_t *json_uint(uint64_t number);
 void json_put(json_t **object, const char *key, json_t *value);
 void json_append(json_t **array, json_t *value);
 
+/* Format an object or array as one line, and release it. The caller frees the
+ * text. Returns NULL if memory ran out. */
+char *json_format(json_t *value);
+
 /* Print an object or array on one line and release it. If memory ran out, print
  * an error and exit with status 2, so that no partial result is printed. */
 void json_print(json_t *value, FILE *file);

@@ -5,7 +5,7 @@ if ((CURRENT == 2)); then
     words_told=(${(f)"$(gabion --help | sed -n 's/^  \([a-z0-9]\{1,\}\)  \{1,\}\(.*\)/\1:\2/p')"})
     _describe command words_told
 elif [[ $PREFIX == -* ]]; then
-    words_told=(${(fu)"$(gabion $words[2] --help 2>/dev/null | grep -o -- '--[a-z]*')"})
+    words_told=(${(fu)"$(gabion $words[2] --help 2>/dev/null | grep -o -- '--[a-z-]*')"})
     compadd -a words_told
 elif [[ $words[2] == (client|cluster|config|mounts|node) ]] && ((CURRENT == 3)); then
     words_told=(${(f)"$(gabion $words[2] --help | sed -n "s/^gabion $words[2] \([a-z]\{1,\}\) .*/\1/p")"})

@@ -1,0 +1,229 @@
+/* A worker thread takes samples of the cluster, turns each into a JSON document
+ * and publishes it. The web server's thread sends the last document to every
+ * browser that asks, so the load on the cluster does not grow with the number
+ * of viewers. The main thread waits for a signal. */
+#include "ctl/dashboard/dashboard.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/config.h"
+#include "common/log.h"
+#include "common/thread/worker.h"
+#include "ctl/dashboard/events.h"
+#include "ctl/dashboard/view.h"
+#include "ctl/dashboard/web_server.h"
+#include "proto/cluster_client.h"
+
+/* The pause between samples while a browser reads them, and otherwise. */
+#define WATCHED_PAUSE_MS 1900
+#define IDLE_PAUSE_MS    10000
+
+#define SAVE_PERIOD_MS 60000
+
+/* After start-up, only the worker accesses the members below `worker`. */
+struct dashboard {
+    const struct dashboard_options *options; /* borrowed */
+    struct web_server *server;               /* owned */
+    struct worker worker;
+    struct sampler sampler; /* its RPC client is owned */
+    struct sample *last;    /* owned; NULL: none yet */
+    struct history history;
+    uint64_t history_cluster; /* id of the history's cluster; 0: none yet */
+    int64_t save_due_ms;      /* clock_mono_ms() */
+    bool has_save_error;      /* the last attempt has failed and was logged */
+};
+
+/* Takes over the reference to `view`. Without memory the previous document
+ * stays, and the page reports its age. */
+static void publish(struct dashboard *dashboard, json_t *view)
+{
+    char *text = json_format(view);
+
+    if (text != NULL) {
+        web_server_publish(dashboard->server, text);
+    }
+}
+
+static int save_history(struct dashboard *dashboard, struct errmsg *msg)
+{
+    dashboard->save_due_ms = clock_mono_ms() + SAVE_PERIOD_MS;
+    return dashboard->options->history != NULL
+               ? history_save(&dashboard->history, dashboard->options->history,
+                              dashboard->history_cluster, msg)
+               : 0;
+}
+
+/* The figures of one cluster must not continue those of another. */
+static int check_cluster(struct dashboard *dashboard,
+                         uint64_t cluster,
+                         struct errmsg *msg)
+{
+    if (dashboard->history_cluster != 0 &&
+        dashboard->history_cluster != cluster) {
+        errmsg_set(
+            msg,
+            "%s is the history of cluster %016" PRIx64 ", not of %016" PRIx64
+            ": give --history another path, or remove the file",
+            dashboard->options->history, dashboard->history_cluster, cluster);
+        return -ESTALE;
+    }
+    dashboard->history_cluster = cluster;
+    return 0;
+}
+
+/* Take a sample and publish it, or the reason why there is none. */
+static int refresh(struct dashboard *dashboard, struct errmsg *msg)
+{
+    struct history *history = &dashboard->history;
+    struct sample *now = NULL;
+    int rc = sample_take(&dashboard->sampler, dashboard->last, &now, msg);
+
+    if (rc == 0) {
+        rc = check_cluster(dashboard, now->status.map->id, msg);
+    }
+    if (rc != 0) {
+        publish(dashboard, view_unreachable(msg->text, history));
+        sample_free(now);
+        return rc;
+    }
+    history_add_sample(history, dashboard->last, now);
+    events_record(history, dashboard->last, now);
+    publish(dashboard, view_cluster(dashboard->last, now, history));
+    sample_free(dashboard->last);
+    dashboard->last = now;
+    return 0;
+}
+
+/* A worker_step. Each request of a browser wakes the worker. */
+static int64_t step(void *context)
+{
+    struct dashboard *dashboard = context;
+    struct errmsg msg = { "" };
+
+    /* The first step follows the first sample too closely to measure rates. */
+    if (dashboard->last != NULL &&
+        clock_mono_ms() < dashboard->last->mono_ms + WATCHED_PAUSE_MS / 2) {
+        return 0;
+    }
+    if (refresh(dashboard, &msg) == 0 &&
+        clock_mono_ms() >= dashboard->save_due_ms) {
+        bool has_failed = save_history(dashboard, &msg) != 0;
+
+        if (has_failed && !dashboard->has_save_error) {
+            log_warn("%s", msg.text);
+        }
+        dashboard->has_save_error = has_failed;
+    }
+    return IDLE_PAUSE_MS;
+}
+
+static void wake(void *worker)
+{
+    worker_wake(worker);
+}
+
+/* Check the server's settings. Start it too, unless `dashboard` is NULL. */
+static int set_up_server(const struct dashboard_options *options,
+                         struct dashboard *dashboard,
+                         struct errmsg *msg)
+{
+    struct web_server_config config = {
+        .tls_certificate = options->tls_certificate,
+        .tls_key = options->tls_key,
+        .login = options->login,
+        .on_read = wake,
+    };
+    struct errmsg why = { "out of memory" };
+    char *address = NULL;
+    int rc = config_parse_listen(options->listen != NULL ? options->listen
+                                                         : "127.0.0.1",
+                                 DASHBOARD_PORT, &address, &why);
+
+    config.listen = address;
+    if (rc != 0) {
+        errmsg_set(msg, "--listen: %s", why.text);
+    } else if (dashboard == NULL) {
+        rc = web_server_check(&config, msg);
+    } else {
+        config.context = &dashboard->worker;
+        rc = web_server_start(&config, &dashboard->server, msg);
+    }
+    free(address);
+    return rc;
+}
+
+int dashboard_check(const struct dashboard_options *options, struct errmsg *msg)
+{
+    return set_up_server(options, NULL, msg);
+}
+
+/* Take the first sample in the foreground, to report a wrong identity or an
+ * unusable history file at once. */
+static int start(struct dashboard *dashboard, struct errmsg *msg)
+{
+    const struct dashboard_options *options = dashboard->options;
+    int rc = history_init(&dashboard->history);
+
+    if (rc == 0 && options->history != NULL) {
+        rc = history_load(&dashboard->history, options->history,
+                          &dashboard->history_cluster, msg);
+    }
+    if (rc == 0) {
+        rc = set_up_server(options, dashboard, msg);
+    }
+    if (rc == 0) {
+        rc =
+            cluster_client_new(options->identity, &dashboard->sampler.rpc, msg);
+    }
+    if (rc == 0) {
+        rc = refresh(dashboard, msg);
+    }
+    if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
+        log_warn("%s", msg->text);
+        rc = 0;
+    }
+    if (rc == 0) {
+        rc = save_history(dashboard, msg);
+    }
+    return rc != 0 ? rc
+                   : worker_start(&dashboard->worker, "dashboard", step,
+                                  dashboard, WATCHED_PAUSE_MS);
+}
+
+int dashboard_run(const struct dashboard_options *options,
+                  FILE *file,
+                  struct errmsg *msg)
+{
+    struct dashboard dashboard = {
+        .options = options,
+        .sampler = { .seeds = options->seeds, .n_seeds = options->n_seeds },
+    };
+    sigset_t signals;
+    int signal_number;
+    int rc;
+
+    (void)sigemptyset(&signals);
+    (void)sigaddset(&signals, SIGINT);
+    (void)sigaddset(&signals, SIGTERM);
+    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    (void)signal(SIGPIPE, SIG_IGN);
+    rc = start(&dashboard, msg);
+    if (rc == 0) {
+        (void)fprintf(file, "dashboard at %s\n",
+                      web_server_url(dashboard.server));
+        (void)fflush(file);
+        (void)sigwait(&signals, &signal_number);
+        worker_stop(&dashboard.worker);
+        rc = save_history(&dashboard, msg);
+    }
+    web_server_stop(dashboard.server);
+    sample_free(dashboard.last);
+    sampler_close(&dashboard.sampler);
+    rpc_client_free(dashboard.sampler.rpc);
+    history_close(&dashboard.history);
+    return rc;
+}

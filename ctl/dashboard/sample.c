@@ -1,0 +1,323 @@
+#include "ctl/dashboard/sample.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "ctl/status/mount_list.h"
+#include "ctl/status/node_list.h"
+#include "proto/block.pb-c.h"
+#include "proto/cluster_client.h"
+
+#define TIMEOUT_MS      3000
+#define ELECTION_MS     1000 /* how long an election may delay a sample */
+#define SPACE_PERIOD_MS 10000
+
+void sampler_close(struct sampler *sampler)
+{
+    cluster_map_unref(sampler->map);
+    cluster_space_clear(&sampler->space);
+}
+
+/* ---------------------------------------------------------- the cluster map */
+
+/* Request a newer map than `sampler->map` from one node. Returns NULL if the
+ * node has none, or after an error. */
+static struct cluster_map *query_newer_map(const struct sampler *sampler,
+                                           const char *address)
+{
+    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
+    struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
+                             .lane = RPC_CONTROL,
+                             .request = &request.base,
+                             .reply_type = &gabion__get_map_reply__descriptor,
+                             .deadline_ms = clock_mono_ms() + TIMEOUT_MS };
+    struct cluster_map *map = NULL;
+    struct rpc_peer *peer;
+
+    request.protocol = CLUSTER_PROTOCOL;
+    request.cluster = sampler->map->id;
+    request.known = sampler->map->version;
+    if (rpc_client_peer(sampler->rpc, address, &peer) == 0 &&
+        rpc_call_sync(sampler->rpc, peer, &call) == 0) {
+        const Gabion__GetMapReply *reply = (const void *)call.reply;
+        struct errmsg ignored;
+
+        if (reply->map == NULL ||
+            cluster_map_decode(reply->map, &map, &ignored) != 0) {
+            map = NULL;
+        }
+    }
+    rpc_call_clear(&call);
+    return map;
+}
+
+/* The address at which to look for a newer map. The nodes that replied last
+ * time take turns, because one of them may be cut off from the others. If none
+ * replied, their addresses may have changed, and the seeds take turns. */
+static const char *choose_map_source(struct sampler *sampler,
+                                     const struct sample *before)
+{
+    size_t turn = sampler->n_rounds++;
+
+    if (before != NULL && before->n_up > 0) {
+        turn %= before->n_up;
+        for (size_t i = 0; i < before->status.map->n_nodes; i++) {
+            if (before->status.nodes[i].up && turn-- == 0) {
+                return before->status.nodes[i].address;
+            }
+        }
+    }
+    return sampler->seeds[turn % sampler->n_seeds];
+}
+
+static int update_map(struct sampler *sampler,
+                      const struct sample *before,
+                      struct errmsg *msg)
+{
+    struct cluster_map *newer;
+
+    if (sampler->map == NULL) {
+        const struct cluster_query query = {
+            .seeds = sampler->seeds,
+            .n_seeds = sampler->n_seeds,
+            .deadline_ms = clock_mono_ms() + TIMEOUT_MS,
+        };
+
+        return cluster_client_get_map(sampler->rpc, &query, &sampler->map, msg);
+    }
+    newer = query_newer_map(sampler, choose_map_source(sampler, before));
+    if (newer != NULL && newer->version > sampler->map->version) {
+        cluster_map_unref(sampler->map);
+        sampler->map = cluster_map_ref(newer);
+    }
+    cluster_map_unref(newer);
+    return 0;
+}
+
+/* -------------------------------------------------------------------- scrub */
+
+struct scrub_query {
+    struct rpc_call call;
+    struct sample *sample;    /* borrowed */
+    struct node_sample *node; /* borrowed */
+    size_t *n_open;           /* borrowed: calls in flight */
+};
+
+static void take_scrub(struct rpc_call *call)
+{
+    const struct scrub_query *query = call->context;
+    const Gabion__ScrubReply *reply = (const void *)call->reply;
+    struct scrub_progress *sum = &query->sample->scrub;
+    uint64_t now_s = (uint64_t)query->sample->time_s;
+
+    --*query->n_open;
+    if (call->rc != 0 || reply->error != 0) {
+        return;
+    }
+    query->node->n_damaged = reply->n_damaged;
+    query->node->scrubbed_s = reply->finished_s;
+    if (!reply->running || reply->total == 0) {
+        return;
+    }
+    sum->n_nodes++;
+    sum->total += reply->total;
+    sum->done += MIN(reply->done, reply->total);
+    if (reply->done > 0 && reply->done < reply->total &&
+        reply->started_s < now_s) {
+        double left_s = (double)(now_s - reply->started_s) *
+                        (double)(reply->total - reply->done) /
+                        (double)reply->done;
+
+        sum->left_s = MAX(sum->left_s, (uint64_t)MIN(left_s + 1, UINT32_MAX));
+    }
+}
+
+/* Query the nodes that are up, in parallel. Errors: -ENOMEM */
+static int query_scrub(struct rpc_client *rpc, struct sample *sample)
+{
+    const struct cluster_map *map = sample->status.map;
+    struct rpc_queue *queue = rpc_client_thread_queue(rpc);
+    struct scrub_query *queries = calloc(map->n_nodes, sizeof *queries);
+    Gabion__ScrubRequest request = GABION__SCRUB_REQUEST__INIT;
+    size_t n_open = 0;
+
+    if (queue == NULL || queries == NULL) {
+        free(queries);
+        return -ENOMEM;
+    }
+    request.cluster = map->id;
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        struct rpc_peer *peer;
+
+        if (sample->status.nodes[i].up &&
+            rpc_client_peer(rpc, map->nodes[i].address, &peer) == 0) {
+            queries[i] = (struct scrub_query){
+                .call = { .method = "/gabion.Block/Scrub",
+                          .lane = RPC_CONTROL,
+                          .request = &request.base,
+                          .reply_type = &gabion__scrub_reply__descriptor,
+                          .deadline_ms = clock_mono_ms() + TIMEOUT_MS,
+                          .done = take_scrub,
+                          .context = &queries[i] },
+                .sample = sample,
+                .node = &sample->nodes[i],
+                .n_open = &n_open,
+            };
+            n_open++;
+            rpc_call_start(queue, peer, &queries[i].call);
+        }
+    }
+    while (n_open > 0) {
+        (void)rpc_queue_wait(queue, INT64_MAX);
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        rpc_call_clear(&queries[i].call);
+    }
+    free(queries);
+    return 0;
+}
+
+/* ------------------------------------------------------------------ samples */
+
+static void describe_nodes(struct sample *sample, const struct sample *before)
+{
+    for (size_t i = 0; i < sample->status.map->n_nodes; i++) {
+        const struct node_status *status = &sample->status.nodes[i];
+        const struct node_sample *was = sample_find_node(before, status->id);
+        struct node_sample *node = &sample->nodes[i];
+
+        if (was != NULL) {
+            *node = *was;
+        }
+        rpc_address_host(status->address, node->host);
+        node->state = node_state(&sample->status, i);
+        if (before != NULL &&
+            (was == NULL || strcmp(was->state, node->state) != 0)) {
+            node->since_s = sample->time_s;
+        }
+        sample->n_up += status->up;
+    }
+}
+
+static void count_repairs(struct sample *sample, const struct sample *before)
+{
+    const struct repair_status *repair = &sample->status.repair;
+
+    sample->n_repair =
+        repair->n_objects - MIN(repair->n_lost, repair->n_objects);
+    sample->n_repair_max = sample->n_repair;
+    /* A shard that is still checking its blocks may queue more objects. */
+    if (before != NULL &&
+        (sample->n_repair > 0 || repair->n_unchecked_shards > 0)) {
+        sample->n_repair_max = MAX(sample->n_repair, before->n_repair_max);
+    }
+}
+
+/* Nodes that do not reply keep their previous figures. */
+static void query_space(struct sampler *sampler, struct sample *sample)
+{
+    if (sample->n_up > 0 && sample->mono_ms >= sampler->space_due_ms &&
+        cluster_space_query(sampler->rpc, sampler->map, &sampler->space) == 0) {
+        sampler->space_due_ms = sample->mono_ms + SPACE_PERIOD_MS;
+    }
+    if (sampler->space.n > 0) {
+        cluster_space_sum(&sampler->space, &sampler->map->policy,
+                          &sample->total, &sample->available);
+        sample->available = MIN(sample->available, sample->total);
+    }
+}
+
+static void query_mounts(const struct sampler *sampler,
+                         struct sample *sample,
+                         const struct sample *before)
+{
+    Gabion__ListMountsReply *reply = NULL;
+    struct errmsg ignored;
+
+    if (sample->status.shards[0].leader != NULL &&
+        mount_list_fetch(sampler->rpc, sampler->map,
+                         clock_mono_ms() + TIMEOUT_MS, &reply, &ignored) == 0) {
+        sample->mounts = mount_list_json(reply);
+        gabion__list_mounts_reply__free_unpacked(reply, NULL);
+    }
+    if (sample->mounts == NULL && before != NULL) {
+        sample->mounts = json_incref(before->mounts);
+        sample->has_stale_mounts = true;
+    }
+}
+
+static int fill(struct sampler *sampler,
+                const struct sample *before,
+                struct sample *sample)
+{
+    int rc = status_collect_stable(sampler->rpc, sampler->map, TIMEOUT_MS,
+                                   ELECTION_MS, &sample->status);
+
+    if (rc != 0) {
+        memset(&sample->status, 0, sizeof sample->status);
+        return rc;
+    }
+    sample->time_s = clock_real_ns() / 1000000000;
+    sample->mono_ms = clock_mono_ms();
+    sample->nodes = calloc(sampler->map->n_nodes, sizeof *sample->nodes);
+    if (sample->nodes == NULL) {
+        return -ENOMEM;
+    }
+    describe_nodes(sample, before);
+    count_repairs(sample, before);
+    query_space(sampler, sample);
+    query_mounts(sampler, sample, before);
+    return query_scrub(sampler->rpc, sample);
+}
+
+int sample_take(struct sampler *sampler,
+                const struct sample *before,
+                struct sample **ret_sample,
+                struct errmsg *msg)
+{
+    struct sample *sample;
+    int rc = update_map(sampler, before, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    sample = calloc(1, sizeof *sample);
+    rc = sample != NULL ? fill(sampler, before, sample) : -ENOMEM;
+    if (rc != 0) {
+        errmsg_set(msg, "cannot query the nodes: %s", err_text(rc));
+        sample_free(sample);
+        return rc;
+    }
+    *ret_sample = sample;
+    return 0;
+}
+
+void sample_free(struct sample *sample)
+{
+    if (sample != NULL) {
+        status_clear(&sample->status);
+        json_decref(sample->mounts);
+        free(sample->nodes);
+        free(sample);
+    }
+}
+
+const struct node_sample *sample_find_node(const struct sample *sample,
+                                           uint32_t id)
+{
+    const struct cluster_node *node =
+        sample != NULL ? cluster_map_node(sample->status.map, id) : NULL;
+
+    return node != NULL ? &sample->nodes[node - sample->status.map->nodes]
+                        : NULL;
+}
+
+bool sample_is_rebalancing(const struct sample *sample)
+{
+    const struct repair_status *repair = &sample->status.repair;
+
+    return repair->margin >= repair->margin_max;
+}
