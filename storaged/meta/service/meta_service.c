@@ -22,6 +22,7 @@
 #include "storaged/meta/service/checker.h"
 #include "storaged/meta/service/lease_service.h"
 #include "storaged/meta/service/meta_heartbeat.h"
+#include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/service/meta_pause.h"
 #include "storaged/meta/service/meta_reads.h"
 #include "storaged/meta/service/meta_submit.h"
@@ -35,6 +36,7 @@
 struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
     void *news_context;                                       /* borrowed */
+    const struct cluster_view *view; /* borrowed; may be NULL */
     int64_t expiry_ms;
     struct shard *shard;                 /* owned */
     struct sessions *sessions;           /* owned */
@@ -273,6 +275,16 @@ static void serve_repair(struct meta_service *service, struct rpc_request *rpc)
     gabion__repair_reply__init(&reply);
     reply.pass = healer_request_pass(service->healer);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+static void serve_mounts(struct meta_service *service, struct rpc_request *rpc)
+{
+    if (serves(service)) {
+        meta_mounts_serve(service->shard, service->sessions, service->view,
+                          rpc);
+    } else {
+        reply_not_leader(service, rpc, &gabion__list_mounts_reply__descriptor);
+    }
 }
 
 static void serve_pause(struct meta_service *service, struct rpc_request *rpc)
@@ -524,6 +536,7 @@ int meta_service_new(const struct meta_service_config *config,
         return -ENOMEM;
     }
     service->dir = -1;
+    service->view = config->view;
     service->expiry_ms =
         config->expiry_ms != 0 ? config->expiry_ms : META_EXPIRY_MS;
     service->map_news = config->map_news;
@@ -625,6 +638,9 @@ static const struct {
     { { "/gabion.Meta/Pause", &gabion__pause_request__descriptor,
         &gabion__pause_reply__descriptor },
       serve_pause },
+    { { "/gabion.Meta/ListMounts", &gabion__list_mounts_request__descriptor,
+        &gabion__list_mounts_reply__descriptor },
+      serve_mounts },
 };
 
 static const struct {
@@ -658,6 +674,9 @@ static const struct {
     { { "/gabion.Cluster/Reclaim", &gabion__reclaim_request__descriptor,
         &gabion__reclaim_reply__descriptor },
       PLANNER_RECLAIM },
+    { { "/gabion.Cluster/Administer", &gabion__administer_request__descriptor,
+        &gabion__administer_reply__descriptor },
+      PLANNER_ADMINISTER },
 };
 
 #define OWN_METHODS     (sizeof own_methods / sizeof own_methods[0])
@@ -679,6 +698,10 @@ void meta_service_serve(struct meta_service *service,
                         size_t place,
                         struct rpc_request *rpc)
 {
+    if (!meta_mounts_admit(service->view, rpc,
+                           meta_service_method(place)->reply_type)) {
+        return;
+    }
     if (place < OWN_METHODS) {
         own_methods[place].serve(service, rpc);
     } else if (place < FIRST_READ) {

@@ -39,7 +39,7 @@
 
 #define META_EXPIRY_MS 15000
 
-#define META_SERVICE_METHODS 33u
+#define META_SERVICE_METHODS 35u
 
 struct meta_service;
 
