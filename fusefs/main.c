@@ -56,7 +56,7 @@ static int run_in_background(const struct options *options,
     is_quiet = !options->foreground && options->log_file == NULL &&
                options->log_level == LOG_INFO;
     log_set_level(is_quiet ? LOG_WARN : options->log_level);
-    code = mount_run(options, mountpoint, &daemon);
+    code = mount_run(options, mountpoint, GABION_VERSION, &daemon);
     daemon_remove_pid(&daemon);
     return code;
 }

@@ -48,6 +48,7 @@
 struct mount {
     const struct options *options; /* borrowed */
     const char *mountpoint;        /* borrowed: absolute */
+    const char *version;           /* borrowed */
     struct daemon *daemon;         /* borrowed */
     struct ops_context ops;
     struct mountpoint_line own;   /* this mount in the mount table */
@@ -482,8 +483,12 @@ static int serve(struct mount *mount)
 
 static int connect_once(struct mount *mount, struct errmsg *msg)
 {
-    const struct client_config config = options_client_config(mount->options);
+    struct client_config config = options_client_config(mount->options);
 
+    config.description =
+        (struct client_description){ .load = &mount->ops.channel.load,
+                                     .version = mount->version,
+                                     .location = mount->mountpoint };
     msg->text[0] = '\0';
     return fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
 }
@@ -553,10 +558,12 @@ static int fail(struct mount *mount, const struct errmsg *msg)
 
 int mount_run(const struct options *options,
               const char *mountpoint,
+              const char *version,
               struct daemon *daemon)
 {
     struct mount mount = { .options = options,
                            .mountpoint = mountpoint,
+                           .version = version,
                            .daemon = daemon,
                            .lock = PTHREAD_MUTEX_INITIALIZER };
     struct errmsg msg = { "" };

@@ -8,7 +8,9 @@
 /* Connect, mount, and serve requests until the filesystem is unmounted or a
  * signal (SIGTERM, SIGINT, SIGHUP) requests that; then flush everything.
  * Reports to `daemon` as soon as the mount is usable or has failed. The signals
- * must be blocked in all threads. Returns the program's exit code. */
+ * must be blocked in all threads. `version` is the program's. Returns its exit
+ * code. */
 int mount_run(const struct options *options,
               const char *mountpoint,
+              const char *version,
               struct daemon *daemon);

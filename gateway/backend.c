@@ -46,19 +46,27 @@ static struct client_config make_config(const struct gateway_options *options)
 }
 
 int backend_new(const struct gateway_options *options,
+                const char *version,
                 bool (*is_interrupted)(void),
                 struct backend **ret_backend,
                 struct errmsg *msg)
 {
-    const struct client_config config = make_config(options);
+    struct client_config config = make_config(options);
     struct backend *backend = calloc(1, sizeof *backend);
     int rc = -ENOMEM;
 
     msg->text[0] = '\0';
     if (backend != NULL) {
-        rc = check_identity(options->identity, msg);
+        backend->load = calloc(1, sizeof *backend->load);
+        rc = backend->load != NULL ? check_identity(options->identity, msg)
+                                   : -ENOMEM;
     }
     if (rc == 0) {
+        config.description =
+            (struct client_description){ .load = backend->load,
+                                         .version = version,
+                                         .location = options->listen,
+                                         .is_gateway = true };
         rc = fs_connect(&config, is_interrupted, &backend->client, msg);
     }
     if (rc == 0) {
@@ -91,6 +99,7 @@ void backend_free(struct backend *backend)
         store_free(backend->store);
         users_free(backend->users);
         (void)fs_disconnect(backend->client);
+        free(backend->load);
         free(backend);
     }
 }

@@ -5,6 +5,7 @@
 
 #include "common/err.h"
 
+#include "client/cluster/client_load.h"
 #include "gateway/options.h"
 
 /* All members are owned. */
@@ -13,13 +14,15 @@ struct backend {
     struct users *users;
     struct store *store;
     struct upload_expiry *expiry;
+    struct client_load *load; /* of the S3 requests */
 };
 
-/* Make one attempt to connect. `options` is borrowed until backend_free(). For
- * `is_interrupted`, see fs_connect().
+/* Make one attempt to connect. `options` and the program's `version` are
+ * borrowed until backend_free(). For `is_interrupted`, see fs_connect().
  * Errors, described in `msg`: those of fs_connect(); -EPERM the identity is not
  * an administrator's */
 MUST_CHECK int backend_new(const struct gateway_options *options,
+                           const char *version,
                            bool (*is_interrupted)(void),
                            struct backend **ret_backend,
                            struct errmsg *msg);

@@ -81,8 +81,13 @@ static void end_call(void *context)
 {
     struct call *call = context;
     struct service *service = call->service;
+    const struct backend *backend = get_backend(service);
     int64_t duration_ns = clock_mono_ns() - call->start_ns;
 
+    if (backend != NULL) {
+        client_load_add(backend->load, call->request.http->n_sent,
+                        call->request.http->n_received);
+    }
     if (call->error == S3_INTERNAL_ERROR ||
         call->error == S3_SERVICE_UNAVAILABLE ||
         call->error == S3_INSUFFICIENT_STORAGE) {

@@ -19,7 +19,18 @@ enum option_dir_placement {
     DIR_PLACEMENT_SPREAD, /* by depth: client/inode/dir_slot.h */
 };
 
+struct client_load;
+
+/* What `gabion mounts` shows of a client. All pointers are borrowed. */
+struct client_description {
+    const struct client_load *load; /* NULL: the other members are not set */
+    const char *version;
+    const char *location; /* the mount point, or the gateway's address */
+    bool is_gateway;
+};
+
 struct client_config {
+    struct client_description description;
     char *const *seeds; /* borrowed: addresses, "host:port" */
     size_t n_seeds;
     const char *subdir;   /* borrowed: "" or a relative path */

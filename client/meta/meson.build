@@ -6,6 +6,7 @@ client_sources += files(
   'sequence_window.c',
   'session.c',
   'session_defer.c',
+  'session_evict.c',
   'session_heartbeat.c',
   'session_marker.c',
   'session_numbers.c',

@@ -187,6 +187,15 @@ static bool is_stopping(struct meta_caller *caller)
     return __atomic_load_n(&caller->stopping, __ATOMIC_RELAXED);
 }
 
+static bool is_refused(struct meta_caller *caller, const struct meta_call *call)
+{
+    const Gabion__SubmitRequest *submit = (const void *)call->request;
+
+    return __atomic_load_n(&caller->refusing, __ATOMIC_RELAXED) &&
+           (call->request->descriptor != &gabion__submit_request__descriptor ||
+            submit->op[0]->body_case != GABION__OP__BODY_CLOSE_SESSION);
+}
+
 /* Errors: -EINTR the request was interrupted during the pause. */
 static int pause_for(const struct meta_caller *caller, int64_t pause_ms)
 {
@@ -263,7 +272,7 @@ int meta_call_run(struct meta_caller *caller,
                                 ? INT64_MAX
                                 : clock_mono_ms() + caller->timeout_ms;
 
-    for (;;) {
+    while (!is_refused(caller, call)) {
         int64_t deadline_ms = clock_mono_ms() + ATTEMPT_MS;
         struct outcome outcome;
         int rc = attempt(caller, call, retry_state.attempt_timeout_ms,
@@ -283,6 +292,7 @@ int meta_call_run(struct meta_caller *caller,
             return rc;
         }
     }
+    return -EIO;
 }
 
 /* ------------------------------------------------------------ many at once */

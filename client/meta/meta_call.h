@@ -31,6 +31,7 @@ struct meta_caller {
     int64_t timeout_ms;
     bool hard;
     bool stopping; /* atomic: no more retries */
+    bool refusing; /* atomic: see meta_client_refuse_calls() */
     bool (*is_interrupted)(void);
 };
 

@@ -77,6 +77,11 @@ void meta_client_stop_retrying(struct meta_client *client)
     __atomic_store_n(&client->caller.stopping, true, __ATOMIC_RELAXED);
 }
 
+void meta_client_refuse_calls(struct meta_client *client)
+{
+    __atomic_store_n(&client->caller.refusing, true, __ATOMIC_RELAXED);
+}
+
 int64_t meta_client_deadline_ms(const struct meta_client *client)
 {
     return client->caller.hard ? INT64_MAX

@@ -62,6 +62,9 @@ void meta_client_set_attach(struct meta_client *client,
 /* Disable retries: from now on a call returns at its first failure. */
 void meta_client_stop_retrying(struct meta_client *client);
 
+/* From now on fail all calls with -EIO, except one that closes the session. */
+void meta_client_refuse_calls(struct meta_client *client);
+
 /* The deadline of a call that starts now (clock_mono_ms(); INT64_MAX: none),
  * and whether such a call would be interrupted. For threads that wait for
  * another thread's call. */

@@ -280,6 +280,7 @@ static void adopt_number_locked(struct session *session,
                                 uint64_t number,
                                 int64_t since_ms)
 {
+    session->previous = session->number;
     session->number = number;
     session->serial = 0;
     attached_locked(session, NUMBERING_SHARD, number, since_ms);
@@ -409,7 +410,7 @@ int session_renew(struct session *session, uint64_t lost)
         /* The signal that ended that attempt was for another caller. */
         rc = session->renewal_rc != -EINTR ? session->renewal_rc : 0;
     }
-    rc = session->number != lost ? 0 : rc;
+    rc = session->is_evicted ? -EIO : session->number != lost ? 0 : rc;
     if (session->number != lost || rc != 0) {
         (void)pthread_mutex_unlock(&session->lock);
         return rc;
@@ -557,7 +558,8 @@ bool session_is_current(struct session *session, uint64_t number)
     bool is_current;
 
     (void)pthread_mutex_lock(&session->lock);
-    is_current = session->number == number && !session->is_renewing;
+    is_current = session->number == number && !session->is_renewing &&
+                 !session->is_evicted;
     (void)pthread_mutex_unlock(&session->lock);
     return is_current;
 }
@@ -674,29 +676,37 @@ static int submit_close(struct session *session,
     return rc;
 }
 
-int session_close(struct session *session)
+/* Close at the numbering shard last, so that it knows the session for as long
+ * as any other shard may. */
+int session_close_at_shards(struct session *session)
 {
     int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
     int first_rc = 0;
+
+    for (uint32_t i = (uint32_t)session->n_shards; i-- > 0;) {
+        uint64_t number;
+        int rc = 0;
+
+        if (is_attached(session, i, &number)) {
+            rc = clock_mono_ms() < deadline_ms
+                     ? submit_close(session, i, deadline_ms)
+                     : -ETIMEDOUT;
+        }
+        first_rc = first_rc != 0 ? first_rc : rc;
+    }
+    return first_rc;
+}
+
+int session_close(struct session *session)
+{
+    int rc;
 
     if (session == NULL) {
         return 0;
     }
     meta_client_set_attach(session->config.meta, NULL, NULL);
     worker_stop(&session->heartbeat);
-
-    /* Close at the numbering shard last, so that it knows the session for as
-     * long as any other shard may. */
-    for (size_t i = session->n_shards; i-- > 0;) {
-        int rc = 0;
-
-        if (session->shards[i].number == session->number) {
-            rc = clock_mono_ms() < deadline_ms
-                     ? submit_close(session, (uint32_t)i, deadline_ms)
-                     : -ETIMEDOUT;
-        }
-        first_rc = first_rc != 0 ? first_rc : rc;
-    }
+    rc = session->is_evicted ? 0 : session_close_at_shards(session);
     free_session(session);
-    return first_rc;
+    return rc;
 }

@@ -66,6 +66,12 @@ struct session_config {
     /* Whether the op must fail with -EIO because a lock has expired. Called
      * after the op has been given its session. May be NULL. */
     bool (*is_fenced)(void *context, const Gabion__Op *op);
+    /* Return the report for a heartbeat of session `number` to shard 0,
+     * borrowed until the next call. Calls are serialized. May be NULL. */
+    Gabion__MountReport *(*report)(void *context, uint64_t number);
+    /* Whether an administrator has evicted session `number`. The worker calls
+     * this before each heartbeat. May be NULL. */
+    bool (*is_evicted)(void *context, uint64_t number);
     void *context; /* borrowed, for all callbacks */
     /* Borrowed, atomic: the cluster's limit on this client's calls per second;
      * 0: unlimited. Also limits the deferred ops per shard, so that flushing
@@ -92,6 +98,10 @@ uint64_t session_number(struct session *session);
  * session_config.lost has not been called for it, and will be called before it
  * is replaced. */
 bool session_is_current(struct session *session, uint64_t number);
+
+/* Whether the session has been evicted. If so, session_config.lost is called
+ * once with its own number, and all requests fail with -EIO. Does not block. */
+bool session_is_evicted(const struct session *session);
 
 /* The time (clock_boot_ms()) before which no shard expires the session. */
 int64_t session_alive_until(struct session *session);

@@ -99,6 +99,10 @@ static void fill_beat(const struct session *session,
     beat->request.orphans_seen = shard->orphans_seen;
     beat->request.held = shard->held;
     beat->request.n_held = shard->n_held;
+    if (index == 0 && session->config.report != NULL) {
+        beat->request.report =
+            session->config.report(session->config.context, number);
+    }
 }
 
 /* Schedule the next heartbeat. */
@@ -110,7 +114,7 @@ static void set_next_beat(struct session *session,
     int64_t pause_ms = RETRY_MS;
 
     (void)pthread_mutex_lock(&session->lock);
-    if (beat->rc == 0) {
+    if (beat->rc == 0 && !session->is_evicted) {
         if (beat->reply->expiry_ms > 0) {
             shard->expiry_ms = beat->reply->expiry_ms;
         }
@@ -296,6 +300,9 @@ int64_t session_heartbeat_step(void *context)
     struct work work;
     int64_t delay_ms;
 
+    if (session_end_if_evicted(session)) {
+        return -1;
+    }
     (void)pthread_mutex_lock(&session->lock);
     find_work_locked(session, &work);
     delay_ms = has_work(session, &work) ? 0 : idle_ms_locked(session);

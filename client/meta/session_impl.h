@@ -104,6 +104,8 @@ struct session {
 
     /* Guarded by lock. */
     uint64_t number;     /* of the session */
+    uint64_t previous;   /* the session that was lost last; 0: none */
+    bool is_evicted;     /* also read atomically, without the lock */
     uint64_t serial;     /* of the last object id allocated */
     bool is_renewing;    /* a thread is opening a new session */
     int renewal_rc;      /* result of the last renewal */
@@ -160,6 +162,17 @@ void session_notify_alive(struct session *session);
 MUST_CHECK int session_replace_if_lost(struct session *session,
                                        uint32_t index,
                                        uint64_t number);
+
+/* Close the session at the shards that it is attached to, within a few seconds.
+ * Returns the first error. */
+MUST_CHECK int session_close_at_shards(struct session *session);
+
+/* session_evict.c -----------------------------------------------------------
+ */
+
+/* End the session if an administrator has evicted it. Returns whether it has
+ * been evicted, now or earlier. For the worker. */
+bool session_end_if_evicted(struct session *session);
 
 /* session_numbers.c ---------------------------------------------------------
  */

@@ -4,6 +4,7 @@
 #include <linux/fuse.h>
 #include <sched.h>
 #include <stddef.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -73,22 +74,48 @@ static const char *const names[] = {
 static void begin_request(const struct channel *channel,
                           const struct fuse_in_header *header)
 {
+    serving.unique = header->unique;
+    serving.opcode = header->opcode;
     if (channel->requests != NULL) {
-        serving.unique = header->unique;
-        serving.opcode = header->opcode;
         serving.begin_ns = clock_mono_ns();
     }
 }
 
+/* The reply to READ is the data, and the reply to WRITE has its size. */
+static void count_load(struct channel *channel,
+                       const struct iovec *iov,
+                       int n_iov)
+{
+    const struct fuse_out_header *header = iov->iov_base;
+    struct fuse_write_out written = { 0 };
+    size_t n_read = 0;
+
+    for (int i = 1; i < n_iov && serving.opcode == FUSE_READ; i++) {
+        n_read += iov[i].iov_len;
+    }
+    if (serving.opcode == FUSE_WRITE && header->error == 0 && n_iov > 1 &&
+        iov[1].iov_len == sizeof written) {
+        memcpy(&written, iov[1].iov_base, sizeof written);
+    }
+    client_load_add(&channel->load, n_read, written.size);
+}
+
 /* Count the request to which this message replies, unless it is a notification.
  */
-static void end_request(const struct channel *channel, const struct iovec *iov)
+static void end_request(struct channel *channel,
+                        const struct iovec *iov,
+                        int n_iov)
 {
     const struct fuse_out_header *header = iov->iov_base;
     const char *name = NULL;
 
-    if (channel->requests == NULL || iov->iov_len < sizeof *header ||
-        header->unique == 0 || header->unique != serving.unique) {
+    if (iov->iov_len < sizeof *header || header->unique == 0 ||
+        header->unique != serving.unique) {
+        return;
+    }
+    serving.unique = 0;
+    count_load(channel, iov, n_iov);
+    if (channel->requests == NULL) {
         return;
     }
     if (serving.opcode < sizeof names / sizeof *names) {
@@ -96,7 +123,6 @@ static void end_request(const struct channel *channel, const struct iovec *iov)
     }
     metric_table_add(channel->requests, name != NULL ? name : "other",
                      header->error, clock_mono_ns() - serving.begin_ns);
-    serving.unique = 0;
 }
 
 /* The argument of a request, or NULL if it is too short. */
@@ -292,7 +318,7 @@ ssize_t channel_writev(struct channel *channel,
     if (is_init) {
         add_capabilities(channel, iov[1].iov_base);
     }
-    end_request(channel, iov);
+    end_request(channel, iov, n_iov);
     n = writev(fd, iov, n_iov);
     if (is_init) {
         channel->init_unique = 0;

@@ -14,6 +14,8 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
+#include "client/cluster/client_load.h"
+
 struct inflight;
 struct metric_table;
 
@@ -29,6 +31,7 @@ struct channel {
                                       from reading to reply; may be NULL */
     struct inflight
         *inflight; /* borrowed: requests without a reply; may be NULL */
+    struct client_load load; /* the requests that have been replied to */
 };
 
 /* As read(2) and writev(2) on the device, for struct fuse_custom_io. */

@@ -1,0 +1,32 @@
+/* The report about itself that a client sends with its heartbeats to shard 0.
+ * Not thread-safe. */
+#pragma once
+
+#include <stdint.h>
+
+#include "proto/metadata.pb-c.h"
+
+#include "client/cluster/client_config.h"
+
+/* Rates are measured over at least this long. */
+#define MOUNT_REPORT_PERIOD_MS 1000
+
+struct mount_report {
+    Gabion__MountReport message;
+    const struct client_load *load; /* borrowed; may be NULL */
+    int64_t measured_ms;            /* when the message got its totals */
+    char version[64];
+    char location[256];
+};
+
+/* The report points to itself, so it must not be moved. `now_ms` is from a
+ * monotonic clock. */
+void mount_report_init(struct mount_report *report,
+                       const struct client_description *description,
+                       int64_t now_ms);
+
+/* Update the totals and rates, and return the message, which is borrowed. The
+ * first `session` becomes the mount's id. */
+Gabion__MountReport *mount_report_update(struct mount_report *report,
+                                         uint64_t session,
+                                         int64_t now_ms);

@@ -1,0 +1,65 @@
+/* Ending a session that an administrator has evicted.
+ *
+ * The shards already refuse its requests (storaged/meta/service/meta_mounts.h),
+ * and would expire it. The mount stops relying on its leases and locks first,
+ * and can then close the session, which releases them sooner. It never opens
+ * another, so its uncommitted changes are never committed. */
+#include "common/log.h"
+
+#include "client/meta/session_impl.h"
+
+bool session_is_evicted(const struct session *session)
+{
+    return __atomic_load_n(&session->is_evicted, __ATOMIC_ACQUIRE);
+}
+
+/* The administrator may have named the session that the mount has just lost. */
+static bool is_listed(struct session *session)
+{
+    const struct session_config *config = &session->config;
+    uint64_t previous;
+    uint64_t number;
+
+    (void)pthread_mutex_lock(&session->lock);
+    number = session->number;
+    previous = session->previous;
+    (void)pthread_mutex_unlock(&session->lock);
+    return config->is_evicted != NULL &&
+           (config->is_evicted(config->context, number) ||
+            config->is_evicted(config->context, previous));
+}
+
+/* Wait for a renewal in progress, which fails once calls are refused. */
+static void mark_evicted(struct session *session)
+{
+    (void)pthread_mutex_lock(&session->lock);
+    while (session->is_renewing) {
+        (void)pthread_cond_wait(&session->changed, &session->lock);
+    }
+    __atomic_store_n(&session->is_evicted, true, __ATOMIC_RELEASE);
+    for (size_t i = 0; i < session->n_shards; i++) {
+        session->shards[i].alive_until_ms = 0;
+    }
+    (void)pthread_mutex_unlock(&session->lock);
+}
+
+bool session_end_if_evicted(struct session *session)
+{
+    if (session_is_evicted(session) || !is_listed(session)) {
+        return session_is_evicted(session);
+    }
+    log_error("an administrator has evicted this mount: uncommitted changes "
+              "are lost, and calls fail until it is mounted again "
+              "deferred_ops=%zu",
+              session_n_deferred(session));
+    meta_client_refuse_calls(session->config.meta);
+    mark_evicted(session);
+    if (session->config.lost != NULL) {
+        session->config.lost(session->config.context, session_number(session));
+    }
+    session_notify_alive(session);
+    if (session_close_at_shards(session) != 0) {
+        log_info("cannot close the evicted session; it will time out");
+    }
+    return true;
+}
