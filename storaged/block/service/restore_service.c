@@ -5,11 +5,13 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/block_restore.h"
 #include "common/object/stripe.h"
+#include "common/token_bucket.h"
 #include "proto/block.pb-c.h"
 #include "proto/block_client.h"
 #include "proto/validate.h"
@@ -43,9 +45,11 @@ struct restore_service {
     struct thread_pool *restores; /* owned: RESTORE_THREADS */
     unsigned n_restores;          /* atomic: requests in `restores` */
     uint64_t bytes;               /* atomic: of blocks restored so far */
-    pthread_mutex_t lock;         /* guards stopping */
+    pthread_mutex_t lock;         /* guards what follows */
     pthread_cond_t stopped;
     bool stopping;
+    struct token_count limit; /* the map's repair_limit */
+    struct token_bucket bucket;
     struct rpc_method methods[N_METHODS];
 };
 
@@ -141,14 +145,29 @@ static bool is_stopping(struct restore_service *service)
 
 static void throttle(struct restore_service *service, int64_t ms)
 {
-    int64_t until_ms =
-        clock_mono_ms() + (ms < THROTTLE_MS_MAX ? ms : THROTTLE_MS_MAX);
+    int64_t until_ms = clock_mono_ms() + ms;
 
     (void)pthread_mutex_lock(&service->lock);
     while (!service->stopping &&
            clock_cond_wait(&service->stopped, &service->lock, until_ms)) {
     }
     (void)pthread_mutex_unlock(&service->lock);
+}
+
+/* Charge restored bytes to the limit. Returns how long to wait for them. */
+static int64_t charge_ms(struct restore_service *service, uint64_t bytes)
+{
+    const struct token_count cost = { .bytes = bytes };
+    int64_t now_ns = clock_mono_ms() * 1000000;
+    int64_t wait_ns = 0;
+
+    (void)pthread_mutex_lock(&service->lock);
+    if (service->limit.bytes != 0) {
+        token_bucket_take(&service->bucket, &service->limit, &cost, now_ns);
+        wait_ns = token_bucket_wait_ns(&service->bucket, &cost, now_ns);
+    }
+    (void)pthread_mutex_unlock(&service->lock);
+    return wait_ns / 1000000;
 }
 
 /* Allocate a buffer for the source blocks of one stripe of the object. */
@@ -192,18 +211,25 @@ static int restore_stripe(struct restore *restore,
     return rc;
 }
 
-/* Restore a stripe's block, then yield to foreground I/O. */
+/* Restore a stripe's block, then yield to foreground I/O and keep to the limit.
+ */
 static int restore_throttled(struct restore *restore,
                              const struct lost_block *block)
 {
     struct block_service *blocks = restore->service->options.blocks;
     uint64_t load = block_service_load(blocks);
     int64_t begin_ms = clock_mono_ms();
+    uint64_t before = restore->bytes;
     int rc = restore_stripe(restore, block);
+    int64_t pause_ms = charge_ms(restore->service, restore->bytes - before);
 
     if (block_service_load(blocks) != load) {
-        throttle(restore->service,
-                 THROTTLE_FACTOR * (clock_mono_ms() - begin_ms) + 1);
+        int64_t yield_ms = THROTTLE_FACTOR * (clock_mono_ms() - begin_ms) + 1;
+
+        pause_ms = MAX(pause_ms, MIN(yield_ms, THROTTLE_MS_MAX));
+    }
+    if (pause_ms > 0) {
+        throttle(restore->service, pause_ms);
     }
     return rc;
 }
@@ -356,6 +382,9 @@ int restore_service_set_map(struct restore_service *service,
 {
     int rc = block_client_set_map(service->client, map);
 
+    (void)pthread_mutex_lock(&service->lock);
+    service->limit.bytes = map->repair_bytes_per_s;
+    (void)pthread_mutex_unlock(&service->lock);
     if (rc == 0) {
         objio_set_placement(service->objio, map->placement,
                             cluster_map_layout(map));
@@ -374,6 +403,7 @@ int restore_service_new(const struct restore_options *options,
     }
     service->options = *options;
     service->options.map = cluster_map_ref(options->map);
+    service->limit.bytes = options->map->repair_bytes_per_s;
     (void)pthread_mutex_init(&service->lock, NULL);
     clock_cond_init(&service->stopped);
     service->methods[CHECK] =

@@ -5,7 +5,8 @@
  *
  * The service's threads read the blocks from other nodes, then verify, store
  * and sync them. They yield to foreground I/O: after each block that overlapped
- * with foreground requests, they sleep for longer than the block took. Requests
+ * with foreground requests, they sleep for longer than the block took. They
+ * also keep to the map's repair_bytes_per_s. Requests
  * beyond RESTORE_REQUESTS_MAX fail with EBUSY.
  *
  * Life cycle: create the service, register its methods with an rpc_server, stop
@@ -49,7 +50,7 @@ struct restore_options {
 MUST_CHECK int restore_service_new(const struct restore_options *options,
                                    struct restore_service **ret_service);
 
-/* Use a newer map to locate other nodes. Errors: those of
+/* Use the nodes and the repair limit of a newer map. Errors: those of
  * restore_service_new() */
 MUST_CHECK int restore_service_set_map(struct restore_service *service,
                                        struct cluster_map *map);
